@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde_json::Value;
 
 use super::acl::file_text;
-use super::client::{self, Agent, parse};
+use super::client::{self, ApiError, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::session::{FORMAT, indented, wants_json};
@@ -86,9 +86,9 @@ fn read(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let kind = required(given, "kind")?;
     let name = name(given, kind)?;
-    let answer = Agent::new(given)?.ok(Method::GET, &path(kind, &name), &[], None);
+    let answer = BlockingClient::new(given)?.ok(Method::GET, &path(kind, &name), &[], None);
     let failed =
-        |error: String| verbatim(format!("Error reading config entry {kind}/{name}: {error}"));
+        |error: ApiError| verbatim(format!("Error reading config entry {kind}/{name}: {error}"));
     indented(&answer.map_err(failed)?)
 }
 
@@ -98,8 +98,8 @@ fn list(given: &ParsedArgs) -> CommandResult {
     let json = wants_json(given)?;
     let path = format!("/v1/config/{}", client::escape(kind));
     let filter = given.get("filter").map(|filter| ("filter", filter));
-    let answer = Agent::new(given)?.ok(Method::GET, &path, filter.as_slice(), None);
-    let failed = |error: String| {
+    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, filter.as_slice(), None);
+    let failed = |error: ApiError| {
         verbatim(format!("Error listing config entries for kind \"{kind}\": {error}"))
     };
     let entries: Vec<Value> = parse(&answer.map_err(failed)?)?;
@@ -147,7 +147,7 @@ fn write(given: &ParsedArgs) -> CommandResult {
     let (file, kind, name) = from_file(file)?;
     let query = cas.as_deref().map(|index| ("cas", index));
     let body = file.block.value().to_string().into_bytes();
-    let answer = Agent::new(given)?.put("/v1/config", query.as_slice(), Some(body));
+    let answer = BlockingClient::new(given)?.put("/v1/config", query.as_slice(), Some(body));
     let failed = |error: String| {
         // The servers refuse an invalid entry with status 500 or 400.
         let cause = ["500", "400"]
@@ -157,7 +157,7 @@ fn write(given: &ParsedArgs) -> CommandResult {
         let place = place.unwrap_or_default();
         verbatim(format!("Error writing config entry {kind}/{name}: {error}{place}"))
     };
-    if !parse::<bool>(&answer.map_err(failed)?)? {
+    if !parse::<bool>(&answer.map_err(|error| failed(error.into()))?)? {
         return Err(verbatim(format!("Config entry not updated: {kind}/{name}")));
     }
     out::line(format!("Config entry written: {kind}/{name}"));
@@ -191,9 +191,9 @@ fn delete(given: &ParsedArgs) -> CommandResult {
     }
     let query = cas.as_deref().map(|index| ("cas", index));
     let path = path(&kind, &name);
-    let answer = Agent::new(given)?.ok(Method::DELETE, &path, query.as_slice(), None);
+    let answer = BlockingClient::new(given)?.ok(Method::DELETE, &path, query.as_slice(), None);
     let failed =
-        |error: String| verbatim(format!("Error deleting config entry {kind}/{name}: {error}"));
+        |error: ApiError| verbatim(format!("Error deleting config entry {kind}/{name}: {error}"));
     // Without -cas, the response is an empty object.
     if answer.map_err(failed)? == b"false" {
         return Err(verbatim(format!("Config entry not deleted: {kind}/{name}")));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 
-use crate::client::{self, Agent, parse};
+use crate::client::{self, BlockingClient};
 use crate::console::flags::{Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, wants_json};
@@ -70,11 +70,10 @@ impl Finding {
 
 impl DoctorReport {
     /// Asks the agent. If it sends no findings, the only finding is the reason.
-    fn read(agent: &Agent, path: &str, query: &[(&str, &str)]) -> Self {
+    fn read(agent: &BlockingClient, path: &str, query: &[(&str, &str)]) -> Self {
         let unknown =
             |message: String, advice| Self::only("unknown", "agent-refuses", message, advice);
-        // Build the request inside the runtime, which its timer needs.
-        match agent.run(async { agent.send(Method::GET, path, query, None, ANSWER_MAX).await }) {
+        match agent.run(agent.request(Method::GET, path).query(query).within(ANSWER_MAX)) {
             Ok(response) if response.status == StatusCode::NOT_FOUND => {
                 unknown("The agent's release cannot check this.".to_owned(), "Upgrade the agent.")
             }
@@ -85,7 +84,7 @@ impl DoctorReport {
                     }
                     _ => "Remove this cause, and try again.",
                 };
-                let report = response.accepted().and_then(|response| parse(&response.body));
+                let report = response.json::<Self>();
                 report.unwrap_or_else(|error| {
                     unknown(format!("Nothing was checked: {error}"), advice)
                 })
@@ -130,7 +129,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         [service] if !service.is_empty() => client::path("/v1/doctor/service", service),
         _ => return Err("name one service, or none to check the cluster".into()),
     };
-    let report = DoctorReport::read(&Agent::new(given)?, &path, &query);
+    let report = DoctorReport::read(&BlockingClient::new(given)?, &path, &query);
     match json {
         true => out::value(&serde_json::to_value(&report).map_err(|error| error.to_string())?),
         false => report.print(),
@@ -145,7 +144,10 @@ fn run(given: &ParsedArgs) -> CommandResult {
 
 /// Warns of each master key for which `is_wanted` is true, and that a server lacks. Returns whether
 /// all servers could be checked.
-pub fn warn_of_missing_master_keys(agent: &Agent, is_wanted: impl Fn(&str) -> bool) -> bool {
+pub fn warn_of_missing_master_keys(
+    agent: &BlockingClient,
+    is_wanted: impl Fn(&str) -> bool,
+) -> bool {
     let query = (!agent.is_stale()).then_some(("consistent", ""));
     let DoctorReport { findings, .. } = DoctorReport::read(agent, CLUSTER, query.as_slice());
     let has = |code: &str| findings.iter().any(|finding| finding.code == code);

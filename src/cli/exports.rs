@@ -7,7 +7,7 @@ use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::client::{Agent, parse};
+use crate::client::{BlockingClient, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::offline::version::pretty_json;
@@ -50,12 +50,12 @@ const ENTRY: &str = "/v1/config/exported-services/default";
 const NO_ENTRY: &str = "Config entry not found";
 
 /// Reads the config entry; `None` if it does not exist.
-fn read(agent: &Agent) -> Result<Option<Value>, String> {
+fn read(agent: &BlockingClient) -> Result<Option<Value>, String> {
     let answer = agent.call(Method::GET, ENTRY, &[], None)?;
     match answer.status {
         StatusCode::OK => Ok(Some(Value::Object(parse(&answer.body)?))),
         StatusCode::NOT_FOUND if answer.body.starts_with(NO_ENTRY.as_bytes()) => Ok(None),
-        _ => Err(answer.refusal()),
+        _ => Err(answer.error().into()),
     }
 }
 
@@ -68,7 +68,7 @@ fn export(given: &ParsedArgs) -> CommandResult {
     if peers.contains(&"") {
         return Err(Failure::Verbatim("Invalid peer \"\"".to_owned()));
     }
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let entry = read(&agent).map_err(|error| {
         Failure::Verbatim(format!("Error reading config entry exported-services/default: {error}"))
     })?;
@@ -157,7 +157,7 @@ fn exported(given: &ParsedArgs) -> CommandResult {
             "Invalid format, valid formats are {pretty|json}".to_owned(),
         ));
     }
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let failed =
         |error: String| Failure::Verbatim(format!("Error reading exported services: {error}"));
     let entry = match read(&agent).map_err(failed)? {
@@ -169,7 +169,7 @@ fn exported(given: &ParsedArgs) -> CommandResult {
     let entries = entry.services.unwrap_or_default();
     // The name `*` stands for all services.
     let known: BTreeMap<String, Value> = match entries.iter().any(|entry| entry.name == "*") {
-        true => agent.get("/v1/catalog/services", &[]).map_err(failed)?,
+        true => agent.get("/v1/catalog/services", &[]).map_err(|error| failed(error.into()))?,
         false => BTreeMap::new(),
     };
     let list = resolve(&entries, &known.into_keys().collect(), given.get("consumerPeer"));

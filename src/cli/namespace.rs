@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::acl::file_text;
-use super::client::{self, Agent, parse};
+use super::client::{self, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 use super::console::{input, out};
 use super::session::{FORMAT, indented, only, or_hyphen, wants_json};
@@ -148,7 +148,7 @@ impl Namespace {
 fn create(given: &ParsedArgs) -> CommandResult {
     wants_json(given)?;
     let id = name(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let (name, meta) = name_and_meta(&agent, id)?;
     print(given, &agent.put(PATH, &[], Some(body(given, &name, "", meta)?))?)
 }
@@ -156,14 +156,14 @@ fn create(given: &ParsedArgs) -> CommandResult {
 /// Returns the name and the metadata for a namespace that clients of Nacos find under this id. Says so
 /// if the name differs, or if they will not find it.
 pub(super) fn name_and_meta(
-    agent: &Agent,
+    agent: &BlockingClient,
     id: &str,
 ) -> Result<(String, BTreeMap<String, String>), Failure> {
     let Some(settings) = nacos::namespace_settings(id, "", "") else {
         out::error(format!("warning: for clients of Nacos, {id} means the namespace default"));
         return Ok((id.to_owned(), BTreeMap::new()));
     };
-    let (name, meant) = (settings.name.to_string(), agent.namespace_for(id)?);
+    let (name, meant) = (settings.name.to_string(), agent.run(agent.namespace_for(id))?);
     if meant != name
         && agent.call(Method::GET, &client::path(PATH, &meant), &[], None)?.found()?.is_some()
     {
@@ -185,7 +185,7 @@ pub(super) fn name_and_meta(
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let answer = Agent::new(given)?.ok(Method::GET, "/v1/namespaces", &[], None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, "/v1/namespaces", &[], None)?;
     if json {
         return indented(&answer);
     }
@@ -202,15 +202,15 @@ fn list(given: &ParsedArgs) -> CommandResult {
 }
 
 fn read(given: &ParsedArgs) -> CommandResult {
-    let (id, agent) = (only(given, "NAME")?, Agent::new(given)?);
-    let path = client::path(PATH, &agent.namespace_for(id)?);
+    let (id, agent) = (only(given, "NAME")?, BlockingClient::new(given)?);
+    let path = client::path(PATH, &agent.run(agent.namespace_for(id))?);
     print(given, &agent.ok(Method::GET, &path, &[], None)?)
 }
 
 fn update(given: &ParsedArgs) -> CommandResult {
     wants_json(given)?;
-    let agent = Agent::new(given)?;
-    let name = &agent.namespace_for(name(given)?)?;
+    let agent = BlockingClient::new(given)?;
+    let name = &agent.run(agent.namespace_for(name(given)?))?;
     let path = client::path(PATH, name);
     let mut before: Namespace = agent.get(&path, &[])?;
     if !given.list("meta").is_empty() && !given.is("merge-meta") {
@@ -240,12 +240,12 @@ fn write(given: &ParsedArgs) -> CommandResult {
         out::error(format!("warning: clients of Nacos find this namespace only under {name}"));
     }
     let (path, body) = (client::path(PATH, command.name()), block.value().to_string());
-    print(given, &Agent::new(given)?.put(&path, &[], Some(body.into_bytes()))?)
+    print(given, &BlockingClient::new(given)?.put(&path, &[], Some(body.into_bytes()))?)
 }
 
 fn delete(given: &ParsedArgs) -> CommandResult {
-    let (id, agent) = (only(given, "NAME")?, Agent::new(given)?);
-    let name = agent.namespace_for(id)?;
+    let (id, agent) = (only(given, "NAME")?, BlockingClient::new(given)?);
+    let name = agent.run(agent.namespace_for(id))?;
     let path = client::path(PATH, &name);
     let question = format!(
         "Delete the namespace {name} with all its keys, configuration files, znodes and instances?"

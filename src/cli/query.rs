@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::catalog::instances::HealthEntry;
-use super::client::{self, Agent, parse};
+use super::client::{self, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::kv::value_argument;
@@ -131,12 +131,12 @@ fn is(definition: &Value, name: &str, value: &str) -> bool {
     text(definition, name).to_lowercase() == value.to_lowercase()
 }
 
-fn definitions(agent: &Agent) -> Result<Vec<Value>, String> {
-    agent.get("/v1/query", &[])
+fn definitions(agent: &BlockingClient) -> Result<Vec<Value>, String> {
+    Ok(agent.get("/v1/query", &[])?)
 }
 
 /// Returns the query with this id or name. An id takes precedence over a name.
-fn find(agent: &Agent, query: &str) -> Result<Value, Failure> {
+fn find(agent: &BlockingClient, query: &str) -> Result<Value, Failure> {
     let mut all = definitions(agent)?;
     let with = |name: &str| all.iter().position(|definition| is(definition, name, query));
     match with("ID").or_else(|| with("Name")) {
@@ -148,7 +148,7 @@ fn find(agent: &Agent, query: &str) -> Result<Value, Failure> {
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let all = definitions(&Agent::new(given)?)?;
+    let all = definitions(&BlockingClient::new(given)?)?;
     if json {
         return print_json(&all.into());
     }
@@ -174,7 +174,7 @@ fn list(given: &ParsedArgs) -> CommandResult {
 
 fn get(given: &ParsedArgs) -> CommandResult {
     let query = query_argument(given)?;
-    print_json(&find(&Agent::new(given)?, query)?)
+    print_json(&find(&BlockingClient::new(given)?, query)?)
 }
 
 fn put(given: &ParsedArgs) -> CommandResult {
@@ -186,7 +186,7 @@ fn put(given: &ParsedArgs) -> CommandResult {
         [argument] => from_argument(argument)?,
         _ => return Err("Too many arguments: quote the definition".into()),
     };
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let several = definitions.len() > 1;
     let mut known = KnownQueries::read(&agent)?;
     for definition in &definitions {
@@ -202,7 +202,7 @@ fn put(given: &ParsedArgs) -> CommandResult {
 }
 
 /// Warns of the services and datacenters in the definitions that do not exist.
-fn warn_of_unmatched(agent: &Agent, definitions: &[Value]) {
+fn warn_of_unmatched(agent: &BlockingClient, definitions: &[Value]) {
     let (mut local, mut anywhere, mut datacenters) = (Vec::new(), Vec::new(), Vec::new());
     for selection in definitions.iter().map(|definition| field(definition, "Service")) {
         let failover = field(selection, "Failover");
@@ -250,7 +250,7 @@ struct KnownQueries {
 }
 
 impl KnownQueries {
-    fn read(agent: &Agent) -> Result<Self, String> {
+    fn read(agent: &BlockingClient) -> Result<Self, String> {
         Ok(Self::new(&definitions(agent)?))
     }
 
@@ -285,7 +285,11 @@ impl KnownQueries {
 }
 
 /// Creates a query, or replaces the one with the same id or name. Returns its id.
-fn write(agent: &Agent, known: &mut KnownQueries, mut definition: Value) -> Result<String, String> {
+fn write(
+    agent: &BlockingClient,
+    known: &mut KnownQueries,
+    mut definition: Value,
+) -> Result<String, String> {
     let name = text(&definition, "Name").to_owned();
     let replaced = known.replaced_by(&definition);
     if let Some(fields) = definition.as_object_mut() {
@@ -329,7 +333,7 @@ fn from_flags(given: &ParsedArgs) -> Result<Value, Failure> {
 
 fn delete(given: &ParsedArgs) -> CommandResult {
     let query = query_argument(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let found = find(&agent, query)?;
     let path = client::path("/v1/query", text(&found, "ID"));
     agent.ok(Method::DELETE, &path, &[], None)?;
@@ -339,7 +343,7 @@ fn delete(given: &ParsedArgs) -> CommandResult {
 
 /// Lets the agent run an operation of a query, such as `execute`. Returns the body of the response.
 fn ask(
-    agent: &Agent,
+    agent: &BlockingClient,
     query: &str,
     operation: &str,
     parameters: &[(&str, &str)],
@@ -366,7 +370,7 @@ fn execute(given: &ParsedArgs) -> CommandResult {
     let connect = given.is("connect").to_string();
     let near = given.get("near").unwrap_or("");
     let parameters = [("limit", &*limit), ("connect", &*connect), ("near", near)];
-    let answer = ask(&Agent::new(given)?, query, "execute", &parameters)?;
+    let answer = ask(&BlockingClient::new(given)?, query, "execute", &parameters)?;
     if json {
         return indented(&answer);
     }
@@ -390,7 +394,7 @@ fn execute(given: &ParsedArgs) -> CommandResult {
 
 fn explain(given: &ParsedArgs) -> CommandResult {
     let query = query_argument(given)?;
-    let answer: Value = parse(&ask(&Agent::new(given)?, query, "explain", &[])?)?;
+    let answer: Value = parse(&ask(&BlockingClient::new(given)?, query, "explain", &[])?)?;
     print_json(&answer["Query"])
 }
 

@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::Value;
 
-use crate::client::{self, Agent};
+use crate::client::{self, BlockingClient};
 use crate::console::flags::{Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::fields::{list, text};
@@ -39,7 +39,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let mut query = vec![("q", text.as_str())];
     let flags = ["kind", "label", "public", "limit"];
     query.extend(flags.into_iter().filter_map(|name| Some((name, given.get(name)?))));
-    let response = Agent::new(given)?.call(Method::GET, "/v1/search", &query, None)?.accepted()?;
+    let response =
+        BlockingClient::new(given)?.call(Method::GET, "/v1/search", &query, None)?.accepted()?;
     let results: Value = client::parse(&response.body)?;
     let lines = lines(&results);
     if as_json {

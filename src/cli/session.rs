@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::client::{self, Agent, parse};
+use super::client::{self, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 use super::console::out;
 use super::kv::consul_error;
@@ -161,7 +161,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
         body.insert("ServiceChecks".to_owned(), json!(service_checks));
     }
     let body = Value::Object(body).to_string().into_bytes();
-    let answer = Agent::new(given)?.put("/v1/session/create", &[], Some(body))?;
+    let answer = BlockingClient::new(given)?.put("/v1/session/create", &[], Some(body))?;
     if json {
         return indented(&answer);
     }
@@ -171,7 +171,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
 
 fn list(given: &ParsedArgs, path: &str) -> CommandResult {
     let json = wants_json(given)?;
-    let answer = Agent::new(given)?.ok(Method::GET, path, &[], None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, path, &[], None)?;
     if json {
         return indented(&answer);
     }
@@ -193,7 +193,7 @@ fn info(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let json = wants_json(given)?;
     let path = client::path("/v1/session/info", id);
-    let answer = Agent::new(given)?.ok(Method::GET, &path, &[], None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, &[], None)?;
     let sessions: Vec<Session> = parse(&answer)?;
     let Some(session) = sessions.into_iter().next() else {
         return Err(consul_error(format!("No session exists with id: {id}")));
@@ -224,7 +224,7 @@ fn renew(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let json = wants_json(given)?;
     let path = client::path("/v1/session/renew", id);
-    let answer = Agent::new(given)?.call(Method::PUT, &path, &[], Some(Vec::new()))?;
+    let answer = BlockingClient::new(given)?.call(Method::PUT, &path, &[], Some(Vec::new()))?;
     let Some(body) = answer.found()? else {
         let text = format!("No session exists with id: {id}; it has ended, create a new one");
         return Err(consul_error(text));
@@ -243,7 +243,7 @@ fn renew(given: &ParsedArgs) -> CommandResult {
 fn destroy(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let path = client::path("/v1/session/destroy", id);
-    Agent::new(given)?.put(&path, &[], None)?;
+    BlockingClient::new(given)?.put(&path, &[], None)?;
     out::line(format!("Session destroyed: {id}"));
     Ok(())
 }

@@ -6,26 +6,26 @@ use std::collections::BTreeMap;
 use model::text::{shortened, suggest};
 use serde_json::Value;
 
-use crate::client::Agent;
+use crate::client::BlockingClient;
 use crate::console::out;
 
 /// Maximum number of warnings about names of one kind.
 const WARNINGS_MAX: usize = 20;
 
 /// Warns of each service that has no instance.
-pub(crate) fn services(agent: &Agent, names: &[&str]) {
+pub(crate) fn services(agent: &BlockingClient, names: &[&str]) {
     warn(unknown_services(agent, names).into_iter().map(|(name, meant)| no_service(name, meant)));
 }
 
 /// Like [`services`], for rules that usually exist before their services. Warns only of names that
 /// are similar to a known one.
-pub(crate) fn mistyped_services(agent: &Agent, names: &[&str]) {
+pub(crate) fn mistyped_services(agent: &BlockingClient, names: &[&str]) {
     let similar = unknown_services(agent, names).into_iter().filter(|(_, meant)| !meant.is_empty());
     warn(similar.map(|(name, meant)| no_service(name, meant)));
 }
 
 /// Warns of each datacenter that is not connected.
-pub(crate) fn datacenters(agent: &Agent, names: &[&str]) {
+pub(crate) fn datacenters(agent: &BlockingClient, names: &[&str]) {
     if names.is_empty() {
         return;
     }
@@ -51,7 +51,7 @@ fn no_service(name: &str, meant: String) -> String {
     format!("the service {:?} has no instance that you may read{meant}", shortened(name))
 }
 
-fn unknown_services<'a>(agent: &Agent, names: &[&'a str]) -> Vec<(&'a str, String)> {
+fn unknown_services<'a>(agent: &BlockingClient, names: &[&'a str]) -> Vec<(&'a str, String)> {
     if names.is_empty() {
         return Vec::new();
     }

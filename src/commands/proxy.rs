@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::client::{self, Agent};
+use cli::client::{self, ApiClient};
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 use cli::console::signals;
 use cli::{Command, CommandResult, no_arguments};
@@ -81,19 +81,17 @@ fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let level = log::parse_level(given.get("log-level").unwrap_or("info"));
     let level = level.map_err(|why| format!("-log-level {why}"))?;
-    let mut agent = Agent::new(given)?;
-    // `-datacenter` applies only to upstreams. The identity is that of the agent's datacenter.
-    agent.leave_datacenter();
     let _log = log::start(&level, given.is("log-json"), &log::OutputSettings::default());
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
-    // Declared before the runtime, so that no task drops the agent, which has a runtime of its own.
-    let agent = Arc::new(LocalAgent(agent));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(threads)
         .enable_all()
         .build()
         .map_err(|error| format!("cannot start: {error}"))?;
-    // All requests use this runtime, because a kept connection belongs to the one that opened it.
+    let mut agent = runtime.block_on(ApiClient::new(given))?;
+    // `-datacenter` applies only to upstreams. The identity is that of the agent's datacenter.
+    agent.leave_datacenter();
+    let agent = Arc::new(LocalAgent(agent));
     let source = runtime.block_on(source(given, &agent.0))?;
     let stop = async {
         match signals::interrupted().await {
@@ -104,7 +102,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     Ok(runtime.block_on(proxy::run(agent.clone(), source, rt::Rng::from_os(), stop))?)
 }
 
-async fn source(given: &ParsedArgs, agent: &Agent) -> Result<SettingsSource, String> {
+async fn source(given: &ParsedArgs, agent: &ApiClient) -> Result<SettingsSource, String> {
     let named = |flag| given.get(flag).filter(|value| !value.is_empty()).map(str::to_owned);
     let (mut id, mut parent) = (named("proxy-id"), named("sidecar-for"));
     if let Some(service) = named("service") {
@@ -161,10 +159,10 @@ fn of_flags(given: &ParsedArgs, service: String) -> Result<SettingsSource, Strin
 }
 
 /// Returns the id of the only proxy that is registered for a service.
-async fn sidecar_of(agent: &Agent, parent: &str) -> Result<String, String> {
-    let answer = agent.send(Method::GET, "/v1/agent/services", &[], None, LOOKUP_MAX).await?;
+async fn sidecar_of(agent: &ApiClient, parent: &str) -> Result<String, String> {
+    let answer = agent.request(Method::GET, "/v1/agent/services").within(LOOKUP_MAX).await?;
     if !answer.status.is_success() {
-        return Err(answer.refusal());
+        return Err(answer.error().into());
     }
     let services: Map<String, Value> = client::parse(&answer.body)?;
     let is_sidecar = |service: &Value| {
@@ -192,7 +190,7 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// The agent as the proxy uses it.
-struct LocalAgent(Agent);
+struct LocalAgent(ApiClient);
 
 impl AgentApi for LocalAgent {
     fn send(&self, request: AgentRequest) -> BoxFuture<'_, Result<AgentAnswer, String>> {
@@ -200,7 +198,7 @@ impl AgentApi for LocalAgent {
         let path = if name.is_empty() { route.to_owned() } else { client::path(route, &name) };
         let query: Vec<_> = query.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let method = if body.is_some() { Method::PUT } else { Method::GET };
-        let sending = self.0.send(method, &path, &query, body, limit);
+        let sending = self.0.request(method, &path).query(&query).body(body).within(limit);
         Box::pin(async move {
             let answer = sending.await?;
             let position = match answer.header("x-consul-contenthash") {

@@ -1,8 +1,6 @@
 //! The address of another system, and the flags with the credentials for it.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use cli::client::{self, Agent};
+use cli::client::{self, ApiClient, Credential};
 use cli::console::flags::{self, Flag, Kind, ParsedArgs, flag};
 use percent_encoding::percent_decode_str;
 
@@ -25,12 +23,12 @@ pub(crate) static CREDENTIAL_FLAGS: &[Flag] = &[
 const TLS_FLAGS: [&str; 5] = ["ca-file", "ca-path", "client-cert", "client-key", "tls-server-name"];
 
 /// The parts of `SCHEME[+https]://[user[:password]@]host[:port][/path]`.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub(crate) struct SourceAddress {
     /// `http://host:port/path` or `https://…`, without the login and without a final slash.
     pub(crate) base: String,
     /// User and password. If the address has no password, it is `-from-token`, or else empty.
-    pub(crate) login: Option<(String, String)>,
+    pub(crate) login: Option<(String, Credential)>,
 }
 
 impl SourceAddress {
@@ -57,29 +55,33 @@ impl SourceAddress {
         let base = client::address::base(&format!("{host}{port}{path}"), is_secure);
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let login = match login.map(|login| (login, login.split_once(':'))) {
-            Some((_, Some((user, password)))) => Some((decoded(user), decoded(password))),
-            Some((user, None)) => {
-                let password = client::token(&client_flags(given, &base)?, |_| None)?;
-                Some((decoded(user), password.unwrap_or_default()))
+            Some((_, Some((user, password)))) => {
+                Some((decoded(user), Credential::fixed(&decoded(password))))
             }
+            Some((user, None)) => Some((decoded(user), source_token(given)?)),
             None => None,
         };
         Ok(Some(Self { base, login }))
     }
 
     /// Like [`source_client`], and sends the login with each request.
-    pub(crate) fn client(
+    pub(crate) async fn client(
         &self,
         given: &ParsedArgs,
         name: &str,
         url: &str,
-    ) -> Result<Agent, String> {
-        let mut agent = source_client(given, name, url)?;
+    ) -> Result<ApiClient, String> {
+        let mut agent = source_client(given, name, url).await?;
         if let Some((user, password)) = &self.login {
-            let login = STANDARD.encode(format!("{user}:{password}"));
-            agent.add_header("Authorization", format!("Basic {login}"));
+            agent.set_login(user, password.clone());
         }
         Ok(agent)
+    }
+
+    /// Returns the user and the current password.
+    pub(crate) fn user_and_password(&self) -> Option<(String, String)> {
+        let (user, password) = self.login.as_ref()?;
+        Some((user.clone(), password.value().unwrap_or_default()))
     }
 
     /// Returns the base, with `path` if the address has no path of its own.
@@ -98,10 +100,19 @@ pub(crate) fn public_form(address: &str) -> String {
 }
 
 /// Creates a client of the system `name` at this URL. It ignores the environment, so that Muster's
-/// token is never sent there. Create and drop it outside of asynchronous code: it owns a runtime.
-pub(crate) fn source_client(given: &ParsedArgs, name: &str, url: &str) -> Result<Agent, String> {
-    let agent = Agent::with_environment(&client_flags(given, url)?, |_| None);
+/// token is never sent there.
+pub(crate) async fn source_client(
+    given: &ParsedArgs,
+    name: &str,
+    url: &str,
+) -> Result<ApiClient, String> {
+    let agent = ApiClient::with_environment(&client_flags(given, url)?, |_| None).await;
     agent.map_err(|error| about_source(name, &error))
+}
+
+/// Returns `-from-token`, or the contents of `-from-token-file`.
+pub(crate) fn source_token(given: &ParsedArgs) -> Result<Credential, String> {
+    Credential::token(&client_flags(given, "")?, |_| None)
 }
 
 /// Returns the flags `-from-NAME` as the flags `-NAME` of a client of this address.
@@ -144,10 +155,10 @@ mod tests {
             let args: Vec<String> = args.split(' ').map(str::to_owned).collect();
             let given = flags::parse(&[CREDENTIAL_FLAGS], &args).expect("known flags");
             let found = match SourceAddress::parse(&given, &given.rest[0], "etcd", 2379) {
-                Ok(Some(SourceAddress { base, login: None })) => base,
-                Ok(Some(SourceAddress { base, login: Some((user, password)) })) => {
-                    format!("{base} {user} {password}")
-                }
+                Ok(Some(address)) => match address.user_and_password() {
+                    Some((user, password)) => format!("{} {user} {password}", address.base),
+                    None => address.base,
+                },
                 Ok(None) => "another source".to_owned(),
                 Err(_) => "refused".to_owned(),
             };

@@ -13,6 +13,13 @@ impl NamePatterns {
         self.0.is_empty()
     }
 
+    /// Returns the patterns for the names that `rename` makes. It must keep lower-case letters.
+    pub(crate) fn renamed(&self, rename: impl Fn(&str) -> String) -> Self {
+        const STAR: &str = "qxzq";
+        let renamed = self.0.iter().map(|pattern| rename(&pattern.replace('*', STAR)));
+        Self(renamed.map(|pattern| pattern.to_lowercase().replace(STAR, "*")).collect())
+    }
+
     /// Whether any of the patterns matches the whole name.
     pub(crate) fn matches(&self, name: &str) -> bool {
         let name = name.to_lowercase();

@@ -11,7 +11,8 @@ use bytes::Bytes;
 use cli::child::{self, Child, ChildInput, ChildOutput, OrphanPolicy};
 use cli::client::escape;
 use cli::watch::{
-    ANSWER_MAX, WAIT, WatchDefinition, WatchError, WatchHandler, WatchHttpCall, WatchState, encode,
+    ANSWER_MAX, WAIT, WatchDefinition, WatchError, WatchHandler, WatchHttpCall, WatchSpec,
+    WatchState, encode,
 };
 use listener::HttpsTls;
 use model::Name;
@@ -179,7 +180,7 @@ impl WatchTask {
             let found = tokio::select! {
                 biased;
                 () = self.over.stopping() => return,
-                found = self.look(plan.index()) => found,
+                found = self.look(&plan) => found,
             };
             let (index, data) = match found {
                 Ok(found) => found,
@@ -236,22 +237,26 @@ impl WatchTask {
     ///
     /// A token counts as refused after status 403, and if all of the data is hidden from it. Lists
     /// are refused only in the second way.
-    async fn look(&self, index: Option<u64>) -> Result<(u64, Value), WatchError> {
-        let spec = &self.definition.spec;
+    async fn look(&self, plan: &WatchState) -> Result<(u64, Value), WatchError> {
+        let (mut spec, index) = (self.definition.spec.clone(), plan.index());
+        spec.query.extend(plan.continuation());
+        let spec = &spec;
         let data = |found: WatchResponse| spec.answered(found.status, found.index, &found.body);
         let (token, fallback) = self.tokens();
-        let Some(fallback) = fallback else { return data(self.get(&token, index, WAIT).await?) };
+        let Some(fallback) = fallback else {
+            return data(self.get(spec, &token, index, WAIT).await?);
+        };
         let wait = if spec.is_of_events() { EVENT_WAIT } else { WAIT };
-        let response = self.get(&token, index, wait).await?;
+        let response = self.get(spec, &token, index, wait).await?;
         if response.status == 403 {
-            return data(self.get(&fallback, index, WAIT).await?);
+            return data(self.get(spec, &fallback, index, WAIT).await?);
         }
         let is_filtered = response.is_filtered;
         let (first_index, first) = data(response)?;
         if !is_filtered || !is_empty(&first) {
             return Ok((first_index, first));
         }
-        let response = self.get(&fallback, None, WAIT).await?;
+        let response = self.get(spec, &fallback, None, WAIT).await?;
         if response.status == 403 {
             return Ok((first_index, first));
         }
@@ -263,11 +268,11 @@ impl WatchTask {
 
     async fn get(
         &self,
+        spec: &WatchSpec,
         token: &str,
         index: Option<u64>,
         wait: Duration,
     ) -> Result<WatchResponse, WatchError> {
-        let spec = &self.definition.spec;
         let mut query = spec.query.clone();
         if let Some(index) = index {
             query.extend([("index", index.to_string()), ("wait", format!("{}s", wait.as_secs()))]);

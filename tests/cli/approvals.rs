@@ -154,8 +154,9 @@ fn an_approval_counts_for_one_revision_by_other_people() {
         (ANN, "grey set -percent=5 pay/f two", 0, "release 3"),
         (ANN, "delete pay/f", 1, "needs approval"),
         (ANN, "grey promote pay/f", 0, "release 4"),
-        (ANN, "prune pay/f", 0, "Removed 3"),
-        (ANN, "history pay/f", 0, "approved by bo, "),
+        (ANN, "prune pay/f", 1, "operator:write"),
+        (ROOT, "prune pay/f", 0, "Removed 3"),
+        (ANN, "history pay/f", 0, "proposed by cy, approved by bo, "),
         // The draft of a new file is replaced while its reviewer reads it.
         (ANN, "draft save pay/new.json [1]", 0, "revision 1"),
         (ANN, "draft drop pay/new.json", 0, "Dropped"),
@@ -169,6 +170,72 @@ fn an_approval_counts_for_one_revision_by_other_people() {
     ]);
     assert_eq!(team.root.get("file/pay/new.json").status, 404);
     assert_eq!(team.root.ok("GET", "approvals", ""), json!([]));
+}
+
+#[test]
+fn a_namespace_requires_approvals_for_all_its_apps() {
+    let team = ReviewTeam::start();
+    team.root.put("/v1/namespace", r#"{"Name": "prod"}"#);
+    team.play(&[
+        (ROOT, "policy -approvals=1 typo", 0, "warning: the namespace default has no app typo"),
+        (ROOT, "policy -approvals=1 -all-apps -namespace=prod", 0, "has no files yet"),
+        (ROOT, "publish -namespace=prod web/f one", 1, "needs approval"),
+        (ROOT, "publish -public base/shared one", 0, "release 1"),
+        (ANN, "policy -approvals=2 -all-apps", 1, "operator:write"),
+        (ROOT, "policy -approvals=2 -all-apps", 0, "Approvals"),
+        (ROOT, "policy -secret -all-apps", 1, "only the field Approvals"),
+        (ROOT, "publish application/pay-prod.yml a:", 1, "needs approval"),
+        (ROOT, "publish base/shared two", 1, "needs approval"),
+        (ROOT, "publish new/f one", 1, "needs approval"),
+        (ROOT, "delete base/shared", 1, "needs approval"),
+        (ROOT, "bind web keys/", 1, "bound to keys"),
+        (ROOT, "policy -approvals=0 pay", 0, "all apps of the namespace default need 2"),
+        (ROOT, "policy -approvals=1 pay", 0, "need 2"),
+        (ANN, "draft save pay/f new", 0, "must approve"),
+        (BO, "approve pay/f", 0, "must approve"),
+    ]);
+    let archive = team.root.get("/v1/snapshot").body;
+    assert_eq!(team.root.send("PUT", "/v1/snapshot", archive).status, 200);
+    assert!(!team.root.get("apps").text().contains('*'));
+    team.play(&[
+        (ANN, "publish pay/f", 1, "has 1 of 2"),
+        // The policy of the app remains.
+        (ROOT, "policy -approvals=0 -all-apps", 0, "Approvals"),
+        (ROOT, "publish new/f one", 0, "release 1"),
+        (ANN, "publish pay/f other", 1, "needs approval"),
+        (ANN, "publish pay/f", 0, "release 3"),
+    ]);
+}
+
+#[test]
+fn an_old_approval_undoes_no_newer_release() {
+    let team = ReviewTeam::start();
+    team.play(&[
+        (ANN, "draft save pay/f larger", 0, "must approve"),
+        (BO, "approve pay/f", 0, "To publish"),
+        (ROOT, "publish -override=down pay/f spare", 0, "release 3"),
+        (ANN, "approvals", 0, "outdated"),
+        (ANN, "publish pay/f larger", 1, "is outdated"),
+        (ANN, "grey set -percent=5 pay/f larger", 1, "is outdated"),
+        (CY, "approve pay/f", 1, "is outdated"),
+    ]);
+    let (address, path) = (
+        format!("{}:8848", team.agent.ip),
+        "/nacos/v1/cs/configs?group=pay&dataId=f&content=larger",
+    );
+    let response = request(&address, "POST", path, &[("accessToken", ANN)], b"", PATIENCE)
+        .expect("a response");
+    assert!(
+        response.status == 400 && response.text().contains("is outdated"),
+        "{}",
+        response.text()
+    );
+    team.play(&[
+        (ANN, "draft save pay/f larger", 0, "must approve"),
+        (ANN, "publish pay/f", 1, "has 0 of 1"),
+        (BO, "approve pay/f", 0, "To publish"),
+        (ANN, "publish pay/f", 0, "release 4"),
+    ]);
 }
 
 #[test]

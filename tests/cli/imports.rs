@@ -94,6 +94,55 @@ fn an_export_of_nacos_keeps_its_types_and_a_harmful_archive_is_refused() {
 }
 
 #[test]
+fn empty_namespaces_and_plain_contents_of_apollo_are_read_as_apollo_serves_them() {
+    let (dir, dev) = dev();
+    publish(&dev, "a/ready", "x");
+    let entries = [
+        (
+            "o/shop/PRO/shop+default+application.properties",
+            r#"[{"key":"a","value":"1","lineNum":1}]"#,
+        ),
+        ("o/shop/PRO/shop+eu+application.properties", "[]"),
+        ("o/shop/PRO/shop+eu+db.yml", ""),
+        ("o/shop/PRO/shop+default+empty.json", ""),
+        // Apollo 1.7 to 1.9 export the content itself.
+        ("o/pay/PRO/pay+default+application.properties", "b=2"),
+        ("o/pay/PRO/pay+eu+list.json", r#"[{"id": 1}]"#),
+    ];
+    let said = done(&dev, "appconfig import", &["-env=PRO", &archive(dir.path(), &entries)]);
+    assert!(
+        said.contains("Published 3 of 3") && said.contains("which namespaces are public"),
+        "{said}"
+    );
+    assert_eq!(dev.get("/v1/appconfig/file/shop/application.properties?variant=eu").status, 404);
+    assert_eq!(content(&dev, "shop/application.properties"), "a=1\n");
+    assert_eq!(content(&dev, "pay/application.properties"), "b=2");
+    assert_eq!(content(&dev, "pay/list.json?variant=eu"), entries[5].1);
+}
+
+#[test]
+fn an_export_of_nacos_shows_no_secret_loses_no_file_and_is_measured_first() {
+    let (dir, dev) = dev();
+    publish(&dev, "a/ready", "x");
+    let secret =
+        archive(dir.path(), &[("DEFAULT_GROUP/cipher-aes-db.properties", "password=hunter2")]);
+    let error = refused(&dev, "appconfig import", &[&secret]);
+    assert!(error.contains("master key") && !error.contains("hunter2"), "{error}");
+
+    let metadata = "metadata:\n- {dataId: .env, group: PAY, type: text}\n";
+    done(
+        &dev,
+        "appconfig import",
+        &[&archive(dir.path(), &[("PAY/.env", "A=1"), (".metadata.yml", metadata)])],
+    );
+    assert_eq!(content(&dev, "PAY/.env"), "A=1");
+
+    let large = archive(dir.path(), &[("PAY/large", &"x".repeat(2 << 20))]);
+    let error = refused(&dev, "appconfig import", &["-dry-run", &large]);
+    assert!(error.contains("PAY/large: it has 2097152 bytes") && error.len() < 1_000, "{error}");
+}
+
+#[test]
 fn an_export_says_that_files_are_left_out_and_a_publication_that_it_assumes_latin1() {
     let (dir, dev) = dev_with_acls("root", &[]);
     publish(&dev, "a/f?token=root", "x");

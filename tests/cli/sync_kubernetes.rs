@@ -22,6 +22,7 @@ fn mistakes_are_explained_without_showing_a_secret() {
     let valid = config("{token: hidden}");
     for (text, args, said) in [
         (config("{token: [hidden}"), "kubernetes://", "line 4 is not valid"),
+        (format!("{valid}#{}", " ".repeat(16 << 20)), "kubernetes://", "it is too large"),
         (program("echo hidden; exit 3"), "kubernetes://", "has failed (exit status: 3)"),
         (program("echo hidden"), "kubernetes://", "has printed none"),
         // The agent stands for a server that is not that of Kubernetes.

@@ -290,3 +290,25 @@ fn teams_and_passwords_work_in_a_secondary_datacenter() {
         refused(run(&far, &ann, "team revoke shop -user=bob"), "does not own");
     }
 }
+
+#[test]
+fn with_approvals_an_owner_cannot_make_the_account_of_the_programs_a_reviewer() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let agent = start(dir.path(), &network, 1, &[]);
+    let ann = create_team(&agent, dir.path(), "shop");
+    put(
+        &agent,
+        "user",
+        &json!({"Name": "app", "Password": "first", "Roles": [{"Name": "shop-app"}]}),
+    );
+    let grant = |token: &str, role: &str| {
+        run(&agent, token, &format!("team grant shop -user=app -role={role}"))
+    };
+    grant(&ann, "publisher").expect("allowed without approvals");
+    grant(&ann, "reader").expect("granted");
+    run(&agent, ROOT, "appconfig policy -approvals=1 -all-apps -namespace=shop").expect("required");
+    for role in ["publisher", "editor"] {
+        refused(grant(&ann, role), "only an administrator");
+    }
+    grant(ROOT, "publisher").expect("allowed for an administrator");
+}

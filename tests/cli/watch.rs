@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use support::appconfig::AppClient;
 use support::process::BackgroundProcess;
 
 use crate::{Muster, dev, eventually, run};
@@ -256,4 +257,66 @@ fn an_agent_runs_the_watches_of_its_configuration() {
     assert!(code == 1 && err.contains("watches[0]: Must define a watch handler"), "{err}");
     dev.put("/v1/kv/o", "z");
     wait_for_lines(&other, 3);
+}
+
+#[test]
+fn each_release_reaches_the_program_with_its_difference_unless_it_is_secret() {
+    let keys = tempfile::tempdir().expect("a directory");
+    let key = keys.path().join("key");
+    assert_eq!(crate::cli(&["appconfig", "key", "create", &key.to_string_lossy()]).0, 0);
+    let (dir, dev) =
+        crate::dev_with_acls("root", &[&format!("-hcl=appconfig {{ master_key_file = {key:?} }}")]);
+    let api = AppClient::of(&dev).with("X-Consul-Token", "root");
+    api.put(
+        "/v1/acl/policy",
+        json!({"Name": "chat", "Rules": r#"appconfig_prefix "shop/" { policy = "read" }
+        appconfig_secret_prefix "" { policy = "read" }"#})
+        .to_string(),
+    );
+    let token = api.put("/v1/acl/token", r#"{"Policies": [{"Name": "chat"}]}"#)["SecretID"].take();
+    let token = format!("-token={}", token.as_str().expect("a secret"));
+    let file = dir.path().join("calls");
+    let (address, script) =
+        (format!("-http-addr={}", dev.address()), format!("cat >>{}", file.display()));
+    api.put("file/shop/older.txt", "x");
+    let _watch = BackgroundProcess::start(&["watch", &address, &token, "-type=appconfig", &script]);
+    let releases = || -> Vec<Value> {
+        lines(&file)
+            .iter()
+            .flat_map(|line| serde_json::from_str::<Vec<Value>>(line).expect("JSON"))
+            .collect()
+    };
+    let mut probes = 0;
+    eventually("the watch has started", || {
+        probes += 1;
+        api.put("file/shop/probe.txt", probes.to_string());
+        releases().pop().ok_or_else(String::new)
+    });
+    for (path, content) in [
+        ("shop/db.yml", "pool: 1\n"),
+        ("shop/db.yml?comment=sale", "pool: 2\n"),
+        ("pay/db.yml", "pool: 3\n"),
+        ("shop/login.yml?secret", "password: hunter2\n"),
+    ] {
+        api.put(&format!("file/{path}"), content);
+    }
+    api.ok("DELETE", "file/shop/login.yml", "");
+    let found = eventually("four releases", || {
+        let mut all = releases();
+        all.retain(|release| release["Name"] != "probe.txt");
+        if all.len() == 4 { Ok(all) } else { Err(format!("{all:?}")) }
+    });
+    assert_eq!((&found[1]["Comment"], &found[1]["Release"]), (&json!("sale"), &json!(2)));
+    assert!(found[1]["Author"].as_str().is_some_and(|author| !author.is_empty()));
+    assert!(
+        found[1]["Difference"].as_str().is_some_and(|it| it.contains("-pool: 1\n+pool: 2")),
+        "{found:?}"
+    );
+    assert_eq!(
+        [&found[2]["NoDifference"], &found[3]["NoDifference"], &found[3]["Kind"]],
+        ["secret", "secret", "delete"]
+    );
+    let newest = now(&dev, &["-token=root", "-type=appconfig", "-app=shop", "-name=login.yml"]);
+    assert_eq!(newest[0]["Release"], 2);
+    assert!(!format!("{found:?}{newest}").contains("hunter2"));
 }

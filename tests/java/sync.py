@@ -1,10 +1,11 @@
-"""`muster sync services` with the real servers of Eureka and Nacos, and their stock clients."""
+"""`muster sync services` and `muster migrate` with the real servers of Eureka and Nacos, and their stock clients."""
 
-import os
-from base64 import b64encode
+import subprocess
+from typing import Any
 
-from jvm import ADDRESS, PORTS, ClientJvm, JavaObject, Jvm, java_environment, wait_for_start
-from support import Machine, Program, call, eventually
+from jvm import ADDRESS, PORTS, ClientJvm, JavaObject, Jvm, wait_for_start
+from nacos_server import NacosServer
+from support import NETWORK, AgentProgram, Machine, Program, call, eventually
 from sync_scenarios import SyncScenarios
 
 JSON = {"Accept": "application/json"}
@@ -88,6 +89,15 @@ class EurekaSyncScenarios(SyncScenarios):
         print(f"        {len(results)} calls")
         self.running = running
 
+    def test_an_export_keeps_the_names_and_urls_that_callers_use(self) -> None:
+        wanted = {"hostName": "pay.example.com", "vipAddress": "pay-vip", "healthCheckUrl": "http://pay.example.com/health"}
+        wanted["securePort"] = {"$": 8443, "@enabled": "true"}
+        instance = {"instanceId": "pay", "app": "PAY", "ipAddr": "10.0.0.9", "status": "UP", "dataCenterInfo": {"name": "MyOwn"}}
+        call(f"{self.agent.ip}:8761", "POST", "/eureka/apps/PAY", {"instance": instance | wanted}, {"Content-Type": "application/json"})
+        read = lambda: call(EUREKA, "GET", "/eureka/vips/pay-vip", headers=JSON)["applications"]["application"]
+        (copy,) = eventually("the copy has the virtual address", read)[0]["instance"]
+        assert {key: copy.get(key) for key in wanted} == wanted, copy
+
     def test_restart_of_eureka_removes_nothing_and_brings_the_exports_back(self) -> None:
         self.register(1)
         for application in self.running.values():
@@ -104,39 +114,15 @@ class NacosSyncScenarios(SyncScenarios):
     """The server asks for logins. The sync serves its namespace `dev`."""
 
     def __init__(self, machine: Machine) -> None:
-        settings = {
-            "standalone": "true",
-            "home": machine.folder / "nacos",
-            "inetutils.ip-address": ADDRESS,
-            "core.auth.enabled": "true",
-            "core.auth.server.identity.key": "test",
-            "core.auth.server.identity.value": "test",
-            "core.auth.plugin.nacos.token.secret.key": b64encode(os.urandom(48)).decode(),
-        }
-        options = [f"-Dnacos.{key}={value}" for key, value in settings.items()]
-        # On a busy machine, its database needs more than the default time to start.
-        options += ["-Ddb.pool.config.connectionTimeout=120000", f"-Dderby.system.home={machine.folder}"]
-        options += [f"--add-opens=java.base/java.{it}=ALL-UNNAMED" for it in ("lang", "lang.reflect", "util")]
-        jar = ["-jar", os.environ["MUSTER_TEST_NACOS"], f"--server.tomcat.basedir={machine.folder}"]
-        server = Program(machine, "nacos", ["java", "-Xmx768m", *options, *jar], java_environment(machine))
-        self.server = f"{ADDRESS}:8848"
-        wait_for_start(server, lambda: is_open(self.server, "/nacos/v1/console/health/readiness"))
-        call(self.server, "POST", "/nacos/v1/auth/users/admin?password=hunter2")
-        login = "/nacos/v1/auth/login?username=nacos&password=hunter2"
-        self.token = eventually("Nacos knows its user", lambda: call(self.server, "POST", login))["accessToken"]
-        address = f"nacos://nacos:hunter2@{self.server}"
-        super().__init__(machine, ["-nacos-port=18848"], ["-from-namespace=dev", address])
-
-    def hosts(self, service: str) -> list[dict]:
-        query = f"namespaceId=dev&serviceName={service}&healthyOnly=true&accessToken={self.token}"
-        return call(self.server, "GET", f"/nacos/v1/ns/instance/list?{query}")["hosts"]
+        self.server = NacosServer(machine)
+        super().__init__(machine, ["-nacos-port=18848"], ["-from-namespace=dev", self.server.url])
 
     def callable_there(self) -> list[tuple[int, float, str]]:
-        return sorted((it["port"], it["weight"], it["metadata"]["zone"]) for it in self.hosts("web"))
+        return sorted((it["port"], it["weight"], it["metadata"]["zone"]) for it in self.server.hosts("dev", "web"))
 
     def test_stock_clients_on_both_sides_find_each_other(self) -> None:
         jvm = ClientJvm(self.machine, "nacos2", "NacosClient")
-        old = jvm.new(f"serverAddr={self.server}\nnamespace=dev\nusername=nacos\npassword=hunter2")
+        old = jvm.new(f"serverAddr={self.server.address}\nnamespace=dev\nusername=nacos\npassword=hunter2")
         new = jvm.new(f"serverAddr={self.agent.ip}:18848")
         clients: list[JavaObject] = [old, new]
         for port, client in enumerate(clients, 1):
@@ -152,13 +138,54 @@ class NacosSyncScenarios(SyncScenarios):
     def test_groups_clusters_fractions_and_dotted_keys_arrive_on_both_sides(self) -> None:
         here = f"{self.agent.ip}:18848"
         fields = "serviceName=G@@rpc&ip=10.0.0.1&weight=0.25&clusterName=east&metadata=a.b%3D1"
-        call(self.server, "POST", f"/nacos/v1/ns/instance?{fields}&port=1&namespaceId=dev&accessToken={self.token}")
+        self.server.instance("POST", "dev", "G@@rpc", 1, weight=0.25, clusterName="east", metadata="a.b=1")
         call(here, "POST", f"/nacos/v1/ns/instance?{fields}&port=2")
         wanted = [(port, 0.25, "east", "1") for port in (1, 2)]
         for read in (
-            lambda: self.hosts("G@@rpc"),
+            lambda: self.server.hosts("dev", "G@@rpc"),
             lambda: call(here, "GET", "/nacos/v1/ns/instance/list?serviceName=G@@rpc")["hosts"],
         ):
             found = lambda: [(it["port"], it["weight"], it["clusterName"], it["metadata"]["a.b"]) for it in read()]
             eventually("both instances", lambda: sorted(found()) == wanted)
         assert "hunter2" not in self.sync.log.read_text()
+
+    def test_migrate_copies_all_pages_of_all_namespaces_and_follows(self) -> None:
+        nacos, agent = self.server, AgentProgram(self.machine, "target", f"{NETWORK}.2", ["-server", "-bootstrap"])
+        address = f"{agent.ip}:8500"
+        # A page has 50 files, or 500 services or instances.
+        for namespace in ("red", "blue"):
+            nacos.add_namespace(namespace)
+        for number in range(60):
+            nacos.file("POST", "red", f"{number}.yml", content=f"a: {number}", type="yaml", desc="stock")
+        nacos.file("POST", "", "public.txt", content="商")
+        for number in range(1, 511):
+            nacos.instance("POST", "blue", f"service-{number}", 1, ephemeral="false")
+            nacos.instance("POST", "red", "G@@db", number, ephemeral="false", enabled=str(number > 1).lower())
+
+        def read(path: str) -> Any:
+            return call(address, "GET", f"/v1/{path}")
+
+        def run(*words: str) -> None:
+            done = subprocess.run([self.command[0], *words], env={"MUSTER_HTTP_ADDR": address}, capture_output=True, text=True)
+            assert done.returncode == 0, done
+
+        run("migrate", f"-from={nacos.url}")
+        assert len(read("appconfig/files/G?ns=red")) == 60
+        file = read("appconfig/file/G/59.yml?ns=red&meta")
+        assert (file["Format"], file["Description"]) == ("yaml", "stock"), file
+        assert read("appconfig/file/G/public.txt?meta")["Release"] == 1
+        assert len(read("catalog/services?ns=blue")) == 510
+        (name,) = read("catalog/services?ns=red")
+        assert len(read(f"catalog/service/{name}?ns=red")) == 510
+        run("migrate", "-compare", f"-from={nacos.url}")
+
+        command = [self.command[0], "migrate", "-follow", "-from-nacos-namespace=red", f"-from={nacos.url}"]
+        follower = Program(self.machine, "follower", command, {"MUSTER_HTTP_ADDR": address})
+        nacos.file("POST", "red", "0.yml", content="a: new", type="yaml")
+        nacos.file("DELETE", "red", "1.yml")
+        eventually("the change", lambda: read("appconfig/file/G/0.yml?ns=red&meta")["Release"] == 2)
+        eventually("the deletion", lambda: len(read("appconfig/files/G?ns=red")) == 59)
+        follower.kill()
+
+        run("sync", "services", "-once", "-import=*", "-from-namespace=blue", nacos.url)
+        assert sum(name.startswith("service-") for name in read("catalog/services")) == 510

@@ -9,7 +9,9 @@ import os
 import shutil
 import signal
 import subprocess
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kube_cluster import ApiServer, services_path, slices_path, start_etcd
@@ -117,8 +119,53 @@ class KubernetesSyncScenarios:
         eventually("the status names the address", lambda: "db.example.com" in self.status())
         self.deregister("DB_Old", "db.example.com")
         self.deregister("DB_Old", "10.9.2.1")
-        eventually("the Service is gone", lambda: not self.has_service("db-old"), patience=10)
+        self.expect_endpoints("db-old", "")
         self.wait_until_well()
+
+    def test_a_service_keeps_its_address_and_edits_while_its_only_instance_restarts(self):
+        self.register("db-one", "10.9.4.1", 5432)
+        self.expect_endpoints("db-one", "10.9.4.1:5432")
+        path = f"{services_path(HOME)}/db-one"
+        ports = [{**self.api.call("GET", path)["spec"]["ports"][0], "port": 15432}]
+        edited = self.api.call("PATCH", path, {"metadata": {"labels": {"team": "x"}}, "spec": {"ports": ports}})
+        self.deregister("db-one", "10.9.4.1")
+        self.expect_endpoints("db-one", "")
+        self.register("db-one", "10.9.4.1", 5433)
+        self.expect_endpoints("db-one", "10.9.4.1:5433")
+        assert self.api.call("GET", path) == edited
+        self.deregister("db-one", "10.9.4.1")
+
+    def test_a_service_moves_into_kubernetes_and_every_look_finds_an_endpoint(self):
+        machine, pod = "10.9.5.1:8080", "10.1.5.1:8080"
+        self.register("db-moving", "10.9.5.1", 8080)
+        self.expect_endpoints("db-moving", machine)
+        path, looks, is_done = f"{services_path(HOME)}/db-moving", [], threading.Event()
+
+        def look():
+            while not is_done.wait(0.02):
+                looks.append((self.endpoints("db-moving"), self.instances("db-moving")))
+
+        def expect_to_stay(wanted):
+            eventually(f"both sides have {wanted}", lambda: same(looks[-1], (wanted, wanted)))
+            start = len(looks)
+            time.sleep(4)
+            same(set(looks[start:]), {(wanted, wanted)})
+
+        service = self.api.call("GET", path)
+        with ThreadPoolExecutor() as pool:
+            callers = pool.submit(look)
+            try:
+                self.add_pod(HOME, "db-moving", "10.1.5.1", "a")
+                self.api.call("PATCH", path, {"spec": {"selector": {"app": "db-moving"}}})
+                eventually("a first look", lambda: looks)
+                expect_to_stay(f"{pod} {machine}")
+                self.deregister("db-moving", "10.9.5.1")
+                expect_to_stay(pod)
+            finally:
+                is_done.set()
+            callers.result()
+        assert all(inside and outside for inside, outside in looks), looks
+        assert self.api.call("GET", path)["spec"]["clusterIP"] == service["spec"]["clusterIP"]
 
     def test_a_service_of_kubernetes_gets_copies_only_if_it_accepts_them_and_none_returns(self):
         self.register("web", "10.9.3.1", 80)
@@ -182,11 +229,12 @@ class KubernetesSyncScenarios:
         self.wait_for_a_change_to_arrive()
         assert self.writes() == before
 
-    def test_a_sync_without_its_role_removes_nothing(self):
+    def test_a_namespace_without_a_role_loses_no_copy_and_stops_no_other(self):
         before, path = self.writes(), "/apis/rbac.authorization.k8s.io/v1/namespaces/blog/rolebindings/shop:muster-sync"
         subjects = self.api.call("GET", path)["subjects"]
         self.api.call("PATCH", path, {"subjects": []})
-        eventually("the status says why", lambda: "forbidden" in self.status())
+        eventually("the status says why", lambda: "forbidden" in self.status() and "incomplete" in self.status())
+        self.expect_a_change()
         self.api.call("PATCH", path, {"subjects": subjects})
         self.wait_for_a_change_to_arrive()
         assert self.writes() == before
@@ -201,6 +249,15 @@ class KubernetesSyncScenarios:
         self.wait_for_a_change_to_arrive()
         assert time.monotonic() - start < 20, time.monotonic() - start
         assert self.writes() == before
+
+    def test_a_new_token_in_the_kubeconfig_is_used(self):
+        accounts = f"/api/v1/namespaces/{HOME}/serviceaccounts"
+        account = self.api.call("DELETE", f"{accounts}/muster-sync")
+        metadata = {key: account["metadata"][key] for key in ("name", "labels", "annotations")}
+        self.api.call("POST", accounts, {"metadata": metadata})
+        eventually("the old token is refused", lambda: "Unauthorized" in self.status(), patience=90)
+        self.api.kubeconfig("sync", self.api.call("POST", f"{accounts}/muster-sync/token", {"spec": {}})["status"]["token"], HOME)
+        self.wait_for_a_change_to_arrive()
 
     def test_external_addresses_replace_those_of_pods(self):
         self.add_service(HOME, "ports", app="web", type="NodePort")
@@ -232,7 +289,8 @@ class KubernetesSyncScenarios:
         assert "db" in self.run(*flags, "-cleanup", "-dry-run", kubeconfig=self.kubeconfig)
         assert self.writes() == before
         self.run(*flags, "-cleanup", kubeconfig=self.kubeconfig)
-        assert not self.has_service("db") and not self.slices("db")
+        assert not self.has_service("db") and not self.slices("db") and not self.has_service("db-old")
+        assert self.endpoints("db-moving") == "10.1.5.1:8080"
         assert self.has_service("web") and self.endpoints("web") == "10.1.0.1:8080 10.1.0.3:8080!"
         assert sorted(self.muster.get("/v1/catalog/services")) == ["cache", "consul", "db", "web"]
 
@@ -267,12 +325,15 @@ class KubernetesSyncScenarios:
         eventually("the sync has no problem", lambda: self.muster.get("/v1/health/service/muster-sync?passing"))
 
     def wait_for_a_change_to_arrive(self):
+        self.expect_a_change()
+        self.wait_until_well()
+
+    def expect_a_change(self):
         """Shows that a sync has read both sides and acts. It changes only the service `probe`, which `writes` ignores."""
         self.api.open("DELETE", f"{services_path(HOME)}/probe")
         port = time.monotonic_ns() % 60_000 + 1
         self.add_service(HOME, "probe", {"port": str(port)}, app="web")
         self.expect("probe", f"10.1.0.1:{port}")
-        self.wait_until_well()
 
     def requests(self):
         """Returns the verb and the resource of each request of the sync's account."""

@@ -6,6 +6,8 @@ import os
 import ssl
 import subprocess
 import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
 from typing import Any
 
 from support import NETWORK, PATIENCE, Machine, Program, call, eventually, request
@@ -163,6 +165,47 @@ class VaultTemplateScenarios:
             assert done.stdout == "second-hunter", done
         assert "certificate" in self.run(*command, **common).stderr
         assert "set vault.address or VAULT_ADDR" in self.run(*command).stderr
+
+    def render(self, source: str, *flags: str, vault: str = VAULT) -> subprocess.CompletedProcess[str]:
+        """Renders a template where no agent listens."""
+        (self.folder / "b.tpl").write_text(source)
+        command = [os.environ["MUSTER_BINARY"], "template", "render", f"-http-addr={IP}:1", *flags, "b.tpl"]
+        return self.run(*command, VAULT_ADDR=f"http://{vault}", VAULT_TOKEN=self.token())
+
+    def test_templates_print_numbers_as_vault_has_them_and_need_no_agent(self) -> None:
+        self.write("one/numbers", port=5432, f=2500000.5)
+        source = '{{ with (secret "one/numbers").Data }}{{ printf "db:%s %q" .port .port }} {{ .f }} {{ eq .port "5432" }}'
+        done = self.render(source + " {{ toJSON . }}{{ end }}")
+        assert done.stdout == 'db:5432 "5432" 2500000.5 true {"f":2500000.5,"port":5432}', done
+
+    def test_template_render_shows_the_cause_of_a_mistake_if_it_prints_secrets(self) -> None:
+        done = self.render('{{ with secret "one/app" }}{{ .data.password }}{{ end }}', "-dry")
+        assert done.returncode == 1 and "data" in done.stderr and "hidden" not in done.stderr, done
+
+    def test_template_render_waits_for_a_vault_that_asks_for_patience(self) -> None:
+        refusals = [412, 429, 500, 502, 503]
+
+        class Standby(BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                status, body = request(VAULT, "GET", self.path, headers={"X-Vault-Token": self.headers["X-Vault-Token"]})
+                self.send_response(refusals.pop(0) if refusals and self.path == "/v1/one/app" else status)
+                self.end_headers()
+                self.wfile.write(json.dumps(body).encode())
+
+            def log_message(self, *_: Any) -> None:
+                pass
+
+        with ThreadingHTTPServer((IP, 8211), Standby) as standby:
+            Thread(target=standby.serve_forever, daemon=True).start()
+            done = self.render('{{ (secret "one/app").Data.id }}', "-wait=30s", vault=f"{IP}:8211")
+            standby.shutdown()
+        assert done.stdout == "12345678901" and not refusals, done
+
+    def test_templates_fail_when_their_token_ends_before_their_lease(self) -> None:
+        token = self.write("auth/token/create", policies=["app"], ttl="3s", explicit_max_ttl="7s")["auth"]["client_token"]
+        self.load({"ending": USER.replace("app", "long")}, token=token)
+        self.expect("ending")
+        self.expect("ending", "failed", "permission denied")
 
     def test_templates_renew_token_and_lease_and_replace_a_user_before_it_ends(self) -> None:
         token = self.token(ttl=f"{LEASE}s")

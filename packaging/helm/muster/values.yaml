@@ -67,7 +67,7 @@ sync:
   mergeNamespaces: false
   # Import the addresses of load balancers and node ports instead of those of the pods.
   externalAddresses: false
-  # Address of a Muster that runs elsewhere. Default: the servers of this release.
+  # Addresses of a Muster that runs elsewhere, separated by commas. Default: the servers of this release.
   httpAddr: ""
   # Name of the sync. It is needed with httpAddr, and must differ between Kubernetes clusters.
   name: ""
@@ -75,6 +75,8 @@ sync:
   tokenSecretName: ""
   # Secret with ca.crt, for an httpAddr with HTTPS.
   caSecretName: ""
+  # Name in the certificate of httpAddr, if that is another than its host: server.<datacenter>.consul.
+  tlsServerName: ""
   # One pod works, and the others wait to take over.
   replicas: 2
   resources:

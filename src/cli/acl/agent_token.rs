@@ -2,7 +2,7 @@
 
 use serde_json::{Map, json};
 
-use super::super::client::{self, Agent};
+use super::super::client::{self, BlockingClient};
 use super::{Command, CommandResult, body, out, text_argument};
 use crate::console::flags::ParsedArgs;
 
@@ -47,7 +47,7 @@ fn set(given: &ParsedArgs) -> CommandResult {
     };
     let token = text_argument(token)?;
     let fields = Map::from_iter([("Token".to_owned(), json!(token.trim()))]);
-    Agent::new(given)?.put(&client::path("/v1/agent/token", name), &[], body(fields))?;
+    BlockingClient::new(given)?.put(&client::path("/v1/agent/token", name), &[], body(fields))?;
     out::line(format!("ACL token \"{kind}\" set successfully"));
     Ok(())
 }

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::super::client::{self, Agent, parse};
+use super::super::client::{self, BlockingClient, parse};
 use super::{
     Command, CommandResult, Failure, OUTPUT, OutputFormat, body, document_argument, no_arguments,
     out, print_list, required, set_texts, show, text_argument,
@@ -61,7 +61,7 @@ Binding rules say what the tokens may do.
         client: true,
         run: |given| {
             let output = OutputFormat::new(given)?;
-            output.print(&chosen(&Agent::new(given)?, given)?, text)
+            output.print(&chosen(&BlockingClient::new(given)?, given)?, text)
         },
     },
     Command {
@@ -81,7 +81,7 @@ Binding rules say what the tokens may do.
         run: |given| {
             no_arguments(given)?;
             let name = required(given, "name")?;
-            Agent::new(given)?.ok(Method::DELETE, &client::path(ONE, name), &[], None)?;
+            BlockingClient::new(given)?.ok(Method::DELETE, &client::path(ONE, name), &[], None)?;
             out::line(format!("Auth method \"{name}\" deleted successfully"));
             Ok(())
         },
@@ -146,7 +146,7 @@ fn text(method: &AuthMethod, meta: bool) -> String {
 }
 
 /// Reads the auth method that `-name` selects. Returns the agent's JSON.
-fn chosen(agent: &Agent, given: &ParsedArgs) -> Result<Vec<u8>, Failure> {
+fn chosen(agent: &BlockingClient, given: &ParsedArgs) -> Result<Vec<u8>, Failure> {
     let path = client::path(ONE, required(given, "name")?);
     let answer = agent.ok(Method::GET, &path, &[], None);
     answer.map_err(|error| format!("cannot read the auth method: {error}").into())
@@ -194,12 +194,12 @@ fn create(given: &ParsedArgs) -> CommandResult {
     required(given, "name")?;
     let mut method = Map::new();
     set(&mut method, given)?;
-    output.print(&Agent::new(given)?.put(ONE, &[], body(method))?, text)
+    output.print(&BlockingClient::new(given)?.put(ONE, &[], body(method))?, text)
 }
 
 fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut method: Map<String, Value> = parse(&chosen(&agent, given)?)?;
     if given.is("no-merge") {
         // Keep the type as well as the name, because the type of an auth method cannot be changed.

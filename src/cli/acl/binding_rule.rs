@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::super::client::{Agent, parse};
+use super::super::client::{BlockingClient, parse};
 use super::object::BINDING_RULE;
 use super::{
     Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, pair, print_list,
@@ -55,7 +55,9 @@ pub(super) const COMMANDS: [Command; 5] = [
         client: true,
         run: |given| {
             let output = OutputFormat::new(given)?;
-            output.print(&chosen(&Agent::new(given)?, given)?, |rule, meta| text(rule, true, meta))
+            output.print(&chosen(&BlockingClient::new(given)?, given)?, |rule, meta| {
+                text(rule, true, meta)
+            })
         },
     },
     Command {
@@ -74,7 +76,7 @@ pub(super) const COMMANDS: [Command; 5] = [
         client: true,
         run: |given| {
             no_arguments(given)?;
-            let agent = Agent::new(given)?;
+            let agent = BlockingClient::new(given)?;
             let id = BINDING_RULE.whole_id(&agent, required(given, "id")?)?;
             BINDING_RULE.delete(&agent, &id)
         },
@@ -130,7 +132,7 @@ fn text(rule: &BindingRule, with_id: bool, meta: bool) -> String {
 }
 
 /// Reads the binding rule that `-id` selects. Returns the agent's JSON.
-fn chosen(agent: &Agent, given: &ParsedArgs) -> Result<Vec<u8>, Failure> {
+fn chosen(agent: &BlockingClient, given: &ParsedArgs) -> Result<Vec<u8>, Failure> {
     let id = BINDING_RULE.whole_id(agent, required(given, "id")?)?;
     BINDING_RULE.read(agent, &BINDING_RULE.path(&id))
 }
@@ -163,13 +165,13 @@ fn create(given: &ParsedArgs) -> CommandResult {
     rule.insert("AuthMethod".to_owned(), required(given, "method")?.into());
     required(given, "bind-name")?;
     set(&mut rule, given)?;
-    let answer = Agent::new(given)?.put(BINDING_RULE.one, &[], body(rule))?;
+    let answer = BlockingClient::new(given)?.put(BINDING_RULE.one, &[], body(rule))?;
     output.print(&answer, |rule, meta| text(rule, true, meta))
 }
 
 fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut rule: Map<String, Value> = parse(&chosen(&agent, given)?)?;
     if given.is("no-merge") {
         required(given, "bind-name")?;

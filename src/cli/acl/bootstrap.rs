@@ -2,7 +2,7 @@
 
 use serde_json::{Map, json};
 
-use super::super::client::Agent;
+use super::super::client::BlockingClient;
 use super::{Command, CommandResult, OUTPUT, OutputFormat, body, file_text, show};
 use crate::console::flags::ParsedArgs;
 
@@ -26,6 +26,6 @@ fn bootstrap(given: &ParsedArgs) -> CommandResult {
         return Err("Too many arguments (expected 1): the file with the secret".into());
     }
     let output = OutputFormat::new(&flags)?;
-    let answer = Agent::new(given)?.put("/v1/acl/bootstrap", &[], body(fields))?;
+    let answer = BlockingClient::new(given)?.put("/v1/acl/bootstrap", &[], body(fields))?;
     output.print(&answer, show::token)
 }

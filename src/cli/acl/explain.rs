@@ -9,7 +9,7 @@ use model::text::duration::quote;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::super::client::{Agent, parse};
+use super::super::client::{BlockingClient, parse};
 use super::super::session::wants_json;
 use super::object::TOKEN;
 use super::show::{FieldLines, Permissions, Policy, Token};
@@ -103,7 +103,7 @@ impl AccessQuestion {
 fn explain(given: &ParsedArgs) -> CommandResult {
     let mut question = AccessQuestion::parse(&given.rest)?;
     let json = wants_json(given)?;
-    let mut agent = Agent::new(given)?;
+    let mut agent = BlockingClient::new(given)?;
     if let Some(namespace) = agent.namespace().filter(|_| question.resource.is_namespaced()) {
         let namespace = namespace.to_ascii_lowercase();
         model::namespace::check_name(&namespace)?;
@@ -132,7 +132,7 @@ fn explain(given: &ParsedArgs) -> CommandResult {
 
 /// Returns the datacenter in which the permission is checked: the one of the request, else the one
 /// of the agent.
-fn datacenter(agent: &Agent, given: &ParsedArgs) -> Result<String, Failure> {
+fn datacenter(agent: &BlockingClient, given: &ParsedArgs) -> Result<String, Failure> {
     if let Some(datacenter) = given.get("datacenter").filter(|name| !name.is_empty()) {
         return Ok(datacenter.to_owned());
     }

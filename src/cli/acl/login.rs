@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::super::client::{Agent, parse};
+use super::super::client::{BlockingClient, parse};
 use super::oidc::{LISTEN_DEFAULT, LoginPage};
 use super::{Command, CommandResult, Failure, body, file_text, no_arguments, password, required};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
@@ -97,7 +97,7 @@ fn login(given: &ParsedArgs) -> CommandResult {
     if !meta.is_empty() {
         fields.insert("Meta".to_owned(), Value::Object(meta));
     }
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     write_secret(sink, || {
         let answer = agent.ok(Method::POST, "/v1/acl/login", &[], body(fields))?;
         Ok(parse::<NewToken>(&answer)?.secret)
@@ -110,7 +110,7 @@ fn login_with_password(given: &ParsedArgs) -> CommandResult {
         return Err(format!("-{other} cannot be used with -user").into());
     }
     let (name, sink) = (required(given, "user")?, Path::new(required(given, "token-sink-file")?));
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let login = json!({ "Name": name, "Password": password::read(given, false)? }).to_string();
     write_secret(sink, || {
         let answer = agent.ok(Method::POST, "/v1/acl/login/password", &[], Some(login.into()))?;
@@ -125,7 +125,7 @@ fn login_with_browser(given: &ParsedArgs, method: &str) -> CommandResult {
     let sink = Path::new(required(given, "token-sink-file")?);
     let meta = meta(given.list("meta"))?;
     let address = given.get("oidc-callback-listen-addr").unwrap_or(LISTEN_DEFAULT);
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let page = LoginPage::request(&agent, address, method, meta)?;
     let (mut browser, callback) = page.wait(&agent)?;
     let done = write_secret(sink, || {
@@ -138,7 +138,7 @@ fn login_with_browser(given: &ParsedArgs, method: &str) -> CommandResult {
 
 fn logout(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    Agent::new(given)?.ok(Method::POST, "/v1/acl/logout", &[], Some(Vec::new()))?;
+    BlockingClient::new(given)?.ok(Method::POST, "/v1/acl/logout", &[], Some(Vec::new()))?;
     Ok(())
 }
 

@@ -39,7 +39,7 @@ use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use super::client::{Agent, parse};
+use super::client::{BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};
 use super::kv::value_argument;
@@ -102,7 +102,7 @@ fn print_list<T: DeserializeOwned>(
     show: fn(&T, bool) -> String,
 ) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let answer = Agent::new(given)?.ok(Method::GET, path, query, None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, path, query, None)?;
     output.print(&answer, |all: &Vec<T>, meta| {
         let all: Vec<String> = all.iter().map(|one| show(one, meta)).collect();
         all.join(between)

@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::{Map, Value};
 
-use super::super::client::{self, Agent, parse};
+use super::super::client::{self, BlockingClient, parse};
 use super::super::{CommandResult, Failure};
 use super::{body, required};
 use crate::console::flags::ParsedArgs;
@@ -71,7 +71,11 @@ pub(super) static BINDING_RULE: ObjectKind = ObjectKind {
 
 impl ObjectKind {
     /// Returns the complete id of the object whose id begins with `beginning`.
-    pub(super) fn whole_id(&self, agent: &Agent, beginning: &str) -> Result<String, Failure> {
+    pub(super) fn whole_id(
+        &self,
+        agent: &BlockingClient,
+        beginning: &str,
+    ) -> Result<String, Failure> {
         if let Some((_, id)) = self.builtin.filter(|(name, _)| *name == beginning) {
             return Ok(id.to_owned());
         }
@@ -103,7 +107,11 @@ impl ObjectKind {
     }
 
     /// Reads the object that `-id` or `-name` selects. Returns the agent's JSON.
-    pub(super) fn chosen(&self, agent: &Agent, given: &ParsedArgs) -> Result<Vec<u8>, Failure> {
+    pub(super) fn chosen(
+        &self,
+        agent: &BlockingClient,
+        given: &ParsedArgs,
+    ) -> Result<Vec<u8>, Failure> {
         let path = match (given.get("id"), given.get("name")) {
             (Some(id), _) if !id.is_empty() => self.path(&self.whole_id(agent, id)?),
             (_, Some(name)) if !name.is_empty() => {
@@ -115,7 +123,7 @@ impl ObjectKind {
     }
 
     /// Reads an object. Returns the agent's JSON.
-    pub(super) fn read(&self, agent: &Agent, path: &str) -> Result<Vec<u8>, Failure> {
+    pub(super) fn read(&self, agent: &BlockingClient, path: &str) -> Result<Vec<u8>, Failure> {
         let answer = agent.ok(Method::GET, path, &[], None);
         answer.map_err(|error| format!("cannot read the {}: {error}", self.word).into())
     }
@@ -123,7 +131,7 @@ impl ObjectKind {
     /// Writes a changed object back. Returns the agent's JSON.
     pub(super) fn write(
         &self,
-        agent: &Agent,
+        agent: &BlockingClient,
         object: Map<String, Value>,
     ) -> Result<Vec<u8>, Failure> {
         let path = self.path(object.get(self.id).and_then(Value::as_str).unwrap_or_default());
@@ -131,7 +139,11 @@ impl ObjectKind {
     }
 
     /// Deletes the object that `-id` or `-name` selects.
-    pub(super) fn delete_chosen(&self, agent: &Agent, given: &ParsedArgs) -> CommandResult {
+    pub(super) fn delete_chosen(
+        &self,
+        agent: &BlockingClient,
+        given: &ParsedArgs,
+    ) -> CommandResult {
         match given.get("id").filter(|id| !id.is_empty()) {
             Some(id) => self.delete(agent, &self.whole_id(agent, id)?),
             None => {
@@ -142,7 +154,7 @@ impl ObjectKind {
     }
 
     /// Deletes the object with this id.
-    pub(super) fn delete(&self, agent: &Agent, id: &str) -> CommandResult {
+    pub(super) fn delete(&self, agent: &BlockingClient, id: &str) -> CommandResult {
         agent.ok(Method::DELETE, &self.path(id), &[], None)?;
         out::line(format!("{} \"{id}\" deleted successfully", self.title));
         Ok(())

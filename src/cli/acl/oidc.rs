@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use super::super::client::{Agent, parse};
+use super::super::client::{BlockingClient, parse};
 use super::{Failure, body, out};
 
 /// Where to wait for the browser, as in Consul.
@@ -49,7 +49,7 @@ struct LoginUrl {
 impl LoginPage {
     /// Begins a login. `address` is where to wait for the browser, and `meta` describes the token.
     pub(super) fn request(
-        agent: &Agent,
+        agent: &BlockingClient,
         address: &str,
         method: &str,
         meta: Map<String, Value>,
@@ -80,7 +80,7 @@ impl LoginPage {
     /// request that completes the login.
     pub(super) fn wait(
         mut self,
-        agent: &Agent,
+        agent: &BlockingClient,
     ) -> Result<(BrowserConnection, Map<String, Value>), Failure> {
         // Print this to stderr, because the token may be printed to stdout.
         let url = format!("    {}", self.url);
@@ -149,7 +149,7 @@ impl BrowserConnection {
     }
 
     /// Tells the user whether the login has succeeded.
-    pub(super) fn show_result(&mut self, agent: &Agent, is_done: bool) {
+    pub(super) fn show_result(&mut self, agent: &BlockingClient, is_done: bool) {
         let text = match is_done {
             true => "You are logged in. You can close this page.",
             false => "The login has failed. The command muster login says why.",

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::super::Failure;
-use super::super::client::Agent;
+use super::super::client::BlockingClient;
 use super::object::{ObjectKind, POLICY, ROLE};
 use super::templates;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
@@ -46,7 +46,7 @@ pub(super) type PermissionLists = Vec<(&'static str, Vec<Value>)>;
 /// Returns the permissions that the flags describe, without empty lists. `prefix` is the beginning
 /// of the names of the flags, such as `append-`.
 pub(super) fn from_flags(
-    agent: &Agent,
+    agent: &BlockingClient,
     given: &ParsedArgs,
     prefix: &str,
 ) -> Result<PermissionLists, Failure> {

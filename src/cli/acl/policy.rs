@@ -3,7 +3,7 @@
 use model::acl::PolicyRules;
 use serde_json::{Map, Value, json};
 
-use super::super::client::{Agent, parse};
+use super::super::client::{BlockingClient, parse};
 use super::object::POLICY;
 use super::{
     Command, CommandResult, Failure, OUTPUT, OutputFormat, body, document_argument, no_arguments,
@@ -64,7 +64,7 @@ Select the policy by -id, and give -name to rename it. Without -id, -name select
         client: true,
         run: |given| {
             no_arguments(given)?;
-            POLICY.delete_chosen(&Agent::new(given)?, given)
+            POLICY.delete_chosen(&BlockingClient::new(given)?, given)
         },
     },
     Command {
@@ -78,7 +78,11 @@ Select the policy by -id, and give -name to rename it. Without -id, -name select
 ];
 
 /// Copies the flags to the fields of a policy.
-fn set(agent: &Agent, policy: &mut Map<String, Value>, given: &ParsedArgs) -> Result<(), Failure> {
+fn set(
+    agent: &BlockingClient,
+    policy: &mut Map<String, Value>,
+    given: &ParsedArgs,
+) -> Result<(), Failure> {
     set_texts(policy, given, &[("name", "Name"), ("description", "Description")]);
     if let Some(rules) = given.get("rules") {
         policy.insert("Rules".to_owned(), json!(document_argument("rules", rules)?));
@@ -94,7 +98,7 @@ fn set(agent: &Agent, policy: &mut Map<String, Value>, given: &ParsedArgs) -> Re
 fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     required(given, "name")?;
-    let (agent, mut policy) = (Agent::new(given)?, Map::new());
+    let (agent, mut policy) = (BlockingClient::new(given)?, Map::new());
     set(&agent, &mut policy, given)?;
     let answer = agent.put(POLICY.one, &[], body(policy))?;
     print_written(output, &answer)
@@ -113,12 +117,12 @@ fn print_written(output: OutputFormat, answer: &[u8]) -> CommandResult {
 
 fn read(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    output.print(&POLICY.chosen(&Agent::new(given)?, given)?, show::policy)
+    output.print(&POLICY.chosen(&BlockingClient::new(given)?, given)?, show::policy)
 }
 
 fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut policy = POLICY.base(given, parse(&POLICY.chosen(&agent, given)?)?)?;
     set(&agent, &mut policy, given)?;
     print_written(output, &POLICY.write(&agent, policy)?)

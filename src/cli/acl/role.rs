@@ -2,7 +2,7 @@
 
 use serde_json::Map;
 
-use super::super::client::{Agent, parse};
+use super::super::client::{BlockingClient, parse};
 use super::object::ROLE;
 use super::permissions::{self, SHARED, TEMPLATES_OF_UPDATE};
 use super::{
@@ -41,7 +41,7 @@ pub(super) const COMMANDS: [Command; 5] = [
         client: true,
         run: |given| {
             let output = OutputFormat::new(given)?;
-            output.print(&ROLE.chosen(&Agent::new(given)?, given)?, show::role)
+            output.print(&ROLE.chosen(&BlockingClient::new(given)?, given)?, show::role)
         },
     },
     Command {
@@ -64,7 +64,7 @@ Select the role by -id, and give -name to rename it. Without -id, -name selects 
         client: true,
         run: |given| {
             no_arguments(given)?;
-            ROLE.delete_chosen(&Agent::new(given)?, given)
+            ROLE.delete_chosen(&BlockingClient::new(given)?, given)
         },
     },
     Command {
@@ -80,7 +80,7 @@ Select the role by -id, and give -name to rename it. Without -id, -name selects 
 fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     required(given, "name")?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut role = Map::new();
     set_texts(&mut role, given, &FIELDS);
     permissions::replace(&mut role, permissions::from_flags(&agent, given, "")?);
@@ -89,7 +89,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
 
 fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut role = ROLE.base(given, parse(&ROLE.chosen(&agent, given)?)?)?;
     set_texts(&mut role, given, &FIELDS);
     permissions::replace(&mut role, permissions::replaced_templates(given)?);

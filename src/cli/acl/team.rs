@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::object::{POLICY, ROLE, USER};
 use super::{Command, CommandResult, Failure, password, required};
-use crate::client::{self, Agent, parse};
+use crate::client::{self, BlockingClient, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::fields::text;
@@ -71,8 +71,8 @@ The role replaces the one that the user had in this team. The team's owner needs
 ];
 
 /// Returns a client without a namespace, because users and roles belong to none.
-fn connect(given: &ParsedArgs) -> Result<Agent, Failure> {
-    let mut agent = Agent::new(given)?;
+fn connect(given: &ParsedArgs) -> Result<BlockingClient, Failure> {
+    let mut agent = BlockingClient::new(given)?;
     agent.leave_namespace();
     Ok(agent)
 }
@@ -95,7 +95,7 @@ fn members_after(
     body: Option<&Value>,
 ) -> Result<Vec<Value>, Failure> {
     let (is_json, id, agent) = (wants_json(given)?, only(given, "NAME")?, connect(given)?);
-    let path = client::path(MEMBERS, &agent.namespace_for(id)?);
+    let path = client::path(MEMBERS, &agent.run(agent.namespace_for(id))?);
     let answer = agent.ok(method, &path, query, body.map(|body| body.to_string().into_bytes()))?;
     let members: Vec<Value> = parse(&answer)?;
     if is_json {
@@ -161,7 +161,7 @@ Next, create a login for the team's applications, and users for its people:
 /// Returns the requests that create a role and its policy, as far as they do not exist. Fails if one
 /// exists with other permissions, which the team must not get by accident.
 fn missing_for(
-    agent: &Agent,
+    agent: &BlockingClient,
     role: TeamRole,
     namespace: &str,
 ) -> Result<Vec<(&'static str, Value)>, Failure> {
@@ -208,6 +208,6 @@ fn missing_for(
 }
 
 /// Reads an object, if it exists.
-fn find(agent: &Agent, path: &str) -> Result<Option<Value>, String> {
+fn find(agent: &BlockingClient, path: &str) -> Result<Option<Value>, String> {
     agent.call(Method::GET, path, &[], None)?.found()?.map(parse).transpose()
 }

@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::super::client::{self, Agent};
+use super::super::client::{self, BlockingClient};
 use super::{Command, CommandResult, FORMAT, OUTPUT, OutputFormat, show, templates};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 
@@ -26,7 +26,7 @@ pub(super) const COMMANDS: [Command; 3] = [
         run: |given| {
             let output = OutputFormat::new(given)?;
             let path = "/v1/acl/templated-policies";
-            let answer = Agent::new(given)?.ok(Method::GET, path, &[], None)?;
+            let answer = BlockingClient::new(given)?.ok(Method::GET, path, &[], None)?;
             output.print(&answer, |all: &BTreeMap<String, Value>, _| {
                 all.keys().map(|name| format!("{name}\n")).collect()
             })
@@ -74,7 +74,7 @@ fn read(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let name = super::required(given, "name")?;
     let path = client::path("/v1/acl/templated-policy/name", name);
-    let answer = Agent::new(given)?.ok(Method::GET, &path, &[], None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, &[], None)?;
     output.print(&answer, text)
 }
 
@@ -90,6 +90,7 @@ fn preview(given: &ParsedArgs) -> CommandResult {
         Value::Null => "{}".to_owned(),
         variables => variables.to_string(),
     };
-    let answer = Agent::new(given)?.ok(Method::POST, &path, &[], Some(variables.into_bytes()))?;
+    let answer =
+        BlockingClient::new(given)?.ok(Method::POST, &path, &[], Some(variables.into_bytes()))?;
     output.print(&answer, show::policy)
 }

@@ -3,7 +3,7 @@
 use reqwest::Method;
 use serde_json::{Map, Value};
 
-use super::super::client::{Agent, parse};
+use super::super::client::{BlockingClient, parse};
 use super::object::TOKEN;
 use super::permissions::{self, OF_TOKENS, SHARED, TEMPLATES_OF_UPDATE};
 use super::{
@@ -104,7 +104,7 @@ the flags that begin with -append.",
         client: true,
         run: |given| {
             no_arguments(given)?;
-            let agent = Agent::new(given)?;
+            let agent = BlockingClient::new(given)?;
             TOKEN.delete(&agent, &accessor(&agent, given)?)
         },
     },
@@ -119,7 +119,7 @@ the flags that begin with -append.",
 ];
 
 /// Returns the whole accessor id of the token that the flags select.
-fn accessor(agent: &Agent, given: &ParsedArgs) -> Result<String, Failure> {
+fn accessor(agent: &BlockingClient, given: &ParsedArgs) -> Result<String, Failure> {
     let id = given.get("accessor-id").or_else(|| given.get("id")).filter(|id| !id.is_empty());
     let id = id.ok_or("Missing required -accessor-id flag")?;
     TOKEN.whole_id(agent, id)
@@ -127,7 +127,7 @@ fn accessor(agent: &Agent, given: &ParsedArgs) -> Result<String, Failure> {
 
 fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut token = Map::new();
     let fields = [
         ("accessor", "AccessorID"),
@@ -143,7 +143,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
 
 fn read(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let path = match given.is("self") {
         true => TOKEN.path("self"),
         false => TOKEN.path(&accessor(&agent, given)?),
@@ -157,7 +157,7 @@ fn read(given: &ParsedArgs) -> CommandResult {
 
 fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let path = TOKEN.path(&accessor(&agent, given)?);
     let mut token: Map<String, Value> = parse(&TOKEN.read(&agent, &path)?)?;
     set_texts(&mut token, given, &[("description", "Description")]);
@@ -173,7 +173,7 @@ fn update(given: &ParsedArgs) -> CommandResult {
 
 fn clone(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let path = format!("{}/clone", TOKEN.path(&accessor(&agent, given)?));
     let mut fields = Map::new();
     set_texts(&mut fields, given, &[("description", "Description")]);

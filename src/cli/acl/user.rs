@@ -3,7 +3,7 @@
 use reqwest::{Method, StatusCode};
 use serde_json::{Map, Value, json};
 
-use super::super::client::{Agent, parse};
+use super::super::client::{BlockingClient, parse};
 use super::object::USER;
 use super::permissions::{self, OF_TOKENS, SHARED};
 use super::{
@@ -52,7 +52,7 @@ Users log in with muster login, in the web UI, and with the clients of other pro
         run: |given| {
             let output = OutputFormat::new(given)?;
             let path = USER.path(required(given, "name")?);
-            output.print(&USER.read(&Agent::new(given)?, &path)?, show::user)
+            output.print(&USER.read(&BlockingClient::new(given)?, &path)?, show::user)
         },
     },
     Command {
@@ -86,7 +86,7 @@ The user's token gets a new secret, which ends all earlier logins.
         client: true,
         run: |given| {
             no_arguments(given)?;
-            USER.delete(&Agent::new(given)?, required(given, "name")?)
+            USER.delete(&BlockingClient::new(given)?, required(given, "name")?)
         },
     },
     Command {
@@ -102,7 +102,7 @@ The user's token gets a new secret, which ends all earlier logins.
 fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     required(given, "name")?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut user = Map::new();
     set_texts(&mut user, given, &FIELDS);
     permissions::replace(&mut user, permissions::from_flags(&agent, given, "")?);
@@ -112,7 +112,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
 
 fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let path = USER.path(required(given, "name")?);
     let changes_password = given.is("change-password") || given.get("password-file").is_some();
     let password = changes_password.then(|| password::read(given, true)).transpose()?;
@@ -137,7 +137,7 @@ fn update(given: &ParsedArgs) -> CommandResult {
 
 fn change_password(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    let (name, agent) = (required(given, "name")?, Agent::new(given)?);
+    let (name, agent) = (required(given, "name")?, BlockingClient::new(given)?);
     let old = password::read_from(given, "old-password-file", "Old password:", false)?;
     let new = password::read_from(given, "password-file", "New password:", true)?;
     let change = json!({"Name": name, "Password": old, "NewPassword": new});

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::arguments::FileName;
 use super::display;
 use crate::Failure;
-use crate::client::{self, Agent, AgentResponse, parse};
+use crate::client::{self, ApiResponse, BlockingClient, parse};
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
 use crate::escape::quoted;
@@ -59,7 +59,7 @@ pub(super) struct Release {
 
 /// The connection of one command to the configuration centre.
 pub(super) struct AppConfigApi<'a> {
-    pub(super) agent: Agent,
+    pub(super) agent: BlockingClient,
     pub(super) given: &'a ParsedArgs,
     /// Whether a list has lacked something that the token may not read.
     pub(super) is_filtered: Cell<bool>,
@@ -67,7 +67,7 @@ pub(super) struct AppConfigApi<'a> {
 
 impl<'a> AppConfigApi<'a> {
     pub(super) fn new(given: &'a ParsedArgs) -> Result<Self, Failure> {
-        Ok(AppConfigApi { agent: Agent::new(given)?, given, is_filtered: Cell::default() })
+        Ok(AppConfigApi { agent: BlockingClient::new(given)?, given, is_filtered: Cell::default() })
     }
 
     /// Sends a request to `/v1/appconfig/<kind>/<object>`, and returns a response of any status.
@@ -78,14 +78,16 @@ impl<'a> AppConfigApi<'a> {
         (kind, object): (&str, &str),
         query: &QueryParams,
         body: Option<Vec<u8>>,
-    ) -> Result<AgentResponse, Failure> {
+    ) -> Result<ApiResponse, Failure> {
         let folder = format!("/v1/appconfig/{kind}");
         let path = if object.is_empty() { folder } else { client::path(&folder, object) };
         let mut query = query.to_vec();
         if matches!(method, Method::PUT | Method::DELETE) {
             query.extend(self.flags(&["comment", "override"]));
         }
-        Ok(self.agent.run(self.agent.send(method, &path, &query, body, RESPONSE_TIME_MAX))?)
+        Ok(self.agent.run(
+            self.agent.request(method, &path).query(&query).body(body).within(RESPONSE_TIME_MAX),
+        )?)
     }
 
     /// Like [`AppConfigApi::call`], for a request about a file.
@@ -95,7 +97,7 @@ impl<'a> AppConfigApi<'a> {
         (kind, file): (&str, &FileName),
         query: &QueryParams,
         body: Option<Vec<u8>>,
-    ) -> Result<AgentResponse, Failure> {
+    ) -> Result<ApiResponse, Failure> {
         let mut query = query.to_vec();
         query.extend((!file.variant.is_empty()).then_some(("variant", file.variant.as_str())));
         self.call(method, (kind, &file.path()), &query, body)
@@ -140,7 +142,7 @@ impl<'a> AppConfigApi<'a> {
     }
 
     /// Whether a list about an app, or about all apps, can lack files because of the token.
-    fn may_be_filtered(&self, response: &AgentResponse, app: &str) -> Result<bool, Failure> {
+    fn may_be_filtered(&self, response: &ApiResponse, app: &str) -> Result<bool, Failure> {
         if response.header("X-Consul-Results-Filtered-By-ACLs").is_some() {
             return Ok(true);
         }
@@ -171,7 +173,7 @@ impl<'a> AppConfigApi<'a> {
     /// the name `label`.
     pub(super) fn outcome(
         &self,
-        response: AgentResponse,
+        response: ApiResponse,
         file: &FileName,
         label: &str,
     ) -> Result<Value, Failure> {
@@ -209,16 +211,16 @@ impl<'a> AppConfigApi<'a> {
 }
 
 /// Returns the body of a response with status 200, or else the agent's reason.
-pub(super) fn body(response: AgentResponse) -> Result<Vec<u8>, Failure> {
+pub(super) fn body(response: ApiResponse) -> Result<Vec<u8>, Failure> {
     match response.status {
         StatusCode::OK => Ok(response.body),
-        _ if response.body.trim_ascii().is_empty() => Err(response.refusal().into()),
+        _ if response.body.trim_ascii().is_empty() => Err(response.error().into()),
         _ => Err(String::from_utf8_lossy(response.body.trim_ascii()).into_owned().into()),
     }
 }
 
 /// Like [`body`], and parses it.
-pub(super) fn json<T: DeserializeOwned>(response: AgentResponse) -> Result<T, Failure> {
+pub(super) fn json<T: DeserializeOwned>(response: ApiResponse) -> Result<T, Failure> {
     Ok(parse(&body(response)?)?)
 }
 
@@ -230,7 +232,7 @@ fn convert<T: DeserializeOwned>(items: Vec<Value>) -> Result<Vec<T>, Failure> {
 /// Joins the pages of a list. `parameter` is the one that continues it.
 fn all_pages(
     parameter: &str,
-    read: impl Fn(&QueryParams) -> Result<AgentResponse, Failure>,
+    read: impl Fn(&QueryParams) -> Result<ApiResponse, Failure>,
 ) -> Result<Vec<Value>, Failure> {
     let mut items = Vec::new();
     let mut response = read(&[])?;

@@ -66,6 +66,7 @@ pub(super) fn next_step(api: &AppConfigApi, file: &FileName) -> String {
             let approve = format!("approve -revision={}", proposal["Revision"]);
             format!("Another person must approve it: {}", api.advice(&approve, file))
         }
+        Some("outdated") => "The file has had a release since, so save the draft again".to_owned(),
         Some("rejected") => "It cannot be published while it is rejected".to_owned(),
         _ => format!("To publish it: {}", api.advice("publish", file)),
     }
@@ -79,7 +80,7 @@ pub(super) fn describe_review(review: &Value) -> String {
     match review["Override"].as_bool() {
         None => String::new(),
         Some(true) => format!("override by {author}: {reason}"),
-        Some(false) => format!("approved by {}", names.join(", ")),
+        Some(false) => format!("proposed by {author}, approved by {}", names.join(", ")),
     }
 }
 

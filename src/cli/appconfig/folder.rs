@@ -4,7 +4,7 @@
 //! manifest records what a path cannot say: format, description and flags. It also has the true
 //! names of the files that needed another path, such as `../x`, or `a/b` next to a file `a`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -118,10 +118,13 @@ impl<'a> FolderWriter<'a> {
 
 /// Returns the files in a folder, each with its path, sorted by their names. The manifest only
 /// describes files that are found, so it cannot name anything outside the folder. With `app`, the
-/// folder has the files of this app only, at `<name>`.
+/// folder has the files of this app only, at `<name>`. `listed` has further paths that count even if
+/// they are hidden, and `named` stands for `root` in warnings.
 pub(super) fn read(
     root: &Path,
+    named: &Path,
     app: Option<&str>,
+    listed: &BTreeSet<String>,
 ) -> Result<Vec<(PathBuf, ManifestEntry)>, String> {
     let manifest = read_manifest(&root.join(MANIFEST))?;
     if app.is_some() && !manifest.is_empty() {
@@ -138,9 +141,11 @@ pub(super) fn read(
                 return Err(format!("the name of {} is not UTF-8", path.display()));
             };
             let name = relative.rsplit('/').next().unwrap_or_default();
-            let is_hidden = name.starts_with('.') || name.ends_with('~');
-            let skip =
-                |why: &str| out::error(format!("warning: skipped {}: {why}", path.display()));
+            let is_hidden =
+                (name.starts_with('.') || name.ends_with('~')) && !listed.contains(relative);
+            let skip = |why: &str| {
+                out::error(format!("warning: skipped {}: {why}", named.join(relative).display()))
+            };
             let in_app = app.filter(|_| !is_hidden).map(|app| (app, relative));
             let entry = match (manifest.get(relative), in_app.or(relative.split_once('/'))) {
                 (Some(entry), _) if kind.is_file() => entry.clone(),
@@ -203,7 +208,7 @@ mod tests {
         }
         writer.finish().expect("finished");
         let content = |path| fs::read_to_string(path).expect("a text");
-        let found = read(&root, None).expect("read").into_iter();
+        let found = read(&root, &root, None, &BTreeSet::new()).expect("read").into_iter();
         let found: BTreeMap<_, _> =
             found.map(|(path, entry)| (entry.file, content(path))).collect();
         assert_eq!(found, expected);

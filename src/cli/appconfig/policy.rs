@@ -1,5 +1,6 @@
 //! `appconfig policy|bind|unbind`.
 
+use model::appconfig::ALL_APPS;
 use reqwest::Method;
 use serde_json::{Map, Value, json};
 
@@ -9,7 +10,7 @@ use super::{YES, confirm, display};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, wants_json};
-use crate::{Command, CommandResult, Failure};
+use crate::{Command, CommandResult, Failure, no_arguments};
 
 static POLICY: &[Flag] = &[
     flag("keep-releases", Kind::Value, "Releases of each file to keep, whatever their age."),
@@ -17,6 +18,11 @@ static POLICY: &[Flag] = &[
     flag("max-releases", Kind::Value, "Largest number of releases of each file."),
     flag("secret", Kind::Bool, "Encrypt all new releases of the app. -secret=false ends this."),
     flag("approvals", Kind::Value, "Number of other people who must approve each change; 0: none."),
+    flag(
+        "all-apps",
+        Kind::Bool,
+        "In place of an app: all apps of the namespace, also future ones. Only for -approvals.",
+    ),
 ];
 
 pub(super) const COMMANDS: [Command; 3] = [
@@ -25,8 +31,9 @@ pub(super) const COMMANDS: [Command; 3] = [
         summary: "Shows or changes how the files of an app are stored and approved.
 
     muster appconfig policy -keep-releases=20 -keep-for=720h shop
-    muster appconfig policy -approvals=1 pay",
-        arguments: "<app>",
+    muster appconfig policy -approvals=1 -all-apps -namespace=prod
+    muster appconfig policy -approvals=2 pay",
+        arguments: "[<app>]",
         flags: || [POLICY, &[FORMAT]].concat(),
         client: true,
         run: policy,
@@ -63,7 +70,11 @@ fn read(api: &AppConfigApi, app: &str) -> Result<Value, Failure> {
 }
 
 fn policy(given: &ParsedArgs) -> CommandResult {
-    let ([app], json) = (arguments(given, ["<app>"])?, wants_json(given)?);
+    let [app] = match given.is("all-apps") {
+        true => no_arguments(given).map(|()| [ALL_APPS])?,
+        false => arguments(given, ["<app>"])?,
+    };
+    let json = wants_json(given)?;
     let fields = [
         ("KeepReleases", given.number("keep-releases")?.map(Value::from)),
         ("KeepFor", given.duration("keep-for")?.and(given.get("keep-for")).map(Value::from)),
@@ -80,15 +91,46 @@ fn policy(given: &ParsedArgs) -> CommandResult {
     };
     match json {
         true => out::value(&policy),
+        false if app == ALL_APPS => display::fields(&policy, &["Approvals"]),
         false => display::fields(
             &policy,
             &["KeepReleases", "KeepFor", "MaxReleases", "Secret", "Prefix", "Approvals"],
         ),
     }
+    if let Some(wanted) = given.number("approvals")? {
+        warn_about_approvals(&api, app, wanted, &policy);
+    }
     if given.is("secret") {
         out::error(format!("To encrypt an existing file: muster appconfig secret {app}/<name>"));
     }
     Ok(())
+}
+
+/// Says so if a requirement of approvals does not have the effect that the user expects.
+fn warn_about_approvals(api: &AppConfigApi, app: &str, wanted: u64, policy: &Value) {
+    let namespace = api.agent.namespace().unwrap_or(model::DEFAULT_NAMESPACE);
+    if policy["Approvals"] != wanted {
+        let needed = &policy["Approvals"];
+        out::error(format!(
+            "warning: all apps of the namespace {namespace} need {needed}; see -all-apps"
+        ));
+        return;
+    }
+    let (kind, object) = if app == ALL_APPS { ("apps", "") } else { ("files", app) };
+    let first = api.call(Method::GET, (kind, object), &[("limit", "1")], None);
+    let is_empty = first.is_ok_and(|it| {
+        !it.is_filtered() && it.json::<Vec<Value>>().is_ok_and(|all| all.is_empty())
+    });
+    if wanted == 0 || !is_empty {
+        return;
+    }
+    out::error(match app {
+        ALL_APPS => format!("warning: the namespace {namespace} has no files yet; see -namespace"),
+        _ => format!(
+            "warning: the namespace {namespace} has no app {app} yet. To protect all apps of a team or an \
+             environment: muster appconfig policy -approvals={wanted} -all-apps -namespace=NAME"
+        ),
+    });
 }
 
 fn bind(given: &ParsedArgs) -> CommandResult {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::api::{self, AppConfigApi, Release};
 use super::arguments::{FILE, FileName, arguments};
 use super::{COMMENT, OVERRIDE, VARIANT, YES, confirm, display, will_ask};
-use crate::client::Agent;
+use crate::client::BlockingClient;
 use crate::console::flags::{Kind, ParsedArgs, flag};
 use crate::console::{input, out};
 use crate::doctor::warn_of_missing_master_keys;
@@ -155,7 +155,7 @@ fn keys(given: &ParsedArgs, method: Method, query: &api::QueryParams) -> Command
     display::list(given, keys.clone(), &["ID", "MasterKey", "Active", "Contents", "Time"], |_| {})?;
     let is_listed = |id: &str| keys.iter().any(|key| key["MasterKey"] == id);
     let is_list = query.is_empty() && !keys.is_empty();
-    if is_list && !warn_of_missing_master_keys(&Agent::new(given)?, is_listed) {
+    if is_list && !warn_of_missing_master_keys(&BlockingClient::new(given)?, is_listed) {
         out::error(
             "warning: not all servers were checked for these master keys; see muster doctor",
         );

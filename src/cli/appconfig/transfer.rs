@@ -18,6 +18,7 @@ use super::files::{format_of, report_problems};
 use super::folder::{FolderWriter, ManifestEntry};
 use super::{COMMENT, DRY_RUN, FORCE, OVERRIDE, YES, confirm, display};
 use crate::batch::batches;
+use crate::client;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::{Command, CommandResult, Failure};
@@ -114,6 +115,7 @@ fn import(given: &ParsedArgs) -> CommandResult {
         return Err(format!("{root} has no files; put them at {root}/<app>/<name>").into());
     }
     let (api, total) = (AppConfigApi::new(given)?, files.len());
+    check_sizes(&api, &source)?;
     let (mut app, mut existing) = (String::new(), BTreeMap::new());
     let (mut changes, mut has_problems) = (Vec::<Change>::new(), false);
     for (path, entry) in files {
@@ -157,6 +159,43 @@ fn import(given: &ParsedArgs) -> CommandResult {
     }
     out::line(format!("Published {summary}"));
     Ok(())
+}
+
+/// Fails if the namespace would refuse a file for its size, before any file is compared or printed.
+fn check_sizes(api: &AppConfigApi, source: &ImportSource<'_>) -> CommandResult {
+    let namespace = api.agent.namespace().unwrap_or(model::DEFAULT_NAMESPACE);
+    // Without the namespace's own limit, the highest possible one applies.
+    let found =
+        api.agent.get::<Value>(&client::path("/v1/namespace", namespace), &[]).unwrap_or_default();
+    let bytes_max =
+        found["Limits"]["AppConfigFileBytes"].as_u64().unwrap_or(BATCH_BYTES_MAX as u64);
+    let mut too_large = Vec::new();
+    // Converting a file of Apollo can change its size in either direction.
+    for (path, entry) in &source.files {
+        let (label, content) = source.read(path, entry)?;
+        let bytes = content.len() as u64;
+        // The limit may have been lowered since an equal file was published.
+        let is_published = || {
+            api.describe(&entry.file).is_ok_and(|it| {
+                it.is_some_and(|old| {
+                    old.live_release() > 0
+                        && api.content(&entry.file, old.release).is_ok_and(|old| old == content)
+                })
+            })
+        };
+        if bytes > bytes_max && !is_published() {
+            too_large.push(format!("{}: it has {bytes} bytes", label.display()));
+        }
+    }
+    if too_large.is_empty() {
+        return Ok(());
+    }
+    out::errors(&too_large);
+    Err(format!(
+        "nothing was published: the namespace {namespace} allows at most {bytes_max} bytes for a file; see \
+         muster namespace update -appconfig-file-bytes"
+    )
+    .into())
 }
 
 /// Compares a local file with the published one. If they differ, prints how, with the problems of

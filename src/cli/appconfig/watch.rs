@@ -6,16 +6,16 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::text::encoding::decode;
-use reqwest::{Method, Response, StatusCode};
+use reqwest::Method;
 use rt::Backoff;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::api::{self, AppConfigApi};
 use super::arguments::{FILE, FileName};
 use super::{VARIANT, display};
-use crate::client::{self, escape, parse};
+use crate::client::{self, ApiError, escape};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::{out, signals};
 use crate::kv::decode_base64;
@@ -164,6 +164,15 @@ impl Interruption {
     }
 }
 
+impl From<ApiError> for Interruption {
+    fn from(error: ApiError) -> Self {
+        match error {
+            ApiError::Refused(status, text) => Self::refused(status.as_u16().into(), text),
+            error => Self::Temporary(error.into()),
+        }
+    }
+}
+
 impl From<String> for Interruption {
     fn from(text: String) -> Self {
         Interruption::Temporary(text)
@@ -233,35 +242,15 @@ impl Watcher<'_> {
 
     /// Reads one stream, until enough changes are printed.
     async fn follow(&mut self) -> Result<(), Interruption> {
-        let silent = |_| "the agent has stopped responding".to_owned();
-        let mut response = timeout(SILENCE_MAX, self.connect()).await.map_err(silent)??;
+        let request = self.api.agent.request(Method::POST, "/v1/appconfig/watch");
+        let request =
+            request.query(&self.api.flags(&["variant"])).json(&self.subscription.request());
+        let mut stream = request.within(SILENCE_MAX).stream().await?;
         self.has_started = true;
-        let mut received = Vec::new();
         while self.remaining > 0 {
-            let Ok(Some(part)) = timeout(SILENCE_MAX, response.chunk()).await.map_err(silent)?
-            else {
-                return Err("the connection to the agent is lost".to_owned().into());
-            };
-            received.extend_from_slice(&part);
-            if part.contains(&b'\n') || received.len() > client::ANSWER_BYTES_MAX {
-                for line in out::take_lines(&mut received, client::ANSWER_BYTES_MAX).lines() {
-                    self.on_line(parse(line.as_bytes())?).await?;
-                }
-            }
+            self.on_line(stream.json_line().await?).await?;
         }
         Ok(())
-    }
-
-    async fn connect(&self) -> Result<Response, Interruption> {
-        let (query, body) = (self.api.flags(&["variant"]), self.subscription.request().to_string());
-        let response = self.api.agent.begin_post("/v1/appconfig/watch", &query, body).await?;
-        match response.status() {
-            StatusCode::OK => Ok(response),
-            status => {
-                let text = response.text().await.unwrap_or_else(|_| status.to_string());
-                Err(Interruption::refused(status.as_u16().into(), text.trim().to_owned()))
-            }
-        }
     }
 
     async fn on_line(&mut self, line: Value) -> Result<(), Interruption> {
@@ -326,7 +315,8 @@ impl Watcher<'_> {
         let mut query = self.api.flags(&["variant"]);
         query.push(("release", release));
         let path = client::path("/v1/appconfig/file", file);
-        let response = self.api.agent.send(Method::GET, &path, &query, None, SILENCE_MAX).await?;
+        let response =
+            self.api.agent.request(Method::GET, &path).query(&query).within(SILENCE_MAX).await?;
         Ok(response.accepted()?.body)
     }
 }

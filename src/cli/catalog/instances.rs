@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::meta_pairs;
-use crate::client::{self, Agent, parse};
+use crate::client::{self, BlockingClient, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, only, or_hyphen, wants_json};
@@ -121,7 +121,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     query.extend(["near", "filter"].into_iter().filter_map(|name| Some((name, given.get(name)?))));
     query.extend(given.is("passing").then_some(("passing", "")));
     let path = client::path("/v1/health/service", service);
-    let answer = Agent::new(given)?.ok(Method::GET, &path, &query, None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, &query, None)?;
     let instances: Vec<HealthEntry> = parse(&answer)?;
     if json {
         let mut entries: Vec<Map<String, Value>> = parse(&answer)?;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::client::{self, Agent};
+use super::client::{self, BlockingClient};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::session::{FORMAT, wants_json};
@@ -60,7 +60,7 @@ pub(super) const COMMANDS: [Command; 4] = [
 fn datacenters(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let names: Vec<String> = Agent::new(given)?.get("/v1/catalog/datacenters", &[])?;
+    let names: Vec<String> = BlockingClient::new(given)?.get("/v1/catalog/datacenters", &[])?;
     match json {
         true => out::value(&json!(names)),
         false => out::lines(names),
@@ -94,7 +94,7 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
         Some(service) => client::path("/v1/catalog/service", service),
         None => "/v1/catalog/nodes".to_owned(),
     };
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut nodes: Vec<Node> = agent.get(&path, &query)?;
     if nodes.is_empty() {
         agent.explain_empty_list("node");
@@ -166,7 +166,7 @@ struct NodeService {
 fn services(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let meta = meta_pairs(given)?;
     let query: Vec<(&str, &str)> = meta.iter().map(|pair| ("node-meta", pair.as_str())).collect();
     let mut services: BTreeMap<String, Vec<String>> = match given.get("node") {

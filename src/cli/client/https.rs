@@ -16,27 +16,37 @@ pub fn is_wanted(environment: VariableLookup) -> bool {
     environment("HTTP_SSL").is_some_and(|on| parse_bool(&on) == Some(true))
 }
 
-/// Reads the TLS settings from the flags and the environment.
-pub async fn settings(
-    given: &ParsedArgs,
-    environment: VariableLookup,
-) -> Result<Arc<ClientConfig>, String> {
-    let value = |flag: &str, variable: &str| {
-        given.get(flag).map(str::to_owned).or_else(|| environment(variable))
+fn files(given: &ParsedArgs, environment: VariableLookup) -> Settings {
+    let file = |flag: &str, variable: &str| {
+        given.get(flag).map(PathBuf::from).or_else(|| environment(variable).map(PathBuf::from))
     };
-    let file = |flag: &str, variable: &str| value(flag, variable).map(PathBuf::from);
-    let settings = Settings {
+    Settings {
         ca_file: file("ca-file", "CACERT"),
         ca_path: file("ca-path", "CAPATH"),
         cert_file: file("client-cert", "CLIENT_CERT"),
         key_file: file("client-key", "CLIENT_KEY"),
         ..Settings::default()
-    };
+    }
+}
+
+/// Returns false if a certificate or key comes from a pipe, which can be read only once.
+pub(super) fn reads_only_files(given: &ParsedArgs, environment: VariableLookup) -> bool {
+    let Settings { ca_file, cert_file, key_file, .. } = files(given, environment);
+    [ca_file, cert_file, key_file].iter().flatten().all(|path| path.is_file())
+}
+
+/// Reads the TLS settings from the flags and the environment.
+pub async fn settings(
+    given: &ParsedArgs,
+    environment: VariableLookup,
+) -> Result<Arc<ClientConfig>, String> {
+    let settings = files(given, environment);
     if settings.cert_file.is_some() != settings.key_file.is_some() {
         return Err("-client-cert and -client-key must be set together".to_owned());
     }
     let credentials = Credentials::load(&settings).map_err(|error| error.to_string())?;
-    let name = value("tls-server-name", "TLS_SERVER_NAME").map(|name| {
+    let name = given.get("tls-server-name").map(str::to_owned);
+    let name = name.or_else(|| environment("TLS_SERVER_NAME")).map(|name| {
         ServerName::try_from(name.clone())
             .map_err(|_| format!("-tls-server-name \"{name}\" is not a host name"))
     });

@@ -1,8 +1,12 @@
 //! Identity of the agent that a command talks to.
 
+use std::time::Duration;
+
+use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
-use super::Agent;
+use super::{ApiClient, BlockingClient};
+use crate::Failure;
 
 /// Identity of an agent, as `/v1/agent/self` returns it.
 #[derive(Debug, Deserialize)]
@@ -24,7 +28,19 @@ struct Response {
 
 impl AgentIdentity {
     /// Asks the agent for its identity.
-    pub fn of(agent: &Agent) -> Result<Self, String> {
+    pub fn of(agent: &BlockingClient) -> Result<Self, String> {
         Ok(agent.get::<Response>("/v1/agent/self", &[])?.config)
     }
+}
+
+/// Checks that the agent responds. Used by commands that later tolerate failed requests.
+pub(crate) async fn greet(agent: &ApiClient, limit: Duration) -> Result<(), Failure> {
+    let error = match agent.request(Method::GET, "/v1/agent/self").within(limit).await {
+        Ok(answer) if answer.status == StatusCode::OK => return Ok(()),
+        // The command itself needs no `agent:read`.
+        Ok(answer) if answer.body.starts_with(b"Permission denied") => return Ok(()),
+        Ok(answer) => answer.error(),
+        Err(error) => error,
+    };
+    Err(Failure::Verbatim(format!("Error querying Consul agent: {error}")))
 }

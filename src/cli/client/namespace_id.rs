@@ -6,17 +6,17 @@ use model::namespace::check_name;
 use reqwest::Method;
 use serde_json::Value;
 
-use super::{Agent, parse};
+use super::{ApiClient, ApiResult};
 
 /// Longest wait for the list of namespaces.
 const LIST_TIME_MAX: Duration = Duration::from_secs(10);
 
-impl Agent {
+impl ApiClient {
     /// Returns the name of the namespace that a user means. A valid name stands for itself.
     ///
     /// Names are not case-sensitive, but ids are. So `PROD` can mean two namespaces, and those that
     /// exist decide. If both do, this fails.
-    pub fn namespace_for(&self, given: &str) -> Result<String, String> {
+    pub async fn namespace_for(&self, given: &str) -> Result<String, String> {
         let of_id = nacos::namespace_name(given).filter(|name| **name != *given);
         let Some(of_id) = of_id else { return Ok(given.to_owned()) };
         let lower = given.to_ascii_lowercase();
@@ -24,7 +24,7 @@ impl Agent {
             return Ok(of_id.to_string());
         }
         // Without the list, the request that follows reports what is wrong.
-        let all = self.list_namespaces().unwrap_or_default();
+        let all = self.list_namespaces().await.unwrap_or_default();
         let exists = |name: &str| all.iter().any(|namespace| namespace["Name"] == name);
         match (exists(&lower), exists(&of_id)) {
             (true, true) => Err(format!(
@@ -36,10 +36,8 @@ impl Agent {
         }
     }
 
-    fn list_namespaces(&self) -> Result<Vec<Value>, String> {
-        let query = [("stale", "")];
-        let asking =
-            async { self.send(Method::GET, "/v1/namespaces", &query, None, LIST_TIME_MAX).await };
-        parse(&self.run(asking)?.accepted()?.body)
+    async fn list_namespaces(&self) -> ApiResult<Vec<Value>> {
+        let request = self.request(Method::GET, "/v1/namespaces").query(&[("stale", "")]);
+        request.within(LIST_TIME_MAX).await?.json()
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::acl::file_text;
-use crate::client::Agent;
+use crate::client::{ApiError, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::{Command, CommandResult, Failure, no_arguments, verbatim};
@@ -48,14 +48,14 @@ Agents then replace the certificates of their services. No connection fails.",
     },
 ];
 
-fn current(agent: &Agent) -> Result<Value, Failure> {
-    let failed = |error: String| verbatim(format!("Error querying CA configuration: {error}"));
+fn current(agent: &BlockingClient) -> Result<Value, Failure> {
+    let failed = |error: ApiError| verbatim(format!("Error querying CA configuration: {error}"));
     agent.get(PATH, &[]).map_err(failed)
 }
 
 fn store(
     given: &ParsedArgs,
-    agent: &Agent,
+    agent: &BlockingClient,
     mut body: Value,
     query: &[(&str, &str)],
 ) -> CommandResult {
@@ -68,7 +68,7 @@ fn store(
 
 fn get_config(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    out::value(&current(&Agent::new(given)?)?);
+    out::value(&current(&BlockingClient::new(given)?)?);
     Ok(())
 }
 
@@ -78,14 +78,14 @@ fn set_config(given: &ParsedArgs) -> CommandResult {
     let file = file.ok_or_else(|| verbatim("The -config-file flag is required"))?;
     let body = serde_json::from_str(&file_text(file)?)
         .map_err(|error| verbatim(format!("Error parsing config file {file}: {error}")))?;
-    store(given, &Agent::new(given)?, body, &[])?;
+    store(given, &BlockingClient::new(given)?, body, &[])?;
     out::line("Configuration updated!");
     Ok(())
 }
 
 fn rotate(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     store(given, &agent, current(&agent)?, &[("rotate", "true")])?;
     let roots: Value = agent.get("/v1/connect/ca/roots", &[])?;
     out::line(format!("Active root: {}", roots["ActiveRootID"].as_str().unwrap_or_default()));

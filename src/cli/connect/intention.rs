@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde_json::{Map, Value, json};
 
 use crate::acl::file_text;
-use crate::client::{self, Agent, parse};
+use crate::client::{self, BlockingClient, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, indented, wants_json};
@@ -97,7 +97,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
         [source, destination] => of_flags(given, source, destination).map(|body| vec![body]),
         _ => Err(verbatim("Error: Must specify two arguments: source and destination")),
     }?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     for body in bodies {
         let intention = read(&body)?;
         let failed = |error: String| {
@@ -116,7 +116,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
             Some(old) if old.id.is_empty() => agent.put(EXACT, &names, body),
             Some(old) => agent.put(&client::path(ALL, &old.id), &[], body),
         };
-        sent.map_err(failed)?;
+        sent.map_err(|error| failed(error.into()))?;
         let done = if old.is_some() { "Replaced" } else { "Created" };
         out::line(format!("{done}: {}", summary(&intention)));
         let services = names.iter().map(|(_, name)| *name).filter(|name| *name != "*");
@@ -154,7 +154,7 @@ fn of_file(file: &str) -> Result<Value, Failure> {
     }
 }
 
-fn existing(agent: &Agent, names: &[(&str, &str)]) -> Result<Option<Intention>, String> {
+fn existing(agent: &BlockingClient, names: &[(&str, &str)]) -> Result<Option<Intention>, String> {
     let answer = agent.call(Method::GET, EXACT, names, None)?;
     answer.found()?.map(|body| read(&parse(body)?)).transpose()
 }
@@ -165,7 +165,8 @@ fn check(given: &ParsedArgs) -> CommandResult {
             return Err("Error: command requires exactly two arguments: src and dst".to_owned());
         };
         let query = [("source", source.as_str()), ("destination", destination.as_str())];
-        let answer = Agent::new(given)?.get::<Value>("/v1/connect/intentions/check", &query);
+        let answer =
+            BlockingClient::new(given)?.get::<Value>("/v1/connect/intentions/check", &query);
         answer.map_err(|error| format!("Error checking the connection: {error}"))
     };
     let answer = ask().map_err(|error| {
@@ -181,7 +182,7 @@ fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
     let failed = |error| verbatim(format!("Failed to retrieve the intentions list: {error}"));
-    let answer = Agent::new(given)?.ok(Method::GET, ALL, &[], None).map_err(failed)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, ALL, &[], None).map_err(failed)?;
     if json {
         return indented(&answer);
     }
@@ -210,7 +211,7 @@ fn matching(given: &ParsedArgs) -> CommandResult {
     let json = wants_json(given)?;
     let by = if given.is("source") { "source" } else { "destination" };
     let query = [("by", by), ("name", name.as_str())];
-    let answer = Agent::new(given)?.get::<Value>("/v1/connect/intentions/match", &query);
+    let answer = BlockingClient::new(given)?.get::<Value>("/v1/connect/intentions/match", &query);
     let answer =
         answer.map_err(|error| verbatim(format!("Error matching the connection: {error}")))?;
     if json {
@@ -232,7 +233,7 @@ fn send_for_one(given: &ParsedArgs, method: Method, doing: &str) -> Result<Vec<u
         }
         _ => return Err(verbatim("Error: command requires exactly 1 or 2 arguments")),
     };
-    let answer = Agent::new(given)?.ok(method, &path, &query, None);
+    let answer = BlockingClient::new(given)?.ok(method, &path, &query, None);
     answer.map_err(|error| verbatim(format!("Error {doing} the intention: {error}")))
 }
 

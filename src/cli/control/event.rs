@@ -4,7 +4,7 @@ use model::gossip::event::{EventError, UserEvent};
 use model::{EventId, Name};
 use reqwest::Method;
 
-use crate::client::{self, Agent};
+use crate::client::{self, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::{Command, CommandResult, Failure};
@@ -53,7 +53,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     })?;
     let query = filters(&event);
     let path = client::path("/v1/event/fire", name);
-    let answer = Agent::new(given)?.ok(Method::PUT, &path, &query, Some(payload))?;
+    let answer = BlockingClient::new(given)?.ok(Method::PUT, &path, &query, Some(payload))?;
     out::line(format!("Event ID: {}", client::created_id(&answer)?));
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::client::Agent;
+use crate::client::BlockingClient;
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
 use crate::{Command, CommandResult, no_arguments};
@@ -26,7 +26,7 @@ struct Myself {
 
 fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    let myself: Myself = Agent::new(given)?.get("/v1/agent/self", &[])?;
+    let myself: Myself = BlockingClient::new(given)?.get("/v1/agent/self", &[])?;
     for (group, facts) in &myself.stats {
         out::line(format!("{group}:"));
         for (name, value) in facts {

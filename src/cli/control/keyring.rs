@@ -7,7 +7,7 @@ use reqwest::Method;
 use rt::Rng;
 use serde::Deserialize;
 
-use crate::client::Agent;
+use crate::client::BlockingClient;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, wants_json};
@@ -112,7 +112,7 @@ fn keyring(given: &ParsedArgs) -> CommandResult {
     if given.is("local-only") {
         query.push(("local-only", "true"));
     }
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     if wants_json(given)? {
         if !lists.iter().any(|(flag, _)| given.is(flag)) {
             return Err("-format=json needs -list or -list-primary".into());

@@ -6,7 +6,7 @@ use model::text::duration::quote;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::client::{self, Agent};
+use crate::client::{self, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, wants_json};
@@ -54,14 +54,14 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if json && (enable || disable) {
         return Err("-format=json is for the list; leave out -enable and -disable".into());
     }
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     match enable || disable {
         true => set(&agent, enable, service, reason.unwrap_or_default()),
         false => list(&agent, json),
     }
 }
 
-fn set(agent: &Agent, enable: bool, service: Option<&str>, reason: &str) -> CommandResult {
+fn set(agent: &BlockingClient, enable: bool, service: Option<&str>, reason: &str) -> CommandResult {
     let path = match service {
         Some(id) => client::path("/v1/agent/service/maintenance", id),
         None => "/v1/agent/maintenance".to_owned(),
@@ -92,7 +92,7 @@ struct Check {
 }
 
 /// Shows what is under maintenance. As in Consul, a check with a certain id marks a maintenance.
-fn list(agent: &Agent, json: bool) -> CommandResult {
+fn list(agent: &BlockingClient, json: bool) -> CommandResult {
     let mut checks: BTreeMap<String, Check> = agent
         .get("/v1/agent/checks", &[])
         .map_err(|error| Failure::Verbatim(format!("Error getting checks: {error}")))?;

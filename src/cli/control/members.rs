@@ -9,7 +9,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::client::{Agent, parse};
+use crate::client::{BlockingClient, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, wants_json};
@@ -163,7 +163,7 @@ pub(crate) fn age(ms: u64) -> String {
 }
 
 /// Returns the failure for an empty list. Says why it is empty, unless a filter is the reason.
-fn nothing_to_show(agent: &Agent) -> Failure {
+fn nothing_to_show(agent: &BlockingClient) -> Failure {
     // An agent is always a member itself, so only access control can empty the whole list.
     if agent.get::<Vec<IgnoredAny>>(MEMBERS, &[]).is_ok_and(|all| all.is_empty()) {
         out::error(
@@ -174,7 +174,7 @@ fn nothing_to_show(agent: &Agent) -> Failure {
     Failure::Code(2)
 }
 
-fn debug(agent: &Agent, wanted: Option<&Regex>, json: bool) -> CommandResult {
+fn debug(agent: &BlockingClient, wanted: Option<&Regex>, json: bool) -> CommandResult {
     let mut seen: Inspection = agent.get("/v1/agent/gossip", &[])?;
     seen.members.retain(|member| wanted.is_none_or(|wanted| wanted.is_match(&member.status)));
     if json {
@@ -198,7 +198,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let compile = |text| Regex::new(text).or_else(|_| regexp::compile(text, REGEX_BYTES_MAX));
     let wanted = given.get("status").map(compile).transpose();
     let wanted = wanted.map_err(|cause| format!("Failed to compile status regexp: {cause}"))?;
-    let agent = &Agent::new(given)?;
+    let agent = &BlockingClient::new(given)?;
     if given.is("debug") {
         return debug(agent, wanted.as_ref(), json);
     }

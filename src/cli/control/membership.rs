@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 
-use crate::client::{self, Agent};
+use crate::client::{self, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::{Command, CommandResult, no_arguments};
@@ -49,7 +49,7 @@ fn join(given: &ParsedArgs) -> CommandResult {
     if given.rest.is_empty() {
         return Err("give at least one address to join".into());
     }
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let query: &[(&str, &str)] = if given.is("wan") { &[("wan", "1")] } else { &[] };
     let mut joined = 0_usize;
     for address in &given.rest {
@@ -68,7 +68,7 @@ fn join(given: &ParsedArgs) -> CommandResult {
 
 fn leave(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    Agent::new(given)?.put("/v1/agent/leave", &[], None)?;
+    BlockingClient::new(given)?.put("/v1/agent/leave", &[], None)?;
     out::line("Graceful leave complete");
     Ok(())
 }
@@ -85,13 +85,14 @@ fn force_leave(given: &ParsedArgs) -> CommandResult {
         query.push(("wan", ""));
     }
     let path = client::path("/v1/agent/force-leave", name);
-    Agent::new(given)?.put(&path, &query, None)?;
+    BlockingClient::new(given)?.put(&path, &query, None)?;
     Ok(())
 }
 
 fn reload(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    let response = Agent::new(given)?.call(Method::PUT, "/v1/agent/reload", &[], Some(Vec::new()));
+    let response =
+        BlockingClient::new(given)?.call(Method::PUT, "/v1/agent/reload", &[], Some(Vec::new()));
     let response = response?.accepted()?;
     out::line("Configuration reload triggered");
     if let Some(settings) = response.header("X-Muster-Needs-Restart") {

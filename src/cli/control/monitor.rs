@@ -2,7 +2,9 @@
 
 use std::pin::pin;
 
-use crate::client::Agent;
+use reqwest::Method;
+
+use crate::client::BlockingClient;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::{out, signals};
 use crate::{Command, CommandResult, Failure, no_arguments};
@@ -33,17 +35,14 @@ const ENDED: [&str; 2] = [
     "remote side has exited or crashed.",
 ];
 
-/// Longest line that is kept until its end has arrived, in bytes.
-const LINE_BYTES_MAX: usize = 1 << 20;
-
 fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     agent.run(follow(&agent, given))
 }
 
 /// Copies the log to the standard output until a signal arrives or the agent closes the connection.
-async fn follow(agent: &Agent, given: &ParsedArgs) -> CommandResult {
+async fn follow(agent: &BlockingClient, given: &ParsedArgs) -> CommandResult {
     let mut query = vec![("loglevel", given.get("log-level").unwrap_or("INFO"))];
     if given.is("log-json") {
         query.push(("logjson", ""));
@@ -52,24 +51,22 @@ async fn follow(agent: &Agent, given: &ParsedArgs) -> CommandResult {
     let started = tokio::select! {
         biased;
         listening = &mut interrupted => return listening.map_err(Failure::Message),
-        started = agent.begin("/v1/agent/monitor", &query) => started,
+        started = agent.request(Method::GET, "/v1/agent/monitor").query(&query).stream() => started,
     };
     let mut log =
         started.map_err(|error| Failure::Verbatim(format!("Error starting monitor: {error}")))?;
-    let mut received = Vec::new();
     loop {
-        let part = tokio::select! {
+        let line = tokio::select! {
             biased;
             listening = &mut interrupted => return listening.map_err(Failure::Message),
-            part = log.chunk() => part,
+            line = log.line() => line,
         };
-        let Ok(Some(part)) = part else {
+        let Ok(line) = line else {
             out::errors(ENDED);
             return Err(Failure::Code(1));
         };
         // Escape the log here too, because not every agent does. This needs whole lines.
-        received.extend_from_slice(&part);
-        let lines = out::take_lines(&mut received, LINE_BYTES_MAX);
+        let lines = String::from_utf8_lossy(&line).into_owned();
         match given.is("log-json") {
             true => out::json(lines),
             false => out::lines(lines.lines()),

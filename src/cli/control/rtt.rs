@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use crate::client::identity::AgentIdentity;
-use crate::client::{self, Agent, parse};
+use crate::client::{self, BlockingClient, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::{Command, CommandResult, Failure};
@@ -66,7 +66,7 @@ struct Datacenter {
 
 fn run(given: &ParsedArgs) -> CommandResult {
     let wan = given.is("wan");
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let (one, other) = match given.rest.as_slice() {
         [one] => {
             let AgentIdentity { node_name, datacenter, .. } = AgentIdentity::of(&agent)?;
@@ -93,7 +93,7 @@ fn unknown(name: &str) -> Failure {
 }
 
 /// Returns all coordinates of a node in the agent's datacenter.
-fn node(agent: &Agent, name: &str) -> Result<Vec<NodeCoordinateV1>, Failure> {
+fn node(agent: &BlockingClient, name: &str) -> Result<Vec<NodeCoordinateV1>, Failure> {
     let path = client::path("/v1/coordinate/node", name);
     let answer = agent.call(Method::GET, &path, &[], None)?;
     let entries: Vec<CoordinateEntry> = parse(answer.found()?.ok_or_else(|| unknown(name))?)?;

@@ -5,11 +5,11 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use reqwest::{Method, Response};
+use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::super::client::{Agent, parse};
+use super::super::client::{ApiClient, ResponseStream, parse};
 use super::bundle::DebugBundle;
 use super::{Options, go};
 use crate::console::{out, signals};
@@ -44,7 +44,7 @@ const STREAMS: [Stream; 2] = [
 
 /// Collects everything. If something cannot be read, reports it and goes on with the rest.
 pub(super) async fn capture(
-    agent: &Agent,
+    agent: &ApiClient,
     options: &Options,
     bundle: &DebugBundle,
     version: &str,
@@ -59,7 +59,9 @@ pub(super) async fn capture(
         let streams = STREAMS.into_iter().filter(|(target, ..)| wants(target));
         let streams = streams.map(|(_, file, path, query)| async move {
             let copied = async {
-                let begun = timeout_at(deadline, agent.begin(path, query)).await;
+                let begun =
+                    timeout_at(deadline, agent.request(Method::GET, path).query(query).stream())
+                        .await;
                 let response = begun.map_err(|_| "the agent did not respond in time")??;
                 copy(response, bundle.file(file)?, deadline).await
             };
@@ -98,17 +100,21 @@ fn report(file: &str, saved: Result<(), String>) {
 }
 
 /// Reads JSON from the agent, and indents it.
-async fn read(agent: &Agent, path: &str) -> Result<String, String> {
-    let answer = agent.send(Method::GET, path, &[], None, REQUEST_MAX).await?;
+async fn read(agent: &ApiClient, path: &str) -> Result<String, String> {
+    let answer = agent.request(Method::GET, path).within(REQUEST_MAX).await?;
     let value: Value = parse(&answer.accepted()?.body)?;
     Ok(pretty_json(&value) + "\n")
 }
 
 /// Copies an endless response of the agent to a file, until the deadline.
-async fn copy(mut response: Response, mut file: File, deadline: Instant) -> Result<(), String> {
+async fn copy(
+    mut response: ResponseStream,
+    mut file: File,
+    deadline: Instant,
+) -> Result<(), String> {
     let mut size = 0;
     // After the deadline, `timeout_at` returns an error.
-    while let Ok(part) = timeout_at(deadline, response.chunk()).await {
+    while let Ok(part) = timeout_at(deadline, response.part()).await {
         let part = part.ok().flatten().ok_or("the agent ended the connection")?;
         size += part.len();
         if size > STREAM_BYTES_MAX {
@@ -122,7 +128,7 @@ async fn copy(mut response: Response, mut file: File, deadline: Instant) -> Resu
 /// Reads the metrics at each interval until the deadline. Each reading is a JSON object in the
 /// file.
 async fn metrics(
-    agent: &Agent,
+    agent: &ApiClient,
     bundle: &DebugBundle,
     interval: Duration,
     deadline: Instant,

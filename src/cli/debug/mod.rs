@@ -13,7 +13,7 @@ use model::text::duration::GoDuration;
 use rt::Clock;
 
 use self::bundle::DebugBundle;
-use super::client::Agent;
+use super::client::BlockingClient;
 use super::client::identity::AgentIdentity;
 use super::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use super::console::out;
@@ -115,7 +115,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let invalid = |why: String| Failure::Verbatim(format!("==> Capture validation failed: {why}"));
     let options = Options::read(given, Clock::system().wall_ms()).map_err(invalid)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let AgentIdentity { version, .. } = AgentIdentity::of(&agent).map_err(|error| {
         invalid(format!("error querying target agent: {error}. verify connectivity and address"))
     })?;

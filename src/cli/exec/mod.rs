@@ -19,13 +19,12 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::client::Agent;
 use super::client::identity::AgentIdentity;
+use super::client::{BlockingClient, Session, SessionEndBehavior, SessionSettings};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use super::console::{out, signals};
 use super::control::event;
 use super::kv::path;
-use super::lock::session::{LockSession, SessionEndBehavior};
 use super::{Command, CommandResult, Failure, verbatim};
 
 static FLAGS: &[Flag] = &[
@@ -149,19 +148,20 @@ fn job(words: &[String], shell: bool, wait: Duration) -> Result<Value, Failure> 
 
 fn run(given: &ParsedArgs) -> CommandResult {
     let options = Options::read(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let plan = SessionPlan::new(&agent, given.get("datacenter")).map_err(no_session)?;
     agent.run(execute(&agent, &options, &plan))
 }
 
-fn no_session(error: String) -> Failure {
+fn no_session(error: impl std::fmt::Display) -> Failure {
     verbatim(format!("Failed to create session: {error}"))
 }
 
-async fn execute(agent: &Agent, options: &Options, plan: &SessionPlan) -> CommandResult {
+async fn execute(agent: &BlockingClient, options: &Options, plan: &SessionPlan) -> CommandResult {
     let name = format!("Remote Exec{}", plan.via);
+    let settings = SessionSettings::of_command(&name, SessionEndBehavior::Delete);
     let session =
-        LockSession::create(agent, &name, SessionEndBehavior::Delete, plan.node.as_deref());
+        Session::create(agent, SessionSettings { node: plan.node.as_deref(), ..settings });
     let session = session.await.map_err(no_session)?;
     options.say(format!("Created remote execution session: {}", session.id));
     let folder = format!("{}/{}", options.prefix, session.id);
@@ -178,8 +178,11 @@ async fn execute(agent: &Agent, options: &Options, plan: &SessionPlan) -> Comman
     // programs that still run.
     let _ = session.destroy().await;
     let query = [("recurse", "")];
-    let deleted =
-        agent.send(Method::DELETE, &path(&format!("{folder}/")), &query, None, REQUEST_MAX).await;
+    let deleted = agent
+        .request(Method::DELETE, &path(&format!("{folder}/")))
+        .query(&query)
+        .within(REQUEST_MAX)
+        .await;
     if let Err(error) = deleted {
         out::error(format!("the keys below {folder}/ could not be deleted: {error}"));
     }
@@ -199,7 +202,7 @@ struct SessionPlan {
 impl SessionPlan {
     /// Chooses the node of the session. In another datacenter, this is one of the servers there,
     /// because the catalog of that datacenter does not contain the agent's node.
-    fn new(agent: &Agent, dc: Option<&str>) -> Result<Self, String> {
+    fn new(agent: &BlockingClient, dc: Option<&str>) -> Result<Self, String> {
         let AgentIdentity { datacenter, node_name, .. } = AgentIdentity::of(agent)?;
         if dc.is_none_or(|dc| dc.eq_ignore_ascii_case(&datacenter)) {
             return Ok(Self::default());
@@ -213,9 +216,15 @@ impl SessionPlan {
 }
 
 /// Writes the job, announces it, and shows the results.
-async fn perform(agent: &Agent, options: &Options, session: &str, folder: &str) -> CommandResult {
+async fn perform(
+    agent: &BlockingClient,
+    options: &Options,
+    session: &str,
+    folder: &str,
+) -> CommandResult {
     let put = async |path: &str, query: &[(&str, &str)], body: Vec<u8>| {
-        let answer = agent.send(Method::PUT, path, query, Some(body), REQUEST_MAX).await?;
+        let answer =
+            agent.request(Method::PUT, path).query(query).body(body).within(REQUEST_MAX).await?;
         match answer.accepted()?.body.starts_with(b"false") {
             true => Err("another session holds the key".to_owned()),
             false => Ok(()),

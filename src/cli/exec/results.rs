@@ -6,7 +6,7 @@ use std::time::Duration;
 use reqwest::Method;
 use tokio::time::Instant;
 
-use super::super::client::Agent;
+use super::super::client::ApiClient;
 use super::super::kv::path;
 use super::super::{CommandResult, Failure};
 use super::{Options, REQUEST_MAX, silence, verbatim};
@@ -70,7 +70,7 @@ impl UnfinishedLines {
 
 /// Prints the results until no node has responded for a while. Fails if a program has failed or has
 /// not ended.
-pub(super) async fn show(agent: &Agent, options: &Options, folder: &str) -> CommandResult {
+pub(super) async fn show(agent: &ApiClient, options: &Options, folder: &str) -> CommandResult {
     let started = Instant::now();
     let (mut index, mut tally, mut seen) = (0, Tally::default(), BTreeSet::new());
     let mut heard = started;
@@ -117,20 +117,18 @@ pub(super) async fn show(agent: &Agent, options: &Options, folder: &str) -> Comm
 /// Waits for a change of the keys below the folder. Returns all keys, and the index for the next
 /// wait.
 async fn keys(
-    agent: &Agent,
+    agent: &ApiClient,
     folder: &str,
     index: u64,
     wait: Duration,
 ) -> Result<(Vec<String>, u64), String> {
-    let (index, milliseconds) = (index.to_string(), format!("{}ms", wait.as_millis().max(1)));
-    let query = [("keys", ""), ("index", index.as_str()), ("wait", milliseconds.as_str())];
-    let limit = REQUEST_MAX + wait * 2;
-    let answer = agent.send(Method::GET, &path(&format!("{folder}/")), &query, None, limit).await?;
+    let request = agent.request(Method::GET, &path(&format!("{folder}/"))).query(&[("keys", "")]);
+    let answer = request.after(index, wait).within(REQUEST_MAX).await?;
     Ok((answer.list()?, answer.index))
 }
 
 async fn report(
-    agent: &Agent,
+    agent: &ApiClient,
     options: &Options,
     tally: &mut Tally,
     (kind, node, key): (KeyKind, &str, &str),
@@ -140,7 +138,8 @@ async fn report(
         options.say(format!("==> {node}: acknowledged"));
         return Ok(());
     }
-    let answer = agent.send(Method::GET, &path(key), &[("raw", "")], None, REQUEST_MAX).await?;
+    let answer =
+        agent.request(Method::GET, &path(key)).query(&[("raw", "")]).within(REQUEST_MAX).await?;
     let answer = answer.accepted()?;
     let show = |line: String| out::line(format!("    {node}: {line}"));
     match kind {

@@ -5,7 +5,7 @@ use model::text::regexp;
 use reqwest::Method;
 use serde::Deserialize;
 
-use super::super::client::{Agent, parse};
+use super::super::client::{ApiClient, parse};
 use super::{Options, REQUEST_MAX};
 
 #[derive(Deserialize)]
@@ -26,7 +26,7 @@ struct CatalogService {
 
 /// Returns the cause if the catalog shows it, and otherwise all causes that are possible. Agents
 /// that ignore a job do not tell the command why.
-pub(super) async fn explain(agent: &Agent, options: &Options) -> String {
+pub(super) async fn explain(agent: &ApiClient, options: &Options) -> String {
     let UserEvent { node_filter, service_filter, .. } = &options.event;
     let is_addressed = match node_filter.is_empty() && service_filter.is_empty() {
         true => Some(true),
@@ -50,8 +50,8 @@ pub(super) async fn explain(agent: &Agent, options: &Options) -> String {
 }
 
 /// Returns the nodes of the catalog, or `None` if the token sees none or the request fails.
-async fn nodes(agent: &Agent) -> Option<Vec<CatalogNode>> {
-    let answer = agent.send(Method::GET, "/v1/internal/ui/nodes", &[], None, REQUEST_MAX).await;
+async fn nodes(agent: &ApiClient) -> Option<Vec<CatalogNode>> {
+    let answer = agent.request(Method::GET, "/v1/internal/ui/nodes").within(REQUEST_MAX).await;
     parse::<Vec<CatalogNode>>(&answer.ok()?.body).ok().filter(|nodes| !nodes.is_empty())
 }
 

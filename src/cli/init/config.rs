@@ -101,7 +101,7 @@ pub(super) fn client(cluster: &NewCluster) -> String {
     let ports = match adapter_ports(cluster).as_str() {
         "" => String::new(),
         ports => format!("\n# The adapters listen only on 127.0.0.1.\nports {{\n{ports}}}\n"),
-    };
+    } + &for_adapters(cluster, |adapter| adapter_block(adapter, &[]));
     format!(
         r#"# Configuration of a client agent. It contains secrets.
 
@@ -159,9 +159,8 @@ encrypt    = "{gossip_key}"{primary}"#
 
 /// Returns the blocks for the optional parts of a server, each after an empty line.
 fn server_features(cluster: &NewCluster) -> String {
-    let block = |name: &str, lines: &[&str]| format!("\n{name} {{\n  {}\n}}\n", lines.join("\n  "));
     let features = &cluster.features;
-    let mut blocks = vec![for_adapters(cluster, |it| block(it.name, &["tls = true"]))];
+    let mut blocks = vec![for_adapters(cluster, |it| adapter_block(it, &["tls = true"]))];
     if features.has_ui {
         blocks.push(block("ui_config", &["enabled = true"]));
     }
@@ -174,6 +173,23 @@ fn server_features(cluster: &NewCluster) -> String {
         blocks.push(block("snapshot_schedule", &["interval = \"1h\"", "retain   = 48", &path]));
     }
     blocks.concat()
+}
+
+fn block(name: &str, lines: &[&str]) -> String {
+    format!("\n{name} {{\n  {}\n}}\n", lines.join("\n  "))
+}
+
+/// Returns the block of an adapter with these lines and its own, or nothing if there are none.
+fn adapter_block(adapter: &AdapterPort, lines: &[&str]) -> String {
+    let mut lines = lines.to_vec();
+    // These protocols cannot name a namespace.
+    if matches!(adapter.name, "apollo" | "spring_config") {
+        lines.extend([
+            "# The credentials of a client choose the namespace of its team.",
+            "team_namespaces = true",
+        ]);
+    }
+    if lines.is_empty() { String::new() } else { block(adapter.name, &lines) }
 }
 
 fn adapter_ports(cluster: &NewCluster) -> String {

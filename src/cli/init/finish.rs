@@ -14,7 +14,7 @@ use super::cluster::ADMIN;
 use super::config::CA_FILE;
 use super::folders::{MANAGEMENT_FILE, SETUP_FILE};
 use crate::CommandResult;
-use crate::client::{self, Agent};
+use crate::client::{self, BlockingClient};
 use crate::console::{flags, out};
 
 /// Time limit for one request. It is longer than a request waits for a leader by default.
@@ -27,7 +27,7 @@ pub(super) fn run(dir: &Path, wait: Duration) -> CommandResult {
     let admin = dir.join(ADMIN);
     let setup = AclSetup::read(&admin.join(SETUP_FILE), "dir")?;
     let agents = setup.servers.iter().map(|server| client_for(*server, &admin));
-    let agents = agents.collect::<Result<Vec<Agent>, String>>()?;
+    let agents = agents.collect::<Result<Vec<BlockingClient>, String>>()?;
     let clock = Clock::system();
     let start = clock.now();
     let mut is_first_round = true;
@@ -58,16 +58,16 @@ pub(super) fn run(dir: &Path, wait: Duration) -> CommandResult {
 }
 
 /// Returns a client that uses HTTPS and the management token.
-fn client_for(server: SocketAddr, admin: &Path) -> Result<Agent, String> {
+fn client_for(server: SocketAddr, admin: &Path) -> Result<BlockingClient, String> {
     let args = [
         format!("-http-addr=https://{server}"),
         format!("-ca-file={}", admin.join(CA_FILE).display()),
         format!("-token-file={}", admin.join(MANAGEMENT_FILE).display()),
     ];
-    Agent::new(&flags::parse(&[client::FLAGS], &args)?)
+    BlockingClient::new(&flags::parse(&[client::FLAGS], &args)?)
 }
 
-fn create_all(agent: &Agent, setup: &AclSetup) -> Result<(), String> {
+fn create_all(agent: &BlockingClient, setup: &AclSetup) -> Result<(), String> {
     let text = |object: &Value, field: &str| object[field].as_str().unwrap_or_default().to_owned();
     for policy in &setup.policies {
         let name = text(policy, "Name");
@@ -85,15 +85,20 @@ fn create_all(agent: &Agent, setup: &AclSetup) -> Result<(), String> {
 }
 
 /// Sends an object to `endpoint`, unless it can be read at `path`. Returns whether it was created.
-fn create(agent: &Agent, endpoint: &str, path: &str, object: &Value) -> Result<bool, String> {
-    let found = agent.run(agent.send(Method::GET, path, &[], None, REQUEST_MAX))?;
+fn create(
+    agent: &BlockingClient,
+    endpoint: &str,
+    path: &str,
+    object: &Value,
+) -> Result<bool, String> {
+    let found = agent.run(agent.request(Method::GET, path).within(REQUEST_MAX))?;
     match found.status {
         StatusCode::OK => return Ok(false),
         // As in Consul, a missing policy has the status 404, and a missing token 403.
         StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => {}
-        _ => return Err(found.refusal()),
+        _ => return Err(found.error().into()),
     }
     let body = Some(object.to_string().into_bytes());
-    let answer = agent.run(agent.send(Method::PUT, endpoint, &[], body, REQUEST_MAX))?;
-    answer.accepted().map(|_| true)
+    let answer = agent.run(agent.request(Method::PUT, endpoint).body(body).within(REQUEST_MAX))?;
+    Ok(answer.accepted().map(|_| true)?)
 }

@@ -69,15 +69,16 @@ fn fill(dir: &Path, cluster: &NewCluster) -> Result<(), String> {
     write_folder(&dir.join(CLIENTS), &[(CONFIG_FILE, &settings), (CA_FILE, &ca.certificate)])
 }
 
-/// Returns shell commands after which the command line uses the first server, over HTTPS and with
-/// the management token.
+/// Returns shell commands after which the command line uses the first server that responds, over
+/// HTTPS and with the management token.
 fn environment(admin: &Path, cluster: &NewCluster) -> Result<String, String> {
     let admin = std::path::absolute(admin)
         .map_err(|error| format!("cannot find {}: {error}", admin.display()))?;
     let admin = admin.to_str().ok_or_else(|| format!("{} is not UTF-8", admin.display()))?;
-    let server = cluster.servers.first().ok_or("the cluster has no server")?;
+    let servers =
+        cluster.servers.iter().map(|server| format!("https://{}", server.https_address()));
     let variables = [
-        ("HTTP_ADDR", format!("https://{}", server.https_address())),
+        ("HTTP_ADDR", servers.collect::<Vec<_>>().join(",")),
         ("CACERT", format!("{admin}/{CA_FILE}")),
         ("HTTP_TOKEN_FILE", format!("{admin}/{MANAGEMENT_FILE}")),
     ];

@@ -9,11 +9,10 @@ use base64::engine::general_purpose::STANDARD;
 use model::api::json::is_printable;
 use model::range::KeyImport;
 use reqwest::{Method, StatusCode};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{consul_error, path};
-use crate::client::{Agent, AgentResponse, parse};
+use crate::client::{ApiResult, BlockingClient, OperationError};
 use crate::{CommandResult, Failure};
 
 /// A `ModifyIndex` that no key has.
@@ -43,7 +42,7 @@ enum WriteMode {
 
 impl KeyWrite {
     /// Writes the key.
-    pub(crate) fn write(&self, agent: &Agent) -> Result<(), String> {
+    pub(crate) fn write(&self, agent: &BlockingClient) -> Result<(), String> {
         self.send(agent, WriteMode::Real)
     }
 
@@ -58,7 +57,7 @@ impl KeyWrite {
             .is_ok_and(|key| key.chars().all(is_printable) && path(key).len() <= PATH_BYTES_MAX)
     }
 
-    fn send(&self, agent: &Agent, mode: WriteMode) -> Result<(), String> {
+    fn send(&self, agent: &BlockingClient, mode: WriteMode) -> Result<(), String> {
         match self.send_plain(agent, mode) {
             Err(error) if self.is_large => self
                 .send_large(agent, mode)
@@ -68,19 +67,19 @@ impl KeyWrite {
     }
 
     /// Sends the key as a migration does. A trial has no key, and only shows that the token may do so.
-    fn send_large(&self, agent: &Agent, mode: WriteMode) -> Result<(), String> {
+    fn send_large(&self, agent: &BlockingClient, mode: WriteMode) -> Result<(), String> {
         KeyImport::validate_key(&self.key, &self.value).map_err(|error| error.to_string())?;
         let key = (mode == WriteMode::Real).then(|| {
             let [key, value] = [&self.key, &self.value].map(|bytes| STANDARD.encode(bytes));
             json!({"KeyBase64": key, "Value": value, "Flags": self.flags})
         });
         let body = json!({"Keys": Vec::from_iter(key)}).to_string().into_bytes();
-        agent.put("/v1/operator/keys", &[], Some(body)).map(drop)
+        agent.put("/v1/operator/keys", &[], Some(body)).map(drop).map_err(String::from)
     }
 
     /// Sends the key in the URL. If the agent does not accept it there, uses a transaction, which
     /// allows any key, but only a smaller value.
-    fn send_plain(&self, agent: &Agent, mode: WriteMode) -> Result<(), String> {
+    fn send_plain(&self, agent: &BlockingClient, mode: WriteMode) -> Result<(), String> {
         if let Ok(path) = str::from_utf8(&self.key).map(path)
             && path.len() <= PATH_BYTES_MAX
         {
@@ -91,18 +90,17 @@ impl KeyWrite {
             match answer.status {
                 StatusCode::OK => return Ok(()),
                 StatusCode::BAD_REQUEST if !self.fits_url() => {}
-                _ => return Err(answer.refusal()),
+                _ => return Err(answer.error().into()),
             }
         }
         let operation = operation(&self.key, self.flags, &self.value, mode);
-        let answer = transaction(agent, vec![operation], mode)?;
-        first_error(&answer, 1).map_err(|error| error.what)
+        transaction(agent, vec![operation], mode)?.map_or(Ok(()), |error| Err(error.what))
     }
 }
 
 /// Finds out whether the agent would refuse any key of an import. Changes no key.
 pub(crate) struct ImportTrial<'a> {
-    agent: &'a Agent,
+    agent: &'a BlockingClient,
     /// Keys whose permissions have not been tried yet.
     keys: Vec<String>,
     /// The largest value so far. If the agent accepts it, it accepts all others.
@@ -110,7 +108,7 @@ pub(crate) struct ImportTrial<'a> {
 }
 
 impl<'a> ImportTrial<'a> {
-    pub(crate) fn new(agent: &'a Agent) -> Self {
+    pub(crate) fn new(agent: &'a BlockingClient) -> Self {
         Self { agent, keys: Vec::new(), largest: None }
     }
 
@@ -144,14 +142,13 @@ impl<'a> ImportTrial<'a> {
         let keys = std::mem::take(&mut self.keys);
         let Some(first) = keys.first() else { return Ok(()) };
         let operations = keys.iter().map(|key| operation(key.as_bytes(), 0, b"", WriteMode::Trial));
-        let answer = transaction(self.agent, operations.collect(), WriteMode::Trial)
-            .map_err(|error| refused(first, &error))?;
-        // An agent that allows only tiny transactions can still accept each key by itself.
-        if answer.status == StatusCode::PAYLOAD_TOO_LARGE {
-            return Ok(());
+        match transaction(self.agent, operations.collect(), WriteMode::Trial) {
+            Ok(None) => Ok(()),
+            Ok(Some(error)) => Err(refused(keys.get(error.op_index).unwrap_or(first), &error.what)),
+            // An agent that allows only tiny transactions can still accept each key by itself.
+            Err(error) if error.is_refusal(StatusCode::PAYLOAD_TOO_LARGE) => Ok(()),
+            Err(error) => Err(refused(first, &error.to_string())),
         }
-        first_error(&answer, keys.len())
-            .map_err(|error| refused(keys.get(error.op_index).unwrap_or(first), &error.what))
     }
 }
 
@@ -177,41 +174,17 @@ fn operation(key: &[u8], flags: u64, value: &[u8], mode: WriteMode) -> Value {
     json!({"KV": {"Verb": verb, field: key, "Flags": flags, "Value": value, "Index": index}})
 }
 
-/// Sends a transaction. A trial ends with an invalid operation. The server then reports which
-/// operations it refuses, without comparing indexes and without writing to its log.
+/// Sends a transaction, and returns the first of these operations that has failed.
+///
+/// A trial ends with an invalid operation. The server then reports which operations it refuses,
+/// without comparing indexes and without writing to its log.
 fn transaction(
-    agent: &Agent,
+    agent: &BlockingClient,
     mut operations: Vec<Value>,
     mode: WriteMode,
-) -> Result<AgentResponse, String> {
+) -> ApiResult<Option<OperationError>> {
+    let count = operations.len();
     operations.extend((mode == WriteMode::Trial).then(|| operation(b"", 0, b"", mode)));
-    let body = Value::Array(operations).to_string().into_bytes();
-    agent.call(Method::PUT, "/v1/txn", &[], Some(body))
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct FailedTransaction {
-    errors: Vec<OperationError>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct OperationError {
-    op_index: usize,
-    what: String,
-}
-
-/// Fails if one of the first `count` operations of a transaction has failed. An error of the whole
-/// request counts as one of the first operation.
-fn first_error(answer: &AgentResponse, count: usize) -> Result<(), OperationError> {
-    let whole = |what| OperationError { op_index: 0, what };
-    match answer.status {
-        StatusCode::OK => Ok(()),
-        StatusCode::CONFLICT => {
-            let FailedTransaction { errors } = parse(&answer.body).map_err(whole)?;
-            errors.into_iter().find(|error| error.op_index < count).map_or(Ok(()), Err)
-        }
-        _ => Err(whole(answer.refusal())),
-    }
+    let errors = agent.run(agent.transaction(operations))?;
+    Ok(errors.into_iter().find(|error| error.op_index < count))
 }

@@ -11,7 +11,7 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::client::{self, Agent, parse};
+use super::client::{self, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};
 use super::session::{FORMAT, wants_json};
@@ -160,7 +160,7 @@ fn get(given: &ParsedArgs) -> CommandResult {
         return Err(consul_error("Missing KEY argument"));
     }
     let json = wants_json(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     if given.is("keys") {
         return list_keys(given, &agent, key, json);
     }
@@ -192,7 +192,7 @@ fn get(given: &ParsedArgs) -> CommandResult {
 }
 
 /// Prints the entries with a prefix as a JSON array, one per line, while they are read.
-fn print_tree_as_json(agent: &Agent, prefix: &str) -> CommandResult {
+fn print_tree_as_json(agent: &BlockingClient, prefix: &str) -> CommandResult {
     let keys = tree::keys(agent, prefix)?;
     out::line("[");
     // Hold back one entry, because the last one gets no comma.
@@ -212,7 +212,12 @@ fn print_tree_as_json(agent: &Agent, prefix: &str) -> CommandResult {
 
 /// Prints the keys that begin with a prefix. With `-recurse`, prints whole keys. Without it, prints
 /// each key only up to the next separator.
-fn list_keys(given: &ParsedArgs, agent: &Agent, prefix: &str, json: bool) -> CommandResult {
+fn list_keys(
+    given: &ParsedArgs,
+    agent: &BlockingClient,
+    prefix: &str,
+    json: bool,
+) -> CommandResult {
     let separator = given.get("separator").unwrap_or("/");
     let mut query = vec![("keys", "")];
     if !given.is("recurse") && !separator.is_empty() {
@@ -288,12 +293,13 @@ fn put(given: &ParsedArgs) -> CommandResult {
     let bound_by = bound.query();
     let mut query = vec![("flags", flags.as_str())];
     query.extend(bound_by.as_ref().map(|(name, value)| (*name, value.as_str())));
-    let answer = Agent::new(given)?.put(&path(key), &query, Some(value)).map_err(|error| {
-        consul_error(match bound {
-            WriteCondition::Cas(_) => format!("Did not write to {key}: {error}"),
-            _ => format!("Failed writing data: {error}"),
-        })
-    })?;
+    let answer =
+        BlockingClient::new(given)?.put(&path(key), &query, Some(value)).map_err(|error| {
+            consul_error(match bound {
+                WriteCondition::Cas(_) => format!("Did not write to {key}: {error}"),
+                _ => format!("Failed writing data: {error}"),
+            })
+        })?;
     if !answer.starts_with(b"true") {
         return Err(consul_error(match bound {
             WriteCondition::Cas(0) => format!(
@@ -358,7 +364,7 @@ fn delete(given: &ParsedArgs) -> CommandResult {
         (_, true) => &[("cas", &index)],
         _ => &[],
     };
-    let answer = Agent::new(given)?.ok(Method::DELETE, &path(key), query, None);
+    let answer = BlockingClient::new(given)?.ok(Method::DELETE, &path(key), query, None);
     let answer = answer.map_err(|error| {
         verbatim(match (recurse, cas) {
             (true, _) => format!("Error! Did not delete prefix {key}: {error}"),

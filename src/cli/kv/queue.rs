@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::super::client::{self, Agent, parse};
+use super::super::client::{self, BlockingClient, parse};
 use super::super::console::flags::ParsedArgs;
 use super::super::console::out;
 use super::super::session::{FORMAT, indented, only, or_hyphen, wants_json};
@@ -39,7 +39,7 @@ pub(crate) fn path(key: &str) -> String {
 
 fn run(given: &ParsedArgs) -> CommandResult {
     let (key, is_json) = (only(given, "key")?, wants_json(given)?);
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let answer = agent.ok(Method::GET, &path(key.strip_prefix('/').unwrap_or(key)), &[], None)?;
     if is_json {
         return indented(&answer);

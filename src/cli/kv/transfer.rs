@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::import::{ImportTrial, KeyWrite, key_name};
 use super::tree::NOT_TEXT;
 use super::{KvEntry, at_most_one, consul_error, decode_base64, key, tree, verbatim};
-use crate::client::Agent;
+use crate::client::BlockingClient;
 use crate::config_file::text;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::progress::Progress;
@@ -73,7 +73,7 @@ struct ExportedKey {
 
 fn export(given: &ParsedArgs) -> CommandResult {
     at_most_one(given)?;
-    let (agent, prefix) = (Agent::new(given)?, key(given));
+    let (agent, prefix) = (BlockingClient::new(given)?, key(given));
     let keys = tree::keys(&agent, prefix)?;
     let progress = Progress::count("exporting", keys.len() as u64);
     // If writing to stdout has failed, `out::written` returns the cause.
@@ -331,7 +331,7 @@ fn import(given: &ParsedArgs) -> CommandResult {
     }
     let prefix = given.get("prefix").unwrap_or("").trim_matches('/');
     let mut source = ImportText::open(data)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     // Check all entries before writing the first, so that none of them can end the import half way.
     let (mut total, mut names, mut trial) =
         (0, KeyCollisionFinder::default(), ImportTrial::new(&agent));

@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde::de::DeserializeOwned;
 
 use super::{KvEntry, not_answered, path};
-use crate::client::{ANSWER_BYTES_MAX, Agent, AgentResponse, parse};
+use crate::client::{ANSWER_BYTES_MAX, ApiResponse, ApiResult, BlockingClient, parse};
 use crate::{CommandResult, Failure};
 
 /// Maximum number of keys that are read with a single request, which returns all values as of the
@@ -32,14 +32,14 @@ const NAME_MAX: usize = 16 << 10;
 pub(super) const NOT_TEXT: char = '\u{fffd}';
 
 /// Returns the sorted names of the keys with a prefix.
-pub(crate) fn keys(agent: &Agent, prefix: &str) -> Result<Vec<String>, Failure> {
+pub(crate) fn keys(agent: &BlockingClient, prefix: &str) -> Result<Vec<String>, Failure> {
     listed(agent.call(Method::GET, &path(prefix), &[("keys", "")], None))
 }
 
 /// Passes the entries of `keys` to `each`, in the order of `keys`. The list must contain all keys
 /// with the prefix. Keys that have been deleted in the meantime are skipped.
 pub(crate) fn read(
-    agent: &Agent,
+    agent: &BlockingClient,
     prefix: &str,
     mut keys: Vec<String>,
     mut each: impl FnMut(KvEntry) -> CommandResult,
@@ -65,7 +65,7 @@ pub(crate) fn read(
 }
 
 /// Returns the entry of a key, or the entries of all keys that look the same in JSON.
-async fn named(agent: &Agent, key: String) -> Result<Vec<KvEntry>, Failure> {
+async fn named(agent: &BlockingClient, key: String) -> Result<Vec<KvEntry>, Failure> {
     let Some(at) = not_in_url(&key) else {
         return entries(agent, &key, false, ANSWER_BYTES_MAX).await;
     };
@@ -84,18 +84,18 @@ fn not_in_url(key: &str) -> Option<usize> {
 
 /// Returns the entry of a key, or with `recurse` the entries of all keys that begin with it.
 async fn entries(
-    agent: &Agent,
+    agent: &BlockingClient,
     key: &str,
     recurse: bool,
     bytes_max: usize,
 ) -> Result<Vec<KvEntry>, Failure> {
     let query: &[(&str, &str)] = if recurse { &[("recurse", ""), ("exact-keys", "")] } else { &[] };
-    listed(agent.get_now(&path(key), query, bytes_max).await)
+    listed(agent.request(Method::GET, &path(key)).query(query).at_most(bytes_max).await)
 }
 
 /// Parses a list of keys or entries. The agent answers 404 instead of sending an empty list.
 pub(super) fn listed<T: DeserializeOwned>(
-    answer: Result<AgentResponse, String>,
+    answer: ApiResult<ApiResponse>,
 ) -> Result<Vec<T>, Failure> {
     match answer.map_err(not_answered)?.found().map_err(not_answered)? {
         Some(body) => Ok(parse(body)?),

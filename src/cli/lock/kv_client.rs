@@ -6,7 +6,7 @@ use std::time::Duration;
 use reqwest::{Method, StatusCode};
 use tokio::time::sleep;
 
-use super::super::client::{Agent, AgentResponse, parse};
+use super::super::client::{ApiClient, ApiRequest, ApiResponse, parse};
 use super::super::kv::queue::{self, LockQueue};
 use super::super::kv::{KvEntry, path};
 use super::REQUEST_MAX;
@@ -17,7 +17,7 @@ const RETRY: Duration = Duration::from_secs(1);
 /// Access to keys through an agent, with retries.
 #[derive(Clone, Copy)]
 pub(super) struct KvClient<'a> {
-    pub(super) agent: &'a Agent,
+    pub(super) agent: &'a ApiClient,
     /// Number of consecutive failed requests to tolerate. A request has failed if there is no
     /// response, or if the status is 500. Agents return status 500 while the servers elect a
     /// leader.
@@ -74,26 +74,20 @@ impl KvClient<'_> {
         path: &str,
         query: &[(&str, &str)],
         read: ReadOptions,
-    ) -> Result<AgentResponse, String> {
-        let wait = format!("{}ms", read.wait.as_millis().max(1));
-        let limit = REQUEST_MAX + read.wait + read.wait / 8;
+    ) -> Result<ApiResponse, String> {
+        let mut query = query.to_vec();
+        if read.recurse {
+            query.push(("recurse", ""));
+        }
+        if read.consistent {
+            query.push(("consistent", ""));
+        }
         let mut index = read.index;
         self.send_with_retries(|| {
             // Only the first attempt uses the index. After a failure, the index may come from
             // servers that no longer exist.
-            let index = std::mem::take(&mut index).to_string();
-            let mut query = query.to_vec();
-            if read.recurse {
-                query.push(("recurse", ""));
-            }
-            if read.consistent {
-                query.push(("consistent", ""));
-            }
-            if index != "0" {
-                query.push(("index", index.as_str()));
-                query.push(("wait", wait.as_str()));
-            }
-            self.agent.send(Method::GET, path, &query, None, limit)
+            let request = self.agent.request(Method::GET, path).query(&query);
+            request.after(std::mem::take(&mut index), read.wait).within(REQUEST_MAX)
         })
         .await
     }
@@ -107,39 +101,39 @@ impl KvClient<'_> {
         value: Vec<u8>,
     ) -> Result<bool, String> {
         let path = path(key);
-        self.write(|| self.agent.send(Method::PUT, &path, query, Some(value.clone()), REQUEST_MAX))
-            .await
+        self.write(|| {
+            self.agent
+                .request(Method::PUT, &path)
+                .query(query)
+                .body(value.clone())
+                .within(REQUEST_MAX)
+        })
+        .await
     }
 
     /// Deletes a key if its modify index is still this one. Returns whether the key is gone.
     pub(super) async fn delete(&self, key: &str, modify_index: u64) -> Result<bool, String> {
         let path = path(key);
         let index = modify_index.to_string();
-        self.write(|| self.agent.send(Method::DELETE, &path, &[("cas", &index)], None, REQUEST_MAX))
-            .await
+        self.write(|| {
+            self.agent.request(Method::DELETE, &path).query(&[("cas", &index)]).within(REQUEST_MAX)
+        })
+        .await
     }
 
-    async fn write<F>(&self, request: impl FnMut() -> F) -> Result<bool, String>
-    where
-        F: Future<Output = Result<AgentResponse, String>>,
-    {
+    async fn write<'r>(&self, request: impl FnMut() -> ApiRequest<'r>) -> Result<bool, String> {
         Ok(self.send_with_retries(request).await?.accepted()?.body.starts_with(b"true"))
     }
 
     /// Sends a request until the status is not 500, or the retries are used up.
-    async fn send_with_retries<F>(
+    async fn send_with_retries<'r>(
         &self,
-        mut request: impl FnMut() -> F,
-    ) -> Result<AgentResponse, String>
-    where
-        F: Future<Output = Result<AgentResponse, String>>,
-    {
+        mut request: impl FnMut() -> ApiRequest<'r>,
+    ) -> Result<ApiResponse, String> {
         let mut left = self.retries;
         loop {
             let why = match request().await {
-                Ok(answer) if answer.status == StatusCode::INTERNAL_SERVER_ERROR => {
-                    answer.refusal()
-                }
+                Ok(answer) if answer.status == StatusCode::INTERNAL_SERVER_ERROR => answer.error(),
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };

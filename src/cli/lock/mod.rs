@@ -12,7 +12,6 @@ mod exclusive;
 mod kv_client;
 mod options;
 mod semaphore;
-pub(super) mod session;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -22,8 +21,8 @@ use tokio::time::Instant;
 use self::exclusive::ExclusiveLock;
 use self::options::LockOptions;
 use self::semaphore::Semaphore;
-use self::session::{LockSession, SessionEndBehavior};
-use super::client::Agent;
+use super::client::identity::greet;
+use super::client::{ApiClient, BlockingClient, Session, SessionEndBehavior, SessionSettings};
 use super::console::flags::ParsedArgs;
 use super::console::out;
 use super::console::signals::{SignalMeaning, Signals};
@@ -125,21 +124,21 @@ fn remaining(deadline: Option<Instant>, longest: Duration) -> Option<Duration> {
 
 fn run(given: &ParsedArgs) -> CommandResult {
     let options = LockOptions::read(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     agent.run(hold(&agent, &options))
 }
 
 const NOT_TAKEN: &str = "Shutdown triggered or timeout during lock acquisition";
 
 /// Creates the session, acquires the lock, runs the program, and cleans up.
-async fn hold(agent: &Agent, options: &LockOptions) -> CommandResult {
+async fn hold(agent: &ApiClient, options: &LockOptions) -> CommandResult {
     let mut signals = Signals::listen()?;
     let lock = options.lock(agent);
     let by = options.timeout.map(|timeout| Instant::now() + timeout);
     tokio::select! {
         biased;
         () = signals.stop() => return Err(verbatim(NOT_TAKEN)),
-        greeted = agent.greet(REQUEST_MAX) => greeted?,
+        greeted = greet(agent, REQUEST_MAX) => greeted?,
     }
     let Some(session) = create_session(agent, options, &lock, &mut signals).await? else {
         return Err(verbatim(NOT_TAKEN));
@@ -192,22 +191,23 @@ async fn hold(agent: &Agent, options: &LockOptions) -> CommandResult {
 }
 
 /// Creates the session for the lock. Returns `None` if a signal arrives meanwhile.
-async fn create_session<'a>(
-    agent: &'a Agent,
+async fn create_session(
+    agent: &ApiClient,
     options: &LockOptions,
     lock: &Lock<'_>,
     signals: &mut Signals,
-) -> Result<Option<LockSession<'a>>, Failure> {
+) -> Result<Option<Session>, Failure> {
     options.say("Attempting lock acquisition");
-    let creating = LockSession::create(agent, &options.name, lock.behavior(), None);
-    let remove = async |session: LockSession<'a>| _ = session.destroy().await;
+    let creating =
+        Session::create(agent, SessionSettings::of_command(&options.name, lock.behavior()));
+    let remove = async |session: Session| _ = session.destroy().await;
     signals.create_unless_stopped(creating, remove).await.map_err(|error| {
         verbatim(format!("Lock acquisition failed: failed to create session: {error}"))
     })
 }
 
 /// Releases the lock, ends the session, and deletes the keys if they are unused.
-async fn end(options: &LockOptions, lock: &Lock<'_>, session: &LockSession<'_>) -> CommandResult {
+async fn end(options: &LockOptions, lock: &Lock<'_>, session: &Session) -> CommandResult {
     let released = lock.release(&session.id).await;
     let destroyed = session.destroy().await;
     released.map_err(|error| verbatim(format!("Lock release failed: {error}")))?;

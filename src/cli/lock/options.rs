@@ -5,7 +5,7 @@ use std::time::Duration;
 use model::text::duration::GoDuration;
 
 use super::super::Failure;
-use super::super::client::Agent;
+use super::super::client::ApiClient;
 use super::exclusive::ExclusiveLock;
 use super::kv_client::{KvClient, join};
 use super::semaphore::Semaphore;
@@ -93,7 +93,7 @@ impl LockOptions {
         }
     }
 
-    pub(super) fn lock<'a>(&self, agent: &'a Agent) -> Lock<'a> {
+    pub(super) fn lock<'a>(&self, agent: &'a ApiClient) -> Lock<'a> {
         let client = KvClient { agent, retries: self.retries };
         if self.places == 1 {
             let key = join(&self.prefix, ".lock");

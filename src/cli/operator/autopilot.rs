@@ -7,7 +7,7 @@ use model::text::duration::GoDuration;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 
-use super::super::client::{self, Agent};
+use super::super::client::{self, BlockingClient};
 use super::super::{Command, CommandResult, Failure, no_arguments};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag, invalid, parse_bool};
 use crate::console::out;
@@ -87,7 +87,7 @@ struct AutopilotConfiguration {
     modify_index: u64,
 }
 
-fn read(agent: &Agent) -> Result<AutopilotConfiguration, Failure> {
+fn read(agent: &BlockingClient) -> Result<AutopilotConfiguration, Failure> {
     agent.get(CONFIGURATION, &[]).map_err(|error| {
         Failure::Verbatim(format!("Error querying Autopilot configuration: {error}"))
     })
@@ -95,7 +95,7 @@ fn read(agent: &Agent) -> Result<AutopilotConfiguration, Failure> {
 
 fn get_config(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    let found = read(&Agent::new(given)?)?;
+    let found = read(&BlockingClient::new(given)?)?;
     out::line(format!("CleanupDeadServers = {}", found.cleanup_dead_servers));
     out::line(format!("LastContactThreshold = {}", found.last_contact_threshold));
     out::line(format!("MaxTrailingLogs = {}", found.max_trailing_logs));
@@ -113,7 +113,7 @@ const ATTEMPTS: usize = 3;
 
 fn set_config(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     for _ in 0..ATTEMPTS {
         let mut row = read(&agent)?;
         change(given, &mut row)?;
@@ -159,7 +159,7 @@ fn change(given: &ParsedArgs, row: &mut AutopilotConfiguration) -> CommandResult
 
 /// Writes the configuration if it has not changed since it was read. Returns whether it was
 /// written.
-fn write(agent: &Agent, row: &AutopilotConfiguration) -> Result<bool, Failure> {
+fn write(agent: &BlockingClient, row: &AutopilotConfiguration) -> Result<bool, Failure> {
     let failed = |error: &dyn std::fmt::Display| {
         Failure::Verbatim(format!("Error setting Autopilot configuration: {error}"))
     };
@@ -201,7 +201,7 @@ struct AutopilotServer {
 fn state(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let body = Agent::new(given)?
+    let body = BlockingClient::new(given)?
         .ok(Method::GET, "/v1/operator/autopilot/state", &[], None)
         .map_err(|error| Failure::Verbatim(format!("Error querying Autopilot state: {error}")))?;
     if json {

@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::client::{self, Agent, parse};
+use crate::client::{self, BlockingClient, parse};
 use crate::console::flags::{Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::namespace::{size, size_flag};
@@ -60,7 +60,7 @@ struct TopicStatus {
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let answer = Agent::new(given)?.ok(Method::GET, PATH, &[], None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, PATH, &[], None)?;
     if json {
         return indented(&answer);
     }
@@ -77,7 +77,7 @@ fn set(given: &ParsedArgs) -> CommandResult {
     }
     let body = json!({"Mode": mode, "MaxAge": age.map(|age| age.to_string()), "MaxBytes": bytes});
     let (path, body) = (client::path(PATH, topic), body.to_string().into_bytes());
-    let answer = Agent::new(given)?.put(&path, &[], Some(body))?;
+    let answer = BlockingClient::new(given)?.put(&path, &[], Some(body))?;
     if json {
         return indented(&answer);
     }

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::super::client::Agent;
+use super::super::client::BlockingClient;
 use super::super::{Command, CommandResult, Failure, no_arguments};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
@@ -63,7 +63,7 @@ struct RaftServer {
 fn list_peers(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let configuration: RaftConfiguration = Agent::new(given)?
+    let configuration: RaftConfiguration = BlockingClient::new(given)?
         .get("/v1/operator/raft/configuration", &[])
         .map_err(|error| Failure::Verbatim(format!("Error getting peers: {error}")))?;
     if json {
@@ -123,9 +123,9 @@ fn remove_peer(given: &ParsedArgs) -> CommandResult {
             return Err(unremoved("cannot give both an address and id"));
         }
     };
-    Agent::new(given)?
+    BlockingClient::new(given)?
         .ok(Method::DELETE, "/v1/operator/raft/peer", &[(name, value)], None)
-        .map_err(|error| unremoved(&error))?;
+        .map_err(|error| unremoved(&error.to_string()))?;
     out::line(format!("Removed peer with {name} \"{value}\""));
     Ok(())
 }
@@ -133,7 +133,7 @@ fn remove_peer(given: &ParsedArgs) -> CommandResult {
 fn transfer_leader(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let query: Vec<(&str, &str)> = given.get("id").map(|id| ("id", id)).into_iter().collect();
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     agent
         .ok(Method::POST, "/v1/operator/raft/transfer-leader", &query, Some(Vec::new()))
         .map_err(|error| Failure::Verbatim(format!("Error transferring leadership: {error}")))?;

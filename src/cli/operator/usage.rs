@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::super::client::Agent;
+use super::super::client::BlockingClient;
 use super::super::{Command, CommandResult, Failure, no_arguments};
 use crate::console::flags::{Kind, ParsedArgs, flag};
 use crate::console::out;
@@ -55,7 +55,7 @@ fn instances(given: &ParsedArgs) -> CommandResult {
     let json = wants_json(given)?;
     let all = given.is("all-datacenters");
     let query: &[(&str, &str)] = if all { &[("global", "")] } else { &[] };
-    let found: Answer = Agent::new(given)?
+    let found: Answer = BlockingClient::new(given)?
         .get("/v1/operator/usage", query)
         .map_err(|error| Failure::Verbatim(format!("Error fetching usage information: {error}")))?;
     let usage = found.usage;

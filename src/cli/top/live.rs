@@ -9,7 +9,7 @@ use reqwest::Method;
 use rustix::process::Signal;
 use tokio::time::{Instant, interval, sleep};
 
-use super::super::client::{Agent, AgentResponse};
+use super::super::client::{ApiClient, ApiResponse};
 use super::super::{CommandResult, Failure};
 use super::facts::{ClusterFacts, DataSource};
 use super::screen::draw;
@@ -26,7 +26,7 @@ const WAIT: Duration = Duration::from_secs(60);
 const REDRAW_EVERY: Duration = Duration::from_secs(1);
 
 /// Returns the sources that exist in the namespace of the requests.
-fn sources(agent: &Agent) -> impl Iterator<Item = DataSource> {
+fn sources(agent: &ApiClient) -> impl Iterator<Item = DataSource> {
     DataSource::ALL
         .into_iter()
         .filter(|source| *source != DataSource::Sessions || agent.namespace().is_none())
@@ -35,7 +35,10 @@ fn sources(agent: &Agent) -> impl Iterator<Item = DataSource> {
 /// Reads all sources once. Fails if none of them can be read.
 ///
 /// `datacenter` is the one that the user wants to see.
-pub(super) async fn load(agent: &Agent, datacenter: Option<&str>) -> Result<ClusterFacts, Failure> {
+pub(super) async fn load(
+    agent: &ApiClient,
+    datacenter: Option<&str>,
+) -> Result<ClusterFacts, Failure> {
     let chosen_namespace = agent.namespace().map(str::to_ascii_lowercase);
     let mut facts = ClusterFacts { chosen_namespace, ..ClusterFacts::default() };
     read_into(&mut facts, agent, DataSource::Agent).await;
@@ -57,7 +60,7 @@ pub(super) async fn load(agent: &Agent, datacenter: Option<&str>) -> Result<Clus
     }
 }
 
-async fn read_into(facts: &mut ClusterFacts, agent: &Agent, source: DataSource) {
+async fn read_into(facts: &mut ClusterFacts, agent: &ApiClient, source: DataSource) {
     let answer = read(agent, source, &[], 0).await;
     let body = answer.as_ref().map(|answer| answer.body.as_slice());
     facts.on_answer(source, body.map_err(Clone::clone), Instant::now());
@@ -71,24 +74,18 @@ fn members_query(facts: &ClusterFacts) -> &'static [(&'static str, &'static str)
 
 /// Reads a source. If `index` is not 0, waits until the data has changed since that index.
 async fn read(
-    agent: &Agent,
+    agent: &ApiClient,
     source: DataSource,
     query: &[(&str, &str)],
     index: u64,
-) -> Result<AgentResponse, String> {
-    let (index, wait) = (index.to_string(), format!("{}s", WAIT.as_secs()));
-    let mut query = query.to_vec();
-    let mut limit = REQUEST_MAX;
-    if index != "0" {
-        query.extend([("index", index.as_str()), ("wait", wait.as_str())]);
-        limit += WAIT + WAIT / 16;
-    }
-    agent.send(Method::GET, source.path(), &query, None, limit).await?.accepted()
+) -> Result<ApiResponse, String> {
+    let request = agent.request(Method::GET, source.path()).query(query);
+    Ok(request.after(index, WAIT).within(REQUEST_MAX).await?.accepted()?)
 }
 
 /// Reads a source again and again. After an error, older data is kept.
 async fn follow(
-    agent: &Agent,
+    agent: &ApiClient,
     source: DataSource,
     facts: &RefCell<ClusterFacts>,
     pause: Duration,
@@ -119,7 +116,7 @@ async fn follow(
 }
 
 /// Shows the facts on the terminal and keeps them current. Ends when the user quits.
-pub(super) async fn run(agent: &Agent, facts: ClusterFacts, pause: Duration) -> CommandResult {
+pub(super) async fn run(agent: &ApiClient, facts: ClusterFacts, pause: Duration) -> CommandResult {
     let facts = RefCell::new(facts);
     let mut signals = Signals::listen()?;
     let terminal = Terminal::open()?;

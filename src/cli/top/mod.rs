@@ -35,7 +35,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use super::client::Agent;
+use super::client::BlockingClient;
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::session::wants_json;
@@ -79,7 +79,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if pause < INTERVAL_MIN {
         return Err("the value of -interval must be at least 500ms".into());
     }
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     agent.run(async {
         let facts = live::load(&agent, given.get("datacenter")).await?;
         if json {

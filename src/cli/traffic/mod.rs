@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use self::preview::RulesPreview;
 use super::acl::file_text;
-use super::client::{self, Agent, parse};
+use super::client::{self, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::session::{FORMAT, indented, only, or_hyphen, wants_json};
@@ -91,7 +91,7 @@ The caller is on the agent's node, and has its metadata as labels.
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let answer = Agent::new(given)?.ok(Method::GET, RULES, &[], None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, RULES, &[], None)?;
     if json {
         return indented(&answer);
     }
@@ -109,7 +109,7 @@ fn list(given: &ParsedArgs) -> CommandResult {
 
 fn read(given: &ParsedArgs) -> CommandResult {
     let path = client::path(RULES, only(given, "service")?);
-    indented(&Agent::new(given)?.ok(Method::GET, &path, &[], None)?)
+    indented(&BlockingClient::new(given)?.ok(Method::GET, &path, &[], None)?)
 }
 
 fn write(given: &ParsedArgs) -> CommandResult {
@@ -121,7 +121,7 @@ fn write(given: &ParsedArgs) -> CommandResult {
     out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
     let rules = document::parse(service, block.value())
         .map_err(|error| format!("{}: {error}", block.place_of(&error.field)))?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let preview = if given.is("dry-run") {
         let preview = RulesPreview::read(&agent, &rules)?;
         out::line(format!("Traffic rules are valid, and were not written: {service}"));
@@ -150,7 +150,7 @@ fn write(given: &ParsedArgs) -> CommandResult {
 }
 
 /// Whether the token can see a sign of Polaris: its port at this agent, or one of its instances.
-fn uses_polaris(agent: &Agent, service: &str) -> bool {
+fn uses_polaris(agent: &BlockingClient, service: &str) -> bool {
     let get =
         |path: &str, query: &[(&str, &str)]| agent.get::<Value>(path, query).unwrap_or_default();
     let instances = || get(&client::path("/v1/catalog/instances", service), &[]);
@@ -173,7 +173,7 @@ fn change(given: &ParsedArgs, service: &str, body: Option<Vec<u8>>) -> CommandRe
     let query = index.as_deref().map(|index| ("cas", index));
     let method = if body.is_some() { Method::PUT } else { Method::DELETE };
     let path = client::path(RULES, service);
-    match parse::<bool>(&Agent::new(given)?.ok(method, &path, query.as_slice(), body)?)? {
+    match parse::<bool>(&BlockingClient::new(given)?.ok(method, &path, query.as_slice(), body)?)? {
         true => Ok(()),
         false => {
             Err(format!("nothing was changed: the rules of {service} have another index").into())
@@ -197,7 +197,7 @@ fn explain(given: &ParsedArgs) -> CommandResult {
     query.extend(given.list("tag").iter().map(|tag| ("tag", tag.as_str())));
     query.extend(given.is("connect").then_some(("connect", "true")));
     let path = client::path("/v1/traffic/explain", service);
-    let answer = Agent::new(given)?.ok(Method::GET, &path, &query, None)?;
+    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, &query, None)?;
     if json {
         return indented(&answer);
     }

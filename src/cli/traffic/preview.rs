@@ -8,7 +8,7 @@ use model::row::{InstanceGroupV1, LabelConditionV1, TrafficRouteV1, TrafficRules
 use serde_json::Value;
 
 use super::{items, text};
-use crate::client::{self, Agent};
+use crate::client::{self, BlockingClient};
 use crate::console::out;
 use crate::unmatched;
 
@@ -26,7 +26,7 @@ struct PreviewInstance {
 }
 
 impl<'a> RulesPreview<'a> {
-    pub(super) fn read(agent: &Agent, rules: &'a TrafficRulesV1) -> Result<Self, String> {
+    pub(super) fn read(agent: &BlockingClient, rules: &'a TrafficRulesV1) -> Result<Self, String> {
         let entries: Vec<Value> =
             agent.get(&client::path("/v1/health/service", &rules.service), &[])?;
         // These two steps come before the stored rules, and know the weights of all protocols.

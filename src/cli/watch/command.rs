@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::child::{self, Child, ChildInput, OrphanPolicy};
-use crate::client::Agent;
+use crate::client::identity::greet;
+use crate::client::{ApiClient, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use crate::console::out;
 use crate::console::signals::{SignalMeaning, Signals};
@@ -17,13 +18,14 @@ use crate::watch::{ANSWER_MAX, WAIT, WatchError, WatchParameters, WatchSpec, Wat
 use crate::{Command, CommandResult, Failure};
 
 static FLAGS: &[Flag] = &[
+    flag("app", Kind::Value, "Name of an app, for the type appconfig."),
     flag(
         "filter",
         Kind::Value,
         "Filter expression, for the types services, nodes, service, checks.",
     ),
     flag("key", Kind::Value, "Key, for the type key."),
-    flag("name", Kind::Value, "Name of an event, for the type event."),
+    flag("name", Kind::Value, "Name of an event or a file, for the types event and appconfig."),
     flag("passingonly", Kind::Value, "true: only healthy instances, for the type service."),
     flag("prefix", Kind::Value, "Key prefix, for the type keyprefix."),
     flag("service", Kind::Value, "Name of a service, for the types service and checks."),
@@ -37,7 +39,7 @@ static FLAGS: &[Flag] = &[
     flag(
         "type",
         Kind::Value,
-        "key, keyprefix, services, nodes, service, checks, event or approvals.",
+        "key, keyprefix, services, nodes, service, checks, event, approvals or appconfig.",
     ),
 ];
 
@@ -45,7 +47,8 @@ pub(crate) const COMMAND: Command = Command {
     name: "watch",
     summary: "Prints the current data; with a program, runs it now and after each change.
 The program gets the data as JSON on stdin and the index in CONSUL_INDEX. It is not started again
-before it has ended. If it fails, the watch ends with exit code 1.
+before it has ended. If it fails, the watch ends with exit code 1. With the type appconfig, it gets
+each release that is made after the start, with its author, comment and difference.
 
     muster watch -type=key -key=web/config
     muster watch -type=service -service=db -passingonly=true /usr/local/bin/update-pool",
@@ -61,7 +64,8 @@ const GRACE: Duration = Duration::from_secs(5);
 const REQUEST_MAX: Duration = Duration::from_secs(12);
 
 /// Flags that are passed on as parameters of the watch.
-const PARAMETERS: [&str; 7] = ["type", "key", "prefix", "service", "state", "name", "filter"];
+const PARAMETERS: [&str; 8] =
+    ["type", "app", "key", "prefix", "service", "state", "name", "filter"];
 
 fn spec(given: &ParsedArgs) -> Result<WatchSpec, Failure> {
     let mut parameters = WatchParameters::new();
@@ -90,10 +94,10 @@ fn run(given: &ParsedArgs) -> CommandResult {
         program: given.rest.clone(),
         shell: given.get("shell").and_then(parse_bool).unwrap_or(true),
     };
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     agent.run(async {
         let mut signals = Signals::listen()?;
-        agent.greet(REQUEST_MAX).await?;
+        greet(&agent, REQUEST_MAX).await?;
         watch.run(&agent, &mut signals).await
     })
 }
@@ -105,14 +109,19 @@ struct Watch {
 }
 
 impl Watch {
-    async fn run(&self, agent: &Agent, signals: &mut Signals) -> CommandResult {
-        let mut plan = WatchState::new(&self.spec);
+    async fn run(&self, agent: &ApiClient, signals: &mut Signals) -> CommandResult {
+        // Without a program, the first response is printed as it is.
+        let mut plan = if self.program.is_empty() {
+            WatchState::default()
+        } else {
+            WatchState::new(&self.spec)
+        };
         loop {
             let asked = Instant::now();
             let found = tokio::select! {
                 biased;
                 () = signals.stop() => return Ok(()),
-                found = self.look(agent, plan.index()) => found,
+                found = self.look(agent, &plan) => found,
             };
             let (index, data) = match found {
                 Ok(found) => found,
@@ -150,15 +159,18 @@ impl Watch {
         }
     }
 
-    async fn look(&self, agent: &Agent, index: Option<u64>) -> Result<(u64, Value), WatchError> {
-        let (index, wait) = (index.map(|index| index.to_string()), format!("{}s", WAIT.as_secs()));
-        let mut query: Vec<(&str, &str)> =
-            self.spec.query.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        if let Some(index) = &index {
-            query.extend([("index", index.as_str()), ("wait", wait.as_str())]);
-        }
-        let answer = agent.send(Method::GET, &self.spec.path, &query, None, ANSWER_MAX).await;
-        let answer = answer.map_err(WatchError::Temporary)?;
+    async fn look(&self, agent: &ApiClient, plan: &WatchState) -> Result<(u64, Value), WatchError> {
+        let continuation = plan.continuation();
+        let query: Vec<(&str, &str)> = self
+            .spec
+            .query
+            .iter()
+            .chain(&continuation)
+            .map(|(name, value)| (*name, value.as_str()))
+            .collect();
+        let request = agent.request(Method::GET, &self.spec.path).query(&query);
+        let answer = request.after(plan.index().unwrap_or(0), WAIT).within(ANSWER_MAX - WAIT).await;
+        let answer = answer.map_err(|error| WatchError::Temporary(error.into()))?;
         self.spec.answered(answer.status.as_u16(), answer.index, &answer.body)
     }
 

@@ -57,7 +57,7 @@ pub struct WatchHttpCall {
 const CALL_MAX: Duration = Duration::from_secs(10);
 
 /// The keys of watches of all types.
-const KEYS: [&str; 17] = [
+const KEYS: [&str; 18] = [
     "type",
     "datacenter",
     "namespace",
@@ -72,6 +72,7 @@ const KEYS: [&str; 17] = [
     "tag",
     "passingonly",
     "state",
+    "app",
     "name",
     "filter",
     "stale",

@@ -25,6 +25,10 @@ pub struct WatchState {
     /// For a watch of events, the events that the handler has already received. The handler gets
     /// each event only once.
     seen_events: Option<SeenEvents>,
+    /// Whether this is a watch of releases. Its handler gets each release once, from its start on.
+    is_of_releases: bool,
+    /// The index up to which that handler has got all releases.
+    released_until: Option<u64>,
     /// Whether the last response brought no change: it had the same index as its request.
     unchanged: bool,
     failures: u32,
@@ -33,13 +37,19 @@ pub struct WatchState {
 impl WatchState {
     /// Creates the state of a watch that has received no data yet.
     pub fn new(spec: &WatchSpec) -> Self {
-        Self { seen_events: spec.is_of_events().then(SeenEvents::default), ..Self::default() }
+        let seen_events = spec.is_of_events().then(SeenEvents::default);
+        Self { seen_events, is_of_releases: spec.is_of_releases(), ..Self::default() }
     }
 
     /// Returns the index for the next blocking query. `None` means that the next request returns
     /// immediately.
     pub fn index(&self) -> Option<u64> {
         self.index
+    }
+
+    /// Returns the parameter with which the next request continues a list of releases.
+    pub fn continuation(&self) -> Option<(&'static str, String)> {
+        self.released_until.map(|index| ("after", index.to_string()))
     }
 
     /// Handles a response. Returns the data to call the handler with, if there is anything new.
@@ -57,6 +67,9 @@ impl WatchState {
         if self.unchanged {
             return None;
         }
+        if self.is_of_releases {
+            return self.on_releases(index, data);
+        }
         if let Some(seen_events) = &mut self.seen_events {
             return seen_events.newer(data);
         }
@@ -65,6 +78,14 @@ impl WatchState {
         }
         self.seen = data.clone();
         Some(data)
+    }
+
+    fn on_releases(&mut self, index: u64, data: Value) -> Option<Value> {
+        let newest = data.as_array().and_then(|releases| releases.last()?["Index"].as_u64());
+        let newest = newest.filter(|_| self.released_until.is_some());
+        self.released_until = newest.or(Some(index));
+        // The response may have been cut off, so the next request must not wait.
+        self.index.take_if(|_| newest.is_some()).map(|_| data)
     }
 
     /// Returns the pause before the next request. `took` is how long the last request took.
@@ -149,6 +170,20 @@ mod tests {
         assert_eq!(plan.index(), None);
         assert!(plan.on_answer(5, json!(1)).is_some(), "the first one after a failure");
         assert_eq!(plan.on_failure().as_secs(), 5);
+    }
+
+    #[test]
+    fn each_release_after_the_start_is_handed_over_once() {
+        let mut plan = WatchState { is_of_releases: true, ..WatchState::default() };
+        let after = |plan: &WatchState| (plan.continuation().map(|(_, index)| index), plan.index());
+        assert_eq!(plan.on_answer(5, json!([{"Index": 4}])), None, "it is older than the watch");
+        assert_eq!(after(&plan), (Some("5".into()), Some(5)));
+        assert!(plan.on_answer(9, json!([{"Index": 6}, {"Index": 7}])).is_some());
+        assert_eq!(after(&plan), (Some("7".into()), None));
+        plan.on_failure();
+        assert_eq!(after(&plan), (Some("7".into()), None));
+        assert_eq!(plan.on_answer(9, json!([])), None);
+        assert_eq!(after(&plan), (Some("9".into()), Some(9)));
     }
 
     #[test]

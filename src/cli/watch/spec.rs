@@ -38,6 +38,8 @@ enum Shape {
     Pairs,
     /// A list of events. The handler gets only the events that it has not received before.
     Events,
+    /// A list of releases. Each request asks for those that the handler has not received yet.
+    Releases,
     /// Any other response, passed on unchanged.
     Answer,
 }
@@ -99,6 +101,11 @@ impl WatchSpec {
                 (path, Shape::Answer)
             }
             "approvals" => ("/v1/appconfig/approvals".to_owned(), Shape::Answer),
+            "appconfig" => {
+                query.extend(text(from, "app")?.map(|app| ("app", app)));
+                query.extend(text(from, "name")?.map(|name| ("name", name)));
+                ("/v1/appconfig/releases".to_owned(), Shape::Releases)
+            }
             "event" => {
                 query.extend(text(from, "name")?.map(|name| ("name", name)));
                 ("/v1/event/list".to_owned(), Shape::Events)
@@ -126,6 +133,11 @@ impl WatchSpec {
     /// Returns whether this is a watch of user events.
     pub fn is_of_events(&self) -> bool {
         self.shape == Shape::Events
+    }
+
+    /// Returns whether this is a watch of the releases of configuration files.
+    pub(super) fn is_of_releases(&self) -> bool {
+        self.shape == Shape::Releases
     }
 
     /// Returns the index and the data of the agent's response. An `index` of 0 means that the
@@ -165,14 +177,14 @@ impl WatchSpec {
     fn data(&self, answer: Option<Value>) -> Result<Value, String> {
         match (self.shape, answer) {
             (Shape::Pair | Shape::Pairs, None) => Ok(Value::Null),
-            (Shape::Answer | Shape::Events, None) => {
+            (Shape::Answer | Shape::Events | Shape::Releases, None) => {
                 Err("the agent has no data at this path".to_owned())
             }
             (Shape::Pair, Some(Value::Array(mut pairs))) if pairs.len() == 1 => {
                 Ok(pairs.pop().map_or(Value::Null, pair))
             }
             (Shape::Pairs, Some(Value::Array(pairs))) => Ok(pairs.into_iter().map(pair).collect()),
-            (Shape::Answer, Some(answer)) => Ok(answer),
+            (Shape::Answer | Shape::Releases, Some(answer)) => Ok(answer),
             (Shape::Events, Some(events @ Value::Array(_))) => Ok(events),
             (Shape::Events, Some(_)) => {
                 Err("the agent's response is not a list of events".to_owned())

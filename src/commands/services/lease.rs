@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use agent::definition::ServiceDefinition;
 use cli::CommandResult;
-use cli::client::{Agent, parse};
+use cli::client::{BlockingClient, parse};
 use cli::console::flags::ParsedArgs;
 use cli::console::out;
 use cli::console::signals::Signals;
@@ -45,7 +45,7 @@ struct LeasedService<'a> {
 /// Registers the service, and keeps it registered until the command is stopped.
 pub(crate) fn run(given: &ParsedArgs, ttl: &str, services: &[ServiceDefinition]) -> CommandResult {
     let service = LeasedService::new(given, ttl, services)?;
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     agent.run(service.keep(&agent))
 }
 
@@ -82,7 +82,7 @@ impl<'a> LeasedService<'a> {
 
     /// Keeps the lease alive until a signal stops this command, and then revokes it. If the lease
     /// has ended, for example because this machine was suspended, creates a new one.
-    async fn keep(&self, agent: &Agent) -> CommandResult {
+    async fn keep(&self, agent: &BlockingClient) -> CommandResult {
         let mut signals = Signals::listen()?;
         let Some(mut lease) = self.create_unless_stopped(agent, &mut signals).await? else {
             return Ok(());
@@ -108,10 +108,11 @@ impl<'a> LeasedService<'a> {
         }
     }
 
-    async fn create(&self, agent: &Agent) -> Result<Lease, String> {
+    async fn create(&self, agent: &BlockingClient) -> Result<Lease, String> {
         let (path, query) = ("/v1/catalog/register", [("lease", self.ttl)]);
         let body = Some(self.body.clone());
-        let answer = agent.send(Method::PUT, path, &query, body, REQUEST_MAX).await?;
+        let answer =
+            agent.request(Method::PUT, path).query(&query).body(body).within(REQUEST_MAX).await?;
         match (answer.status, &*answer.body) {
             (StatusCode::OK, b"true" | b"true\n") => Err(format!(
                 "the agent runs an older release without leases, and has registered {} for good; \
@@ -119,14 +120,14 @@ impl<'a> LeasedService<'a> {
                 self.name
             )),
             (StatusCode::OK, body) => parse(body),
-            _ => Err(answer.refusal()),
+            _ => Err(answer.error().into()),
         }
     }
 
     /// Creates a lease. Returns `None` if a signal stops the command meanwhile.
     async fn create_unless_stopped(
         &self,
-        agent: &Agent,
+        agent: &BlockingClient,
         signals: &mut Signals,
     ) -> Result<Option<Lease>, String> {
         let remove = async |lease: Lease| _ = revoke(agent, &lease).await;
@@ -134,7 +135,7 @@ impl<'a> LeasedService<'a> {
     }
 
     /// Like [`LeasedService::create_unless_stopped`], but retries until there is a lease.
-    async fn create_again(&self, agent: &Agent, signals: &mut Signals) -> Option<Lease> {
+    async fn create_again(&self, agent: &BlockingClient, signals: &mut Signals) -> Option<Lease> {
         let mut last = String::new();
         loop {
             match self.create_unless_stopped(agent, signals).await {
@@ -151,24 +152,24 @@ impl<'a> LeasedService<'a> {
 }
 
 /// Renews a lease again and again. Returns when the lease has ended.
-async fn renew(agent: &Agent, lease: &Lease) {
+async fn renew(agent: &BlockingClient, lease: &Lease) {
     let path = format!("/v1/catalog/lease/renew/{}", lease.id);
     let ttl = GoDuration::parse(&lease.ttl).map_or(AGAIN, GoDuration::to_std);
     let every = ttl / RENEWALS_PER_TTL;
     let (mut pause, mut last) = (every, String::new());
     loop {
         sleep(pause).await;
-        let renewed = agent.send(Method::PUT, &path, &[], Some(Vec::new()), REQUEST_MAX).await;
+        let renewed = agent.request(Method::PUT, &path).body(Vec::new()).within(REQUEST_MAX).await;
         let error = match renewed {
             Ok(answer) if answer.status == StatusCode::OK => {
                 (pause, last) = (every, String::new());
                 continue;
             }
             Ok(answer) if answer.status == StatusCode::NOT_FOUND => return,
-            Ok(answer) => answer.refusal(),
+            Ok(answer) => answer.error(),
             Err(error) => error,
         };
-        report(&mut last, error);
+        report(&mut last, error.into());
         pause = AGAIN.min(every);
     }
 }
@@ -181,9 +182,9 @@ fn report(last: &mut String, error: String) {
     }
 }
 
-async fn revoke(agent: &Agent, lease: &Lease) -> CommandResult {
+async fn revoke(agent: &BlockingClient, lease: &Lease) -> CommandResult {
     let path = format!("/v1/catalog/lease/revoke/{}", lease.id);
-    let revoked = agent.send(Method::PUT, &path, &[], Some(Vec::new()), REQUEST_MAX).await;
+    let revoked = agent.request(Method::PUT, &path).body(Vec::new()).within(REQUEST_MAX).await;
     let Err(error) = revoked.and_then(|answer| answer.accepted()) else { return Ok(()) };
     Err(format!("cannot revoke lease {}, which ends within {}: {error}", lease.id, lease.ttl)
         .into())

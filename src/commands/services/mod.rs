@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use agent::definition::{self, DefinitionRemark, ServiceDefinition};
-use cli::client::{self, Agent};
+use cli::client::{self, BlockingClient};
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use cli::console::{input, out};
 use cli::{Command, CommandResult};
@@ -82,14 +82,14 @@ fn register(given: &ParsedArgs) -> CommandResult {
     if given.get("node").is_some() {
         return Err("-node needs -lease: the agent registers services on its own node".into());
     }
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     for service in services {
         let body = service.to_api_body().to_string().into_bytes();
         agent.put("/v1/agent/service/register", &[], Some(body)).map_err(|error| match origins
             .get(&*service.service.id)
         {
             Some(origin) => format!("{origin}: {error}"),
-            None => error,
+            None => error.into(),
         })?;
         out::line(format!("Registered service: {}", service.service.name));
     }
@@ -97,7 +97,7 @@ fn register(given: &ParsedArgs) -> CommandResult {
 }
 
 fn deregister(given: &ParsedArgs) -> CommandResult {
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let ids: Vec<String> = match (given.get("id"), given.rest.as_slice()) {
         (Some(id), []) => vec![id.to_owned()],
         // Deregistering needs only the id, so ignore other mistakes in the definition.

@@ -9,7 +9,7 @@ use std::io::{self, BufRead as _, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use cli::client::Agent;
+use cli::client::BlockingClient;
 use cli::client::identity::AgentIdentity;
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use cli::console::{input, out};
@@ -118,7 +118,7 @@ fn description(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
 }
 
 fn save(given: &ParsedArgs) -> CommandResult {
-    let agent = Agent::new(given)?;
+    let agent = BlockingClient::new(given)?;
     let mut path = file(given)?;
     if let Some(additions) = given.get("append-filename") {
         if path == Path::new(STDIO) {
@@ -165,7 +165,7 @@ fn target(path: &Path) -> Result<Target, Failure> {
 }
 
 /// Saves a snapshot next to its target, verifies it, and renames it.
-fn save_file(agent: &Agent, path: &Path) -> Result<ArchiveContents, Failure> {
+fn save_file(agent: &BlockingClient, path: &Path) -> Result<ArchiveContents, Failure> {
     let mut unverified = OsString::from(path);
     unverified.push(".unverified");
     let unverified = PathBuf::from(unverified);
@@ -181,7 +181,7 @@ fn save_file(agent: &Agent, path: &Path) -> Result<ArchiveContents, Failure> {
     })
 }
 
-fn download(agent: &Agent, path: &Path) -> CommandResult {
+fn download(agent: &BlockingClient, path: &Path) -> CommandResult {
     let mut options = File::options();
     // The snapshot contains all data of the cluster, so only its owner may read it.
     options.write(true).create(true).truncate(true).mode(0o600);
@@ -194,7 +194,11 @@ fn download(agent: &Agent, path: &Path) -> CommandResult {
 }
 
 /// Writes a snapshot to a pipe or device while it is downloaded, and verifies it at the same time.
-fn pass_on(agent: &Agent, into: Box<dyn Write>, path: &Path) -> Result<ArchiveContents, Failure> {
+fn pass_on(
+    agent: &BlockingClient,
+    into: Box<dyn Write>,
+    path: &Path,
+) -> Result<ArchiveContents, Failure> {
     let mut tee = TeeReader::new(agent.open(ARCHIVE)?, into);
     let checked = archive::inspect(&mut tee);
     tee.finish(path)?;
@@ -260,7 +264,7 @@ fn keep(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Adds the version, the datacenter or both to the file name, always the version first.
-fn appended(path: &Path, additions: &str, agent: &Agent) -> Result<PathBuf, Failure> {
+fn appended(path: &Path, additions: &str, agent: &BlockingClient) -> Result<PathBuf, Failure> {
     let additions: Vec<&str> = additions.split(',').map(str::trim).collect();
     if let Some(other) = additions.iter().find(|part| !matches!(**part, "version" | "dc")) {
         return Err(format!("-append-filename {other}: use version, dc, or version,dc").into());
@@ -295,8 +299,8 @@ fn restore(given: &ParsedArgs) -> CommandResult {
     let file = File::open(&path).map_err(failed)?;
     let beginning = input::beginning(&file, archive::BEGINNING_BYTES).map_err(failed)?;
     archive::check_beginning(&beginning).map_err(|error| unusable(&path, &error))?;
-    let agent = Agent::new(given)?;
-    agent.upload(Method::PUT, ARCHIVE, beginning, file)?;
+    let agent = BlockingClient::new(given)?;
+    agent.run(agent.request(Method::PUT, ARCHIVE).upload(beginning, file))?.accepted()?;
     out::line("Restored snapshot");
     if !cli::doctor::warn_of_missing_master_keys(&agent, |_| true) {
         warn_of_unchecked_keys(&path);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use agent::templates::VaultSession;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use cli::client::{self, Agent, AgentResponse};
+use cli::client::{self, ApiError, ApiResponse, ApiResult, BlockingClient};
 use model::connect::LeafCertificate;
 use model::row::{CheckV1, KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1};
 use model::rpc::{Body, Instance, Op};
@@ -22,7 +22,7 @@ type Convert = fn(&Value) -> Body;
 
 /// Gets answers from an agent, and secrets from Vault.
 pub(super) struct AnswerSource<'a> {
-    pub(super) agent: &'a Agent,
+    pub(super) agent: &'a BlockingClient,
     pub(super) vault: VaultSession,
     /// The file that the template writes.
     pub(super) file: Option<&'a Path>,
@@ -44,8 +44,8 @@ impl AnswerSource<'_> {
             }
             DataRequest::Leaf(service) => {
                 self.json(&client::path("/v1/agent/connect/ca/leaf", service)).and_then(|json| {
-                    let leaf =
-                        LeafCertificate::from_json(&json).ok_or("the agent sent no certificate")?;
+                    let leaf = LeafCertificate::from_json(&json)
+                        .ok_or_else(|| malformed("the agent sent no certificate"))?;
                     Ok(DataAnswer::Leaf(leaf.into()))
                 })
             }
@@ -57,11 +57,14 @@ impl AnswerSource<'_> {
             }
             local => Ok(self.agent.run(agent::templates::read_locally(local))),
         };
-        answer.unwrap_or_else(DataAnswer::Failed)
+        answer.unwrap_or_else(|error| match error.is_outage() {
+            true => DataAnswer::Unavailable(error.into()),
+            false => DataAnswer::Failed(error.into()),
+        })
     }
 
-    fn json(&self, path: &str) -> Result<Value, String> {
-        client::parse(&self.get(path, Vec::new(), "default")?.body)
+    fn json(&self, path: &str) -> ApiResult<Value> {
+        client::parse(&self.get(path, Vec::new(), "default")?.body).map_err(ApiError::Malformed)
     }
 
     /// Sends a request with those parameters that have a value. The status is 200 or 404.
@@ -70,7 +73,7 @@ impl AnswerSource<'_> {
         path: &str,
         mut query: Vec<(&'a str, &'a str)>,
         namespace: &'a str,
-    ) -> Result<AgentResponse, String> {
+    ) -> ApiResult<ApiResponse> {
         query.push(("ns", if namespace == "default" { "" } else { namespace }));
         query.retain(|(_, value)| !value.is_empty());
         let response = self.agent.call(Method::GET, path, &query, None)?;
@@ -81,11 +84,11 @@ impl AnswerSource<'_> {
         if response.status == StatusCode::OK || is_absent {
             Ok(response)
         } else {
-            Err(response.refusal())
+            Err(response.error())
         }
     }
 
-    fn rows(&self, op: &Op, dc: &str, namespace: &str) -> Result<DataAnswer, String> {
+    fn rows(&self, op: &Op, dc: &str, namespace: &str) -> ApiResult<DataAnswer> {
         let mut query = vec![("dc", dc)];
         if let Op::Nearest { to, .. } = op {
             query.push(("near", if to.is_empty() { "_agent" } else { to }));
@@ -108,7 +111,7 @@ impl AnswerSource<'_> {
             Op::Services { .. } => ("/v1/catalog/services".into(), |json| {
                 Body::Services(members(json).map(|(name, tags)| (name, names(tags))).collect())
             }),
-            Op::NodeServices { node } if node.is_empty() => return Err(NEEDS_NODE_NAME.into()),
+            Op::NodeServices { node } if node.is_empty() => return Err(malformed(NEEDS_NODE_NAME)),
             Op::NodeServices { node: name } => (client::path("/v1/catalog/node", name), |json| {
                 let services =
                     members(&json["Services"]).map(|(_, found)| service(found)).collect();
@@ -118,14 +121,10 @@ impl AnswerSource<'_> {
                 Body::Nodes(items(json).iter().map(node).collect())
             }),
             Op::Datacenters => ("/v1/catalog/datacenters".into(), |json| Body::Names(names(json))),
-            _ => return Err("this read has no HTTP request".into()),
+            _ => return Err(malformed("this read has no HTTP request")),
         };
         let response = self.get(&path, query, namespace)?;
-        let json = if response.status == StatusCode::OK {
-            client::parse(&response.body)?
-        } else {
-            Value::Null
-        };
+        let json = response.optional()?.unwrap_or_default();
         let is_filtered = response.header("X-Consul-Results-Filtered-By-ACLs").is_some();
         let answer = DataAnswer::of_rows(convert(&json), is_filtered);
         // A request without a token is not told that rows were left out.
@@ -137,7 +136,7 @@ impl AnswerSource<'_> {
     }
 
     /// Fails if the agent says that the subject of a list may not be read.
-    fn require_read(&self, op: &Op, dc: &str, namespace: &str) -> Result<(), String> {
+    fn require_read(&self, op: &Op, dc: &str, namespace: &str) -> ApiResult<()> {
         let (resource, name) = match op.unordered() {
             Op::KvList { prefix } => ("key", String::from_utf8_lossy(prefix).into_owned()),
             Op::HealthService { service, .. } => ("service", service.to_string()),
@@ -146,10 +145,28 @@ impl AnswerSource<'_> {
             _ => ("service", String::new()),
         };
         if self.agent.denies_read(resource, &name, &[("dc", dc), ("ns", namespace)])? {
-            return Err(format!("this needs a token with {resource}:read"));
+            return Err(ApiError::Refused(
+                StatusCode::FORBIDDEN,
+                format!("this needs a token with {resource}:read"),
+            ));
         }
         Ok(())
     }
+}
+
+/// Returns whether the agent answers this read.
+pub(super) fn needs_agent(read: &DataRequest) -> bool {
+    matches!(
+        read,
+        DataRequest::Cluster { .. }
+            | DataRequest::AppFile { .. }
+            | DataRequest::Leaf(_)
+            | DataRequest::CaRoots
+    )
+}
+
+fn malformed(text: &str) -> ApiError {
+    ApiError::Malformed(text.to_owned())
 }
 
 fn items(json: &Value) -> &[Value] {

@@ -8,7 +8,7 @@ use agent::config::TemplateDefinition;
 use agent::templates::{
     self, CommandRun, InstallOptions, PASSES_MAX, RENDER_TIME_MAX, VaultSession,
 };
-use cli::client::{self, Agent};
+use cli::client::{self, ApiResult, BlockingClient, Credential};
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag, parse};
 use cli::console::out;
 use cli::{Command, CommandResult};
@@ -17,7 +17,7 @@ use rt::{Clock, Tasks};
 use serde_json::{Value, json};
 use template::{HostFacts, Inputs, KnownAnswers, RenderOutcome};
 
-use super::answers::AnswerSource;
+use super::answers::{AnswerSource, needs_agent};
 use crate::config::{self, SettingsTree};
 
 pub(super) const COMMAND: Command = Command {
@@ -55,7 +55,7 @@ static FLAGS: &[Flag] = &[
     flag(
         "wait",
         Kind::Value,
-        "How long to wait for keys and files that do not exist yet. Default 0s.",
+        "How long to wait for data that does not exist yet, and for an agent or a Vault that is down. Default 0s.",
     ),
     flag("once", Kind::Bool, "Has no effect: this command always renders once."),
     flag("onetime", Kind::Bool, "confd's name for -once."),
@@ -71,17 +71,18 @@ fn run(given: &ParsedArgs) -> CommandResult {
         );
     }
     let wait = given.duration("wait")?.unwrap_or_default();
-    let mut agent = Agent::new(given)?;
+    let mut agent = BlockingClient::new(given)?;
     let mut warnings = Vec::new();
     let tree = settings(given.list("config"))?;
     let (definition, has_destination) = definition(given, &tree, agent.namespace(), &mut warnings)?;
     // Each read names its namespace. A token that the user gives replaces that of the template.
     agent.leave_namespace();
-    let token = agent.replace_token(None);
-    agent.replace_token(
-        token.or_else(|| definition.token.as_ref().map(|secret| secret.0.to_string())),
-    );
-    let host = host(&agent)?;
+    if let Some(secret) = definition.token.as_ref().filter(|_| !agent.has_token()) {
+        agent.replace_token(Credential::fixed(&secret.0));
+    }
+    let is_printed = !has_destination || given.is("dry") || given.is("noop");
+    let mut host = config::template_host("", "", HealthyThreshold::OFF)?;
+    host.shows_secrets = is_printed;
     let vault = config::read_vault(&tree, &host.environment, &mut warnings)?;
     out::errors(warnings);
     let source = AnswerSource {
@@ -89,12 +90,16 @@ fn run(given: &ParsedArgs) -> CommandResult {
         vault: VaultSession::new(vault.clone(), Clock::system(), &Tasks::new()),
         file: has_destination.then_some(&definition.destination.path),
     };
-    let content = render(&definition, &source, &host, wait)?;
-    if !has_destination || given.is("dry") || given.is("noop") {
+    let content = render(&definition, &source, &mut host, wait)?;
+    if is_printed {
         out::raw(&content);
         return Ok(());
     }
-    let address = client::given_address(given, client::environment);
+    let mut address = client::given_address(given, client::environment);
+    // Consul's clients take only one address.
+    if agent.has_several_addresses() {
+        agent.current_address().clone_into(&mut address);
+    }
     let mut addresses = vec![("CONSUL_HTTP_ADDR", address)];
     addresses.extend(vault.iter().flat_map(|vault| vault.variables.clone()));
     let options = InstallOptions {
@@ -156,24 +161,27 @@ fn configured(
     found.ok_or_else(|| format!("no template of this configuration writes {}", wanted.display()))
 }
 
-/// Returns what templates know about this machine, with the names of the agent's node and datacenter.
-fn host(agent: &Agent) -> Result<HostFacts, String> {
+/// Adds the names of the agent's node and datacenter.
+fn ask_for_names(agent: &BlockingClient, host: &mut HostFacts) -> ApiResult<()> {
     let answer = agent.call(reqwest::Method::GET, "/v1/agent/self", &[], None)?;
     // A token that may read keys and services need not be allowed to read the agent. The names then
     // stay empty, and reads that need them fail.
     let myself: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
     let name = |field: &str| myself["Config"][field].as_str().unwrap_or_default();
-    config::template_host(name("NodeName"), name("Datacenter"), HealthyThreshold::OFF)
+    host.node = name("NodeName").to_owned();
+    host.datacenter = name("Datacenter").to_owned();
+    Ok(())
 }
 
 fn render(
     definition: &TemplateDefinition,
     source: &AnswerSource<'_>,
-    host: &HostFacts,
+    host: &mut HostFacts,
     wait: Duration,
 ) -> Result<Vec<u8>, String> {
     let clock = Clock::system();
     let (start, mut answers, mut passes) = (clock.now(), KnownAnswers::new(), 0);
+    let mut has_names = false;
     while passes <= PASSES_MAX {
         let end = clock.now() + RENDER_TIME_MAX;
         let inputs = Inputs {
@@ -186,11 +194,22 @@ fn render(
         match rendering.outcome {
             RenderOutcome::Done(content) => return Ok(content),
             RenderOutcome::Waiting(_) if clock.now() - start < wait => {
-                std::thread::sleep(PAUSE);
+                // Vault is asked again only while the runtime runs.
+                source.agent.run(async { tokio::time::sleep(PAUSE).await });
                 (answers, passes) = (KnownAnswers::new(), 0);
             }
             RenderOutcome::Waiting(error) | RenderOutcome::Failed(error) => {
                 return Err(error.to_string());
+            }
+            // A template that reads only Vault needs no agent. The reads of others depend on its names.
+            RenderOutcome::Unanswered
+                if !has_names && rendering.reads.iter().any(|(it, _)| needs_agent(it)) =>
+            {
+                match ask_for_names(source.agent, host) {
+                    Ok(()) => has_names = true,
+                    Err(_) if clock.now() - start < wait => std::thread::sleep(PAUSE),
+                    Err(error) => return Err(error.into()),
+                }
             }
             RenderOutcome::Unanswered => {
                 for (read, _) in rendering.reads {

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use cli::console::out;
 use rt::Clock;
 
+use super::status_record::SyncState;
+
 /// Most problems and notes that the status lists. The log has all.
 const LINES_MAX: usize = 10;
 /// Longest line of the status, in characters.
@@ -81,24 +83,31 @@ impl SyncReport {
         }
     }
 
-    /// Returns the status of the check and its text, whose first line is `STATE: summary`.
-    pub(super) fn describe(&self) -> (&'static str, String) {
-        let (problems, notes) = (self.problems.borrow(), self.notes.borrow());
-        let (status, first) = match (&*self.failure.borrow(), &*self.summary.borrow()) {
-            (Some(why), _) => ("critical", format!("failing: {why}")),
-            (None, None) => ("warning", "starting: reading both sides".to_owned()),
-            (None, Some(summary)) if problems.is_empty() => ("passing", format!("ok: {summary}")),
-            (None, Some(summary)) => ("warning", format!("incomplete: {summary}")),
-        };
-        let mut details = problems.values().chain(notes.values()).flatten();
-        let lines = [&first].into_iter().chain(details.by_ref().take(LINES_MAX));
-        let short = |line: &String| line.replace('\n', " ").chars().take(LINE_CHARS_MAX).collect();
-        let mut lines: Vec<String> = lines.map(short).collect();
-        lines.extend(
-            Some(details.count()).filter(|more| *more > 0).map(|n| format!("and {n} more")),
-        );
-        (status, lines.join("\n"))
+    pub(super) fn is_failing(&self) -> bool {
+        self.failure.borrow().is_some()
     }
+
+    /// Returns the state, its summary, and the lines with details.
+    pub(super) fn describe(&self) -> (SyncState, String, Vec<String>) {
+        let (problems, notes) = (self.problems.borrow(), self.notes.borrow());
+        let (state, summary) = match (&*self.failure.borrow(), &*self.summary.borrow()) {
+            (Some(why), _) => (SyncState::Failing, one_line(why)),
+            (None, None) => (SyncState::Starting, "reading both sides".to_owned()),
+            (None, Some(summary)) if problems.is_empty() => (SyncState::Ok, one_line(summary)),
+            (None, Some(summary)) => (SyncState::Incomplete, one_line(summary)),
+        };
+        let mut all = problems.values().chain(notes.values()).flatten();
+        let mut details: Vec<String> =
+            all.by_ref().take(LINES_MAX).map(|it| one_line(it)).collect();
+        if let more @ 1.. = all.count() {
+            details.push(format!("and {more} more"));
+        }
+        (state, summary, details)
+    }
+}
+
+fn one_line(text: &str) -> String {
+    text.replace('\n', " ").chars().take(LINE_CHARS_MAX).collect()
 }
 
 /// Replaces the lines of an object, and returns those that are new.

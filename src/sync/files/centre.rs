@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cli::client::{self, Agent, AgentResponse};
+use cli::client::{self, ApiClient, ApiError, ApiRequest, ApiResponse, ApiResult, per_object};
 use futures_util::{StreamExt as _, stream};
 use percent_encoding::percent_decode_str;
 use reqwest::{Method, StatusCode};
@@ -26,59 +26,9 @@ const RESTARTS_MAX: usize = 3;
 /// Releases on the first page of a history. The mark is usually on the newest.
 const FIRST_PAGE: &str = "4";
 
-#[derive(Debug)]
-pub(super) enum RequestError {
-    /// There is no answer, so further requests would fail too.
-    Unreachable(String),
-    /// This request has failed.
-    Refused(StatusCode, String),
-}
-
-impl From<RequestError> for String {
-    fn from(error: RequestError) -> Self {
-        let (RequestError::Unreachable(text) | RequestError::Refused(_, text)) = error;
-        text
-    }
-}
-
-pub(super) type RequestResult<T> = Result<T, RequestError>;
-
-/// Separates a refusal, which concerns one object, from an error that ends the round.
-pub(super) fn per_object<T>(result: RequestResult<T>) -> RequestResult<Result<T, String>> {
-    match result {
-        Err(RequestError::Refused(_, why)) => Ok(Err(why)),
-        other => other.map(Ok),
-    }
-}
-
-/// Sends a request. Any status other than 200 is an error, except 404 for a read.
-pub(super) async fn send(
-    agent: &Agent,
-    method: Method,
-    path: &str,
-    query: &[(&str, &str)],
-    body: Option<Vec<u8>>,
-) -> RequestResult<AgentResponse> {
-    let is_read = method == Method::GET;
-    let sent = agent.send(method, path, query, body, REQUEST_MAX).await;
-    let response = sent.map_err(RequestError::Unreachable)?;
-    match response.status {
-        StatusCode::OK => Ok(response),
-        StatusCode::NOT_FOUND if is_read => Ok(response),
-        status => Err(RequestError::Refused(status, response.refusal())),
-    }
-}
-
-/// Returns the body of a response with the status 200.
-fn found(response: AgentResponse) -> RequestResult<Vec<u8>> {
-    match response.status {
-        StatusCode::OK => Ok(response.body),
-        status => Err(RequestError::Refused(status, response.refusal())),
-    }
-}
-
-pub(super) fn json<T: DeserializeOwned>(response: AgentResponse) -> RequestResult<T> {
-    client::parse(&found(response)?).map_err(|why| RequestError::Refused(StatusCode::OK, why))
+/// Begins a request with the time limit of a sync of files.
+pub(super) fn request<'a>(agent: &'a ApiClient, method: Method, path: &str) -> ApiRequest<'a> {
+    agent.request(method, path).within(REQUEST_MAX)
 }
 
 /// An entry of the list of apps.
@@ -149,8 +99,8 @@ impl<T: Clone> FileCache<T> {
     async fn update(
         &mut self,
         listed: &[ListedFile],
-        read: impl AsyncFn(&ListedFile) -> RequestResult<T>,
-    ) -> RequestResult<BTreeMap<FileId, Result<T, String>>> {
+        read: impl AsyncFn(&ListedFile) -> ApiResult<T>,
+    ) -> ApiResult<BTreeMap<FileId, Result<T, String>>> {
         let (old, read) = (std::mem::take(&mut self.0), &read);
         let old = &old;
         let reads = stream::iter(listed).map(|file| async move {
@@ -173,11 +123,11 @@ impl<T: Clone> FileCache<T> {
 
 /// A client of the configuration centre of this cluster or another one.
 #[derive(Clone, Copy)]
-pub(super) struct ConfigCentre<'a>(pub(super) &'a Agent);
+pub(super) struct ConfigCentre<'a>(pub(super) &'a ApiClient);
 
-impl ConfigCentre<'_> {
+impl<'a> ConfigCentre<'a> {
     /// Returns the apps, and an index that changes with each of their files.
-    pub(super) async fn apps(self) -> RequestResult<(Vec<ListedApp>, u64)> {
+    pub(super) async fn apps(self) -> ApiResult<(Vec<ListedApp>, u64)> {
         self.list("/v1/appconfig/apps", &[]).await
     }
 
@@ -187,7 +137,7 @@ impl ConfigCentre<'_> {
         app: &str,
         sync: &str,
         cache: &mut FileCache<StoredFile>,
-    ) -> RequestResult<StoredApp> {
+    ) -> ApiResult<StoredApp> {
         #[derive(Deserialize)]
         struct AppPolicy {
             #[serde(default, rename = "Approvals")]
@@ -195,7 +145,7 @@ impl ConfigCentre<'_> {
         }
         let mut listed = self.files(app).await?;
         let policy = self.get(&client::path("/v1/appconfig/policy", app), &[]).await?;
-        let needs_approvals = json::<AppPolicy>(policy)?.approvals > 0;
+        let needs_approvals = policy.json::<AppPolicy>()?.approvals > 0;
         if !needs_approvals {
             listed.iter_mut().for_each(|file| file.draft = 0);
         }
@@ -208,7 +158,7 @@ impl ConfigCentre<'_> {
         self,
         app: &str,
         cache: &mut FileCache<Option<OriginalFile>>,
-    ) -> RequestResult<(SourceApp, BTreeMap<FileId, String>)> {
+    ) -> ApiResult<(SourceApp, BTreeMap<FileId, String>)> {
         let mut listed = self.files(app).await?;
         listed.retain(|file| file.release > 0);
         let (mut source, mut changes) = (SourceApp::default(), BTreeMap::new());
@@ -227,7 +177,7 @@ impl ConfigCentre<'_> {
     }
 
     /// Returns `None` for a copy from a third cluster, which could otherwise return to its origin.
-    async fn original(self, app: &str, file: &ListedFile) -> RequestResult<Option<OriginalFile>> {
+    async fn original(self, app: &str, file: &ListedFile) -> ApiResult<Option<OriginalFile>> {
         let (current, copied) = self.history(app, file).await?;
         if copied.is_some_and(|(mark, _)| mark.source == SourceKind::Cluster) {
             return Ok(None);
@@ -246,12 +196,7 @@ impl ConfigCentre<'_> {
         Ok(Some((SourceState::Present(Rc::new(original)), change)))
     }
 
-    async fn stored_file(
-        self,
-        app: &str,
-        file: &ListedFile,
-        sync: &str,
-    ) -> RequestResult<StoredFile> {
+    async fn stored_file(self, app: &str, file: &ListedFile, sync: &str) -> ApiResult<StoredFile> {
         let (is_secret, attributes) = (file.secret, file.attributes.clone());
         let mut stored = StoredFile { is_secret, attributes, ..StoredFile::default() };
         if file.draft > 0 {
@@ -263,7 +208,7 @@ impl ConfigCentre<'_> {
         let (current, copied) = self.history(app, file).await?;
         let is_own = copied.as_ref().is_some_and(|(mark, _)| mark.sync == sync);
         // The hash of a secret depends on a key of the servers. Those of others are never read.
-        let hash = async |release: &ListedRelease| -> RequestResult<Option<ContentHash>> {
+        let hash = async |release: &ListedRelease| -> ApiResult<Option<ContentHash>> {
             Ok(match release.kind.as_str() {
                 "delete" => None,
                 _ if is_own && (file.secret || release.secret) => {
@@ -289,14 +234,14 @@ impl ConfigCentre<'_> {
         self,
         app: &str,
         file: &ListedFile,
-    ) -> RequestResult<(ListedRelease, Option<(SyncMark, ListedRelease)>)> {
+    ) -> ApiResult<(ListedRelease, Option<(SyncMark, ListedRelease)>)> {
         let (mut current, mut next_kind) = (None, String::new());
         let (mut before, mut limit) = (file.release.saturating_add(1), FIRST_PAGE);
         let copied = 'pages: loop {
             let query = [("before", &*before.to_string()), ("limit", limit)];
             let response = self.get_file("history", app, &file.id, &query).await?;
             let (continues, start) = (response.header("X-Muster-Next").is_some(), before);
-            for release in json::<Vec<ListedRelease>>(response)? {
+            for release in response.json::<Vec<ListedRelease>>()? {
                 before = before.min(release.release);
                 if release.kind == "grey" {
                     continue;
@@ -315,37 +260,44 @@ impl ConfigCentre<'_> {
             }
             limit = "1000";
         };
-        let gone = || RequestError::Refused(StatusCode::CONFLICT, "its release is gone".to_owned());
+        let gone = || ApiError::Refused(StatusCode::CONFLICT, "its release is gone".to_owned());
         Ok((current.filter(|it| it.release == file.release).ok_or_else(gone)?, copied))
     }
 
-    async fn draft(self, app: &str, file: &ListedFile, sync: &str) -> RequestResult<StoredDraft> {
+    async fn draft(self, app: &str, file: &ListedFile, sync: &str) -> ApiResult<StoredDraft> {
         let query = [("app", app), ("name", &file.id.name)];
-        let proposals: Vec<ListedDraft> = json(self.get("/v1/appconfig/approvals", &query).await?)?;
+        let proposals: Vec<ListedDraft> =
+            self.get("/v1/appconfig/approvals", &query).await?.json()?;
         let own = proposals.into_iter().find(|it| {
             it.variant == file.id.variant
                 && it.editors.len() == 1
                 && SyncMark::of(&it.comment).is_some_and(|mark| mark.sync == sync)
         });
         let (revision, is_own) = (file.draft, own.is_some());
-        let mut draft = StoredDraft { revision, is_own, base: 0, hash: None, is_secret: false };
+        let mut draft = StoredDraft { revision, is_own, ..StoredDraft::default() };
         if let Some(proposal) = own {
+            draft.comment = proposal.comment;
             let meta: ListedDraft =
-                json(self.get_file("draft", app, &file.id, &[("meta", "")]).await?)?;
+                self.get_file("draft", app, &file.id, &[("meta", "")]).await?.json()?;
             (draft.base, draft.is_secret) = (meta.base, meta.secret);
             if !proposal.delete {
-                draft.hash =
-                    Some(hash_of(&found(self.get_file("draft", app, &file.id, &[]).await?)?));
+                draft.hash = Some(hash_of(
+                    &self.get_file("draft", app, &file.id, &[]).await?.accepted()?.body,
+                ));
             }
         }
         Ok(draft)
     }
 
-    async fn content(self, app: &str, id: &FileId, release: u64) -> RequestResult<Vec<u8>> {
-        found(self.get_file("file", app, id, &[("release", &release.to_string())]).await?)
+    async fn content(self, app: &str, id: &FileId, release: u64) -> ApiResult<Vec<u8>> {
+        Ok(self
+            .get_file("file", app, id, &[("release", &release.to_string())])
+            .await?
+            .accepted()?
+            .body)
     }
 
-    async fn files(self, app: &str) -> RequestResult<Vec<ListedFile>> {
+    async fn files(self, app: &str) -> ApiResult<Vec<ListedFile>> {
         let path = client::path("/v1/appconfig/files", app);
         Ok(self.list(&path, &[("deleted", "")]).await?.0)
     }
@@ -355,7 +307,7 @@ impl ConfigCentre<'_> {
         self,
         path: &str,
         query: &[(&str, &str)],
-    ) -> RequestResult<(Vec<T>, u64)> {
+    ) -> ApiResult<(Vec<T>, u64)> {
         let (mut all, mut after, mut index, mut restarts) = (Vec::new(), None::<String>, None, 0);
         loop {
             let page = after.as_deref().map(|after| ("after", after));
@@ -368,7 +320,7 @@ impl ConfigCentre<'_> {
                 (all, after, index, restarts) = (Vec::new(), None, None, restarts + 1);
                 continue;
             }
-            all.extend(json::<Vec<T>>(response)?);
+            all.extend(response.json::<Vec<T>>()?);
             if next.is_none() || next == after {
                 return Ok((all, first_index));
             }
@@ -382,26 +334,24 @@ impl ConfigCentre<'_> {
         app: &str,
         id: &FileId,
         query: &[(&str, &str)],
-    ) -> RequestResult<AgentResponse> {
-        self.send_file(Method::GET, kind, app, id, query, None).await
+    ) -> ApiResult<ApiResponse> {
+        self.file_request(Method::GET, kind, app, id).query(query).await
     }
 
-    /// Sends a request to `/v1/appconfig/<kind>/<app>/<name>`.
-    pub(super) async fn send_file(
+    /// Begins a request to `/v1/appconfig/<kind>/<app>/<name>`.
+    pub(super) fn file_request(
         self,
         method: Method,
         kind: &str,
         app: &str,
         id: &FileId,
-        query: &[(&str, &str)],
-        body: Option<Vec<u8>>,
-    ) -> RequestResult<AgentResponse> {
+    ) -> ApiRequest<'a> {
         let path = client::path(&format!("/v1/appconfig/{kind}"), &format!("{app}/{}", id.name));
         let variant = (!id.variant.is_empty()).then_some(("variant", id.variant.as_str()));
-        send(self.0, method, &path, &[query, variant.as_slice()].concat(), body).await
+        request(self.0, method, &path).query(variant.as_slice())
     }
 
-    async fn get(self, path: &str, query: &[(&str, &str)]) -> RequestResult<AgentResponse> {
-        send(self.0, Method::GET, path, query, None).await
+    async fn get(self, path: &str, query: &[(&str, &str)]) -> ApiResult<ApiResponse> {
+        request(self.0, Method::GET, path).query(query).await
     }
 }

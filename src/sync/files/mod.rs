@@ -36,7 +36,7 @@ In a repository, the first folder of a path is the app, and files at the top bel
     arguments: "ADDRESS",
     flags: || driver::flags(&[FLAGS, git::FLAGS, cluster::FLAGS].concat()),
     client: true,
-    run,
+    run: |given| cli::client::run(run(given)),
 };
 
 static FLAGS: &[Flag] = &[
@@ -55,7 +55,7 @@ struct SharedOptions {
     adopts: bool,
 }
 
-fn run(given: &ParsedArgs) -> CommandResult {
+async fn run(given: &ParsedArgs) -> CommandResult {
     let address = SyncDriver::address(given)?;
     let interval = given.duration("interval")?.unwrap_or(INTERVAL);
     if !(INTERVAL_RANGE.0..=INTERVAL_RANGE.1).contains(&interval) {
@@ -69,11 +69,11 @@ fn run(given: &ParsedArgs) -> CommandResult {
     match address.split_once("://").map(|(scheme, _)| scheme) {
         Some("git+https" | "git+http" | "git+ssh" | "git+file") => {
             refuse(cluster::FLAGS)?;
-            git::run(given, address, options)
+            git::run(given, address, options).await
         }
         Some("muster" | "muster+https") => {
             refuse(git::FLAGS)?;
-            cluster::run(given, address, options)
+            cluster::run(given, address, options).await
         }
         _ => {
             Err("the address must begin with git+https://, git+ssh://, git+file:// or muster://"

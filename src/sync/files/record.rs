@@ -70,17 +70,20 @@ impl SourceFile {
 pub(super) enum SourceState {
     Present(Rc<SourceFile>),
     Removed,
-    /// The file has more bytes than any cluster accepts, and was not read.
-    TooLarge,
+    /// The source has something under this name that cannot be copied. The text continues a sentence
+    /// about the file.
+    Unusable(String),
 }
 
 /// What is known about an app of the source. The default is that nothing is known.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SourceApp {
     pub(super) files: BTreeMap<FileId, SourceState>,
-    /// Whether the files that are not listed are certainly removed, except in `unknown_variants`.
+    /// Whether the files that are not listed are certainly removed, except in the two kinds of unknown places.
     pub(super) is_complete: bool,
     pub(super) unknown_variants: Rc<BTreeSet<String>>,
+    /// Folders whose contents are unknown, each as a variant and the beginning of names.
+    pub(super) unknown_folders: Vec<FileId>,
     /// Parts that could not be read.
     pub(super) problems: Vec<String>,
 }
@@ -93,7 +96,11 @@ impl SourceApp {
 
     /// Returns `None` if the state of the file is unknown.
     pub(super) fn state(&self, id: &FileId) -> Option<&SourceState> {
-        let is_removed = self.is_complete && !self.unknown_variants.contains(&id.variant);
+        let contains_it =
+            |folder: &FileId| folder.variant == id.variant && id.name.starts_with(&folder.name);
+        let is_removed = self.is_complete
+            && !self.unknown_variants.contains(&id.variant)
+            && !self.unknown_folders.iter().any(contains_it);
         self.files.get(id).or(is_removed.then_some(&SourceState::Removed))
     }
 }
@@ -122,11 +129,12 @@ pub(super) struct CopiedRelease {
     pub(super) index: u64,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct StoredDraft {
     pub(super) revision: u64,
     /// Whether only this sync has saved it. If not, the further fields are empty.
     pub(super) is_own: bool,
+    pub(super) comment: String,
     pub(super) base: u64,
     pub(super) hash: Option<ContentHash>,
     pub(super) is_secret: bool,

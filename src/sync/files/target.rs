@@ -6,35 +6,43 @@ use std::rc::Rc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cli::batch::batches;
+use cli::client::{ApiError, ApiResult};
 use cli::console::out;
 use model::appconfig::limits::{BATCH_BYTES_MAX, BATCH_FILES_MAX};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::centre::{ConfigCentre, FileCache, RequestError, RequestResult, per_object, send};
+use super::centre::{ConfigCentre, FileCache, request};
 use super::plan::{AppPlan, FileChange, FilePlanner};
-use super::record::{SourceApp, StoredApp, StoredFile, variant_suffix};
+use super::record::{FileId, SourceApp, SourceState, StoredApp, StoredFile, variant_suffix};
 use crate::driver::SyncDriver;
 
 /// The side from which files are copied.
 pub(super) trait FileSource {
-    async fn app(&mut self, app: &str) -> RequestResult<Rc<SourceApp>>;
+    async fn app(&mut self, app: &str) -> ApiResult<Rc<SourceApp>>;
 
     /// Describes what has led to these changes of one variant, the newest first. `previous` is the
     /// comment of the last copy in that variant.
     async fn describe(&self, app: &str, changes: &[FileChange], previous: &str) -> Vec<String>;
+
+    /// Returns whether the options select the place from which a copy with this comment has come.
+    async fn selects(&mut self, app: &str, id: &FileId, comment: &str) -> bool;
 }
 
-/// The source of a cleanup.
-struct NoFiles;
+/// The source of a cleanup: it has no files, and selects what another source does.
+struct NoFiles<'a, S>(&'a mut S);
 
-impl FileSource for NoFiles {
-    async fn app(&mut self, _: &str) -> RequestResult<Rc<SourceApp>> {
+impl<S: FileSource> FileSource for NoFiles<'_, S> {
+    async fn app(&mut self, _: &str) -> ApiResult<Rc<SourceApp>> {
         Ok(Rc::new(SourceApp::empty()))
     }
 
     async fn describe(&self, _: &str, _: &[FileChange], _: &str) -> Vec<String> {
         vec!["cleanup".to_owned()]
+    }
+
+    async fn selects(&mut self, app: &str, id: &FileId, comment: &str) -> bool {
+        self.0.selects(app, id, comment).await
     }
 }
 
@@ -72,19 +80,8 @@ impl<'a> FileTarget<'a> {
         format!("files: {}, apps: {apps}", counts.sum::<usize>())
     }
 
-    /// Returns the variants that have copies. Before the first round, it reads all apps for this.
-    pub(super) async fn copied_variants(&mut self) -> Result<BTreeSet<String>, String> {
-        if self.apps.is_empty() {
-            for app in self.centre().apps().await?.0 {
-                // The round reports a refusal.
-                let _ = per_object(self.read(&app.name).await)?;
-            }
-        }
-        Ok(self.apps.values().flat_map(|app| app.copies.keys().cloned()).collect())
-    }
-
-    pub(super) async fn clean_up(&mut self) -> Result<(), String> {
-        self.round(&mut NoFiles, BTreeSet::new()).await
+    pub(super) async fn clean_up(&mut self, source: &mut impl FileSource) -> Result<(), String> {
+        self.round(&mut NoFiles(source), BTreeSet::new()).await
     }
 
     /// Updates the apps that have `changed` in the source, and those that may have work for another
@@ -121,16 +118,16 @@ impl<'a> FileTarget<'a> {
                 let plan = match self.update_app(source, &app, is_last).await {
                     Ok(Some(plan)) => plan,
                     // A conflict means that another client has changed the app since it was read.
-                    Ok(None) | Err(RequestError::Refused(StatusCode::CONFLICT, _)) if !is_last => {
+                    Ok(None) | Err(ApiError::Refused(StatusCode::CONFLICT, _)) if !is_last => {
                         apps.insert(app);
                         continue;
                     }
                     Ok(None) => AppPlan::default(),
-                    Err(RequestError::Refused(_, why)) => AppPlan {
+                    Err(error) if error.is_outage() => return Err(error.into()),
+                    Err(why) => AppPlan {
                         problems: vec![format!("app {app}: {why}")],
                         ..AppPlan::default()
                     },
-                    Err(RequestError::Unreachable(why)) => return Err(why),
                 };
                 let is_settled = plan.problems.is_empty() && plan.notes.is_empty();
                 self.driver.report.set_problems(&format!("app {app}"), plan.problems);
@@ -141,7 +138,7 @@ impl<'a> FileTarget<'a> {
         Ok(())
     }
 
-    async fn read(&mut self, app: &str) -> RequestResult<StoredApp> {
+    async fn read(&mut self, app: &str) -> ApiResult<StoredApp> {
         let (centre, planner) = (self.centre(), self.planner);
         let known = self.apps.entry(app.to_owned()).or_default();
         let stored = centre.stored_app(app, &planner.mark.sync, &mut known.cache).await?;
@@ -161,18 +158,20 @@ impl<'a> FileTarget<'a> {
         source: &mut impl FileSource,
         app: &str,
         is_last: bool,
-    ) -> RequestResult<Option<AppPlan>> {
+    ) -> ApiResult<Option<AppPlan>> {
         let original = source.app(app).await?;
         let has_copies = self.apps.get(app).is_some_and(|known| !known.copies.is_empty());
-        let stored = match self.read(app).await {
+        let mut stored = match self.read(app).await {
             // The token needs no permission for the apps of others.
-            Err(RequestError::Refused(StatusCode::FORBIDDEN, _))
+            Err(ApiError::Refused(StatusCode::FORBIDDEN, _))
                 if original.files.is_empty() && !has_copies =>
             {
                 StoredApp::default()
             }
             stored => stored?,
         };
+        let foreign = self.copies_of_other_runs(source, app, &original, &stored).await;
+        stored.files.retain(|id, _| !foreign.contains(id));
         let mut plan = self.planner.plan(app, &original, &stored);
         if !is_last && plan.changes.iter().flatten().any(|change| change.file.is_none()) {
             return Ok(None);
@@ -183,10 +182,13 @@ impl<'a> FileTarget<'a> {
             let previous = self.last_comment(&stored, variant);
             let comment = self.planner.mark.comment(&source.describe(app, changes, previous).await);
             match self.write(app, changes, &comment, stored.needs_approvals).await {
-                Err(RequestError::Refused(status, why))
-                    if is_last || status != StatusCode::CONFLICT =>
+                Err(why)
+                    if !why.is_outage() && (is_last || !why.is_refusal(StatusCode::CONFLICT)) =>
                 {
-                    refusals.push(format!("app {app}{}: {why}", variant_suffix(variant)));
+                    refusals.push((
+                        variant.to_owned(),
+                        format!("app {app}{}: {why}", variant_suffix(variant)),
+                    ));
                 }
                 result => result?,
             }
@@ -195,15 +197,51 @@ impl<'a> FileTarget<'a> {
             if !self.driver.is_dry_run {
                 self.driver.before_write().await;
                 let query = [("cas", &*revision.to_string())];
-                self.centre().send_file(Method::DELETE, "draft", app, id, &query, None).await?;
+                self.centre()
+                    .file_request(Method::DELETE, "draft", app, id)
+                    .query(&query)
+                    .await?
+                    .accepted()?;
             }
             self.announce(["Dropped", "Would drop"], &format!("the draft of {}", id.title(app)));
         }
         if !plan.changes.is_empty() && !self.driver.is_dry_run {
-            plan = self.planner.plan(app, &original, &self.read(app).await?);
+            stored = self.read(app).await?;
+            stored.files.retain(|id, _| !foreign.contains(id));
+            plan = self.planner.plan(app, &original, &stored);
         }
-        plan.problems.extend(refusals);
+        for (variant, refusal) in refusals {
+            self.planner.add_problem(&mut plan, &variant, refusal);
+        }
+        let titles: Vec<String> = foreign.iter().map(|id| id.title(app)).collect();
+        plan.notes.extend(self.driver.note_about_kept(&titles));
         Ok(Some(plan))
+    }
+
+    /// Returns the copies and drafts that have the name of this sync, but that it must not remove: it
+    /// has no `-name`, and does not select them.
+    async fn copies_of_other_runs(
+        &self,
+        source: &mut impl FileSource,
+        app: &str,
+        original: &SourceApp,
+        stored: &StoredApp,
+    ) -> BTreeSet<FileId> {
+        let mut foreign = BTreeSet::new();
+        for (id, file) in stored.files.iter().filter(|_| !self.driver.is_named) {
+            let (Ok(file), Some(SourceState::Removed)) = (file, original.state(id)) else {
+                continue;
+            };
+            let copy =
+                file.copy.as_ref().filter(|_| file.hash.is_some() && self.planner.owns(file));
+            let draft = file.draft.as_ref().filter(|draft| draft.is_own);
+            if let Some(comment) = copy.map(|it| &it.comment).or(draft.map(|it| &it.comment))
+                && !source.selects(app, id, comment).await
+            {
+                foreign.insert(id.clone());
+            }
+        }
+        foreign
     }
 
     fn last_comment<'b>(&self, stored: &'b StoredApp, variant: &str) -> &'b str {
@@ -220,7 +258,7 @@ impl<'a> FileTarget<'a> {
         changes: &[FileChange],
         comment: &str,
         as_drafts: bool,
-    ) -> RequestResult<()> {
+    ) -> ApiResult<()> {
         let files_max = if as_drafts { 1 } else { BATCH_FILES_MAX };
         let size = |it: &FileChange| (1, it.file.as_ref().map_or(0, |file| file.content.len()));
         for batch in batches(changes, files_max, BATCH_BYTES_MAX, size) {
@@ -248,16 +286,15 @@ impl<'a> FileTarget<'a> {
         out::line(format!("{} {object}", verbs[usize::from(self.driver.is_dry_run)]));
     }
 
-    async fn publish(&self, app: &str, changes: &[FileChange], comment: &str) -> RequestResult<()> {
+    async fn publish(&self, app: &str, changes: &[FileChange], comment: &str) -> ApiResult<()> {
         let files: Vec<Value> = changes.iter().map(|change| batch_entry(app, change)).collect();
-        let body = json!({"Files": files}).to_string().into_bytes();
         // The planner has checked the formats. With `force`, an equal content gets its mark too.
         let query = [("force", ""), ("comment", comment)];
-        send(&self.driver.muster, Method::PUT, "/v1/appconfig/batch", &query, Some(body)).await?;
-        Ok(())
+        let write = request(&self.driver.muster, Method::PUT, "/v1/appconfig/batch").query(&query);
+        write.json(&json!({"Files": files})).await?.accepted().map(drop)
     }
 
-    async fn save_draft(&self, app: &str, change: &FileChange, comment: &str) -> RequestResult<()> {
+    async fn save_draft(&self, app: &str, change: &FileChange, comment: &str) -> ApiResult<()> {
         let [base, cas] = [change.release, change.draft].map(|number| number.to_string());
         let mut query = vec![("comment", comment), ("base", &base), ("cas", &cas)];
         query.extend(change.file.is_none().then_some(("delete", "")));
@@ -265,8 +302,8 @@ impl<'a> FileTarget<'a> {
         let attributes = change.file.as_ref().and_then(|file| file.attributes.as_ref());
         query.extend(attributes.map(|it| ("format", it.format.as_str())));
         let body = change.file.as_ref().map(|file| file.content.to_vec());
-        self.centre().send_file(Method::PUT, "draft", app, &change.id, &query, body).await?;
-        Ok(())
+        let write = self.centre().file_request(Method::PUT, "draft", app, &change.id);
+        write.query(&query).body(body).await?.accepted().map(drop)
     }
 }
 

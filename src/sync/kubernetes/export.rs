@@ -1,7 +1,8 @@
 //! Translates copies into a Service with EndpointSlices, and back.
 //!
-//! The Service is written once, so its address and port stay the same for its callers. Each sync
-//! has its own slices, one or more for each pair of address family and port.
+//! The Service is written once and outlasts its instances, so its address and port stay the same for its
+//! callers. Only a cleanup deletes it. Each sync has its own slices, one or more for each pair of address
+//! family and port.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,8 +18,8 @@ use model::row::InstanceStatusV1;
 
 use super::import::{instance, without_duplicates};
 use super::objects::{
-    ACCEPT_ANNOTATION, EndpointRecord, ORIGIN_ANNOTATION, OWNER_LABEL, SERVICE_LABEL,
-    ServiceObjects, ServiceRecord, SliceRecord,
+    ACCEPT_ANNOTATION, EndpointRecord, MANAGER_LABEL, ORIGIN_ANNOTATION, OWNER_LABEL,
+    SERVICE_LABEL, ServiceObjects, ServiceRecord, SliceRecord,
 };
 use crate::services::record::{CopyMark, Instance, ServiceChange};
 
@@ -60,10 +61,10 @@ pub(super) fn stored_form(copy: &Instance) -> Result<Instance, String> {
 
 /// Returns the copies of all syncs in a Service.
 ///
-/// The planner knows only instances, so two kinds of damage are shown as instances that it will
-/// not want: those of a slice that does not fit its Service have a tag, and a Service that was left
-/// without any slice has an instance without an address.
-pub(super) fn copies(objects: &ServiceObjects) -> Vec<Instance> {
+/// The planner knows only instances, so two kinds of work are shown as instances that it will not
+/// want: those of a slice that does not fit its Service have a tag. And in a cleanup, a Service without
+/// any slice has an instance without an address.
+pub(super) fn copies(objects: &ServiceObjects, is_cleanup: bool) -> Vec<Instance> {
     let mut copies = Vec::new();
     for slice in objects.slices.values().filter(|slice| slice.mark.is_some()) {
         let mut template = template(slice.mark.as_ref());
@@ -73,7 +74,7 @@ pub(super) fn copies(objects: &ServiceObjects) -> Vec<Instance> {
         copies.extend(slice.endpoints.iter().map(|it| instance(&template, it, port(slice))));
     }
     let mark = objects.service.as_ref().and_then(|service| service.mark.as_ref());
-    if mark.is_some() && objects.slices.is_empty() {
+    if is_cleanup && mark.is_some() && objects.slices.is_empty() {
         copies.push(template(mark));
     }
     without_duplicates(copies)
@@ -215,7 +216,7 @@ impl<'a> ServiceExport<'a> {
         let mut metadata = self.metadata(name);
         metadata.labels.get_or_insert_default().extend([
             pair(SERVICE_LABEL, &self.change.service),
-            pair("endpointslice.kubernetes.io/managed-by", "muster-sync"),
+            pair(MANAGER_LABEL.0, MANAGER_LABEL.1),
         ]);
         // A later Service with the same name must not get old addresses.
         metadata.owner_references = Some(vec![OwnerReference {

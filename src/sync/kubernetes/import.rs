@@ -12,6 +12,8 @@ use super::objects::{
 };
 use crate::services::record::{Instance, ObservedInstances};
 
+/// The key of metadata with the namespace from which an instance was imported.
+pub(super) const NAMESPACE_KEY: &str = "external-k8s-ns";
 /// Most tags, and most pairs of metadata, that annotations give an instance.
 const ANNOTATED_MAX: usize = 48;
 /// Most ports in the metadata. The zone, the namespace and the mark need four more pairs.
@@ -140,7 +142,7 @@ impl SourceService<'_> {
         template.tags = vec!["k8s".into()];
         template.tags.extend(tags.into_iter().filter(|tag| &**tag != "k8s").take(ANNOTATED_MAX));
         template.metadata = pairs.into_iter().take(ANNOTATED_MAX).collect();
-        template.metadata.insert("external-k8s-ns".into(), self.key.namespace.clone());
+        template.metadata.insert(NAMESPACE_KEY.into(), self.key.namespace.clone());
         template
     }
 

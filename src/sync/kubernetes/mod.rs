@@ -2,7 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `client` | finds the cluster and its credentials, and explains errors |
+//! | `config`, `client` | finds the cluster and its credentials; creates clients and explains their errors |
 //! | `watch` | turns watches of the API server into events |
 //! | `objects` | the parts of Services, EndpointSlices and Nodes that the sync keeps in memory |
 //! | `store` | the current objects, and the services that an event changes |
@@ -10,9 +10,10 @@
 //! | `export` | translates copies into EndpointSlices, and back |
 //! | `writer` | writes a Service and its EndpointSlices |
 //!
-//! Only `client`, `watch` and `writer` do I/O.
+//! Only `config`, `client`, `watch` and `writer` do I/O.
 
 mod client;
+mod config;
 mod export;
 mod import;
 mod objects;
@@ -23,27 +24,36 @@ mod watch;
 mod writer;
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::time::Duration;
 
 use cli::console::flags::{Flag, Kind, flag};
 use futures_util::StreamExt;
 use futures_util::future::LocalBoxFuture;
-use kube::{Client, Config};
+use kube::Client;
 use model::Name;
 use model::instance::names::dns_label;
 use tokio::sync::Notify;
+use tokio::time::sleep;
 
-use self::import::ImportSettings;
+use self::config::ClusterConfig;
+use self::import::{ImportSettings, NAMESPACE_KEY};
 use self::store::ObjectStore;
 use self::watch::ClusterEvent;
 use self::writer::ServiceWriter;
 use crate::address::CREDENTIAL_FLAGS;
-use crate::services::connector::{ConnectOptions, Connector, ConnectorScheme, Observer};
-use crate::services::record::{Instance, ServiceChange};
+use crate::services::connector::{
+    ConnectOptions, Connector, ConnectorScheme, Coverage, InstanceSource, Observer,
+};
+use crate::services::record::{Instance, ObservedInstances, ServiceChange};
+use crate::services::removes_copies;
 
-pub(crate) const SCHEME: ConnectorScheme =
-    ConnectorScheme { name: "kubernetes", flags: FLAGS, connect };
+pub(crate) const SCHEME: ConnectorScheme = ConnectorScheme {
+    name: "kubernetes",
+    flags: FLAGS,
+    connect: |options| Box::pin(connect(options)),
+};
 
 const FLAGS: &[Flag] = &[
     flag(
@@ -59,16 +69,23 @@ const FLAGS: &[Flag] = &[
     ),
 ];
 
+/// Pause between two looks at the namespaces that the account may not read.
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The namespaces that the account may not read, each with the API server's reason.
+type RefusedNamespaces = BTreeMap<Name, String>;
+
 struct KubernetesConnector {
-    /// Read once, so that `kubectl config use-context` cannot turn a running sync elsewhere.
-    config: Config,
+    config: RefCell<ClusterConfig>,
+    settings: ImportSettings,
+    refused: RefCell<RefusedNamespaces>,
     /// The client of the latest watch.
     client: RefCell<Option<Client>>,
     store: RefCell<ObjectStore>,
     store_changed: Notify,
 }
 
-fn connect(options: &ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
+async fn connect(options: ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
     let given = options.given;
     let context = options.address.strip_prefix("kubernetes://");
     let context = context.ok_or("the address must be kubernetes:// or kubernetes://CONTEXT")?;
@@ -82,8 +99,8 @@ fn connect(options: &ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
         }
         namespaces.insert(namespace.as_str().into());
     }
-    let config = options.muster.run(client::load_config(context))?;
-    let home: Name = config.default_namespace.as_str().into();
+    let config = ClusterConfig::load(context).await?;
+    let home: Name = config.config.default_namespace.as_str().into();
     if namespaces.is_empty() {
         namespaces.insert(home.clone());
     }
@@ -94,18 +111,62 @@ fn connect(options: &ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
         is_external: given.is("kube-external"),
     };
     Ok(Box::new(KubernetesConnector {
-        config,
+        config: RefCell::new(config),
+        refused: RefCell::default(),
         client: RefCell::default(),
-        store: RefCell::new(ObjectStore::new(settings)),
+        store: RefCell::new(ObjectStore::new(settings.clone(), removes_copies(given))),
+        settings,
         store_changed: Notify::new(),
     }))
 }
 
 impl KubernetesConnector {
     async fn follow(&self, observer: &dyn Observer) -> Result<Infallible, String> {
-        let client = client::create(self.config.clone()).await?;
+        let old = self.config.borrow().clone();
+        let config = old.reloaded().await;
+        self.config.replace(config.clone());
+        let client = client::create(config.config).await?;
+        loop {
+            let refused = self.refused_namespaces(&client, observer.is_target()).await?;
+            tokio::select! {
+                Err(why) = self.follow_readable(client.clone(), &refused, observer) => return Err(why),
+                result = wait_until_one_is_readable(&client, &refused) => result?,
+            }
+        }
+    }
+
+    /// Returns the namespaces to go without. If the sync cannot do without one, or none would be left,
+    /// it returns none, so that the watches fail with the reason.
+    async fn refused_namespaces(
+        &self,
+        client: &Client,
+        exports: bool,
+    ) -> Result<RefusedNamespaces, String> {
+        let mut refused = RefusedNamespaces::new();
+        let chosen = self.settings.namespaces.clone().unwrap_or_default();
+        for namespace in chosen.iter().filter(|it| !exports || **it != self.settings.home) {
+            if let Some(why) = client::refusal(client, namespace).await? {
+                refused.insert(namespace.clone(), why);
+            }
+        }
+        if !exports && refused.len() == chosen.len() {
+            refused.clear();
+        }
+        Ok(refused)
+    }
+
+    async fn follow_readable(
+        &self,
+        client: Client,
+        refused: &RefusedNamespaces,
+        observer: &dyn Observer,
+    ) -> Result<Infallible, String> {
+        let mut settings = self.settings.clone();
+        if let Some(namespaces) = &mut settings.namespaces {
+            namespaces.retain(|namespace| !refused.contains_key(namespace));
+        }
         // Writes that are under way use the old objects until the new ones are complete.
-        let mut store = ObjectStore::new(self.store.borrow().settings.clone());
+        let mut store = ObjectStore::new(settings, self.store.borrow().is_cleanup);
         let mut events = watch::watches(&client, &store.settings, observer.is_target());
         let mut missing_lists = events.len();
         let mut next = async || events.next().await.unwrap_or(Err("the watch has ended".into()));
@@ -117,7 +178,14 @@ impl KubernetesConnector {
         }
         let observe = |store: &ObjectStore, name: &str| store.observe(name, observer.wants(name));
         let all = store.names().into_iter().map(|name| (name.clone(), observe(&store, &name)));
-        let all = all.collect();
+        let mut all: BTreeMap<_, _> = all.collect();
+        let problems =
+            refused.iter().map(|(name, why)| format!("cannot import the namespace {name}: {why}"));
+        all.insert(
+            "".into(),
+            ObservedInstances { instances: Some(Vec::new()), problems: problems.collect() },
+        );
+        self.refused.replace(refused.clone());
         self.store.replace(store);
         self.client.replace(Some(client));
         observer.list(all);
@@ -133,9 +201,26 @@ impl KubernetesConnector {
     }
 }
 
-impl Connector for KubernetesConnector {
+async fn wait_until_one_is_readable(
+    client: &Client,
+    refused: &RefusedNamespaces,
+) -> Result<(), String> {
+    loop {
+        sleep(REFUSAL_INTERVAL).await;
+        for namespace in refused.keys() {
+            if client::refusal(client, namespace).await?.is_none() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+impl InstanceSource for KubernetesConnector {
     fn origin(&self) -> String {
-        format!("kubernetes://{}", self.config.cluster_url.host().unwrap_or_default())
+        format!(
+            "kubernetes://{}",
+            self.config.borrow().config.cluster_url.host().unwrap_or_default()
+        )
     }
 
     fn watch<'a>(
@@ -145,6 +230,19 @@ impl Connector for KubernetesConnector {
         Box::pin(self.follow(observer))
     }
 
+    fn coverage(&self, copy: &Instance) -> Coverage {
+        let Some(namespace) = copy.metadata.get(NAMESPACE_KEY) else { return Coverage::Inside };
+        if self.refused.borrow().contains_key(namespace) {
+            Coverage::Unreadable
+        } else if self.settings.namespaces.as_ref().is_some_and(|all| !all.contains(namespace)) {
+            Coverage::Outside
+        } else {
+            Coverage::Inside
+        }
+    }
+}
+
+impl Connector for KubernetesConnector {
     fn service_name(&self, name: &str) -> Name {
         export::service_name(name)
     }

@@ -18,6 +18,9 @@ pub(super) const ORIGIN_ANNOTATION: &str = "muster/origin";
 pub(super) const ACCEPT_ANNOTATION: &str = "muster/accept-copies";
 /// Label with the Service to which an EndpointSlice belongs.
 pub(super) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+/// Label with the program that maintains an EndpointSlice, and its value for those of a sync.
+pub(super) const MANAGER_LABEL: (&str, &str) =
+    ("endpointslice.kubernetes.io/managed-by", "muster-sync");
 /// Begins the annotations that control the import.
 pub(super) const IMPORT_PREFIX: &str = "consul.hashicorp.com/service-";
 
@@ -137,6 +140,8 @@ impl SliceRecord {
                 node_port: None,
             })
         });
+        // Kubernetes copies the labels of a Service to the slices of its pods, also the mark of a sync.
+        let is_of_sync = value(&meta.labels, MANAGER_LABEL.0) == Some(MANAGER_LABEL.1);
         let owner = meta.owner_references.iter().flatten().next();
         Some(Self {
             service: value(&meta.labels, SERVICE_LABEL)?.into(),
@@ -145,7 +150,7 @@ impl SliceRecord {
             family: slice.address_type.into(),
             ports: ports.collect(),
             endpoints: slice.endpoints.into_iter().filter_map(EndpointRecord::new).collect(),
-            mark: mark(&meta),
+            mark: mark(&meta).filter(|_| is_of_sync),
         })
     }
 }

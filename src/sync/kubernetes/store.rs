@@ -12,6 +12,8 @@ use crate::services::record::ObservedInstances;
 
 pub(super) struct ObjectStore {
     pub(super) settings: ImportSettings,
+    /// Whether the sync deletes the Services that it has created.
+    pub(super) is_cleanup: bool,
     services: BTreeMap<ObjectKey, ServiceObjects>,
     /// The Service of each EndpointSlice. It is a label, and so can change.
     slice_services: BTreeMap<ObjectKey, ObjectKey>,
@@ -21,9 +23,9 @@ pub(super) struct ObjectStore {
 }
 
 impl ObjectStore {
-    pub(super) fn new(settings: ImportSettings) -> Self {
+    pub(super) fn new(settings: ImportSettings, is_cleanup: bool) -> Self {
         let (services, slice_services, imports, nodes) = Default::default();
-        Self { settings, services, slice_services, imports, nodes }
+        Self { settings, is_cleanup, services, slice_services, imports, nodes }
     }
 
     /// Returns the names of the services whose observations may have changed.
@@ -57,7 +59,7 @@ impl ObjectStore {
             observation = import::observe(name, rivals.collect(), &self.settings, &self.nodes);
         }
         if let (Some(instances), Some(objects)) = (&mut observation.instances, self.at_home(name)) {
-            instances.extend(export::copies(objects));
+            instances.extend(export::copies(objects, self.is_cleanup));
         }
         observation
     }

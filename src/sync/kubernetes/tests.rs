@@ -20,7 +20,7 @@ fn store(change: impl FnOnce(&mut ImportSettings)) -> ObjectStore {
     let mut settings =
         ImportSettings { home: "home".into(), namespaces: None, merges: false, is_external: false };
     change(&mut settings);
-    ObjectStore::new(settings)
+    ObjectStore::new(settings, false)
 }
 
 fn key(path: &str) -> ObjectKey {
@@ -259,7 +259,10 @@ fn addresses_that_the_api_server_refuses_are_left_out() {
 #[test]
 fn damaged_exports_differ_from_what_the_planner_wants() {
     let mut store = exported();
+    assert_eq!(instances(&store, "db"), [], "the Service stays without instances");
+    store.is_cleanup = true;
     assert!(matches!(&instances(&store, "db")[..], [empty] if empty.mark == Some(mark("a"))));
+    store.is_cleanup = false;
     let wanted = change("a", vec![copy("a", "10.0.0.1", 1).expect("a valid copy")]);
     writes(&store, &wanted).into_iter().for_each(|write| carry_out(&mut store, write));
     assert_eq!(instances(&store, "db"), wanted.put);

@@ -11,7 +11,8 @@ use kube::{Api, Client, Resource};
 use model::Name;
 use serde::de::DeserializeOwned;
 
-use super::client::{WATCH_SECONDS, explain};
+use super::client::explain;
+use super::config::WATCH_SECONDS;
 use super::import::ImportSettings;
 use super::objects::{ObjectKey, ServiceRecord, SliceRecord, node_address};
 

@@ -62,7 +62,7 @@ impl<'a> ServiceWriter<'a> {
             ));
         }
         let is_own = service.mark.is_some_and(|mark| mark.owner == self.change.mark.owner);
-        if export.is_empty() && is_unused && is_own {
+        if self.store.borrow().is_cleanup && export.is_empty() && is_unused && is_own {
             let condition = if_unchanged(&service.version);
             unless_overtaken(self.services.delete(&self.change.service, &condition).await, 404)?;
             self.wait_until(|it| {

@@ -1,10 +1,9 @@
 //! Connections to the two clusters, and the checks that make it safe to use them.
 
-use std::fmt;
 use std::time::Duration;
 
 use cli::Failure;
-use cli::client::{Agent, AgentResponse, parse};
+use cli::client::{ApiClient, ApiError, ApiRequest, ApiResponse};
 use cli::console::flags::ParsedArgs;
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -20,28 +19,6 @@ const INDEX_REQUEST_MAX: Duration = Duration::from_secs(12);
 /// Id of the policy `global-management`.
 const MANAGEMENT_POLICY: &str = "00000000-0000-0000-0000-000000000001";
 
-/// Failure of a request.
-#[derive(Debug)]
-pub(super) enum RequestError {
-    /// The cluster does not work at the moment, so further requests are pointless.
-    Unavailable(String),
-    /// The cluster has refused this request.
-    Refused(String),
-}
-
-impl fmt::Display for RequestError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Unavailable(text) | Self::Refused(text)) = self;
-        formatter.write_str(text)
-    }
-}
-
-impl From<RequestError> for Failure {
-    fn from(error: RequestError) -> Self {
-        Failure::Message(error.to_string())
-    }
-}
-
 /// The source and the target of a migration.
 pub(super) struct ClusterPair {
     pub(super) source: ClusterClient,
@@ -50,11 +27,13 @@ pub(super) struct ClusterPair {
 
 impl ClusterPair {
     /// Connects to both clusters. Fails unless they are two different ones.
-    pub(super) fn connect(given: &ParsedArgs) -> Result<Self, Failure> {
-        let (source, target) = (ClusterClient::source(given)?, ClusterClient::target(given)?);
-        let leader = |cluster: &ClusterClient| cluster.get::<String>("/v1/status/leader", &[]);
-        let source_leader = leader(&source)?;
-        if !source_leader.is_empty() && source_leader == leader(&target)? {
+    pub(super) async fn connect(given: &ParsedArgs) -> Result<Self, Failure> {
+        let (source, target) =
+            (ClusterClient::source(given).await?, ClusterClient::target(given).await?);
+        let leader =
+            async |cluster: &ClusterClient| cluster.get::<String>("/v1/status/leader", &[]).await;
+        let source_leader = leader(&source).await?;
+        if !source_leader.is_empty() && source_leader == leader(&target).await? {
             return Err("-from and -http-addr name the same cluster".into());
         }
         Ok(Self { source, target })
@@ -65,13 +44,13 @@ impl ClusterPair {
 pub(super) struct ClusterClient {
     /// `Consul` or `Muster`, for messages.
     pub(super) name: &'static str,
-    agent: Agent,
+    agent: ApiClient,
     token_flag: &'static str,
 }
 
 impl ClusterClient {
     /// Connects to Consul. Ignores the environment, so that Muster's token is never sent there.
-    pub(super) fn source(given: &ParsedArgs) -> Result<Self, Failure> {
+    pub(super) async fn source(given: &ParsedArgs) -> Result<Self, Failure> {
         let address = given.get("from").unwrap_or_default();
         let scheme = address.split_once("://").map_or("http", |(scheme, _)| scheme);
         if address.is_empty() || !["http", "https", "unix"].contains(&scheme) {
@@ -82,31 +61,41 @@ impl ClusterClient {
             )
             .into());
         }
-        let agent = source_client(given, "Consul", address)?;
+        let agent = source_client(given, "Consul", address).await?;
         let source = Self { name: "Consul", agent, token_flag: "-from-token" };
-        source.management_secret()?;
+        source.management_secret().await?;
         Ok(source)
     }
 
     /// Connects to Muster. Fails if the agent is Consul's, which the environment often names.
-    pub(super) fn target(given: &ParsedArgs) -> Result<Self, Failure> {
-        let target = Self { name: "Muster", agent: Agent::new(given)?, token_flag: "-token" };
-        target.management_secret()?;
-        require_muster(&target.get::<Value>("/v1/agent/self", &[])?)?;
+    pub(super) async fn target(given: &ParsedArgs) -> Result<Self, Failure> {
+        let target =
+            Self { name: "Muster", agent: ApiClient::new(given).await?, token_flag: "-token" };
+        target.management_secret().await?;
+        require_muster(&target.get::<Value>("/v1/agent/self", &[]).await?)?;
         Ok(target)
     }
 
-    /// Runs a future to completion on the calling thread.
-    pub(super) fn run<T>(&self, work: impl Future<Output = T>) -> T {
-        self.agent.run(work)
+    /// Returns the client of the HTTP API.
+    pub(super) fn api(&self) -> &ApiClient {
+        &self.agent
+    }
+
+    /// Returns the same client for another namespace.
+    pub(super) fn in_namespace(&self, name: &str) -> Self {
+        let mut agent = self.agent.clone();
+        agent.enter_namespace(name);
+        Self { agent, ..*self }
     }
 
     /// Returns the secret of the token in use, or `None` if the cluster has no ACLs.
     ///
     /// Fails unless the token has all permissions. A cluster silently leaves out what a token may
     /// not read, which would look as if it had been deleted.
-    pub(super) fn management_secret(&self) -> Result<Option<String>, RequestError> {
-        let response = self.send(Method::GET, "/v1/acl/token/self", &[], None, REQUEST_MAX)?;
+    pub(super) async fn management_secret(&self) -> Result<Option<String>, ApiError> {
+        let response = self
+            .send(self.agent.request(Method::GET, "/v1/acl/token/self").within(REQUEST_MAX))
+            .await?;
         let token: Value = match response.status {
             StatusCode::UNAUTHORIZED => return Ok(None),
             StatusCode::FORBIDDEN => Value::Null,
@@ -115,28 +104,31 @@ impl ClusterClient {
         if list(&token, "Policies").iter().any(|link| link["ID"] == MANAGEMENT_POLICY) {
             return Ok(Some(text(&token, "SecretID").to_owned()));
         }
-        Err(RequestError::Refused(format!(
-            "{} uses ACLs: {} must be one of its tokens with the policy global-management",
-            self.name, self.token_flag
-        )))
+        Err(ApiError::Refused(
+            StatusCode::FORBIDDEN,
+            format!(
+                "{} uses ACLs: {} must be one of its tokens with the policy global-management",
+                self.name, self.token_flag
+            ),
+        ))
     }
 
     /// Reads current data: a cluster without a leader fails instead of returning old data.
-    pub(super) fn get<T: DeserializeOwned>(
+    pub(super) async fn get<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &[(&str, &str)],
-    ) -> Result<T, RequestError> {
-        self.parsed(self.read(path, query, REQUEST_MAX)?)
+    ) -> Result<T, ApiError> {
+        self.parsed(self.read(path, query, REQUEST_MAX).await?)
     }
 
     /// Like [`ClusterClient::get`], but returns `None` if the object, or the whole feature, is missing.
-    pub(super) fn find<T: DeserializeOwned>(
+    pub(super) async fn find<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &[(&str, &str)],
-    ) -> Result<Option<T>, RequestError> {
-        let response = self.read(path, query, REQUEST_MAX)?;
+    ) -> Result<Option<T>, ApiError> {
+        let response = self.read(path, query, REQUEST_MAX).await?;
         let says = |words: &str| String::from_utf8_lossy(&response.body).contains(words);
         let is_missing = match response.status {
             StatusCode::OK => false,
@@ -149,8 +141,12 @@ impl ClusterClient {
     }
 
     /// Returns the body of a read, or `None` if its object is missing.
-    pub(super) fn find_bytes(&self, path: &str) -> Result<Option<Vec<u8>>, RequestError> {
-        let response = self.read(path, &[], REQUEST_MAX)?;
+    pub(super) async fn find_bytes(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<Option<Vec<u8>>, ApiError> {
+        let response = self.read(path, query, REQUEST_MAX).await?;
         match response.status {
             StatusCode::NOT_FOUND => Ok(None),
             _ => self.accepted(response).map(|response| Some(response.body)),
@@ -158,8 +154,8 @@ impl ClusterClient {
     }
 
     /// Returns the index of a read, which changes whenever its data does.
-    pub(super) fn index(&self, path: &str, query: &[(&str, &str)]) -> Result<u64, RequestError> {
-        let response = self.read(path, query, INDEX_REQUEST_MAX)?;
+    pub(super) async fn index(&self, path: &str, query: &[(&str, &str)]) -> Result<u64, ApiError> {
+        let response = self.read(path, query, INDEX_REQUEST_MAX).await?;
         match response.status {
             StatusCode::NOT_FOUND => Ok(response.index),
             _ => self.accepted(response).map(|response| response.index),
@@ -167,77 +163,73 @@ impl ClusterClient {
     }
 
     /// Sends a write with a body in JSON.
-    pub(super) fn write(
+    pub(super) async fn write(
         &self,
         method: Method,
         path: &str,
         body: &Value,
-    ) -> Result<(), RequestError> {
-        self.write_bytes(method, path, &[], body.to_string().into_bytes())
+    ) -> Result<(), ApiError> {
+        self.write_bytes(method, path, &[], body.to_string().into_bytes()).await
     }
 
     /// Sends a write, and returns its response.
-    pub(super) fn put<T: DeserializeOwned>(
+    pub(super) async fn put<T: DeserializeOwned>(
         &self,
         path: &str,
         body: Vec<u8>,
-    ) -> Result<T, RequestError> {
-        self.parsed(self.send(Method::PUT, path, &[], Some(body), REQUEST_MAX)?)
+    ) -> Result<T, ApiError> {
+        self.parsed(
+            self.send(self.agent.request(Method::PUT, path).body(body).within(REQUEST_MAX)).await?,
+        )
     }
 
-    pub(super) fn write_bytes(
+    pub(super) async fn write_bytes(
         &self,
         method: Method,
         path: &str,
         query: &[(&str, &str)],
         body: Vec<u8>,
-    ) -> Result<(), RequestError> {
-        self.accepted(self.send(method, path, query, Some(body), REQUEST_MAX)?).map(drop)
+    ) -> Result<(), ApiError> {
+        self.accepted(
+            self.send(self.agent.request(method, path).query(query).body(body).within(REQUEST_MAX))
+                .await?,
+        )
+        .map(drop)
     }
 
-    fn read(
+    async fn read(
         &self,
         path: &str,
         query: &[(&str, &str)],
         limit: Duration,
-    ) -> Result<AgentResponse, RequestError> {
-        let mut query = query.to_vec();
-        query.push(("consistent", ""));
-        self.send(Method::GET, path, &query, None, limit)
+    ) -> Result<ApiResponse, ApiError> {
+        let request = self.agent.request(Method::GET, path).query(query);
+        self.send(request.query(&[("consistent", "")]).within(limit)).await
     }
 
-    fn send(
-        &self,
-        method: Method,
-        path: &str,
-        query: &[(&str, &str)],
-        body: Option<Vec<u8>>,
-        limit: Duration,
-    ) -> Result<AgentResponse, RequestError> {
-        let response = self.agent.run(self.agent.send(method, path, query, body, limit));
-        response.map_err(|error| {
-            RequestError::Unavailable(match self.name {
-                "Consul" => about_source("Consul", &error),
-                name => format!("{name}: {error}"),
-            })
+    /// Applies a transaction.
+    pub(super) async fn commit(&self, operations: Vec<Value>) -> Result<(), ApiError> {
+        self.agent.commit(operations).await.map_err(|error| self.named(error))
+    }
+
+    async fn send(&self, request: ApiRequest<'_>) -> Result<ApiResponse, ApiError> {
+        request.await.map_err(|error| self.named(error))
+    }
+
+    fn accepted(&self, response: ApiResponse) -> Result<ApiResponse, ApiError> {
+        response.accepted().map_err(|error| self.named(error))
+    }
+
+    fn parsed<T: DeserializeOwned>(&self, response: ApiResponse) -> Result<T, ApiError> {
+        response.json().map_err(|error| self.named(error))
+    }
+
+    /// Says which of the two clusters an error is about.
+    pub(super) fn named(&self, error: ApiError) -> ApiError {
+        error.reworded(|why| match self.name {
+            "Consul" => about_source("Consul", why),
+            name => format!("{name}: {why}"),
         })
-    }
-
-    fn accepted(&self, response: AgentResponse) -> Result<AgentResponse, RequestError> {
-        if response.status == StatusCode::OK {
-            return Ok(response);
-        }
-        let text = format!("{}: {}", self.name, response.refusal());
-        let has_no_servers = text.contains("No cluster leader") || text.contains("No known Consul");
-        match has_no_servers || response.status.as_u16() > 501 {
-            true => Err(RequestError::Unavailable(text)),
-            false => Err(RequestError::Refused(text)),
-        }
-    }
-
-    fn parsed<T: DeserializeOwned>(&self, response: AgentResponse) -> Result<T, RequestError> {
-        parse(&self.accepted(response)?.body)
-            .map_err(|error| RequestError::Refused(format!("{}: {error}", self.name)))
     }
 }
 

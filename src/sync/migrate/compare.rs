@@ -9,16 +9,20 @@ use super::inventory::SkippedItem;
 use super::plan::{keys, nodes};
 use super::read;
 
-pub(super) fn run(pair: &ClusterPair) -> CommandResult {
-    let ObjectSurvey { mut comparison, omissions, source_secret } = ObjectSurvey::read(pair)?;
+pub(super) async fn run(pair: &ClusterPair) -> CommandResult {
+    let ObjectSurvey { mut comparison, omissions, source_secret } =
+        ObjectSurvey::read(pair).await?;
     if let Some(secret) = source_secret {
         comparison.ignore_token(&secret);
     }
     let mut lines = comparison.differences();
     lines.extend(omissions.iter().filter(|omission| omission.is_error).map(SkippedItem::line));
-    let (source, target, _) = read_keys(pair)?;
+    let (source, target, _) = read_keys(pair).await?;
     lines.extend(keys::differences("Consul", &source, &target));
-    lines.extend(nodes::differences(&read::nodes(&pair.source)?, &read::nodes(&pair.target)?));
+    lines.extend(nodes::differences(
+        &read::nodes(&pair.source).await?,
+        &read::nodes(&pair.target).await?,
+    ));
     report(lines)
 }
 

@@ -1,11 +1,12 @@
 //! The plain `migrate` and its `-dry-run`: copies everything once.
 
 use cli::CommandResult;
+use cli::client::ApiError;
 use cli::console::out;
 use cli::console::progress::Progress;
 use model::AclId;
 
-use super::cluster::{ClusterClient, ClusterPair, RequestError};
+use super::cluster::{ClusterClient, ClusterPair};
 use super::inventory::{KeyInventory, NodeOwner, SkippedItem};
 use super::plan::keys::{self, CopiedKeyHashes};
 use super::plan::nodes;
@@ -13,11 +14,10 @@ use super::plan::objects::ObjectComparison;
 use super::read::{self, ObjectListing};
 use super::write;
 
-pub(super) fn run(pair: &ClusterPair, dry_run: bool) -> CommandResult {
-    let mut errors = 0;
-    for stage in [copy_objects, copy_keys, copy_nodes] {
-        errors += report(&stage(pair, dry_run)?);
-    }
+pub(super) async fn run(pair: &ClusterPair, dry_run: bool) -> CommandResult {
+    let mut errors = report(&copy_objects(pair, dry_run).await?);
+    errors += report(&copy_keys(pair, dry_run).await?);
+    errors += report(&copy_nodes(pair, dry_run).await?);
     verdict(errors)
 }
 
@@ -57,17 +57,17 @@ pub(super) struct ObjectSurvey {
 }
 
 impl ObjectSurvey {
-    pub(super) fn read(pair: &ClusterPair) -> Result<Self, RequestError> {
-        let source_secret = pair.source.management_secret()?;
-        let target_secret = pair.target.management_secret()?;
+    pub(super) async fn read(pair: &ClusterPair) -> Result<Self, ApiError> {
+        let source_secret = pair.source.management_secret().await?;
+        let target_secret = pair.target.management_secret().await?;
         let with_acls = source_secret.is_some() && target_secret.is_some();
         let ObjectListing { objects, mut omissions } =
-            ObjectListing::read(&pair.source, with_acls)?;
+            ObjectListing::read(&pair.source, with_acls).await?;
         if source_secret.is_some() && !with_acls {
             let why = "Consul uses ACLs, but Muster does not; set acl.enabled";
             omissions.push(SkippedItem::error("policies, roles and tokens", why));
         }
-        let target = ObjectListing::read(&pair.target, with_acls)?.objects;
+        let target = ObjectListing::read(&pair.target, with_acls).await?.objects;
         let mut comparison = ObjectComparison::new(objects, target);
         if let Some(secret) = &target_secret {
             comparison.ignore_token(secret);
@@ -78,11 +78,12 @@ impl ObjectSurvey {
 }
 
 /// Copies everything except keys and nodes.
-pub(super) fn copy_objects(
+pub(super) async fn copy_objects(
     pair: &ClusterPair,
     dry_run: bool,
-) -> Result<Vec<SkippedItem>, RequestError> {
-    let ObjectSurvey { mut comparison, mut omissions, source_secret } = ObjectSurvey::read(pair)?;
+) -> Result<Vec<SkippedItem>, ApiError> {
+    let ObjectSurvey { mut comparison, mut omissions, source_secret } =
+        ObjectSurvey::read(pair).await?;
     // Only a token from the configuration can have such a secret, in Consul as in Muster.
     if let Some(secret) = source_secret.filter(|secret| secret.parse::<AclId>().is_err()) {
         comparison.ignore_token(&secret);
@@ -99,7 +100,7 @@ pub(super) fn copy_objects(
     } else {
         let progress =
             Progress::count("Copying ACLs, queries and config entries", writes.len() as u64);
-        refused = write::objects(&pair.target, &writes, |done| progress.add(done))?;
+        refused = write::objects(&pair.target, &writes, |done| progress.add(done)).await?;
     }
     let written = writes.len() - refused.len();
     summary("ACLs, queries and config entries", comparison.source_count(), written, dry_run);
@@ -108,35 +109,36 @@ pub(super) fn copy_objects(
 }
 
 /// Returns the keys of the source and of the target, and the record of `-follow`.
-pub(super) fn read_keys(
+pub(super) async fn read_keys(
     pair: &ClusterPair,
-) -> Result<(KeyInventory, KeyInventory, CopiedKeyHashes), RequestError> {
-    let (mut source, mut target) = (read::keys(&pair.source)?, read::keys(&pair.target)?);
+) -> Result<(KeyInventory, KeyInventory, CopiedKeyHashes), ApiError> {
+    let (mut source, mut target) =
+        (read::keys(&pair.source).await?, read::keys(&pair.target).await?);
     CopiedKeyHashes::take_from(&mut source);
     let record = CopiedKeyHashes::take_from(&mut target);
     Ok((source, target, record))
 }
 
-fn copy_keys(pair: &ClusterPair, dry_run: bool) -> Result<Vec<SkippedItem>, RequestError> {
-    let (source, target, _) = read_keys(pair)?;
+async fn copy_keys(pair: &ClusterPair, dry_run: bool) -> Result<Vec<SkippedItem>, ApiError> {
+    let (source, target, _) = read_keys(pair).await?;
     let mut omissions = Vec::new();
     for (name, _) in source.iter().filter(|(_, content)| content.locked) {
         let what = format!("the lock on {}", keys::describe(name));
         omissions.push(SkippedItem::note(what, "its program must acquire it again"));
     }
-    let written = write_keys(&pair.target, &source, &target, dry_run, &mut omissions)?;
+    let written = write_keys(&pair.target, &source, &target, dry_run, &mut omissions).await?;
     summary("Keys", source.len(), written, dry_run);
     Ok(omissions)
 }
 
 /// Gives Muster, which has the keys `target`, all keys of the source. Returns the number of writes.
-fn write_keys(
+async fn write_keys(
     muster: &ClusterClient,
     source: &KeyInventory,
     target: &KeyInventory,
     dry_run: bool,
     omissions: &mut Vec<SkippedItem>,
-) -> Result<usize, RequestError> {
+) -> Result<usize, ApiError> {
     let mut changes = keys::copies(source, target);
     for name in keys::take_locked(&mut changes, target) {
         omissions.push(SkippedItem::error(keys::describe(name), "a session in Muster holds it"));
@@ -149,7 +151,7 @@ fn write_keys(
         }));
     } else {
         let progress = Progress::count("Copying keys", changes.len() as u64);
-        refused = write::keys(muster, &changes, |done| progress.add(done))?;
+        refused = write::keys(muster, &changes, |done| progress.add(done)).await?;
     }
     let written = changes.len() - refused.len();
     omissions.extend(
@@ -158,8 +160,8 @@ fn write_keys(
     Ok(written)
 }
 
-fn copy_nodes(pair: &ClusterPair, dry_run: bool) -> Result<Vec<SkippedItem>, RequestError> {
-    let (source, target) = (read::nodes(&pair.source)?, read::nodes(&pair.target)?);
+async fn copy_nodes(pair: &ClusterPair, dry_run: bool) -> Result<Vec<SkippedItem>, ApiError> {
+    let (source, target) = (read::nodes(&pair.source).await?, read::nodes(&pair.target).await?);
     let mut omissions = Vec::new();
     let changes = nodes::copies(&source, &target, &mut omissions);
     let mut refused = Vec::new();
@@ -167,7 +169,7 @@ fn copy_nodes(pair: &ClusterPair, dry_run: bool) -> Result<Vec<SkippedItem>, Req
         out::lines(changes.iter().map(|change| format!("{} {}", change.verb, change.what())));
     } else {
         let progress = Progress::count("Copying external nodes", changes.len() as u64);
-        refused = write::nodes(&pair.target, &changes, |done| progress.add(done))?;
+        refused = write::nodes(&pair.target, &changes, |done| progress.add(done)).await?;
     }
     let total = source.values().filter(|node| node.owner == NodeOwner::External).count();
     let is_complete = |what: &String| !refused.iter().any(|omission| omission.what.ends_with(what));

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 use cli::CommandResult;
-use cli::client::{self, Agent};
+use cli::client::{self, BlockingClient, Credential};
 use cli::console::flags::ParsedArgs;
 use cli::console::{input, out};
 use rt::Clock;
@@ -66,18 +66,22 @@ pub(super) fn run(given: &ParsedArgs, dir: &str, dry_run: bool) -> CommandResult
         let why = "copy this file into Muster's data directory before its agent starts";
         omissions.push(SkippedItem::note("the agent's tokens in acl-tokens.json", why));
     }
-    let mut agent = Agent::new(given)?;
+    let mut agent = BlockingClient::new(given)?;
     require_muster(&agent.get::<Value>("/v1/agent/self", &[])?)?;
     let services: BTreeMap<String, Value> = agent.get("/v1/agent/services", &[])?;
     let checks: BTreeMap<String, Value> = agent.get("/v1/agent/checks", &[])?;
     let requests = files.requests(&services, &checks, Clock::system().wall().as_secs());
-    let own_token = agent.replace_token(None);
+    let own_token = agent.replace_token(Credential::default());
     for AgentRequest { what, path, maintenance_reason, hold, body, token } in &requests {
         if dry_run {
             out::line(format!("take over {what}"));
             continue;
         }
-        agent.replace_token(if token.is_empty() { own_token.clone() } else { Some(token.clone()) });
+        agent.replace_token(if token.is_empty() {
+            own_token.clone()
+        } else {
+            Credential::fixed(token)
+        });
         let query = maintenance_reason
             .iter()
             .flat_map(|reason| [("enable", "true"), ("reason", reason.as_str())]);

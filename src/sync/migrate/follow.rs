@@ -4,15 +4,17 @@
 //! command can be stopped at any moment. A round whose reads fail writes nothing.
 
 use std::collections::BTreeSet;
-use std::thread;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use cli::CommandResult;
+use cli::client::ApiError;
 use cli::console::flags::ParsedArgs;
 use cli::console::out;
 use reqwest::Method;
+use tokio::time::sleep;
 
-use super::cluster::{ClusterClient, ClusterPair, RequestError};
+use super::cluster::{ClusterClient, ClusterPair};
 use super::copy::{copy_objects, read_keys, report};
 use super::inventory::SkippedItem;
 use super::plan::keys::{self, KeyChange, RECORD_PREFIX};
@@ -24,53 +26,57 @@ const POLL: Duration = Duration::from_millis(500);
 /// Number of such pauses after which refused changes are tried again.
 const POLLS_UNTIL_RETRY: u32 = 10;
 
-type RoundResult = Result<Vec<SkippedItem>, RequestError>;
+type RoundResult = Result<Vec<SkippedItem>, ApiError>;
 
-/// Runs until a signal ends the process. Keys and objects have threads of their own, so that a
-/// large number of them does not delay the health of instances.
-pub(super) fn run(given: &ParsedArgs) -> CommandResult {
-    let pair = ClusterPair::connect(given)?;
-    let start = |name: &str, work: fn(&ClusterPair)| -> CommandResult {
-        let pair = ClusterPair::connect(given)?;
-        let thread = thread::Builder::new().name(name.to_owned()).spawn(move || work(&pair));
-        thread.map(drop).map_err(|error| format!("cannot start a thread: {error}").into())
+/// Runs until a signal ends the process. Objects, keys and instances are followed side by side, so
+/// that a large number of keys does not delay the health of instances.
+pub(super) async fn run(given: &ParsedArgs) -> CommandResult {
+    let pair = &ClusterPair::connect(given).await?;
+    let indexes = async || {
+        Ok((read::nodes_index(&pair.source).await?, read::nodes_index(&pair.target).await?))
     };
-    start("objects", copy_objects_once)?;
-    start("keys", |pair| repeat("keys", || read::keys_index(&pair.source), || mirror_keys(pair)))?;
-    let indexes = || Ok((read::nodes_index(&pair.source)?, read::nodes_index(&pair.target)?));
-    repeat("instances", indexes, || mirror_nodes(&pair))
+    let ((), _, never) = tokio::join!(
+        copy_objects_once(pair),
+        repeat(
+            "keys",
+            async || read::keys_index(&pair.source).await,
+            async || mirror_keys(pair).await
+        ),
+        repeat("instances", indexes, async || mirror_nodes(pair).await),
+    );
+    match never {}
 }
 
-fn copy_objects_once(pair: &ClusterPair) {
+async fn copy_objects_once(pair: &ClusterPair) {
     let mut problems = ProblemLog::default();
     loop {
-        match copy_objects(pair, false) {
+        match copy_objects(pair, false).await {
             Ok(omissions) => {
                 report(&omissions);
                 return;
             }
             Err(error) => problems.update([format!("cannot copy ACLs; retrying: {error}")]),
         }
-        thread::sleep(POLL * POLLS_UNTIL_RETRY);
+        sleep(POLL * POLLS_UNTIL_RETRY).await;
     }
 }
 
 /// Runs `round` whenever `index` has changed.
-fn repeat<T: PartialEq>(
+async fn repeat<T: PartialEq>(
     what: &str,
-    index: impl Fn() -> Result<T, RequestError>,
-    round: impl Fn() -> RoundResult,
-) -> ! {
+    index: impl AsyncFn() -> Result<T, ApiError>,
+    round: impl AsyncFn() -> RoundResult,
+) -> Infallible {
     let mut problems = ProblemLog::default();
     // The index before the last complete round, and the polls left until that round is repeated.
     let (mut seen, mut retry): (Option<T>, Option<u32>) = (None, None);
     loop {
         retry = retry.map(|polls| polls.saturating_sub(1));
-        let result =
-            index().and_then(|now| match seen.as_ref() == Some(&now) && retry != Some(0) {
-                true => Ok(None),
-                false => Ok(Some((now, round()?))),
-            });
+        let result = match index().await {
+            Ok(now) if seen.as_ref() == Some(&now) && retry != Some(0) => Ok(None),
+            Ok(now) => round().await.map(|refused| Some((now, refused))),
+            Err(error) => Err(error),
+        };
         match result {
             Ok(None) => {}
             Ok(Some((now, refused))) => {
@@ -85,7 +91,7 @@ fn repeat<T: PartialEq>(
                 problems.update([format!("cannot follow {what}; retrying: {error}")]);
             }
         }
-        thread::sleep(POLL);
+        sleep(POLL).await;
     }
 }
 
@@ -104,28 +110,29 @@ impl ProblemLog {
 }
 
 /// Fails if a token has lost permissions, because the last reads may then have been incomplete.
-fn confirm_reads(pair: &ClusterPair) -> Result<(), RequestError> {
-    pair.source.management_secret().and(pair.target.management_secret()).map(drop)
+async fn confirm_reads(pair: &ClusterPair) -> Result<(), ApiError> {
+    pair.source.management_secret().await?;
+    pair.target.management_secret().await.map(drop)
 }
 
-fn mirror_nodes(pair: &ClusterPair) -> RoundResult {
-    let (consul, muster) = (read::nodes(&pair.source)?, read::nodes(&pair.target)?);
-    confirm_reads(pair)?;
+async fn mirror_nodes(pair: &ClusterPair) -> RoundResult {
+    let (consul, muster) = (read::nodes(&pair.source).await?, read::nodes(&pair.target).await?);
+    confirm_reads(pair).await?;
     let mut refused = Vec::new();
     for (from, to, direction, cluster) in [
         (&consul, &muster, MirrorDirection::ToMuster, &pair.target),
         (&muster, &consul, MirrorDirection::ToConsul, &pair.source),
     ] {
         let changes = nodes::mirrors(from, to, direction, &mut refused);
-        refused.extend(change_nodes(cluster, &changes)?);
+        refused.extend(change_nodes(cluster, &changes).await?);
     }
     Ok(refused)
 }
 
-pub(super) fn change_nodes(cluster: &ClusterClient, changes: &[NodeChange]) -> RoundResult {
+pub(super) async fn change_nodes(cluster: &ClusterClient, changes: &[NodeChange]) -> RoundResult {
     let mut refused = Vec::new();
     for change in changes {
-        let failures = write::nodes(cluster, std::slice::from_ref(change), drop)?;
+        let failures = write::nodes(cluster, std::slice::from_ref(change), drop).await?;
         if failures.is_empty() {
             out::line(format!("{}: {} {}", cluster.name, change.verb, change.what()));
         }
@@ -134,12 +141,12 @@ pub(super) fn change_nodes(cluster: &ClusterClient, changes: &[NodeChange]) -> R
     Ok(refused)
 }
 
-fn mirror_keys(pair: &ClusterPair) -> RoundResult {
-    let (source, target, old) = read_keys(pair)?;
-    confirm_reads(pair)?;
+async fn mirror_keys(pair: &ClusterPair) -> RoundResult {
+    let (source, target, old) = read_keys(pair).await?;
+    confirm_reads(pair).await?;
     let (mut changes, mut record) = old.follow(&source, &target);
     let locked = keys::take_locked(&mut changes, &target);
-    let mut refused = write::keys(&pair.target, &changes, drop)?;
+    let mut refused = write::keys(&pair.target, &changes, drop).await?;
     if changes.len() > refused.len() {
         out::line(format!("Muster: keys changed: {}", changes.len() - refused.len()));
     }
@@ -150,7 +157,7 @@ fn mirror_keys(pair: &ClusterPair) -> RoundResult {
     let parts = record.changed_parts(&old);
     let parts: Vec<KeyChange<'_>> =
         parts.iter().map(|(name, part)| (name.as_str(), Some(part))).collect();
-    refused.extend(write::keys(&pair.target, &parts, drop)?);
+    refused.extend(write::keys(&pair.target, &parts, drop).await?);
     Ok(refused
         .into_iter()
         .map(|(name, why)| SkippedItem::error(keys::describe(name), why))
@@ -158,15 +165,19 @@ fn mirror_keys(pair: &ClusterPair) -> RoundResult {
 }
 
 /// Removes what `-follow` has left in the clusters. Consul may be gone by now, so it is optional.
-pub(super) fn clean_up(given: &ParsedArgs) -> CommandResult {
-    let target = ClusterClient::target(given)?;
-    let source = given.get("from").map(|_| ClusterClient::source(given)).transpose()?;
+pub(super) async fn clean_up(given: &ParsedArgs) -> CommandResult {
+    let target = ClusterClient::target(given).await?;
+    let source = match given.get("from") {
+        Some(_) => Some(ClusterClient::source(given).await?),
+        None => None,
+    };
     let mut errors = 0;
     for cluster in source.iter().chain([&target]) {
-        errors += report(&change_nodes(cluster, &nodes::cleanup(&read::nodes(cluster)?))?);
+        errors +=
+            report(&change_nodes(cluster, &nodes::cleanup(&read::nodes(cluster).await?)).await?);
     }
     let record = format!("/v1/kv/{RECORD_PREFIX}");
-    target.write_bytes(Method::DELETE, &record, &[("recurse", "")], Vec::new())?;
+    target.write_bytes(Method::DELETE, &record, &[("recurse", "")], Vec::new()).await?;
     match errors {
         0 => Ok(()),
         _ => Err("some nodes were not changed; stop -follow, and run this again".into()),

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use cli::console::flags::ParsedArgs;
 use cli::{CommandResult, Failure};
 
 use super::cluster::ClusterClient;
@@ -12,34 +11,32 @@ use super::read;
 use crate::driver::SyncReport;
 use crate::pattern::NamePatterns;
 use crate::services::catalog::{CatalogConnector, CopyLayout, node_and_id};
-use crate::services::connector::Connector;
+use crate::services::connector::InstanceSource;
 use crate::services::record::ServiceChange;
 use crate::services::runner::{RunMode, ServiceRunner, SyncDirection};
 
 /// The mirrors of one source.
 pub(super) struct InstanceMirror<'a> {
-    pub(super) given: &'a ParsedArgs,
+    pub(super) muster: &'a ClusterClient,
     /// The scheme of the source's addresses, such as `eureka`.
     pub(super) scheme: &'static str,
     /// Its origin marks the mirrors, so that each source changes only its own.
-    pub(super) source: &'a dyn Connector,
+    pub(super) source: &'a dyn InstanceSource,
 }
 
 impl InstanceMirror<'_> {
     /// Mirrors the instances until a signal ends the process. Fails if the first read does.
-    pub(super) fn follow(&self) -> CommandResult {
+    pub(super) async fn follow(&self) -> CommandResult {
         let report = SyncReport::for_migration();
-        ClusterClient::target(self.given)?;
-        self.run(RunMode::Plan, &report)?;
-        self.run(RunMode::Follow, &report).map(drop)
+        self.run(RunMode::Plan, &report).await?;
+        self.run(RunMode::Follow, &report).await.map(drop)
     }
 
     /// Returns a line for each node that [`InstanceMirror::follow`] would change now, and whether
     /// there are instances that it cannot mirror. These are printed.
-    pub(super) fn differences(&self) -> Result<(Vec<String>, bool), Failure> {
-        let (present, report) =
-            (read::nodes(&ClusterClient::target(self.given)?)?, SyncReport::default());
-        let changes = self.run(RunMode::Plan, &report)?;
+    pub(super) async fn differences(&self) -> Result<(Vec<String>, bool), Failure> {
+        let (present, report) = (read::nodes(self.muster).await?, SyncReport::default());
+        let changes = self.run(RunMode::Plan, &report).await?;
         // For each node, the numbers of mirrors to write and to remove.
         let mut counts: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
         for (_, ServiceChange { put, remove, .. }) in &changes {
@@ -57,15 +54,16 @@ impl InstanceMirror<'_> {
         Ok((lines.collect(), report.verdict().is_err()))
     }
 
-    fn run(
+    async fn run(
         &self,
         mode: RunMode,
         report: &SyncReport,
     ) -> Result<Vec<(&'static str, ServiceChange)>, Failure> {
-        let muster = CatalogConnector::of_muster(self.given, CopyLayout::Mirror(self.scheme))?;
+        let muster =
+            CatalogConnector::of_muster(self.muster.api().clone(), CopyLayout::Mirror(self.scheme));
         let source = Some((self.source, NamePatterns::new(&["*"])));
         let directions =
             vec![SyncDirection::new("import", source, &muster, &self.source.origin(), mode)];
-        Ok(muster.run(ServiceRunner { directions, mode, report, driver: None }.run())?)
+        Ok(ServiceRunner { directions, mode, report, driver: None }.run().await?)
     }
 }

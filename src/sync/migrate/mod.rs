@@ -23,7 +23,7 @@ mod write;
 mod zookeeper;
 
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
-use cli::{Command, CommandResult, no_arguments};
+use cli::{Command, CommandResult, client, no_arguments};
 
 use self::cluster::ClusterPair;
 pub(crate) use self::inventory::{MIRROR_MARK, SOURCE_MARK};
@@ -129,19 +129,23 @@ fn run(given: &ParsedArgs) -> CommandResult {
                 return Err(format!("-{mode} does not work with {}://", source.scheme).into());
             }
         };
-        return (source.run)(given, &address, mode);
+        return client::run((source.run)(given, &address, mode));
     }
     match (given.get("from"), given.get("from-data-dir"), mode) {
         (_, Some(dir), None | Some("dry-run")) => data_dir::run(given, dir, mode.is_some()),
         (_, Some(_), Some(mode)) => {
             Err(format!("-{mode} does not work with -from-data-dir").into())
         }
-        (_, None, Some("cleanup")) => follow::clean_up(given),
+        (_, None, Some("cleanup")) => client::run(follow::clean_up(given)),
         (None, None, _) => {
             Err("name a Consul agent with -from, or its data with -from-data-dir".into())
         }
-        (Some(_), None, Some("follow")) => follow::run(given),
-        (Some(_), None, Some("compare")) => compare::run(&ClusterPair::connect(given)?),
-        (Some(_), None, _) => copy::run(&ClusterPair::connect(given)?, mode.is_some()),
+        (Some(_), None, Some("follow")) => client::run(follow::run(given)),
+        (Some(_), None, Some("compare")) => {
+            client::run(async { compare::run(&ClusterPair::connect(given).await?).await })
+        }
+        (Some(_), None, _) => client::run(async {
+            copy::run(&ClusterPair::connect(given).await?, mode.is_some()).await
+        }),
     }
 }

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use cli::client;
+use cli::client::{self, ApiError};
 use model::config_entry::ConfigKind;
 use model::connect::precedence;
 use model::row::SERF_HEALTH;
 use model::text::date::{parse_rfc3339, rfc3339_millis};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+use tokio::task::spawn_blocking;
 
-use super::cluster::{ClusterClient, RequestError};
+use super::cluster::ClusterClient;
 use super::inventory::{
     COPY_MARK, CatalogNode, KeyContent, KeyInventory, MIRROR_MARK, MigratedObject, NodeInventory,
     NodeOwner, ObjectInventory, ObjectType, SkippedItem,
@@ -36,13 +37,46 @@ struct ListedKey {
     session: Option<String>,
 }
 
-pub(super) fn keys(cluster: &ClusterClient) -> Result<KeyInventory, RequestError> {
-    let listed: Option<Vec<ListedKey>> = cluster.find("/v1/kv/", &[("recurse", "")])?;
+/// A node with the fields that must not be missing, or else its mirrors would be removed.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ListedNode {
+    node: String,
+    #[serde(deserialize_with = "Option::deserialize")]
+    services: Option<Vec<Map<String, Value>>>,
+    #[serde(deserialize_with = "Option::deserialize")]
+    checks: Option<Vec<Map<String, Value>>>,
+    #[serde(flatten)]
+    rest: Map<String, Value>,
+}
+
+impl ListedNode {
+    fn into_json(self) -> Value {
+        let mut json = Value::from(self.rest);
+        json["Node"] = self.node.into();
+        json["Services"] = self.services.unwrap_or_default().into();
+        json["Checks"] = self.checks.unwrap_or_default().into();
+        json
+    }
+}
+
+pub(super) async fn keys(cluster: &ClusterClient) -> Result<KeyInventory, ApiError> {
+    let Some(body) = cluster.find_bytes("/v1/kv/", &[("recurse", "")]).await? else {
+        return Ok(KeyInventory::new());
+    };
+    // Many keys take seconds, in which the health of instances must still be mirrored.
+    let parsed =
+        spawn_blocking(move || keys_of(&body)).await.unwrap_or_else(|error| Err(error.to_string()));
+    parsed.map_err(|why| cluster.named(ApiError::Malformed(why)))
+}
+
+fn keys_of(body: &[u8]) -> Result<KeyInventory, String> {
     let mut keys = KeyInventory::new();
-    for ListedKey { key, flags, value, session } in listed.into_iter().flatten() {
-        let value = STANDARD.decode(value.unwrap_or_default()).map_err(|_| {
-            RequestError::Refused(format!("{}: the value of \"{key}\" is not base64", cluster.name))
-        })?;
+    for ListedKey { key, flags, value, session } in
+        client::parse::<Option<Vec<_>>>(body)?.unwrap_or_default()
+    {
+        let value = STANDARD.decode(value.unwrap_or_default());
+        let value = value.map_err(|_| format!("the value of \"{key}\" is not base64"))?;
         let locked = session.is_some_and(|session| !session.is_empty());
         keys.insert(key, KeyContent { flags, value, locked });
     }
@@ -50,17 +84,18 @@ pub(super) fn keys(cluster: &ClusterClient) -> Result<KeyInventory, RequestError
 }
 
 /// Returns a number that changes whenever a key does. The response lists only the top level.
-pub(super) fn keys_index(cluster: &ClusterClient) -> Result<u64, RequestError> {
-    cluster.index("/v1/kv/", &[("keys", ""), ("separator", "/")])
+pub(super) async fn keys_index(cluster: &ClusterClient) -> Result<u64, ApiError> {
+    cluster.index("/v1/kv/", &[("keys", ""), ("separator", "/")]).await
 }
 
-pub(super) fn nodes(cluster: &ClusterClient) -> Result<NodeInventory, RequestError> {
-    Ok(nodes_of(&cluster.get::<Vec<Value>>(NODES_PATH, &[])?))
+pub(super) async fn nodes(cluster: &ClusterClient) -> Result<NodeInventory, ApiError> {
+    let listed: Vec<ListedNode> = cluster.get(NODES_PATH, &[]).await?;
+    Ok(nodes_of(&listed.into_iter().map(ListedNode::into_json).collect::<Vec<_>>()))
 }
 
 /// Returns a number that changes whenever the catalog does. The filter keeps the response empty.
-pub(super) fn nodes_index(cluster: &ClusterClient) -> Result<u64, RequestError> {
-    cluster.index(NODES_PATH, &[("filter", "Node == \"\"")])
+pub(super) async fn nodes_index(cluster: &ClusterClient) -> Result<u64, ApiError> {
+    cluster.index(NODES_PATH, &[("filter", "Node == \"\"")]).await
 }
 
 /// Converts a response of [`NODES_PATH`]. Leaves out the nodes that were imported from a peer.
@@ -124,18 +159,18 @@ pub(super) struct ObjectListing {
 
 impl ObjectListing {
     /// Reads everything except keys and nodes.
-    pub(super) fn read(cluster: &ClusterClient, with_acls: bool) -> Result<Self, RequestError> {
+    pub(super) async fn read(cluster: &ClusterClient, with_acls: bool) -> Result<Self, ApiError> {
         let mut listing = Self::default();
         if with_acls {
-            listing.read_acls(cluster)?;
+            listing.read_acls(cluster).await?;
         }
-        for query in all(cluster, "/v1/query")? {
+        for query in all(cluster, "/v1/query").await? {
             listing.add_query(&query);
         }
         // Consul's controller derives the entries of the kind that is left out.
         for kind in ConfigKind::ALL.into_iter().filter(|kind| *kind != ConfigKind::BoundApiGateway)
         {
-            for entry in all(cluster, &format!("/v1/config/{}", kind.word()))? {
+            for entry in all(cluster, &format!("/v1/config/{}", kind.word())).await? {
                 let name = format!("{}/{}", kind.word(), text(&entry, "Name"));
                 let mut body = without(&entry, &["Status"]);
                 // No cluster accepts the ids of intentions.
@@ -147,11 +182,11 @@ impl ObjectListing {
                 listing.add(ObjectType::ConfigEntry, &name, "", body);
             }
         }
-        for session in all(cluster, "/v1/session/list")? {
+        for session in all(cluster, "/v1/session/list").await? {
             let what = format!("a session of node \"{}\"", text(&session, "Node"));
             listing.omissions.push(SkippedItem::note(what, "its program must create a new one"));
         }
-        listing.add_intentions(&all(cluster, "/v1/connect/intentions")?);
+        listing.add_intentions(&all(cluster, "/v1/connect/intentions").await?);
         Ok(listing)
     }
 
@@ -188,35 +223,37 @@ impl ObjectListing {
     }
 
     /// Lists lack rules, settings and in some releases secrets, so this reads such objects singly.
-    fn read_acls(&mut self, cluster: &ClusterClient) -> Result<(), RequestError> {
-        let one = |folder: &str, id: &str| cluster.find::<Value>(&client::path(folder, id), &[]);
-        for listed in all(cluster, "/v1/acl/policies")? {
+    async fn read_acls(&mut self, cluster: &ClusterClient) -> Result<(), ApiError> {
+        let one = async |folder: &str, id: &str| {
+            cluster.find::<Value>(&client::path(folder, id), &[]).await
+        };
+        for listed in all(cluster, "/v1/acl/policies").await? {
             let id = text(&listed, "ID");
             if !id.starts_with(BUILT_IN)
-                && let Some(policy) = one("/v1/acl/policy", id)?
+                && let Some(policy) = one("/v1/acl/policy", id).await?
             {
                 self.add(ObjectType::Policy, text(&policy, "Name"), id, without(&policy, &["ID"]));
             }
         }
-        for role in all(cluster, "/v1/acl/roles")? {
+        for role in all(cluster, "/v1/acl/roles").await? {
             let body = with_portable_links(without(&role, &["ID"]));
             self.add(ObjectType::Role, text(&role, "Name"), text(&role, "ID"), body);
         }
-        for listed in all(cluster, "/v1/acl/tokens")? {
+        for listed in all(cluster, "/v1/acl/tokens").await? {
             let id = text(&listed, "AccessorID");
             if id.is_empty() || (listed.get("SecretID").is_some() && listed["Legacy"] != true) {
                 self.add_token(&listed);
-            } else if let Some(token) = one("/v1/acl/token", id)? {
+            } else if let Some(token) = one("/v1/acl/token", id).await? {
                 self.add_token(&token);
             }
         }
-        for listed in all(cluster, "/v1/acl/auth-methods")? {
+        for listed in all(cluster, "/v1/acl/auth-methods").await? {
             let name = text(&listed, "Name");
-            if let Some(method) = one("/v1/acl/auth-method", name)? {
+            if let Some(method) = one("/v1/acl/auth-method", name).await? {
                 self.add(ObjectType::AuthMethod, name, name, without(&method, &[]));
             }
         }
-        for rule in all(cluster, "/v1/acl/binding-rules")? {
+        for rule in all(cluster, "/v1/acl/binding-rules").await? {
             let parts =
                 ["AuthMethod", "BindType", "BindName", "Selector"].map(|part| text(&rule, part));
             let mut name = parts.join(" ").trim_end().to_owned();
@@ -271,8 +308,8 @@ impl ObjectListing {
     }
 }
 
-fn all(cluster: &ClusterClient, path: &str) -> Result<Vec<Value>, RequestError> {
-    Ok(cluster.find::<Option<Vec<Value>>>(path, &[])?.flatten().unwrap_or_default())
+async fn all(cluster: &ClusterClient, path: &str) -> Result<Vec<Value>, ApiError> {
+    Ok(cluster.find::<Option<Vec<Value>>>(path, &[]).await?.flatten().unwrap_or_default())
 }
 
 /// Makes links refer to names, because ids differ between clusters. Built-in policies are the

@@ -2,6 +2,7 @@
 
 use cli::CommandResult;
 use cli::console::flags::ParsedArgs;
+use futures_util::future::LocalBoxFuture;
 
 use crate::address::SourceAddress;
 
@@ -12,7 +13,11 @@ pub(super) struct MigrationSource {
     /// Port for addresses without one.
     pub(super) port: u16,
     /// Carries out the command, or refuses a mode that the source does not have.
-    pub(super) run: fn(&ParsedArgs, &SourceAddress, MigrationMode) -> CommandResult,
+    pub(super) run: for<'a> fn(
+        &'a ParsedArgs,
+        &'a SourceAddress,
+        MigrationMode,
+    ) -> LocalBoxFuture<'a, CommandResult>,
 }
 
 /// The command's action for a source.

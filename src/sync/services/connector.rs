@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use cli::client::Agent;
 use cli::console::flags::{Flag, ParsedArgs};
 use futures_util::future::LocalBoxFuture;
 use model::Name;
@@ -30,16 +29,17 @@ pub(crate) struct ConnectorScheme {
     /// The flags that only this kind has.
     pub(crate) flags: &'static [Flag],
     /// Checks the address and the flags. It must succeed while the system is down.
-    pub(crate) connect: fn(&ConnectOptions<'_>) -> Result<Box<dyn Connector>, String>,
+    pub(crate) connect: for<'a> fn(ConnectOptions<'a>) -> NewConnector<'a>,
 }
 
-/// What a connector is created from, outside of asynchronous code.
+/// The creation of a connector.
+pub(crate) type NewConnector<'a> = LocalBoxFuture<'a, Result<Box<dyn Connector>, String>>;
+
+/// What a connector is created from.
 pub(crate) struct ConnectOptions<'a> {
     pub(crate) given: &'a ParsedArgs,
     /// The address as the user has written it, possibly with a password.
     pub(crate) address: &'a str,
-    /// The client of Muster. Its [`Agent::run`] runs futures on the runtime of the sync.
-    pub(crate) muster: &'a Agent,
 }
 
 impl ConnectOptions<'_> {
@@ -50,8 +50,8 @@ impl ConnectOptions<'_> {
     }
 }
 
-/// Reads the services of a system, and writes copies to it.
-pub(crate) trait Connector {
+/// Reads the services of a system.
+pub(crate) trait InstanceSource {
     /// Names the system in the marks of copies. It contains no password.
     fn origin(&self) -> String;
 
@@ -63,13 +63,32 @@ pub(crate) trait Connector {
         observer: &'a dyn Observer,
     ) -> LocalBoxFuture<'a, Result<Infallible, String>>;
 
+    /// Says whether [`InstanceSource::watch`] would report the original of a copy that names this system
+    /// as its origin.
+    fn coverage(&self, _copy: &Instance) -> Coverage {
+        Coverage::Inside
+    }
+}
+
+/// Whether a sync sees the place from which a copy has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Coverage {
+    Inside,
+    /// The options do not select the place.
+    Outside,
+    /// The place cannot be read at the moment, although the rest of the system can.
+    Unreadable,
+}
+
+/// Reads the services of a system, and writes copies to it.
+pub(crate) trait Connector: InstanceSource {
     /// Returns the name under which this system has the service with this name in the catalog. It
     /// must return its own results unchanged. Services with the same result are merged.
     fn service_name(&self, name: &str) -> Name {
         name.into()
     }
 
-    /// Returns a copy, which has its mark, exactly as [`Connector::watch`] would report it after a
+    /// Returns a copy, which has its mark, exactly as [`InstanceSource::watch`] would report it after a
     /// write. A copy is written whenever the two differ. `None` leaves it out without a word; an
     /// error is reported. Of several copies with the same id, a healthy one is written.
     fn stored_form(&self, service: &str, copy: Instance) -> Result<Option<Instance>, String>;
@@ -77,12 +96,12 @@ pub(crate) trait Connector {
     /// Carries out a change. It may be repeated, and runs next to the changes of other services.
     fn write<'a>(&'a self, change: &'a ServiceChange) -> LocalBoxFuture<'a, Result<(), String>>;
 
-    /// The longest time until [`Connector::watch`] shows a write.
+    /// The longest time until [`InstanceSource::watch`] shows a write.
     fn lag(&self) -> Duration {
         Duration::from_secs(10)
     }
 
-    /// The number of services that may be written before [`Connector::watch`] has shown them. A watch
+    /// The number of services that may be written before [`InstanceSource::watch`] has shown them. A watch
     /// that can fall behind the writes needs a limit, or else no [`Connector::lag`] holds.
     fn unseen_writes_max(&self) -> usize {
         usize::MAX

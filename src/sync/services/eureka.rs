@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::io::Read as _;
 use std::time::Duration;
 
-use cli::client::{ANSWER_BYTES_MAX, Agent, AgentResponse, escape};
+use cli::client::{ANSWER_BYTES_MAX, ApiClient, ApiResponse, Credential, escape};
 use cli::console::flags::ParsedArgs;
 use flate2::read::MultiGzDecoder;
 use futures_util::future::LocalBoxFuture;
@@ -18,13 +18,15 @@ use rt::Clock;
 use serde_json::{Value, json};
 
 use super::connector::{
-    ConnectOptions, Connector, ConnectorScheme, Observer, READ_MAX, WRITE_MAX, poll,
+    ConnectOptions, Connector, ConnectorScheme, InstanceSource, Observer, READ_MAX, WRITE_MAX, poll,
 };
 use super::record::{Instance, ORIGIN_KEY, OWNER_KEY, ObservedInstances, ServiceChange};
 use crate::address::{SourceAddress, about_source};
+use crate::fields::only;
 
 pub(crate) const PORT: u16 = 8761;
-pub(crate) const SCHEME: ConnectorScheme = ConnectorScheme { name: "eureka", flags: &[], connect };
+pub(crate) const SCHEME: ConnectorScheme =
+    ConnectorScheme { name: "eureka", flags: &[], connect: |options| Box::pin(connect(options)) };
 
 /// The key of metadata from which Spring's load balancer takes the weight.
 const WEIGHT_KEY: &str = "weight";
@@ -32,24 +34,38 @@ const WEIGHT_KEY: &str = "weight";
 const RENEWAL_SECS: u64 = 25;
 /// Eureka refreshes its list every 30 s, and may get a write from a peer only then.
 const LAG: Duration = Duration::from_secs(65);
+/// The fields of Eureka's record that say how an instance is called. An export keeps them.
+const CALLER_FIELDS: [&str; 11] = [
+    "hostName",
+    "ipAddr",
+    "port",
+    "securePort",
+    "vipAddress",
+    "secureVipAddress",
+    "appGroupName",
+    "homePageUrl",
+    "statusPageUrl",
+    "healthCheckUrl",
+    "secureHealthCheckUrl",
+];
 
-fn connect(options: &ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
+async fn connect(options: ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
     let address = options.server(SCHEME.name, PORT)?;
-    Ok(Box::new(EurekaConnector::new(options.given, &address)?))
+    Ok(Box::new(EurekaConnector::new(options.given, &address).await?))
 }
 
 /// A client of one Eureka server.
 pub(crate) struct EurekaConnector {
-    agent: Agent,
+    agent: ApiClient,
     url: String,
 }
 
 impl EurekaConnector {
-    pub(crate) fn new(given: &ParsedArgs, address: &SourceAddress) -> Result<Self, String> {
+    pub(crate) async fn new(given: &ParsedArgs, address: &SourceAddress) -> Result<Self, String> {
         let url = address.base_or("/eureka");
-        let mut agent = address.client(given, "Eureka", &url)?;
+        let mut agent = address.client(given, "Eureka", &url).await?;
         if address.login.is_some() {
-            agent.replace_token(None);
+            agent.replace_token(Credential::default());
         }
         agent.add_header("Accept", "application/json".to_owned());
         agent.add_header("Accept-Encoding", "gzip".to_owned());
@@ -58,7 +74,7 @@ impl EurekaConnector {
     }
 
     async fn read(&self) -> Result<BTreeMap<Name, ObservedInstances>, String> {
-        let mut response = self.agent.send(Method::GET, "/apps/", &[], None, READ_MAX).await?;
+        let mut response = self.agent.request(Method::GET, "/apps/").within(READ_MAX).await?;
         if response.status != StatusCode::OK {
             return Err(format!("the list of applications has the status {}", response.status));
         }
@@ -87,9 +103,9 @@ impl EurekaConnector {
         body: Option<Value>,
     ) -> Result<bool, String> {
         let body = body.map(|body| body.to_string().into_bytes());
-        let response = self.agent.send(method, path, &[], body, WRITE_MAX).await;
-        let AgentResponse { status, .. } =
-            response.map_err(|error| about_source("Eureka", &error))?;
+        let response = self.agent.request(method, path).body(body).within(WRITE_MAX).await;
+        let ApiResponse { status, .. } =
+            response.map_err(|error| about_source("Eureka", &error.to_string()))?;
         match status.is_success() || status == StatusCode::NOT_FOUND {
             true => Ok(status.is_success()),
             false => Err(format!("Eureka has answered with the status {status}")),
@@ -97,7 +113,7 @@ impl EurekaConnector {
     }
 }
 
-impl Connector for EurekaConnector {
+impl InstanceSource for EurekaConnector {
     fn origin(&self) -> String {
         self.url.clone()
     }
@@ -110,13 +126,16 @@ impl Connector for EurekaConnector {
             self.read().await.map_err(|it| about_source("Eureka", &it))
         }))
     }
+}
 
+impl Connector for EurekaConnector {
     fn service_name(&self, name: &str) -> Name {
         // Eureka keeps names in upper case, which turns some letters into others.
         application_name(&group_alias(name).as_deref().unwrap_or(name).to_uppercase())
     }
 
     fn stored_form(&self, service: &str, copy: Instance) -> Result<Option<Instance>, String> {
+        let found = registered_record(&copy).or_else(|| default_record(service, &copy));
         let Instance { address, port, status, weight, metadata, mark, .. } = copy;
         if !is_url_safe(service) || service.starts_with('.') {
             return Err("Eureka's names can have only letters, digits, dots, - and _".to_owned());
@@ -133,8 +152,10 @@ impl Connector for EurekaConnector {
         }
         // A registration cannot change between UP and OUT_OF_SERVICE.
         let status = if status == InstanceStatusV1::Up { status } else { InstanceStatusV1::Down };
-        let (weight, base) = (weight_in(&metadata), Instance::new(id.into(), address, port));
-        Ok(Some(Instance { status, weight, metadata, mark, ..base }))
+        let found = found.ok_or("Eureka cannot describe it")?;
+        let base = Instance::new(id.into(), found.main_address(false), found.main_port());
+        let (weight, record) = (weight_in(&metadata), caller_fields(&found));
+        Ok(Some(Instance { status, weight, metadata, record, mark, ..base }))
     }
 
     fn write<'a>(&'a self, change: &'a ServiceChange) -> LocalBoxFuture<'a, Result<(), String>> {
@@ -190,7 +211,9 @@ fn weight_in(metadata: &NameMap) -> u16 {
 
 fn instance(mut found: ::eureka::Instance) -> Instance {
     let mut base = Instance::new(found.id.clone(), found.main_address(false), found.main_port());
-    if !found.metadata.contains_key(OWNER_KEY) {
+    if found.metadata.contains_key(OWNER_KEY) {
+        base.record = caller_fields(&found);
+    } else {
         found.derive_metadata();
         base.record = found.record(true);
     }
@@ -198,20 +221,55 @@ fn instance(mut found: ::eureka::Instance) -> Instance {
     Instance { status, weight, ..base }.with_marked_metadata(found.metadata)
 }
 
-fn registration(service: &str, copy: &Instance) -> Value {
-    let Instance { id, address, port, status, metadata, .. } = copy;
+/// Returns the [`CALLER_FIELDS`] as JSON.
+fn caller_fields(found: &::eureka::Instance) -> String {
+    only(&serde_json::from_str(&found.record(false)).unwrap_or_default(), &CALLER_FIELDS)
+        .to_string()
+}
+
+/// Returns what a client of Eureka has registered, unless it no longer describes the instance, or has
+/// characters that would break Eureka's XML.
+fn registered_record(original: &Instance) -> Option<::eureka::Instance> {
+    let found = ::eureka::read_record(original.record.as_bytes())?;
+    let fields: Value = serde_json::from_str(&caller_fields(&found)).ok()?;
+    let mut texts = CALLER_FIELDS.iter().filter_map(|name| fields[name].as_str());
+    let is_usable = texts.all(|text| !text.contains(char::is_control))
+        && found.main_port() == original.port
+        && [&found.address, &found.main_address(true)].contains(&&original.address);
+    is_usable.then_some(found)
+}
+
+/// Returns a record for an instance of another protocol.
+fn default_record(service: &str, original: &Instance) -> Option<::eureka::Instance> {
+    let Instance { address, port, metadata, .. } = original;
     let is_secure = metadata.get("secure").is_some_and(|secure| &**secure == "true");
     let scheme = if is_secure { "https" } else { "http" };
     let host = if address.contains(':') { format!("[{address}]") } else { address.to_string() };
-    json!({"instance": {
-        "instanceId": id, "app": service.to_uppercase(), "hostName": address, "ipAddr": address,
-        "status": status.name(), "vipAddress": service, "secureVipAddress": service,
-        "port": {"$": port, "@enabled": (!is_secure).to_string()},
-        "securePort": {"$": port, "@enabled": is_secure.to_string()},
+    let record = json!({
+        "app": service, "hostName": address, "ipAddr": address, "dataCenterInfo": {"name": "MyOwn"},
+        "vipAddress": service, "secureVipAddress": service,
+        "port": {"$": port, "@enabled": !is_secure}, "securePort": {"$": port, "@enabled": is_secure},
         "homePageUrl": format!("{scheme}://{host}:{port}/"),
+    });
+    ::eureka::read_record(record.to_string().as_bytes())
+}
+
+/// `copy` is a result of [`Connector::stored_form`].
+fn registration(service: &str, copy: &Instance) -> Value {
+    let mut instance = json!({
+        "instanceId": copy.id, "app": service.to_uppercase(), "status": copy.status.name(),
         "dataCenterInfo": {"@class": "com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo", "name": "MyOwn"},
         "leaseInfo": {"renewalIntervalInSecs": RENEWAL_SECS, "durationInSecs": 90},
         "metadata": copy.marked_metadata(),
         "lastDirtyTimestamp": Clock::system().wall_ms().to_string(),
-    }})
+    });
+    let fields: serde_json::Map<_, _> = serde_json::from_str(&copy.record).unwrap_or_default();
+    for (name, mut value) in fields {
+        // Eureka's clients send this flag as a text.
+        if let Some(flag) = value.get_mut("@enabled") {
+            *flag = flag.to_string().into();
+        }
+        instance[name] = value;
+    }
+    json!({"instance": instance})
 }

@@ -19,14 +19,16 @@ mod planner;
 pub(crate) mod record;
 pub(crate) mod runner;
 
+use cli::client;
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use cli::console::out;
 use cli::{Command, CommandResult};
 
 use self::catalog::CatalogConnector;
-use self::connector::{ConnectOptions, Connector, ConnectorScheme};
+use self::connector::{ConnectOptions, Connector, ConnectorScheme, InstanceSource};
+use self::planner::CopyScope;
 use self::runner::{RunMode, ServiceRunner, SyncDirection};
-use crate::driver::{self, SyncDriver};
+use crate::driver::{self, SyncDescription, SyncDriver};
 use crate::pattern::NamePatterns;
 
 /// The kinds of systems.
@@ -36,7 +38,16 @@ static SCHEMES: &[ConnectorScheme] =
 static FLAGS: &[Flag] = &[
     flag("import", Kind::List, "Services to copy to Muster. * stands for any text."),
     flag("export", Kind::List, "Services to copy to the other system."),
+    flag(
+        "cleanup-id",
+        Kind::Value,
+        "Remove only the exports that have the name of this sync and this other id, and end. The status names such ids.",
+    ),
 ];
+
+/// The flags that select the instances to copy.
+const SELECTORS: [&str; 5] =
+    ["import", "export", "from-namespace", "from-datacenter", "kube-namespace"];
 
 const FROM_NAMESPACE: Flag =
     flag("from-namespace", Kind::Value, "Namespace in Consul, or the id of one in Nacos.");
@@ -55,7 +66,7 @@ KUBECONFIG or the account of the pod. A direction without a pattern is off.
     arguments: "<address>",
     flags,
     client: true,
-    run,
+    run: |given| client::run(run(given)),
 };
 
 fn flags() -> Vec<Flag> {
@@ -82,43 +93,114 @@ fn scheme_of(given: &ParsedArgs, address: &str) -> Result<&'static ConnectorSche
     }
 }
 
-fn run(given: &ParsedArgs) -> CommandResult {
+async fn run(given: &ParsedArgs) -> CommandResult {
     let address = SyncDriver::address(given)?;
-    let (scheme, driver) =
-        (scheme_of(given, address)?, SyncDriver::new(given, "services", address)?);
+    let scheme = scheme_of(given, address)?;
+    let description = SyncDescription { kind: "services", address, selectors: &SELECTORS };
+    let driver = SyncDriver::new(given, description).await?;
     let [imports, exports] = ["import", "export"].map(|name| NamePatterns::new(given.list(name)));
-    if imports.is_empty() && exports.is_empty() && !driver.is_cleanup {
+    if imports.is_empty() && exports.is_empty() && !removes_copies(given) {
         return Err("name services with -import or -export, such as -import='*'".into());
     }
-    let other = (scheme.connect)(&ConnectOptions { given, address, muster: &driver.muster })?;
-    let muster = CatalogConnector::of_sync(given, &driver)?;
-    let (other, muster): (&dyn Connector, &dyn Connector) = (&*other, &muster);
+    let other = (scheme.connect)(ConnectOptions { given, address }).await?;
+    let muster = CatalogConnector::of_sync(&driver);
     let mode = match (driver.is_dry_run, driver.is_once) {
         (true, _) => RunMode::Plan,
         (false, true) => RunMode::Once,
         (false, false) => RunMode::Follow,
     };
-    driver.run(async || {
-        // In Muster, the lock makes the name unique.
-        let import = |source| SyncDirection::new("import", source, muster, &driver.name, mode);
-        let export = |source, owner: &str| SyncDirection::new("export", source, other, owner, mode);
-        if driver.is_cleanup {
-            // Muster comes first, because the other system may be gone.
-            carry_out(&driver, mode, vec![import(None)]).await?;
-            let Some(owner) = driver.unique_name().await? else { return Ok(()) };
-            return carry_out(&driver, mode, vec![export(None, &owner)]).await;
-        }
+    let sync =
+        ServiceSync { driver: &driver, muster: &muster, other: &*other, imports, exports, mode };
+    match given.get("cleanup-id") {
+        Some(id) => Ok(sync.remove_exports_of(id).await?),
+        None if driver.is_cleanup => driver.run(async || sync.clean_up().await).await,
+        None => driver.run(async || sync.copy().await).await,
+    }
+}
+
+/// Whether the flags ask for the removal of copies instead of a sync.
+pub(crate) fn removes_copies(given: &ParsedArgs) -> bool {
+    given.is("cleanup") || given.get("cleanup-id").is_some()
+}
+
+/// Both systems, and what is copied between them.
+struct ServiceSync<'a> {
+    driver: &'a SyncDriver,
+    muster: &'a dyn Connector,
+    other: &'a dyn Connector,
+    imports: NamePatterns,
+    exports: NamePatterns,
+    mode: RunMode,
+}
+
+impl<'a> ServiceSync<'a> {
+    async fn copy(&self) -> Result<(), String> {
         let mut directions = Vec::new();
-        if !imports.is_empty() {
-            directions.push(import(Some((other, imports.clone()))));
+        if !self.imports.is_empty() {
+            directions.push(self.import());
         }
-        if !exports.is_empty() {
-            let owner = driver.unique_name().await?;
-            let owner = owner.unwrap_or_else(|| format!("{}.new", driver.name));
-            directions.push(export(Some((muster, exports.clone())), &owner));
+        if !self.exports.is_empty() {
+            directions.push(self.export().await?);
         }
-        carry_out(&driver, mode, directions).await
-    })
+        carry_out(self.driver, self.mode, directions).await
+    }
+
+    async fn clean_up(&self) -> Result<(), String> {
+        // Muster comes first, because the other system may be gone.
+        carry_out(self.driver, self.mode, vec![self.import()]).await?;
+        match carry_out(self.driver, self.mode, vec![self.export().await?]).await {
+            Err(why) if !self.driver.has_exported().await? => {
+                out::error(format!("warning: cannot look for exports: {why}"));
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// Takes no lock, because a process that runs this sync leaves these exports alone.
+    async fn remove_exports_of(&self, id: &str) -> Result<(), String> {
+        let owner = format!("{}.{id}", self.driver.name);
+        if id.len() != 8 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Err(
+                "-cleanup-id must have eight hexadecimal digits, as the status shows them".into()
+            );
+        }
+        if owner == self.driver.unique_name().await? {
+            return Err(format!("{id} is the current id of this sync; use -cleanup"));
+        }
+        let direction = SyncDirection::new("export", None, self.other, &owner, self.mode);
+        carry_out(self.driver, self.mode, vec![direction]).await?;
+        self.driver.report.verdict()
+    }
+
+    /// In Muster, the lock makes the name unique.
+    fn import(&self) -> SyncDirection<'a> {
+        self.direction("import", (self.other, &self.imports), self.muster, &self.driver.name)
+    }
+
+    async fn export(&self) -> Result<SyncDirection<'a>, String> {
+        let owner = self.driver.unique_name().await?;
+        Ok(self.direction("export", (self.muster, &self.exports), self.other, &owner))
+    }
+
+    fn direction(
+        &self,
+        verb: &'static str,
+        (source, patterns): (&'a dyn InstanceSource, &NamePatterns),
+        target: &'a dyn Connector,
+        owner: &str,
+    ) -> SyncDirection<'a> {
+        let selects_nothing = self.imports.is_empty() && self.exports.is_empty();
+        let scope = match self.driver.is_named || selects_nothing {
+            true => CopyScope::whole(source),
+            false => CopyScope::limited(
+                source,
+                patterns.renamed(|it| target.service_name(it).to_string()),
+            ),
+        };
+        let originals = (!self.driver.is_cleanup).then(|| (source, patterns.clone()));
+        SyncDirection::new(verb, originals, target, owner, self.mode).within(scope)
+    }
 }
 
 async fn carry_out<'a>(

@@ -16,6 +16,8 @@ pub(crate) struct Instance {
     pub(crate) address: Name,
     pub(crate) port: u16,
     pub(crate) status: InstanceStatusV1,
+    /// Whether it is up, but a check warns. Only catalogs know this state.
+    pub(crate) has_warning: bool,
     /// Its weight in DNS; at least 1.
     pub(crate) weight: u16,
     pub(crate) tags: Vec<Name>,
@@ -32,7 +34,18 @@ impl Instance {
     pub(crate) fn new(id: Name, address: Name, port: u16) -> Self {
         let (status, metadata) = (InstanceStatusV1::Up, NameMap::new());
         let (tags, record) = (Vec::new(), String::new());
-        Self { id, address, port, status, weight: 1, tags, metadata, record, mark: None }
+        Self {
+            id,
+            address,
+            port,
+            status,
+            has_warning: false,
+            weight: 1,
+            tags,
+            metadata,
+            record,
+            mark: None,
+        }
     }
 
     pub(crate) fn is_copy_of(&self, owner: &str) -> bool {

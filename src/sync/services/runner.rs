@@ -14,10 +14,10 @@ use rt::Clock;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::connector::{Connector, Observer};
-use super::planner::{CopyPlanner, RESTART_TIME};
+use super::connector::{Connector, InstanceSource, Observer};
+use super::planner::{CopyPlanner, CopyScope, RESTART_TIME};
 use super::record::{CopyMark, Instance, ObservedInstances, ServiceChange};
-use crate::driver::{RETRY, SyncDriver, SyncReport};
+use crate::driver::{SyncDriver, SyncReport, repeat};
 use crate::pattern::NamePatterns;
 
 /// Number of services that are written at the same time, in each direction.
@@ -41,7 +41,7 @@ pub(crate) struct SyncDirection<'a> {
     /// `import` or `export`.
     verb: &'static str,
     /// Without a source, all copies are removed.
-    source: Option<&'a dyn Connector>,
+    source: Option<&'a dyn InstanceSource>,
     target: &'a dyn Connector,
     planner: RefCell<CopyPlanner<'a, dyn Connector + 'a>>,
     wake: Notify,
@@ -51,13 +51,13 @@ impl<'a> SyncDirection<'a> {
     /// `owner` marks the copies.
     pub(crate) fn new(
         verb: &'static str,
-        source: Option<(&'a dyn Connector, NamePatterns)>,
+        source: Option<(&'a dyn InstanceSource, NamePatterns)>,
         target: &'a dyn Connector,
         owner: &str,
         mode: RunMode,
     ) -> Self {
         let (source, selection) = source.unzip();
-        let origin = source.map(Connector::origin).unwrap_or_default();
+        let origin = source.map(InstanceSource::origin).unwrap_or_default();
         let mark = CopyMark { owner: owner.into(), origin: origin.into() };
         let waits = source.is_some() && mode != RunMode::Plan;
         let restart_time = if waits { RESTART_TIME } else { Duration::ZERO };
@@ -72,6 +72,12 @@ impl<'a> SyncDirection<'a> {
             planner.on_source_list(&BTreeMap::new());
         }
         Self { verb, source, target, planner: RefCell::new(planner), wake: Notify::new() }
+    }
+
+    /// Limits the copies that are removed.
+    pub(crate) fn within(mut self, scope: CopyScope<'a>) -> Self {
+        self.planner.get_mut().set_scope(scope);
+        self
     }
 }
 
@@ -91,7 +97,7 @@ impl<'a> ServiceRunner<'a> {
     pub(crate) async fn run(&self) -> Result<Vec<(&'static str, ServiceChange)>, String> {
         let mut sides: Vec<Side<'_, 'a>> = Vec::new();
         for connector in
-            self.directions.iter().flat_map(|it| it.source.into_iter().chain([it.target]))
+            self.directions.iter().flat_map(|it| it.source.into_iter().chain([it.target as _]))
         {
             if !sides.iter().any(|side| std::ptr::addr_eq(side.connector, connector)) {
                 sides.push(Side::new(self, connector));
@@ -132,7 +138,14 @@ impl<'a> ServiceRunner<'a> {
                     format!("most instances to {verb} are gone; their copies stay for {seconds} s")
                 });
                 holds |= note.is_some();
-                self.report.set_notes(verb, Vec::from_iter(note));
+                let mut notes = Vec::from_iter(note);
+                let kept: Vec<_> =
+                    planner.services_outside().map(|it| format!("the {verb}s of {it}")).collect();
+                notes.extend(self.driver.and_then(|driver| driver.note_about_kept(&kept)));
+                notes.extend(
+                    planner.namesakes().into_iter().map(|owner| note_about_namesake(owner)),
+                );
+                self.report.set_notes(verb, notes);
                 planner.on_tick(Clock::system().now());
                 if planner.has_work() {
                     wake.notify_waiters();
@@ -221,10 +234,18 @@ impl<'a> ServiceRunner<'a> {
     }
 }
 
+fn note_about_namesake(owner: &str) -> String {
+    let id = owner.rsplit('.').next().unwrap_or_default();
+    format!(
+        "the other system has exports of {owner}; unless another cluster makes them, remove them with \
+         -cleanup-id={id}"
+    )
+}
+
 /// A system, as the source of one direction and the target of the other.
 struct Side<'r, 'a> {
     runner: &'r ServiceRunner<'a>,
-    connector: &'a dyn Connector,
+    connector: &'a dyn InstanceSource,
     outgoing: Option<&'r SyncDirection<'a>>,
     incoming: Option<&'r SyncDirection<'a>>,
     failure: RefCell<Option<String>>,
@@ -233,8 +254,8 @@ struct Side<'r, 'a> {
 }
 
 impl<'r, 'a> Side<'r, 'a> {
-    fn new(runner: &'r ServiceRunner<'a>, connector: &'a dyn Connector) -> Self {
-        let is_this = |other: &dyn Connector| std::ptr::addr_eq(other, connector);
+    fn new(runner: &'r ServiceRunner<'a>, connector: &'a dyn InstanceSource) -> Self {
+        let is_this = |other: &dyn InstanceSource| std::ptr::addr_eq(other, connector);
         let outgoing = runner.directions.iter().find(|it| it.source.is_some_and(is_this));
         let incoming = runner.directions.iter().find(|it| is_this(it.target));
         Self {
@@ -248,23 +269,17 @@ impl<'r, 'a> Side<'r, 'a> {
     }
 
     async fn watch(&self) -> Result<(), String> {
-        let (mut pause, clock) = (Duration::ZERO, Clock::system());
-        loop {
-            let start = clock.now();
+        if self.runner.mode != RunMode::Follow {
             let Err(why) = self.connector.watch(self).await;
-            if self.runner.mode != RunMode::Follow {
-                return Err(why);
-            }
+            return Err(why);
+        }
+        let watch = async || {
+            let Err(why) = self.connector.watch(self).await;
             self.failure.replace(Some(why));
             self.outgoing.inspect(|it| it.planner.borrow_mut().on_source_failure());
             self.incoming.inspect(|it| it.planner.borrow_mut().on_target_failure());
-            pause = RETRY.after(if clock.now() - start > RETRY.longest {
-                Duration::ZERO
-            } else {
-                pause
-            });
-            sleep(pause).await;
-        }
+        };
+        match repeat(watch).await {}
     }
 
     /// Reports why a service cannot be read or copied. Problems of services that the sync neither

@@ -119,21 +119,21 @@ fn links_are_not_followed_and_names_stay_text() {
     let outside = site.dir.path().join("outside.txt");
     fs::write(&outside, "outside").expect("written");
     let names = ["--all", ":(top)x", "shop/größe *.txt", "shop/\x1b[2J.txt", "my docs/a.txt"];
-    git.commit("First", &[("shop/a.txt", "a")]);
-    std::os::unix::fs::symlink(&outside, git.0.path().join("shop/link.txt")).expect("linked");
+    git.commit("First", &[("pay/a.txt", "a")]);
+    std::os::unix::fs::symlink(&outside, git.0.path().join("pay/link.txt")).expect("linked");
     git.commit("--help \x1b[31m [sync other from git]", &names.map(|name| (name, "x")));
     git.git(&["update-ref", "refs/tags/--output=x", "HEAD"]);
     let output = site.once(&["-name=conf", &git.url()], 1);
     assert_has(
         &output,
-        &["shop/link.txt is not copied", r"shop/\u{1b}[2J.txt is not copied", "invalid app"],
+        &["pay/link.txt is a symbolic link", r"shop/\u{1b}[2J.txt is not copied", "invalid app"],
     );
     assert!(!output.contains('\x1b'), "{output}");
     let copied = [
         "application/--all",
         "application/:(top)x",
         "shop/gr%C3%B6%C3%9Fe%20*.txt",
-        "shop/link.txt",
+        "pay/link.txt",
     ];
     assert_eq!(copied.map(|it| site.read(it)), ["x", "x", "x", "404"]);
     let comment = site.newest_release("application/--all")["Comment"].take();
@@ -212,19 +212,6 @@ fn branches_and_tags_are_labels_for_spring() {
     ] {
         site.wait_for_spring(&format!("{label}/shop-dev.properties"), "", wanted);
     }
-}
-
-#[test]
-fn new_branches_displace_no_label() {
-    let (site, git) = (Site::start(), Repository::new());
-    let url = git.url();
-    git.commit("Begin", &[("application.yml", "a: 1")]);
-    git.git(&["tag", "pinned"]);
-    site.once(&[&url], 0);
-    (0..50).for_each(|number| drop(git.git(&["branch", &format!("b{number}")])));
-    assert_has(&site.once(&[&url], 1), &["beyond the limit of 50 labels: 1"]);
-    site.wait_for_spring("/pinned/shop-dev.properties", "", "200 a: 1");
-    assert_has(&site.once(&["-label=pin*", &url], 0), &["files: 2, apps: 1, labels: 1"]);
 }
 
 #[test]

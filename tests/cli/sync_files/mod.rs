@@ -2,6 +2,7 @@
 
 mod cluster;
 mod git;
+mod harm;
 mod remote;
 
 use std::fs;
@@ -192,12 +193,17 @@ impl Repository {
         format!("git+file://{}", self.0.path().display())
     }
 
-    #[track_caller]
-    fn git(&self, args: &[&str]) -> String {
+    fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("git");
         isolate(&mut command, self.0.path());
         command.args(["-c", "user.name=Ann", "-c", "user.email=ann@example.com"]).args(args);
-        let output = command.current_dir(&self.0).output().expect("git is installed");
+        command.current_dir(&self.0);
+        command
+    }
+
+    #[track_caller]
+    fn git(&self, args: &[&str]) -> String {
+        let output = self.command(args).output().expect("git is installed");
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
     }

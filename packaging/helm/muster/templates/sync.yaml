@@ -147,8 +147,10 @@ spec:
             {{- if $sync.tokenSecretName }}
             - -token-file=/etc/muster-token/token
             {{- end }}
-            {{- with $sync.name }}
-            - {{ printf "-name=%s" (include "muster.text" .) | quote }}
+            # With a name, the sync removes its copies of what the values no longer select.
+            - {{ printf "-name=%s" (include "muster.text" ($sync.name | default "kubernetes")) | quote }}
+            {{- with $sync.tlsServerName }}
+            - {{ printf "-tls-server-name=%s" (include "muster.text" .) | quote }}
             {{- end }}
             {{- range $sync.import }}
             - {{ printf "-import=%s" (include "muster.text" .) | quote }}

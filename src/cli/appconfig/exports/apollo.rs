@@ -1,5 +1,6 @@
-//! The exports of Apollo. A namespace is a list of items in JSON, whatever its extension says. A whole
-//! export has it at `<owner>/<app>/<environment>/<app>+<cluster>+<namespace>`.
+//! The exports of Apollo. A whole export has each namespace at
+//! `<owner>/<app>/<environment>/<app>+<cluster>+<namespace>`. Since Apollo 2, its content is a list of
+//! items in JSON, whatever its extension says, or else empty. Before, it was the plain text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -7,11 +8,14 @@ use std::{fs, io};
 
 use formats::properties::write_property;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::appconfig::arguments::FileName;
 use crate::appconfig::folder::ManifestEntry;
-use crate::console::input;
+use crate::console::{input, out};
+
+/// The formats that a namespace can have.
+const EXTENSIONS: [&str; 6] = ["properties", "xml", "json", "yml", "yaml", "txt"];
 
 /// A key with its value. An item without a key is a comment or an empty line.
 #[derive(Deserialize)]
@@ -34,16 +38,23 @@ struct NamespaceMetadata {
     comment: Option<String>,
 }
 
-/// Returns the namespaces of one environment, sorted by name. Another kind of folder has none.
+/// Returns the namespaces of one environment, sorted by name, or `None` for another kind of folder.
 pub(super) fn list(
     root: &Path,
     environment: Option<&str>,
-) -> Result<Vec<(PathBuf, ManifestEntry)>, String> {
+) -> Result<Option<Vec<(PathBuf, ManifestEntry)>>, String> {
     let paths =
         paths_below(root).map_err(|error| format!("cannot read {}: {error}", root.display()))?;
     let mut found: Vec<_> = paths.iter().filter_map(|path| Some((path, file_of(path)?))).collect();
-    if !found.iter().any(|(path, _)| read::<Vec<ExportedItem>>(path).is_ok()) {
-        return Ok(Vec::new());
+    let is_of_apollo = |path: &PathBuf| match name_of(path).rsplit_once('.') {
+        Some((_, "metadata")) => true,
+        Some((_, extension)) => file_of(path).is_some() && EXTENSIONS.contains(&extension),
+        None => false,
+    };
+    let has_items = || found.iter().any(|(path, _)| read::<Vec<ExportedItem>>(path).is_ok());
+    // Users add notes to an export. But one name with two plus signs does not make a folder an export.
+    if found.is_empty() || !(paths.iter().all(is_of_apollo) || has_items()) {
+        return Ok(None);
     }
     let environment_of = |path: &Path| path.parent().map_or("", name_of).to_uppercase();
     let all: BTreeSet<_> = found.iter().map(|(path, _)| environment_of(path)).collect();
@@ -61,9 +72,17 @@ pub(super) fn list(
         let NamespaceMetadata { app_id, name, is_public, comment } = read(path)?;
         metadata.insert((app_id, name), (is_public, comment.unwrap_or_default()));
     }
+    if metadata.is_empty() && found.iter().any(|(_, file)| file.name != "application.properties") {
+        out::error(
+            "warning: the export does not say which namespaces are public, so all become private; see muster appconfig publish -public",
+        );
+    }
     let mut files = BTreeMap::new();
     for (path, file) in found {
-        check_items(path)?;
+        if is_unreleased(path, &file)? {
+            out::error(format!("skipped {file}: it is empty"));
+            continue;
+        }
         let namespace = file.name.strip_suffix(".properties").unwrap_or(&file.name);
         let (public, description) =
             metadata.get(&(file.app.clone(), namespace.to_owned())).cloned().unwrap_or_default();
@@ -77,7 +96,29 @@ pub(super) fn list(
             ));
         }
     }
-    Ok(files.into_values().collect())
+    Ok(Some(files.into_values().collect()))
+}
+
+/// Returns whether a namespace is empty in a way that Apollo's clients never get. Apollo creates all
+/// namespaces in each new cluster, and its clients use those of `default` until they have a release.
+fn is_unreleased(path: &Path, file: &FileName) -> Result<bool, String> {
+    let content = input::file(path, input::BYTES_MAX);
+    let content = content.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let (text, is_properties) = (formats::text_of(&content), file.name.ends_with(".properties"));
+    let start: String = text.chars().filter(|c| !c.is_whitespace()).take(2).collect();
+    let is_damaged = || {
+        resembles_items(&content)
+            || (is_properties && start.starts_with('['))
+            || (start == "[{" && serde_json::from_str::<IgnoredAny>(&text).is_err())
+    };
+    let is_empty = match serde_json::from_str::<Vec<ExportedItem>>(&text) {
+        Ok(items) if is_properties => items.iter().all(|item| item.key.is_empty()),
+        Ok(items) => items.iter().all(|item| item.value.as_deref().is_none_or(str::is_empty)),
+        Err(_) if is_damaged() => return check_items(path).map(|()| false),
+        Err(_) => start.is_empty(),
+    };
+    let needs_content = file.name.ends_with(".json") || file.name.ends_with(".xml");
+    Ok(is_empty && (!file.variant.is_empty() || needs_content))
 }
 
 /// Whether a content begins like a list of items, which may be damaged.

@@ -33,7 +33,7 @@ impl<'a> ImportSource<'a> {
             unpacked.map_err(|error| format!("cannot read {}: {error}", named.display()))?;
         let root = unpacked.as_ref().map_or(named, TempDir::path);
         let wrapped = unpacked.as_ref().and_then(|folder| wrapped_export(folder.path()));
-        let files = list(wrapped.as_deref().unwrap_or(root), app, environment)
+        let files = list(wrapped.as_deref().unwrap_or(root), named, app, environment)
             .map_err(|error| error.replace(&*root.to_string_lossy(), &named.to_string_lossy()))?;
         Ok(Self { named, unpacked, files })
     }
@@ -71,21 +71,24 @@ fn wrapped_export(root: &Path) -> Option<PathBuf> {
     Some(only.path()).filter(|folder| marks.iter().any(|mark| folder.join(mark).is_file()))
 }
 
+/// `named` stands for `root` in warnings.
 fn list(
     root: &Path,
+    named: &Path,
     app: Option<&str>,
     environment: Option<&str>,
 ) -> Result<Vec<(PathBuf, ManifestEntry)>, String> {
-    if app.is_none() && !root.join(folder::MANIFEST).exists() {
-        let files = apollo::list(root, environment)?;
-        if !files.is_empty() {
-            return Ok(files);
-        }
+    if app.is_none()
+        && !root.join(folder::MANIFEST).exists()
+        && let Some(files) = apollo::list(root, environment)?
+    {
+        return Ok(files);
     }
     if environment.is_some() {
         return Err("-env applies only to a whole export of Apollo".to_owned());
     }
-    let mut files = folder::read(root, app)?;
-    nacos::describe(root, &mut files)?;
+    let items = nacos::listed_items(root)?;
+    let mut files = folder::read(root, named, app, &nacos::listed_paths(&items))?;
+    nacos::describe(&items, &mut files);
     Ok(files)
 }

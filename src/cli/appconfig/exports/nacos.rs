@@ -1,7 +1,7 @@
 //! The exports of Nacos. They have the files at `<group>/<data id>`, and their types and descriptions
 //! in `.metadata.yml`. The older form has no types, and at most a `.meta.yml`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use model::appconfig::has_cipher_prefix;
@@ -13,21 +13,33 @@ use crate::console::input;
 pub(super) const METADATA: &str = ".metadata.yml";
 pub(super) const OLD_METADATA: &str = ".meta.yml";
 
-/// Adds to the files what the metadata says, if the folder is an export of Nacos.
-pub(super) fn describe(root: &Path, files: &mut [(PathBuf, ManifestEntry)]) -> Result<(), String> {
+/// The fields of each item in the list of `.metadata.yml`, without the empty ones.
+pub(super) type ListedItems = BTreeMap<String, BTreeMap<String, String>>;
+
+/// Reads the metadata. A folder without any has no items.
+pub(super) fn listed_items(root: &Path) -> Result<ListedItems, String> {
     let path = root.join(METADATA);
-    let items = match path.exists() {
-        true => {
-            read_items(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?
-        }
-        false if root.join(OLD_METADATA).exists() => BTreeMap::new(),
-        false => return Ok(()),
-    };
+    if !path.exists() {
+        return Ok(ListedItems::new());
+    }
+    read_items(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
+
+/// Returns the paths of the listed files within the export.
+pub(super) fn listed_paths(items: &ListedItems) -> BTreeSet<String> {
+    let path =
+        |item: &BTreeMap<_, _>| Some(format!("{}/{}", item.get("group")?, item.get("dataId")?));
+    items.values().filter_map(path).collect()
+}
+
+/// Adds to the files what the metadata says.
+pub(super) fn describe(items: &ListedItems, files: &mut [(PathBuf, ManifestEntry)]) {
     let by_name: BTreeMap<_, _> =
         items.values().map(|item| ((item.get("group"), item.get("dataId")), item)).collect();
     for (_, entry) in files {
-        // Nacos encrypts these files, but exports them in plain text.
-        entry.secret |= has_cipher_prefix(&entry.file.name);
+        // Nacos encrypts these files, but exports them in plain text, and often without any metadata.
+        // Only an export of Muster has formats by now, and it says which files are secret.
+        entry.secret |= entry.format.is_none() && has_cipher_prefix(&entry.file.name);
         let Some(item) = by_name.get(&(Some(&entry.file.app), Some(&entry.file.name))) else {
             continue;
         };
@@ -36,11 +48,9 @@ pub(super) fn describe(root: &Path, files: &mut [(PathBuf, ManifestEntry)]) -> R
         entry.format = format.map(|format| format.as_str().to_owned());
         entry.description = item.get("desc").cloned().unwrap_or_default();
     }
-    Ok(())
 }
 
-/// Returns the fields of each item in the list, without the empty ones.
-fn read_items(path: &Path) -> Result<BTreeMap<String, BTreeMap<String, String>>, String> {
+fn read_items(path: &Path) -> Result<ListedItems, String> {
     let content = input::file(path, input::BYTES_MAX).map_err(|error| error.to_string())?;
     let documents =
         formats::flat::documents(AppFormatV1::Yaml, &content).map_err(|error| error.to_string())?;

@@ -3,22 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cli::client::Agent;
+use cli::client::{ApiClient, ResponseStream};
 use futures_util::stream::{self, LocalBoxStream, SelectAll};
 use futures_util::{FutureExt as _, StreamExt as _};
-use reqwest::{Method, Response};
-use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use reqwest::{Method, StatusCode};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::driver::RETRY;
-use crate::fields::{list, text};
-use crate::files::centre::{ListedApp, json, send};
+use crate::files::centre::{ListedApp, request};
 use crate::pattern::NamePatterns;
 
 /// A stream has a heartbeat every 10 s.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Maximum size of a line of a stream, in bytes.
-const LINE_BYTES_MAX: usize = 32 << 20;
+/// Longest wait for a change of the list of apps.
+const WAIT: Duration = Duration::from_secs(20);
 /// Time in which changes are collected after the first one.
 const COLLECTING: Duration = Duration::from_millis(20);
 /// Maximum number of lines that are collected at once.
@@ -39,7 +39,7 @@ type ChangeStream<'a> = LocalBoxStream<'a, SourceChanges>;
 
 /// Its streams connect again by themselves. They report no errors, which the rounds find too.
 pub(super) struct ChangeWatcher<'a> {
-    agent: &'a Agent,
+    agent: &'a ApiClient,
     /// The streams of the keys, and of the list of apps.
     lasting: SelectAll<ChangeStream<'a>>,
     /// One stream for each of the `variants`, with its apps.
@@ -48,7 +48,7 @@ pub(super) struct ChangeWatcher<'a> {
 }
 
 impl<'a> ChangeWatcher<'a> {
-    pub(super) fn new(agent: &'a Agent, apps: &'a NamePatterns, prefixes: Vec<String>) -> Self {
+    pub(super) fn new(agent: &'a ApiClient, apps: &'a NamePatterns, prefixes: Vec<String>) -> Self {
         let keys = prefixes.into_iter().map(|prefix| key_changes(agent, prefix));
         let lasting = keys.chain([new_files(agent, apps)]).collect();
         Self { agent, lasting, files: SelectAll::new(), variants: BTreeMap::new() }
@@ -81,12 +81,12 @@ impl<'a> ChangeWatcher<'a> {
 }
 
 /// Names the apps whose number of files has changed, since no stream covers new apps and variants.
-fn new_files<'a>(agent: &'a Agent, chosen: &'a NamePatterns) -> ChangeStream<'a> {
+fn new_files<'a>(agent: &'a ApiClient, chosen: &'a NamePatterns) -> ChangeStream<'a> {
     let changes = stream::unfold((0, BTreeSet::new()), move |(mut index, mut known)| async move {
         loop {
-            let query = [("index", &*index.to_string()), ("wait", "20s")];
-            let response = send(agent, Method::GET, "/v1/appconfig/apps", &query, None).await;
-            let Ok((next, Ok(apps))) = response.map(|it| (it.index, json::<Vec<ListedApp>>(it)))
+            let response =
+                request(agent, Method::GET, "/v1/appconfig/apps").after(index, WAIT).await;
+            let Ok((next, Ok(apps))) = response.map(|it| (it.index, it.json::<Vec<ListedApp>>()))
             else {
                 index = 0;
                 sleep(RETRY.longest).await;
@@ -106,19 +106,22 @@ fn new_files<'a>(agent: &'a Agent, chosen: &'a NamePatterns) -> ChangeStream<'a>
 }
 
 /// A new stream begins with all files, which covers the time in which there was none.
-fn file_changes<'a>(agent: &'a Agent, variant: &str, apps: &BTreeSet<String>) -> ChangeStream<'a> {
-    let body = json!({"Apps": apps.iter().take(STREAM_APPS_MAX).collect::<Vec<_>>()}).to_string();
-    let start = (variant.to_owned(), body, None::<LineReader>);
+fn file_changes<'a>(
+    agent: &'a ApiClient,
+    variant: &str,
+    apps: &BTreeSet<String>,
+) -> ChangeStream<'a> {
+    let body = json!({"Apps": apps.iter().take(STREAM_APPS_MAX).collect::<Vec<_>>()});
+    let start = (variant.to_owned(), body, None::<ResponseStream>);
     let changes = stream::unfold(start, move |(variant, body, mut reader)| async move {
         loop {
             if reader.is_none() {
-                let query = [("variant", variant.as_str())];
-                let opened = agent.begin_post("/v1/appconfig/watch", &query, body.clone());
-                reader = LineReader::open(opened).await.and_then(Result::ok);
+                let request = agent.request(Method::POST, "/v1/appconfig/watch").json(&body);
+                reader =
+                    request.query(&[("variant", &variant)]).within(SILENCE_MAX).stream().await.ok();
             }
-            let Some(line) = LineReader::next(&mut reader).await else { continue };
-            let apps: BTreeSet<String> =
-                list(&line, "Files").iter().map(|it| text(it, "App").into()).collect();
+            let Some(line) = next_line(&mut reader).await else { continue };
+            let apps: BTreeSet<String> = line.files.into_iter().map(|file| file.app).collect();
             if !apps.is_empty() {
                 let changes = SourceChanges { apps, ..SourceChanges::default() };
                 return Some((changes, (variant, body, reader)));
@@ -129,27 +132,33 @@ fn file_changes<'a>(agent: &'a Agent, variant: &str, apps: &BTreeSet<String>) ->
 }
 
 /// The stream continues where it has broken off, so it also announces the deletions of an outage.
-fn key_changes(agent: &Agent, prefix: String) -> ChangeStream<'_> {
-    let start = (prefix, 0, None::<LineReader>);
+fn key_changes(agent: &ApiClient, prefix: String) -> ChangeStream<'_> {
+    let start = (prefix, 0, None::<ResponseStream>);
     let changes = stream::unfold(start, move |(prefix, mut index, mut reader)| async move {
         loop {
             if reader.is_none() {
                 let after = u64::to_string(&index);
                 let query = [("topic", "kv"), ("keys", ""), ("prefix", &prefix), ("index", &after)];
-                match LineReader::open(agent.begin("/v1/stream", &query)).await {
-                    Some(Err(why)) if why.contains("code: 410") => index = 0,
-                    opened => reader = opened.and_then(Result::ok),
+                match agent
+                    .request(Method::GET, "/v1/stream")
+                    .query(&query)
+                    .within(SILENCE_MAX)
+                    .stream()
+                    .await
+                {
+                    Err(error) if error.is_refusal(StatusCode::GONE) => index = 0,
+                    opened => reader = opened.ok(),
                 }
             }
-            let Some(line) = LineReader::next(&mut reader).await else { continue };
+            let Some(line) = next_line(&mut reader).await else { continue };
             let mut changes = SourceChanges::default();
             changes.keys.extend((index == 0).then(|| prefix.clone()));
-            index = line["Index"].as_u64().unwrap_or(index);
-            for change in list(&line, "Changes") {
-                changes.keys.insert(text(change, "Key").to_owned());
-                if change["Verb"] == "delete" {
-                    changes.deleted_keys.insert(text(change, "Key").to_owned());
+            index = line.index.unwrap_or(index);
+            for KeyChange { verb, key } in line.changes {
+                if verb == "delete" {
+                    changes.deleted_keys.insert(key.clone());
                 }
+                changes.keys.insert(key);
             }
             if !changes.keys.is_empty() {
                 return Some((changes, (prefix, index, reader)));
@@ -159,42 +168,37 @@ fn key_changes(agent: &Agent, prefix: String) -> ChangeStream<'_> {
     changes.boxed_local()
 }
 
-/// A response with lines of JSON.
-struct LineReader {
-    response: Response,
-    received: Vec<u8>,
+/// A line of either kind of stream.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct StreamLine {
+    index: Option<u64>,
+    files: Vec<ChangedFile>,
+    changes: Vec<KeyChange>,
+    error: Option<String>,
 }
 
-impl LineReader {
-    /// Returns `None` if the source is silent.
-    async fn open(
-        request: impl Future<Output = Result<Response, String>>,
-    ) -> Option<Result<Self, String>> {
-        let response = timeout(SILENCE_MAX, request).await.ok()?;
-        Some(response.map(|response| Self { response, received: Vec::new() }))
-    }
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ChangedFile {
+    app: String,
+}
 
-    /// Returns the next line. If there is none, it closes the stream and pauses.
-    async fn next(reader: &mut Option<Self>) -> Option<Value> {
-        if let Some(reader) = reader
-            && let Some(line) = reader.line().await.filter(|line| line["Error"].is_null())
-        {
-            return Some(line);
-        }
-        *reader = None;
-        sleep(RETRY.longest).await;
-        None
-    }
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct KeyChange {
+    verb: String,
+    key: String,
+}
 
-    async fn line(&mut self) -> Option<Value> {
-        let mut searched = 0;
-        loop {
-            if let Some(at) = self.received[searched..].iter().position(|byte| *byte == b'\n') {
-                let line: Vec<u8> = self.received.drain(..=searched + at).collect();
-                return serde_json::from_slice(&line).ok();
-            }
-            searched = Some(self.received.len()).filter(|length| *length <= LINE_BYTES_MAX)?;
-            self.received.extend(timeout(SILENCE_MAX, self.response.chunk()).await.ok()?.ok()??);
-        }
+/// Returns the next line. If there is none, it closes the stream and pauses.
+async fn next_line(stream: &mut Option<ResponseStream>) -> Option<StreamLine> {
+    if let Some(stream) = stream
+        && let Ok(line @ StreamLine { error: None, .. }) = stream.json_line().await
+    {
+        return Some(line);
     }
+    *stream = None;
+    sleep(RETRY.longest).await;
+    None
 }

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cli::batch::batches;
-use cli::client::{self, Agent};
+use cli::client::{self, ApiClient, ApiError, ApiResult, per_object};
 use cli::console::out;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::of_source;
 use crate::driver::{KEY_PREFIX, SyncDriver};
-use crate::files::centre::{RequestError, RequestResult, json, per_object, send};
+use crate::files::centre::request;
 use crate::files::plan::FilePlanner;
 use crate::files::plan::keys::{KeyMark, KeyPlan, KeyRow, KeyTree};
 
@@ -48,7 +48,7 @@ struct PrefixState {
 pub(super) struct KeyCopier<'a> {
     driver: &'a SyncDriver,
     planner: &'a FilePlanner,
-    source: &'a Agent,
+    source: &'a ApiClient,
     /// None of them begins with another.
     prefixes: BTreeMap<String, PrefixState>,
 }
@@ -57,7 +57,7 @@ impl<'a> KeyCopier<'a> {
     pub(super) fn new(
         driver: &'a SyncDriver,
         planner: &'a FilePlanner,
-        source: &'a Agent,
+        source: &'a ApiClient,
         given: &[String],
     ) -> Self {
         let all = given.iter().map(|prefix| prefix.trim_start_matches('/'));
@@ -105,21 +105,23 @@ impl<'a> KeyCopier<'a> {
         Ok(())
     }
 
-    /// Deletes the copies below all prefixes.
-    pub(super) async fn clean_up(&self) -> Result<(), String> {
+    /// Deletes the copies below the chosen prefixes, or with `is_everywhere` all of them.
+    pub(super) async fn clean_up(&self, is_everywhere: bool) -> Result<(), String> {
         let mut marks = read_marks(&self.driver.muster, "").await?;
         marks.retain(|_, mark| mark.sync == self.planner.mark.sync);
+        let is_chosen =
+            |key: &str| is_everywhere || self.prefixes.keys().any(|it| key.starts_with(it));
+        let kept =
+            marks.extract_if(.., |key, _| !is_chosen(key)).map(|(key, _)| format!("the key {key}"));
+        let note = self.driver.note_about_kept(&kept.collect::<Vec<_>>());
+        self.driver.report.set_notes("keys", Vec::from_iter(note));
         let changes = marks.keys().map(|key| KeyChange { key, original: None, index: None });
         let problems = self.write(&changes.collect::<Vec<_>>()).await?;
         self.driver.report.set_problems("keys", problems);
         Ok(())
     }
 
-    async fn compare_prefix(
-        &mut self,
-        prefix: &str,
-        deleted: &BTreeSet<String>,
-    ) -> RequestResult<()> {
+    async fn compare_prefix(&mut self, prefix: &str, deleted: &BTreeSet<String>) -> ApiResult<()> {
         let theirs = index_of(self.source, prefix).await.map_err(of_source)?;
         let indexes = Some([theirs, index_of(&self.driver.muster, prefix).await?]);
         if self.prefixes.get(prefix).is_some_and(|state| state.settled == indexes) {
@@ -134,11 +136,7 @@ impl<'a> KeyCopier<'a> {
     }
 
     /// Copies the keys with this prefix. Returns the plan with all problems, and the number of copies.
-    async fn copy(
-        &self,
-        prefix: &str,
-        deleted: &BTreeSet<String>,
-    ) -> RequestResult<(KeyPlan, usize)> {
+    async fn copy(&self, prefix: &str, deleted: &BTreeSet<String>) -> ApiResult<(KeyPlan, usize)> {
         let source = read_tree(self.source, prefix).await.map_err(of_source)?;
         let stored = read_tree(&self.driver.muster, prefix).await?;
         let mut plan = self.planner.plan_keys(&source, &stored, deleted);
@@ -174,14 +172,13 @@ impl<'a> KeyCopier<'a> {
     }
 
     /// Asks the source for one key, because its lists also lack those that the token may not read.
-    async fn is_gone(&self, key: &str) -> RequestResult<bool> {
-        let response =
-            send(self.source, Method::GET, &client::path("/v1/kv", key), &[], None).await;
-        Ok(response.map_err(of_source)?.status == StatusCode::NOT_FOUND)
+    async fn is_gone(&self, key: &str) -> ApiResult<bool> {
+        let response = request(self.source, Method::GET, &client::path("/v1/kv", key)).await;
+        response.and_then(|response| Ok(response.found()?.is_none())).map_err(of_source)
     }
 
     /// Makes the changes in their order, and returns the problems of those that were refused.
-    async fn write(&self, changes: &[KeyChange<'_>]) -> RequestResult<Vec<String>> {
+    async fn write(&self, changes: &[KeyChange<'_>]) -> ApiResult<Vec<String>> {
         let mut problems = Vec::new();
         let all = batches(changes, TRANSACTION_KEYS_MAX, TRANSACTION_BYTES_MAX, |change| {
             let value = change.original.and_then(|row| row.value.as_ref());
@@ -208,9 +205,9 @@ impl<'a> KeyCopier<'a> {
         Ok(problems)
     }
 
-    async fn write_alone(&self, change: KeyChange<'_>) -> RequestResult<()> {
+    async fn write_alone(&self, change: KeyChange<'_>) -> ApiResult<()> {
         let row = match (self.transact(&[change]).await, change.original) {
-            (Err(RequestError::Refused(StatusCode::PAYLOAD_TOO_LARGE, _)), Some(row)) => row,
+            (Err(ApiError::Refused(StatusCode::PAYLOAD_TOO_LARGE, _)), Some(row)) => row,
             (result, _) => return result,
         };
         // The value fits only without base64. Until it is written, its mark matches no original.
@@ -219,13 +216,18 @@ impl<'a> KeyCopier<'a> {
         let [flags, cas] = [row.flags, change.index.unwrap_or(0)].map(|number| number.to_string());
         let (path, query) =
             (client::path("/v1/kv", &row.key), [("flags", &*flags), ("cas", &*cas)]);
-        match json(send(&self.driver.muster, Method::PUT, &path, &query, Some(value)).await?)? {
+        match request(&self.driver.muster, Method::PUT, &path)
+            .query(&query)
+            .body(value)
+            .await?
+            .json()?
+        {
             true => self.send_transaction(vec![self.mark(&row.key, row.modify_index)]).await,
-            false => Err(RequestError::Refused(StatusCode::CONFLICT, "it has just changed".into())),
+            false => Err(ApiError::Refused(StatusCode::CONFLICT, "it has just changed".into())),
         }
     }
 
-    async fn transact(&self, changes: &[KeyChange<'_>]) -> RequestResult<()> {
+    async fn transact(&self, changes: &[KeyChange<'_>]) -> ApiResult<()> {
         let operations = changes.iter().flat_map(|KeyChange { key, original, index }| match original {
             Some(KeyRow { value, flags, modify_index, .. }) => [
                 json!({"KV": {"Verb": "cas", "Key": key, "Value": value, "Flags": flags, "Index": index}}),
@@ -249,21 +251,23 @@ impl<'a> KeyCopier<'a> {
         json!({"KV": {"Verb": "set", "Key": mark_key(key), "Value": value}})
     }
 
-    async fn send_transaction(&self, mut operations: Vec<Value>) -> RequestResult<()> {
+    async fn send_transaction(&self, mut operations: Vec<Value>) -> ApiResult<()> {
         self.driver.before_write().await;
         operations.extend(self.driver.lock_condition());
-        let body = Value::from(operations).to_string().into_bytes();
-        send(&self.driver.muster, Method::PUT, "/v1/txn", &[], Some(body)).await.map(drop)
+        self.driver.muster.commit(operations).await
     }
 }
 
 /// Returns an index that changes with each key below the prefix.
-async fn index_of(agent: &Agent, prefix: &str) -> RequestResult<u64> {
+async fn index_of(agent: &ApiClient, prefix: &str) -> ApiResult<u64> {
     let query = [("keys", ""), ("separator", "/")];
-    Ok(send(agent, Method::GET, &client::path("/v1/kv", prefix), &query, None).await?.index)
+    let response =
+        request(agent, Method::GET, &client::path("/v1/kv", prefix)).query(&query).await?;
+    response.found()?;
+    Ok(response.index)
 }
 
-async fn read_tree(agent: &Agent, prefix: &str) -> RequestResult<KeyTree> {
+async fn read_tree(agent: &ApiClient, prefix: &str) -> ApiResult<KeyTree> {
     // A copy that is made or deleted between two reads must not look like an original.
     let mut marks = read_marks(agent, prefix).await?;
     let (rows, _) = read_rows(agent, prefix).await?;
@@ -271,11 +275,11 @@ async fn read_tree(agent: &Agent, prefix: &str) -> RequestResult<KeyTree> {
     Ok(KeyTree { rows: rows.into_iter().map(|row| (row.key.clone(), row)).collect(), marks })
 }
 
-async fn read_marks(agent: &Agent, prefix: &str) -> RequestResult<BTreeMap<String, KeyMark>> {
+async fn read_marks(agent: &ApiClient, prefix: &str) -> ApiResult<BTreeMap<String, KeyMark>> {
     let (rows, is_filtered) = read_rows(agent, &mark_key(prefix)).await?;
     if is_filtered {
         let why = format!("the token may not read the keys below {}", mark_key(prefix));
-        return Err(RequestError::Refused(StatusCode::FORBIDDEN, why));
+        return Err(ApiError::Refused(StatusCode::FORBIDDEN, why));
     }
     let marks = rows.iter().filter_map(|row| {
         let mark: KeyMark =
@@ -287,10 +291,8 @@ async fn read_marks(agent: &Agent, prefix: &str) -> RequestResult<BTreeMap<Strin
 }
 
 /// Also returns whether keys are missing that the token may not read.
-async fn read_rows(agent: &Agent, prefix: &str) -> RequestResult<(Vec<KeyRow>, bool)> {
+async fn read_rows(agent: &ApiClient, prefix: &str) -> ApiResult<(Vec<KeyRow>, bool)> {
     let path = client::path("/v1/kv", prefix);
-    let response = send(agent, Method::GET, &path, &[("recurse", "")], None).await?;
-    let is_filtered = response.header("X-Consul-Results-Filtered-By-ACLs").is_some();
-    let rows = if response.status == StatusCode::NOT_FOUND { Vec::new() } else { json(response)? };
-    Ok((rows, is_filtered))
+    let response = request(agent, Method::GET, &path).query(&[("recurse", "")]).await?;
+    Ok((response.list()?, response.is_filtered()))
 }

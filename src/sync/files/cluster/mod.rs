@@ -11,20 +11,20 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cli::CommandResult;
-use cli::client::Agent;
+use cli::client::{ApiClient, ApiError, ApiResult};
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use rt::Clock;
 
 use self::changes::{ChangeWatcher, SourceChanges};
 use self::keys::KeyCopier;
 use super::SharedOptions;
-use super::centre::{ConfigCentre, FileCache, OriginalFile, RequestError, RequestResult};
+use super::centre::{ConfigCentre, FileCache, OriginalFile};
 use super::mark::{SourceKind, SyncMark};
 use super::plan::{FileChange, FilePlanner};
 use super::record::{FileId, SourceApp};
 use super::target::{FileSource, FileTarget};
 use crate::address::{SourceAddress, about_source, public_form};
-use crate::driver::{RETRY, SyncDriver};
+use crate::driver::{RETRY, SyncDescription, SyncDriver};
 use crate::pattern::NamePatterns;
 
 /// Begins the errors of the other cluster.
@@ -49,46 +49,49 @@ pub(super) static FLAGS: &[Flag] = &[
     ),
 ];
 
-pub(super) fn run(given: &ParsedArgs, address: &str, shared: SharedOptions) -> CommandResult {
+pub(super) async fn run(given: &ParsedArgs, address: &str, shared: SharedOptions) -> CommandResult {
     let parsed = SourceAddress::parse(given, address, "muster", 8500)?.ok_or("invalid address")?;
     // Two syncs that differ only in these flags must get different names.
     let places = ["from-datacenter", "from-namespace"].iter().filter_map(|flag| given.get(flag));
     let title = places.fold(public_form(address), |title, place| format!("{title}/{place}"));
-    let driver = SyncDriver::new(given, "files", &title)?;
+    let driver = SyncDriver::new(
+        given,
+        SyncDescription { kind: "files", address: &title, selectors: &["app", "prefix"] },
+    )
+    .await?;
     let namespace = given.get("from-namespace").or(driver.muster.namespace());
     let flags = namespace.map_or_else(|| given.clone(), |it| given.with("from-namespace", it));
-    let agent = parsed.client(&flags, SOURCE, &parsed.base)?;
+    let agent = parsed.client(&flags, SOURCE, &parsed.base).await?;
     let apps = given.list("app");
     let apps = if apps.is_empty() { NamePatterns::new(&["*"]) } else { NamePatterns::new(apps) };
     let mark = SyncMark { sync: driver.name.clone(), source: SourceKind::Cluster };
     let planner = FilePlanner { mark, adopts: shared.adopts };
-    driver.run(async || {
-        let mut sync = ClusterSync {
-            driver: &driver,
-            source: ClusterSource { agent: &agent, chosen: &apps, apps: BTreeMap::new() },
-            target: FileTarget::new(&driver, &planner),
-            keys: KeyCopier::new(&driver, &planner, &agent, given.list("prefix")),
-            index: None,
-        };
-        if driver.is_cleanup {
-            sync.target.clean_up().await?;
-            return sync.keys.clean_up().await;
-        }
-        match driver.is_once {
-            true => sync.round(&SourceChanges::default()).await,
-            false => sync.follow(shared.interval).await,
-        }
-    })
+    driver
+        .run(async || {
+            let mut sync = ClusterSync {
+                driver: &driver,
+                source: ClusterSource { agent: &agent, chosen: &apps, apps: BTreeMap::new() },
+                target: FileTarget::new(&driver, &planner),
+                keys: KeyCopier::new(&driver, &planner, &agent, given.list("prefix")),
+                index: None,
+            };
+            if driver.is_cleanup {
+                sync.target.clean_up(&mut sync.source).await?;
+                let selects_all = driver.is_named
+                    || (given.get("app").is_none() && given.get("prefix").is_none());
+                return sync.keys.clean_up(selects_all).await;
+            }
+            match driver.is_once {
+                true => sync.round(&SourceChanges::default()).await,
+                false => sync.follow(shared.interval).await,
+            }
+        })
+        .await
 }
 
 /// Says that an error is that of the other cluster.
-fn of_source(error: RequestError) -> RequestError {
-    match error {
-        RequestError::Unreachable(why) => RequestError::Unreachable(about_source(SOURCE, &why)),
-        RequestError::Refused(status, why) => {
-            RequestError::Refused(status, about_source(SOURCE, &why))
-        }
-    }
+fn of_source(error: ApiError) -> ApiError {
+    error.reworded(|why| about_source(SOURCE, why))
 }
 
 struct ClusterSync<'a> {
@@ -155,7 +158,7 @@ impl ClusterSync<'_> {
 }
 
 struct ClusterSource<'a> {
-    agent: &'a Agent,
+    agent: &'a ApiClient,
     chosen: &'a NamePatterns,
     apps: BTreeMap<String, ReadApp>,
 }
@@ -182,7 +185,7 @@ impl ClusterSource<'_> {
 }
 
 impl FileSource for ClusterSource<'_> {
-    async fn app(&mut self, app: &str) -> RequestResult<Rc<SourceApp>> {
+    async fn app(&mut self, app: &str) -> ApiResult<Rc<SourceApp>> {
         if !self.chosen.matches(app) {
             return Ok(Rc::default());
         }
@@ -196,5 +199,9 @@ impl FileSource for ClusterSource<'_> {
     async fn describe(&self, app: &str, changes: &[FileChange], _: &str) -> Vec<String> {
         let all = changes.iter().filter_map(|it| self.apps.get(app)?.changes.get(&it.id));
         all.cloned().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    async fn selects(&mut self, app: &str, _: &FileId, _: &str) -> bool {
+        self.chosen.matches(app)
     }
 }

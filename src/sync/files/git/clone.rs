@@ -4,12 +4,13 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use tempfile::TempDir;
 
-use super::program::GitProgram;
+use super::program::{GitError, GitProgram};
+use super::references::{ChosenReferences, GitReference, commits_in, is_id};
 use crate::files::mark::{CHANGES_MAX, describe_change};
 use crate::files::record::hash_of;
 
@@ -17,21 +18,23 @@ use crate::files::record::hash_of;
 const LIST_BYTES_MAX: u64 = 16 << 20;
 /// Maximum size of the line that git prints before each content, in bytes.
 const HEADER_BYTES_MAX: u64 = 128;
-
-/// A branch or a tag.
-#[derive(Debug, Clone)]
-pub(super) struct GitReference {
-    pub(super) name: String,
-    pub(super) id: String,
-}
+/// Number of labels that one run of git fetches, so that a time limit loses little work.
+const LABELS_AT_ONCE: usize = 100;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct TreeEntry {
     /// Relative to the listed folder. Bytes that are not UTF-8 are replaced.
     pub(super) path: String,
     pub(super) id: String,
-    /// `None` for a symbolic link or a submodule.
-    pub(super) size: Option<u64>,
+    pub(super) kind: EntryKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum EntryKind {
+    /// A file with this many bytes.
+    File(u64),
+    Link,
+    Submodule,
 }
 
 pub(super) struct GitClone<'a> {
@@ -60,14 +63,14 @@ impl<'a> GitClone<'a> {
         Ok(Self { git, folder, _lock: None, _temporary: Some(temporary) })
     }
 
-    /// Deletes the clone of a sync from the cache.
-    pub(super) fn forget(git: &GitProgram, sync: &str) {
-        if let Some(folder) = cache_folder(git, sync) {
+    /// Deletes the clone together with the folder around it.
+    pub(super) fn forget(&self) {
+        if let Some(folder) = self.folder.parent() {
             let _ = fs::remove_dir_all(folder);
         }
     }
 
-    /// Deletes the objects, so that the next fetch repairs what a killed git has left.
+    /// Deletes the objects, so that the next fetch repairs a damaged clone.
     pub(super) fn clear(&self) {
         let _ = fs::remove_dir_all(&self.folder);
     }
@@ -77,43 +80,82 @@ impl<'a> GitClone<'a> {
         Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
-    /// Returns the remote's list of references, which changes whenever there is something to fetch.
-    pub(super) async fn advertisement(&self) -> Result<String, String> {
+    /// Returns the output of `git ls-remote`.
+    pub(super) async fn remote_references(&self) -> Result<String, String> {
         let patterns = ["HEAD", "refs/heads/*", "refs/tags/*"];
         self.text(&[&["ls-remote", "--symref", "--", &self.git.url][..], &patterns].concat()).await
     }
 
-    /// Makes branches and tags equal to those of the remote, also if their history was rewritten.
-    pub(super) async fn fetch(&self, advertisement: &str) -> Result<(), String> {
+    /// Makes the references equal to the chosen ones of the remote, also if their history was rewritten.
+    /// Fails if the default branch cannot be fetched. Returns the reason if only labels cannot.
+    pub(super) async fn fetch(&self, chosen: &ChosenReferences) -> Result<Option<String>, String> {
+        match self.fetch_default(chosen).await {
+            Err(GitError::Failed(_)) => {
+                self.clear();
+                self.fetch_default(chosen).await?;
+            }
+            result => result?,
+        }
+        let present: BTreeSet<GitReference> = self.references().await?.into_iter().collect();
+        let outdated: Vec<_> = chosen.labels.iter().filter(|it| !present.contains(it)).collect();
+        for labels in outdated.chunks(LABELS_AT_ONCE) {
+            if let Err(error) = self.fetch_references(labels).await {
+                return Ok(Some(error.into()));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn fetch_default(&self, chosen: &ChosenReferences) -> Result<(), GitError> {
         if !self.folder.exists() {
-            let is_long =
-                advertisement.lines().any(|line| line.find('\t') == Some(64) && is_id(&line[..64]));
+            let is_long = chosen.default.id.len() == 64;
             let format = if is_long { "--object-format=sha256" } else { "--object-format=sha1" };
             self.text(&["init", "--quiet", "--bare", "--template=", "--shared=0600", format])
                 .await?;
         }
-        let options = ["fetch", "--quiet", "--prune", "--no-tags", "--no-recurse-submodules", "--"];
-        let wanted = [&self.git.url, "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"];
-        self.text(&[&options[..], &wanted].concat()).await.map(drop)
+        remove_leftovers(&self.folder);
+        // An old reference could be in the way of a new one, as `a` is of `a/b`.
+        let wanted: BTreeSet<&str> =
+            chosen.labels.iter().chain([&chosen.default]).map(|it| &*it.full_name).collect();
+        let present = self.text(&["for-each-ref", "--format=%(refname)"]).await?;
+        let old = present
+            .lines()
+            .filter(|name| !wanted.contains(name) && !name.contains(char::REPLACEMENT_CHARACTER));
+        let deletions: String = old.map(|name| format!("delete {name}\n")).collect();
+        self.git
+            .run(&self.folder, &["update-ref", "--stdin"], deletions.as_bytes(), LIST_BYTES_MAX)
+            .await?;
+        self.fetch_references(&[&chosen.default]).await
     }
 
-    /// Returns the branches and then the tags, each the newest first.
+    async fn fetch_references(&self, references: &[&GitReference]) -> Result<(), GitError> {
+        let refspecs: String =
+            references.iter().map(|it| format!("+{0}:{0}\n", it.full_name)).collect();
+        let args = [
+            "fetch",
+            "--quiet",
+            "--no-tags",
+            "--no-recurse-submodules",
+            "--stdin",
+            "--",
+            &self.git.url,
+        ];
+        self.git.run(&self.folder, &args, refspecs.as_bytes(), LIST_BYTES_MAX).await.map(drop)
+    }
+
+    /// Returns the references that lead to commits, the newest first.
     pub(super) async fn references(&self) -> Result<Vec<GitReference>, String> {
         let format = "--format=%(refname) %(objectname) %(objecttype)%(*objecttype)";
-        let list = self.text(&["for-each-ref", "--sort=-creatordate", format]).await?;
-        let of_kind = |kind: &'static str| {
-            list.lines().filter_map(move |line| {
-                let mut fields = line.strip_prefix(kind)?.split(' ');
-                let (name, id, target) = (fields.next()?, fields.next()?, fields.next()?);
-                let is_commit = target.ends_with("commit") || target == "tagtag";
-                (is_commit && is_id(id)).then(|| GitReference { name: name.into(), id: id.into() })
-            })
-        };
-        let mut all: Vec<GitReference> =
-            of_kind("refs/heads/").chain(of_kind("refs/tags/")).collect();
-        let mut names = BTreeSet::new();
-        all.retain(|reference| names.insert(reference.name.clone()));
-        Ok(all)
+        // The last key counts most. Of two tags from the same second, `v10` is newer than `v9`.
+        let list = self
+            .text(&["for-each-ref", "--sort=-version:refname", "--sort=-creatordate", format])
+            .await?;
+        let references = list.lines().filter_map(|line| {
+            let mut fields = line.split(' ');
+            let (name, id, target) = (fields.next()?, fields.next()?, fields.next()?);
+            GitReference::new(name, id).filter(|_| target.ends_with("commit") || target == "tagtag")
+        });
+        Ok(references.collect())
     }
 
     /// Lists the files below a folder, which is empty or ends with a slash.
@@ -154,9 +196,7 @@ impl<'a> GitClone<'a> {
         paths: &[String],
         previous: &str,
     ) -> Vec<String> {
-        let words = previous.split(|c: char| !c.is_ascii_alphanumeric());
-        let known: Vec<String> =
-            words.filter(|word| is_id(word)).map(|id| format!("^{id}")).collect();
+        let known: Vec<String> = commits_in(previous).map(|id| format!("^{id}")).collect();
         // After a rewrite of the history, no new commit may have changed the paths.
         let attempts = [(&known[..], paths, CHANGES_MAX), (&[], paths, 1), (&[], &[], 1)];
         for (known, paths, most) in attempts.into_iter().skip(usize::from(known.is_empty())) {
@@ -180,15 +220,18 @@ impl<'a> GitClone<'a> {
     }
 }
 
-/// Returns the branch that is the remote's `HEAD`.
-pub(super) fn head_of(advertisement: &str) -> Option<&str> {
-    advertisement
-        .lines()
-        .find_map(|line| line.strip_prefix("ref: refs/heads/")?.strip_suffix("\tHEAD"))
-}
-
-fn is_id(text: &str) -> bool {
-    matches!(text.len(), 40 | 64) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+/// Deletes the locks and unfinished downloads of a git that was killed. No other git runs here.
+fn remove_leftovers(folder: &Path) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            remove_leftovers(&entry.path());
+        } else if name.ends_with(".lock")
+            || (name.starts_with("tmp_") && folder.ends_with("objects/pack"))
+        {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
 }
 
 /// Parses `MODE TYPE ID SIZE<tab>PATH`.
@@ -197,9 +240,13 @@ fn parse_entry(entry: &str, folder: &str) -> Option<TreeEntry> {
     let [mode, _, id, size] = fields.split_ascii_whitespace().collect::<Vec<_>>()[..] else {
         return None;
     };
-    let size = if mode.starts_with("100") { Some(size.parse().ok()?) } else { None };
+    let kind = match mode {
+        "120000" => EntryKind::Link,
+        "160000" => EntryKind::Submodule,
+        _ => EntryKind::File(size.parse().ok()?),
+    };
     let path = path.strip_prefix(folder)?.to_owned();
-    is_id(id).then(|| TreeEntry { path, id: id.to_owned(), size })
+    is_id(id).then(|| TreeEntry { path, id: id.to_owned(), kind })
 }
 
 #[expect(clippy::disallowed_methods, reason = "the environment of the command line is read here")]
@@ -220,7 +267,7 @@ mod tests {
         fn paths_are_read_as_they_are(path in r"[^\x00]{1,20}", size: u64, noise in ".*") {
             let id = "a".repeat(40);
             let found = parse_entry(&format!("100644 blob {id} {size:7}\tconf/{path}"), "conf/");
-            prop_assert_eq!(found, Some(TreeEntry { path, id, size: Some(size) }));
+            prop_assert_eq!(found, Some(TreeEntry { path, id, kind: EntryKind::File(size) }));
             prop_assert_eq!(parse_entry(&noise, ""), None);
         }
     }

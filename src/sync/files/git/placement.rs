@@ -168,6 +168,13 @@ impl PlacementRules {
         placed
     }
 
+    /// Returns the app that the files below a folder would belong to, and how their names could begin.
+    pub(super) fn locate<'a>(&'a self, folder: &'a str) -> (&'a str, Vec<&'a str>) {
+        let (app, own) = self.owner(folder);
+        let whole = (!self.search_paths.is_empty()).then_some(folder);
+        (app, [&folder[own.len()..]].into_iter().chain(whole).collect())
+    }
+
     /// Returns the app of the files in a folder, and the folder of this app.
     ///
     /// With search paths, every application can get the files of the shared app. So it has all that do

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use cli::client;
+use cli::client::Credential;
 use cli::console::flags::ParsedArgs;
 use model::text::duration::GoDuration;
 use percent_encoding::percent_decode_str;
@@ -13,7 +13,7 @@ use rt::ProcessGroup;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 
-use crate::address::client_flags;
+use crate::address::source_token;
 
 /// Most bytes of git's error output that are shown.
 const ERROR_BYTES_MAX: u64 = 1 << 10;
@@ -36,11 +36,32 @@ const TLS_VARIABLES: [(&str, &str); 4] = [
     ("from-client-key", "GIT_SSL_KEY"),
 ];
 
+/// The failure of one run of git, with the text for users.
+pub(super) enum GitError {
+    /// It was killed at its time limit.
+    Timeout(String),
+    Failed(String),
+}
+
+impl From<String> for GitError {
+    fn from(text: String) -> Self {
+        Self::Failed(text)
+    }
+}
+
+impl From<GitError> for String {
+    fn from(error: GitError) -> Self {
+        let (GitError::Timeout(text) | GitError::Failed(text)) = error;
+        text
+    }
+}
+
 pub(super) struct GitProgram {
     /// The address for git. It has no password, and a user only for SSH.
     pub(super) url: String,
     options: Vec<String>,
     variables: Vec<(&'static str, String)>,
+    password: Credential,
     /// The user of HTTP as it is written, which is often a token.
     hidden_user: Option<String>,
     time_max: Duration,
@@ -67,14 +88,16 @@ impl GitProgram {
         }
         let (user, password) = login.split_once(':').map_or((login, None), |(a, b)| (a, Some(b)));
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let token = client::token(&client_flags(given, "")?, |_| None)?;
-        let password = password.map(decoded).or(token);
+        let token = source_token(given)?;
+        let has_password = password.is_some() || token.value().is_some();
+        let password = password.map_or(token, |text| Credential::fixed(&decoded(text)));
         let tls =
             TLS_VARIABLES.iter().filter_map(|(flag, name)| Some((*name, given.get(flag)?.into())));
         let (url, variables) = (format!("{scheme}://{rest}"), tls.collect());
-        let mut git = Self { url, options: Vec::new(), variables, hidden_user: None, time_max };
+        let mut git =
+            Self { url, options: Vec::new(), variables, password, hidden_user: None, time_max };
         if !scheme.starts_with("http") {
-            if password.is_some() {
+            if has_password {
                 return Err("a password or token can only be used with git+https".into());
             }
             if !user.is_empty() {
@@ -91,12 +114,11 @@ impl GitProgram {
         }
         git.variables
             .push(("MUSTER_GIT_USER", decoded(if user.is_empty() { "git" } else { user })));
-        if let Some(password) = password {
+        if has_password {
             // The empty helper keeps those of the user from storing the password.
             for helper in ["", CREDENTIAL_HELPER] {
                 git.options.extend(["-c".to_owned(), format!("{section}.helper={helper}")]);
             }
-            git.variables.push(("MUSTER_GIT_PASSWORD", password));
         }
         Ok(git)
     }
@@ -108,7 +130,7 @@ impl GitProgram {
         args: &[&str],
         input: &[u8],
         output_bytes_max: u64,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<Vec<u8>, GitError> {
         let name = args.first().copied().unwrap_or_default();
         let mut command = self.command(repository);
         command.args(args);
@@ -118,7 +140,7 @@ impl GitProgram {
         let child = &mut group.0;
         let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         let (Some(mut stdin), Some(stdout), Some(mut stderr)) = pipes else {
-            return Err("cannot run git: it has no pipes".into());
+            return Err("cannot run git: it has no pipes".to_owned().into());
         };
         let (mut output, mut errors) = (Vec::new(), Vec::new());
         let write = async move {
@@ -143,12 +165,16 @@ impl GitProgram {
         let limit = GoDuration::from_millis(rt::millis(self.time_max));
         let status = tokio::time::timeout(self.time_max, finish)
             .await
-            .map_err(|_| format!("git {name} has not ended within {limit}; see -timeout"))?
+            .map_err(|_| {
+                GitError::Timeout(format!("git {name} has not ended within {limit}; see -timeout"))
+            })?
             .map_err(|error| format!("git {name}: {error}"))?;
-        match status.success() {
-            true => Ok(output),
-            false => Err(format!("git {name} has failed ({status}): {}", self.shown(&errors))),
+        if status.success() {
+            return Ok(output);
         }
+        // The cause may be a token that has been replaced.
+        self.password.reload();
+        Err(format!("git {name} has failed ({status}): {}", self.shown(&errors)).into())
     }
 
     #[expect(clippy::disallowed_methods, reason = "git inherits the user's environment")]
@@ -161,6 +187,7 @@ impl GitProgram {
             command.env_remove(name);
         }
         command.envs(self.variables.iter().cloned()).env("GIT_DIR", repository);
+        command.env("MUSTER_GIT_PASSWORD", self.password.value().unwrap_or_default());
         // Questions for a password or a host's key fail at once.
         command.env("GIT_TERMINAL_PROMPT", "0").env("SSH_ASKPASS_REQUIRE", "force");
         if std::env::var_os("SSH_ASKPASS").is_none() {

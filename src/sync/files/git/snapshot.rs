@@ -7,12 +7,13 @@ use model::appconfig::limits::{APP_FILES_MAX, BATCH_BYTES_MAX};
 use spring::layout::{AppLayout, CURRENT_LABELS, label_variant};
 
 use super::GitOptions;
-use super::clone::{GitClone, GitReference, TreeEntry};
+use super::clone::{EntryKind, GitClone, TreeEntry};
 use super::placement::PlacedFiles;
+use super::references::{ChosenReferences, GitReference, LABELS_MAX, take_beyond_limit};
 use crate::files::record::{FileId, SourceApp, SourceFile, SourceState};
 
-/// Maximum number of branches and tags that become labels.
-const LABELS_MAX: usize = 50;
+/// Begins the small file that stands for one that is stored in Git LFS.
+const LFS_POINTER: &[u8] = b"version https://git-lfs.github.com/spec/";
 /// Maximum size of the files of the default branch in bytes, which is the usual budget of a namespace.
 const BRANCH_BYTES_MAX: u64 = 256 << 20;
 /// Labels leave room for the default branch and its history. This is their size together in bytes.
@@ -25,32 +26,48 @@ pub(super) struct CommitFiles {
     pub(super) id: String,
     pub(super) entries: Vec<TreeEntry>,
     pub(super) placed: PlacedFiles,
-    /// The paths of symbolic links and submodules.
-    links: Vec<String>,
+    submodules: Vec<String>,
 }
 
 impl CommitFiles {
-    async fn read(clone: &GitClone<'_>, options: &GitOptions, id: &str) -> Result<Self, String> {
+    pub(super) async fn read(
+        clone: &GitClone<'_>,
+        options: &GitOptions,
+        id: &str,
+    ) -> Result<Self, String> {
         let mut entries = clone.tree(id, &options.folder).await?;
         entries.retain(|TreeEntry { path, .. }| {
             !path.split('/').any(|part| part.starts_with('.')) && !options.excluded.matches(path)
         });
-        let links =
-            entries.extract_if(.., |entry| entry.size.is_none()).map(|it| it.path).collect();
+        let submodules = entries
+            .extract_if(.., |entry| entry.kind == EntryKind::Submodule)
+            .map(|it| it.path)
+            .collect();
         let paths: Vec<&str> = entries.iter().map(|entry| entry.path.as_str()).collect();
         let placed = options.placement.place(&paths);
         if let Some(layout) = placed.layout("") {
             AppLayout::parse(&layout.to_json()).map_err(|why| format!("-search-path: {why}"))?;
         }
-        Ok(Self { id: id.to_owned(), entries, placed, links })
+        Ok(Self { id: id.to_owned(), entries, placed, submodules })
     }
 
     /// Returns the ids and sizes of the files that can be copied.
     fn contents(&self) -> impl Iterator<Item = (&str, u64)> {
         let entries = self.placed.apps.values().flat_map(|app| app.files.values());
-        let sizes =
-            entries.filter_map(|at| Some((&*self.entries[*at].id, self.entries[*at].size?)));
-        sizes.filter(|(_, size)| *size <= BATCH_BYTES_MAX as u64)
+        entries.filter_map(|at| match &self.entries[*at] {
+            TreeEntry { id, kind: EntryKind::File(size), .. }
+                if *size <= BATCH_BYTES_MAX as u64 =>
+            {
+                Some((&**id, *size))
+            }
+            _ => None,
+        })
+    }
+
+    /// Returns the paths that can stand for folders whose files are elsewhere.
+    fn hidden_folders(&self) -> impl Iterator<Item = String> {
+        let links = self.entries.iter().filter(|entry| entry.kind == EntryKind::Link);
+        links.map(|entry| &entry.path).chain(&self.submodules).map(|path| format!("{path}/"))
     }
 
     fn bytes(&self) -> u64 {
@@ -75,17 +92,18 @@ pub(super) struct RepositorySnapshot {
 }
 
 impl RepositorySnapshot {
-    /// Reads the next state, and reuses what this one has. `head` is the remote's default branch.
-    /// The labels whose variants are `copied` come first, so that no new branch displaces them.
+    /// Reads the next state, and reuses what this one has.
     pub(super) async fn next(
         &self,
         clone: &GitClone<'_>,
         options: &GitOptions,
-        head: Option<&str>,
-        copied: &BTreeSet<String>,
+        chosen: &ChosenReferences,
     ) -> Result<Self, String> {
-        let references = clone.references().await?;
-        let GitReference { name, id } = default_branch(&references, options, head)?;
+        let mut references = clone.references().await?;
+        let default =
+            references.extract_if(.., |it| it.full_name == chosen.default.full_name).next();
+        let (name, id) =
+            (chosen.default.name(), &default.ok_or("the default branch is no commit")?.id);
         let files = self.commit(clone, options, id).await?;
         if files.placed.apps.is_empty() {
             let place = if options.folder.is_empty() { "to copy" } else { "in the -folder" };
@@ -94,12 +112,12 @@ impl RepositorySnapshot {
         if files.bytes() > BRANCH_BYTES_MAX {
             return Err(format!("{name} has more than {BRANCH_BYTES_MAX} bytes; see -folder"));
         }
-        let link = |path: &String| format!("{path} is not copied: it is a link or a submodule");
+        let submodule = |path: &String| format!("{path} is not copied: it is a submodule");
         let (problems, notes) =
-            (files.placed.problems.clone(), files.links.iter().map(link).collect());
-        let mut next = Self { branch: name.clone(), problems, notes, ..Self::default() };
+            (files.placed.problems.clone(), files.submodules.iter().map(submodule).collect());
+        let mut next = Self { branch: name.to_owned(), problems, notes, ..Self::default() };
         next.commits.insert(String::new(), files);
-        next.add_labels(self, clone, options, &references, copied).await;
+        next.add_labels(self, clone, options, chosen, references).await;
         next.read_contents(self, clone).await?;
         next.assemble(options);
         Ok(next)
@@ -117,37 +135,42 @@ impl RepositorySnapshot {
         }
     }
 
+    /// `fetched` has the labels that the clone has, the newest first.
     async fn add_labels(
         &mut self,
         previous: &Self,
         clone: &GitClone<'_>,
         options: &GitOptions,
-        references: &[GitReference],
-        copied: &BTreeSet<String>,
+        chosen: &ChosenReferences,
+        mut fetched: Vec<GitReference>,
     ) {
-        let wanted = references
-            .iter()
-            .filter(|it| it.name != self.branch && options.labels.matches(&it.name));
-        let mut labels: Vec<_> = wanted.map(|it| (it, label_variant(&it.name))).collect();
-        labels.sort_by_key(|(_, variant)| !variant.as_ref().is_some_and(|it| copied.contains(it)));
-        let beyond = labels.split_off(labels.len().min(LABELS_MAX));
-        if let Some((first, _)) = beyond.first() {
-            let (count, name) = (beyond.len(), &first.name);
-            self.problems.push(format!(
-                "branches and tags beyond the limit of {LABELS_MAX} labels: {count}, such as {name}; see -label"
+        // A label that could not be fetched keeps its copies.
+        let mut unknown: BTreeSet<String> =
+            chosen.labels.iter().filter_map(|it| label_variant(it.name())).collect();
+        for variant in fetched.iter().filter_map(|it| label_variant(it.name())) {
+            unknown.remove(&variant);
+        }
+        if let beyond @ [newest, ..] = &take_beyond_limit(&mut fetched)[..] {
+            let (count, name) = (beyond.len(), newest.name());
+            self.notes.push(format!(
+                "warning: only the newest {LABELS_MAX} branches and tags are labels; left out: {count}, such as {name}; see -label"
             ));
         }
-        let mut unknown: BTreeSet<String> = beyond.into_iter().filter_map(|(_, it)| it).collect();
         let mut room = LabelRoom::default();
-        for (GitReference { name, id }, variant) in labels {
-            let Some(variant) = variant else {
-                self.problems.push(format!("label {name} is not copied: its name is too long"));
+        for label in &fetched {
+            let not_copied = format!("warning: label {} is not copied", label.name());
+            let Some(variant) = label_variant(label.name()) else {
+                self.notes.push(format!("{not_copied}: its name is too long"));
                 continue;
             };
-            match previous.commit(clone, options, id).await.and_then(|files| room.take(files)) {
+            match previous
+                .commit(clone, options, &label.id)
+                .await
+                .and_then(|files| room.take(files))
+            {
                 Ok(files) => _ = self.commits.insert(variant, files),
                 Err(why) => {
-                    self.problems.push(format!("label {name} is not copied: {why}; see -label"));
+                    self.notes.push(format!("{not_copied}: {why}; see -label"));
                     unknown.insert(variant);
                 }
             }
@@ -179,11 +202,7 @@ impl RepositorySnapshot {
         for (variant, commit) in &self.commits {
             for (app, placed) in &commit.placed.apps {
                 files.entry(app).or_default().extend(placed.files.iter().map(|(name, at)| {
-                    let file = self.contents.get(&commit.entries[*at].id).cloned();
-                    (
-                        FileId::new(variant, name),
-                        file.map_or(SourceState::TooLarge, SourceState::Present),
-                    )
+                    (FileId::new(variant, name), self.state_of(&commit.entries[*at]))
                 }));
                 layouts
                     .extend(commit.placed.layout(app).map(|layout| (app, variant.clone(), layout)));
@@ -205,34 +224,37 @@ impl RepositorySnapshot {
             let file = SourceState::Present(Rc::new(SourceFile::new(layout.to_json().into())));
             files.entry(app).or_default().insert(FileId::new(&variant, AppLayout::FILE), file);
         }
-        let apps = files.into_iter().map(|(app, files)| {
-            (app.to_owned(), Rc::new(SourceApp { files, ..self.missing_app() }))
-        });
-        self.apps = apps.collect();
+        let apps = files
+            .into_iter()
+            .map(|(app, files)| (app.to_owned(), SourceApp { files, ..self.missing_app() }));
+        let mut apps: BTreeMap<String, SourceApp> = apps.collect();
+        for (variant, commit) in &self.commits {
+            for folder in commit.hidden_folders() {
+                let (app, beginnings) = options.placement.locate(&folder);
+                let app = apps.entry(app.to_owned()).or_insert_with(|| self.missing_app());
+                app.unknown_folders.extend(beginnings.iter().map(|it| FileId::new(variant, it)));
+            }
+        }
+        self.apps = apps.into_iter().map(|(name, app)| (name, Rc::new(app))).collect();
+    }
+
+    fn state_of(&self, entry: &TreeEntry) -> SourceState {
+        let why = match self.contents.get(&entry.id) {
+            _ if entry.kind == EntryKind::Link => {
+                "is a symbolic link, which is not followed".to_owned()
+            }
+            Some(file) if file.content.starts_with(LFS_POINTER) => {
+                "is stored in Git LFS".to_owned()
+            }
+            Some(file) => return SourceState::Present(Rc::clone(file)),
+            None => format!("has more than {BATCH_BYTES_MAX} bytes"),
+        };
+        SourceState::Unusable(why)
     }
 
     /// Returns the state of an app that the repository does not have.
     pub(super) fn missing_app(&self) -> SourceApp {
         SourceApp { unknown_variants: Rc::clone(&self.unknown_variants), ..SourceApp::empty() }
-    }
-}
-
-/// Chooses `main` or `master` as Config Server does, and else the remote's `head`.
-fn default_branch<'a>(
-    references: &'a [GitReference],
-    options: &GitOptions,
-    head: Option<&str>,
-) -> Result<&'a GitReference, String> {
-    let find = |name: &str| references.iter().find(|reference| reference.name == name);
-    match &options.branch {
-        Some(name) => {
-            find(name).ok_or_else(|| format!("the repository has no branch or tag {name}"))
-        }
-        None => ["main", "master"]
-            .into_iter()
-            .chain(head)
-            .find_map(find)
-            .ok_or_else(|| "the repository has no default branch; see -branch".to_owned()),
     }
 }
 

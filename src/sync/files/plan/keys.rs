@@ -9,7 +9,7 @@ use crate::driver::KEY_PREFIX;
 
 /// A key as the API shows it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
+#[serde(rename_all = "PascalCase")]
 pub(in crate::files) struct KeyRow {
     pub(in crate::files) key: String,
     /// In base64.

@@ -12,7 +12,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use model::appconfig::limits::BATCH_BYTES_MAX;
+use model::appconfig::SHARED_APP;
 use model::row::AppFormatV1;
 use spring::layout::LABEL_PREFIX;
 
@@ -68,23 +68,61 @@ impl FilePlanner {
         let ids: Vec<&FileId> = ids.into_iter().collect();
         let mut plan = AppPlan { problems: source.problems.clone(), ..AppPlan::default() };
         for ids in ids.chunk_by(|one, next| one.variant == next.variant) {
-            let (mut changes, mut faults) = (Vec::new(), Vec::new());
-            for id in ids {
-                match self.plan_file(app, id, source, stored, &mut plan) {
-                    Ok(change) => changes.extend(change),
-                    Err(fault) => faults.push(format!("{fault}; its app is held back")),
-                }
+            let of_variant = self.plan_variant(app, ids, source, stored);
+            plan.changes.extend(of_variant.changes);
+            plan.dropped_drafts.extend(of_variant.dropped_drafts);
+            plan.notes.extend(of_variant.notes);
+            for problem in of_variant.problems {
+                self.add_problem(&mut plan, &ids[0].variant, problem);
             }
-            changes.sort_by_key(|change: &FileChange| change.file.is_none());
-            if faults.is_empty() && !changes.is_empty() {
-                plan.changes.push(changes);
-            }
-            plan.problems.extend(faults);
         }
         plan
     }
 
-    /// Returns an error if the other files of the variant must not be changed either.
+    /// Adds a problem of a variant. Any branch of a repository can have unfinished work, so a problem
+    /// of a label is only a warning.
+    pub(super) fn add_problem(&self, plan: &mut AppPlan, variant: &str, problem: String) {
+        match self.mark.source == SourceKind::Git && variant.starts_with(LABEL_PREFIX) {
+            true => plan.notes.push(format!("warning: {problem}")),
+            false => plan.problems.push(problem),
+        }
+    }
+
+    /// The files of an app belong together, so a faulty one holds back all. But the shared app has the
+    /// files of unrelated applications.
+    fn plan_variant(
+        &self,
+        app: &str,
+        ids: &[&FileId],
+        source: &SourceApp,
+        stored: &StoredApp,
+    ) -> AppPlan {
+        let mut plan = AppPlan::default();
+        let (mut changes, mut faulty) = (Vec::new(), BTreeSet::new());
+        let consequence =
+            if app == SHARED_APP { "it is held back" } else { "its app is held back" };
+        for id in ids {
+            match self.plan_file(app, id, source, stored, &mut plan) {
+                Ok(change) => changes.extend(change),
+                Err(fault) => {
+                    plan.problems.push(format!("{fault}; {consequence}"));
+                    faulty.insert(stem(&id.name));
+                }
+            }
+        }
+        if app != SHARED_APP && !faulty.is_empty() {
+            changes.clear();
+        }
+        // A faulty file may be the new name of one that is gone, as `pay.yaml` is of `pay.yml`.
+        changes.retain(|it| it.file.is_some() || !faulty.contains(stem(&it.id.name)));
+        changes.sort_by_key(|change| change.file.is_none());
+        if !changes.is_empty() {
+            plan.changes.push(changes);
+        }
+        plan
+    }
+
+    /// Returns an error if the file is faulty.
     fn plan_file(
         &self,
         app: &str,
@@ -102,9 +140,7 @@ impl FilePlanner {
         let file = match state {
             Some(SourceState::Present(file)) => Some(file),
             Some(SourceState::Removed) => None,
-            Some(SourceState::TooLarge) => {
-                return Err(format!("{title} has more than {BATCH_BYTES_MAX} bytes"));
-            }
+            Some(SourceState::Unusable(why)) => return Err(format!("{title} {why}")),
             None => {
                 if stored.hash.is_some() && self.owns(stored) {
                     plan.problems.push(kept(&title));
@@ -206,6 +242,12 @@ impl FilePlanner {
             Standing::Current
         }
     }
+}
+
+/// Returns the name of a file without its folders and its extension.
+fn stem(name: &str) -> &str {
+    let name = name.rsplit('/').next().unwrap_or(name);
+    name.rsplit_once('.').map_or(name, |(stem, _)| stem)
 }
 
 /// Returns the line about a copy whose original is missing without a sign that it was deleted.

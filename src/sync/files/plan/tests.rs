@@ -68,7 +68,14 @@ fn apply(app: &mut StoredApp, plan: &AppPlan, mark: &SyncMark, index: u64) {
         let (hash, file) = (change.file.as_ref().map(|it| it.hash.clone()), file(app, &change.id));
         if needs_approvals {
             let (base, is_secret) = (change.release, change.is_secret);
-            file.draft = Some(StoredDraft { revision: index, is_own: true, base, hash, is_secret });
+            file.draft = Some(StoredDraft {
+                revision: index,
+                is_own: true,
+                base,
+                hash,
+                is_secret,
+                ..StoredDraft::default()
+            });
         } else {
             release(file, hash, Some(mark), index);
         }
@@ -140,7 +147,8 @@ proptest! {
             prop_assert!(again.changes.is_empty() && again.dropped_drafts.is_empty(), "not at rest");
             for id in git.keys().chain(written.keys()).filter(|_| is_source_known) {
                 let is_held = git.iter().any(|(it, content)| it.variant == id.variant && *content == MALFORMED);
-                let is_named = again.problems.iter().chain(&again.notes).any(|line| line.starts_with(&id.title("app")));
+                let is_named = again.problems.iter().chain(&again.notes)
+                    .any(|line| line.trim_start_matches("warning: ").starts_with(&id.title("app")));
                 let is_equal = file(&mut app, id).hash == wanted(id);
                 prop_assert!(is_equal || is_named || is_held, "{id:?} differs silently");
             }
@@ -154,8 +162,9 @@ proptest! {
         let plan = planner("own", SourceKind::Git).plan("app", &source_app(&git), &StoredApp::default());
         let changed: Vec<&FileId> = plan.changes.iter().flatten().map(|change| &change.id).collect();
         prop_assert_eq!(changed, git.keys().filter(|id| id.variant != bad.variant).collect::<Vec<_>>());
-        let place = format!("app/{}:1:", bad.name);
-        prop_assert!(plan.problems.len() == 1 && plan.problems[0].starts_with(&place));
+        let (lines, level) = if bad.variant.is_empty() { (plan.problems, "") } else { (plan.notes, "warning: ") };
+        let place = format!("{level}app/{}:1:", bad.name);
+        prop_assert!(lines.len() == 1 && lines[0].starts_with(&place));
     }
 
     /// Each cluster copies from the one before it. `None` runs that sync, and a value is a user's write.

@@ -63,7 +63,7 @@ impl EtcdClient {
         };
         let client = builder.build().map_err(|error| format!("cannot make a client: {error}"))?;
         let mut etcd = Self { client, base: address.base.clone(), token: None };
-        if let Some((name, password)) = address.login.clone() {
+        if let Some((name, password)) = address.user_and_password() {
             let login = AuthenticateRequest { name, password };
             match etcd.call::<AuthenticateResponse>("Auth/Authenticate", &login).await {
                 Ok(response) => etcd.token = Some(response.token),

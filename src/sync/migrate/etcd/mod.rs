@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cli::CommandResult;
 use cli::batch::batches;
+use cli::client::ApiError;
 use cli::console::flags::ParsedArgs;
 use cli::console::out;
 use cli::console::progress::Progress;
@@ -18,7 +19,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use self::client::EtcdClient;
-use super::cluster::{ClusterClient, RequestError};
+use super::cluster::ClusterClient;
 use super::inventory::SkippedItem;
 use super::plan::{DifferenceKind, keys};
 use super::source::{MigrationMode, MigrationSource};
@@ -29,7 +30,11 @@ const NAME: &str = "etcd";
 /// Most bytes of keys and values in a request, unless it has only one key.
 const BATCH_BYTES: usize = 512 << 10;
 
-pub(super) const SOURCE: MigrationSource = MigrationSource { scheme: NAME, port: 2379, run };
+pub(super) const SOURCE: MigrationSource = MigrationSource {
+    scheme: NAME,
+    port: 2379,
+    run: |given, address, mode| Box::pin(run(given, address, mode)),
+};
 
 /// A key that Muster has.
 #[derive(Deserialize)]
@@ -43,19 +48,19 @@ struct TargetKey {
     session: Option<String>,
 }
 
-fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> CommandResult {
+async fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> CommandResult {
     if mode == MigrationMode::Follow {
         return Err("-follow does not work with etcd://; run the command again instead".into());
     }
-    let muster = ClusterClient::target(given)?;
+    let muster = ClusterClient::target(given).await?;
     let prefix = given.get("from-prefix").unwrap_or_default();
     let reading = async {
         let etcd = EtcdClient::connect(given, address).await?;
         Ok::<_, String>((etcd.keys(prefix).await?, etcd.token.is_some()))
     };
     let ((revision, mut source), has_users) =
-        muster.run(reading).map_err(|error| about_source(NAME, &error))?;
-    let mut target = read_muster(&muster, prefix)?;
+        reading.await.map_err(|error| about_source(NAME, &error))?;
+    let mut target = read_muster(&muster, prefix).await?;
     // Each copy gets a new `mod_revision`, so the order of the writes matters.
     source.sort_by_key(|key| key.mod_revision);
     let changes = source.iter().filter_map(|key| {
@@ -94,18 +99,18 @@ fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> Comm
         }
     }
     if !dry_run {
-        write(&muster, revision, &writes)?;
+        write(&muster, revision, &writes).await?;
     }
     copy::summary_for(NAME, "Keys", source.len(), writes.len(), dry_run);
     copy::verdict(copy::report(&omissions))
 }
 
-fn read_muster(
+async fn read_muster(
     muster: &ClusterClient,
     prefix: &str,
-) -> Result<BTreeMap<Vec<u8>, TargetKey>, RequestError> {
+) -> Result<BTreeMap<Vec<u8>, TargetKey>, ApiError> {
     let query = [("recurse", ""), ("exact-keys", "")];
-    let listed: Option<Vec<TargetKey>> = muster.find("/v1/kv/", &query)?;
+    let listed: Option<Vec<TargetKey>> = muster.find("/v1/kv/", &query).await?;
     let named = listed.into_iter().flatten().map(|copy| {
         let exact = copy.key_base64.as_ref().and_then(|text| STANDARD.decode(text).ok());
         (exact.unwrap_or_else(|| copy.key.clone().into_bytes()), copy)
@@ -124,7 +129,7 @@ fn difference(source: &KeyValue, copy: Option<&TargetKey>) -> Option<DifferenceK
 }
 
 /// Writes keys in their order. Even without any, Muster must learn etcd's revision.
-fn write(muster: &ClusterClient, revision: i64, keys: &[&KeyValue]) -> Result<(), RequestError> {
+async fn write(muster: &ClusterClient, revision: i64, keys: &[&KeyValue]) -> Result<(), ApiError> {
     let progress = Progress::count("Copying keys", keys.len() as u64);
     let mut all =
         batches(keys, KeyImport::KEYS_MAX, BATCH_BYTES, |it| (1, it.key.len() + it.value.len()));
@@ -141,7 +146,7 @@ fn write(muster: &ClusterClient, revision: i64, keys: &[&KeyValue]) -> Result<()
             })
         });
         let body = json!({"Revision": revision, "Keys": entries.collect::<Vec<_>>()});
-        muster.write(Method::PUT, "/v1/operator/keys", &body)?;
+        muster.write(Method::PUT, "/v1/operator/keys", &body).await?;
         progress.add(batch.len() as u64);
     }
     Ok(())

@@ -1,21 +1,20 @@
-//! Reads namespaces, files and instances through version 1 of Nacos's HTTP API.
+//! Reads namespaces, files and instances from a Nacos server.
 
 use std::collections::BTreeMap;
 
-use cli::client::AgentResponse;
 use cli::console::flags::ParsedArgs;
 use model::Name;
 use model::instance::names::grouped_name;
 use model::row::{AppFileIdV1, ServiceSettingsV1};
-use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::persistent::{PersistentService, PersistentServices};
 use crate::address::SourceAddress;
 use crate::fields::{list, text};
 use crate::migrate::inventory::SkippedItem;
-pub(super) use crate::services::nacos::api::NAME;
-use crate::services::nacos::api::{NacosApi, PAGE_SERVICES, ServiceQuery, accepted};
+use crate::services::nacos::api::{ApiVersion, NacosApi, ServiceQuery, or_public};
+pub(super) use crate::services::nacos::http::NAME;
+use crate::services::nacos::http::{NacosHttp, PageLayout, V3_PAGE, array};
 use crate::services::nacos::observation;
 use crate::services::record::ObservedInstances;
 
@@ -31,24 +30,28 @@ pub(super) struct SourceNamespace {
     pub(super) description: String,
 }
 
-/// A blocking client of one Nacos server.
+/// A client of one Nacos server.
 pub(super) struct NacosClient {
     api: NacosApi,
 }
 
 impl NacosClient {
-    pub(super) fn new(given: &ParsedArgs, address: &SourceAddress) -> Result<Self, String> {
-        Ok(Self { api: NacosApi::new(given, address)? })
+    pub(super) async fn new(given: &ParsedArgs, address: &SourceAddress) -> Result<Self, String> {
+        Ok(Self { api: NacosApi::new(NacosHttp::new(given, address).await?) })
     }
 
     /// Returns the URL below which the API is.
     pub(super) fn url(&self) -> &str {
-        &self.api.url
+        &self.api.http.url
     }
 
-    pub(super) fn namespaces(&self) -> Result<Vec<SourceNamespace>, String> {
-        let answer = self.api.run(self.api.json("/v1/console/namespaces", &[], "data"))?;
-        let namespaces = list(&answer, "data").iter().map(|row| SourceNamespace {
+    pub(super) async fn namespaces(&self) -> Result<Vec<SourceNamespace>, String> {
+        let path = match self.api.version().await? {
+            ApiVersion::V1 => "/v1/console/namespaces",
+            ApiVersion::V3 => "/v3/admin/core/namespace/list",
+        };
+        let answer = self.api.http.json(path, &[]).await?;
+        let namespaces = array(path, &answer, "/data")?.iter().map(|row| SourceNamespace {
             id: text(row, "namespace").to_owned(),
             title: text(row, "namespaceShowName").to_owned(),
             description: text(row, "namespaceDesc").to_owned(),
@@ -56,41 +59,58 @@ impl NacosClient {
         Ok(namespaces.collect())
     }
 
-    /// Returns the files of a namespace with their contents, by group and name.
-    pub(super) fn files(&self, id: &str) -> Result<Vec<Value>, String> {
-        let query = [
-            ("search", "blur"),
-            ("dataId", ""),
-            ("group", ""),
-            ("tenant", id),
-            ("pageSize", PAGE_FILES),
-        ];
-        let names = ["tenant", "group", "dataId"];
-        let mut files = self.api.run(self.api.all_pages(
-            "/v1/cs/configs",
-            &query,
-            "pageItems",
-            "totalCount",
-            &names,
-        ))?;
+    /// Returns the files of a namespace, by `group` and `dataId`. An entry changes with its content.
+    pub(super) async fn files(&self, id: &str) -> Result<Vec<Value>, String> {
+        let search = [("search", "blur"), ("dataId", ""), ("pageSize", PAGE_FILES)];
+        let (http, version) = (&self.api.http, self.api.version().await?);
+        let mut files = match version {
+            ApiVersion::V1 => {
+                let query = [&search[..], &[("group", ""), ("tenant", id)]].concat();
+                let layout = PageLayout { items: "/pageItems", count: "/totalCount" };
+                http.all_pages("/v1/cs/configs", &query, &layout, &["tenant", "group", "dataId"])
+                    .await?
+            }
+            ApiVersion::V3 => {
+                let query =
+                    [&search[..], &[("groupName", ""), ("namespaceId", or_public(id))]].concat();
+                let names = ["namespaceId", "groupName", "dataId"];
+                let files =
+                    http.all_pages("/v3/admin/cs/config/list", &query, &V3_PAGE, &names).await?;
+                let entry = |file: &Value| {
+                    json!({"tenant": file["namespaceId"], "group": file["groupName"], "dataId": file["dataId"],
+                        "md5": file["md5"], "type": file["type"], "modifyTime": file["modifyTime"]})
+                };
+                files.iter().map(entry).collect()
+            }
+        };
         // In this search, an underscore in the id matches any character.
         let wanted = ::nacos::namespace_name(id);
         let is_own = |tenant: &str| ::nacos::namespace_name(tenant) == wanted;
         files.retain(|file| file["tenant"].as_str().is_none_or(is_own));
-        for file in files.iter_mut().filter(|file| !file["content"].is_string()) {
-            let query =
-                [("dataId", text(file, "dataId")), ("group", text(file, "group")), ("tenant", id)];
-            let body = accepted("/v1/cs/configs", self.send("/v1/cs/configs", &query)?)?.body;
-            file["content"] = String::from_utf8_lossy(&body).into();
+        let lacks_content =
+            |file: &&mut Value| !file["content"].is_string() && !file["md5"].is_string();
+        for file in files.iter_mut().filter(lacks_content) {
+            let name = AppFileIdV1::new(text(file, "group"), text(file, "dataId"));
+            file["content"] = self.file(id, &name).await?.unwrap_or_default()["content"].take();
         }
         Ok(files)
     }
 
     /// Returns a file with its description and tags, which lists lack; `None` if it is gone.
-    pub(super) fn file(&self, id: &str, file: &AppFileIdV1) -> Result<Option<Value>, String> {
-        let query =
-            [("show", "all"), ("dataId", &*file.name), ("group", &*file.app), ("tenant", id)];
-        match self.find("/v1/cs/configs", &query)? {
+    pub(super) async fn file(&self, id: &str, file: &AppFileIdV1) -> Result<Option<Value>, String> {
+        let (http, name, group) = (&self.api.http, &*file.name, &*file.app);
+        let found = match self.api.version().await? {
+            ApiVersion::V1 => {
+                let query = [("show", "all"), ("dataId", name), ("group", group), ("tenant", id)];
+                http.find("/v1/cs/configs", &query).await?
+            }
+            ApiVersion::V3 => {
+                let query =
+                    [("dataId", name), ("groupName", group), ("namespaceId", or_public(id))];
+                http.find("/v3/admin/cs/config", &query).await?.map(|answer| answer["data"].clone())
+            }
+        };
+        match found {
             Some(found) if !found["content"].is_string() => {
                 Err(format!("{NAME}: the answer for {file} has no content"))
             }
@@ -99,19 +119,18 @@ impl NacosClient {
     }
 
     /// Returns the ephemeral instances that the clients of a namespace get, and all persistent ones.
-    pub(super) fn instances(
+    pub(super) async fn instances(
         &self,
         id: &str,
     ) -> Result<(BTreeMap<Name, ObservedInstances>, PersistentServices), String> {
         let (mut listing, mut services) = (BTreeMap::new(), PersistentServices::new());
-        for row in self.api.run(self.api.services(id))? {
+        for row in self.api.services(id).await? {
             let service = ServiceQuery::of(id, &row);
-            let answer = self.api.run(self.api.hosts(&service))??;
-            let (mut hosts, mut persistent) =
-                (list(&answer, "hosts").to_vec(), PersistentService::default());
+            let mut hosts = self.api.hosts(&service).await??;
+            let mut persistent = PersistentService::default();
             // Clients do not get disabled instances.
             if hosts.iter().any(is_persistent) || row["ipCount"] != hosts.len() {
-                persistent = self.persistent(&service.pairs(), service.group, service.name)?;
+                persistent = self.persistent(&service).await?;
             }
             hosts.retain(|host| !is_persistent(host));
             services.insert(service.catalog_name(), persistent);
@@ -121,23 +140,12 @@ impl NacosClient {
     }
 
     /// Reads the persistent instances and the settings of the service that `query` names.
-    fn persistent(
-        &self,
-        query: &[(&str, &str)],
-        group: &str,
-        name: &str,
-    ) -> Result<PersistentService, String> {
-        // Only the console's route has the ports of checks, but not every server offers it.
-        let details = match self.find("/v1/ns/catalog/service", query)? {
-            Some(details) if details["clusters"].is_array() => details,
-            _ => self.api.run(self.api.json("/v1/ns/service", query, "clusters"))?,
-        };
+    async fn persistent(&self, query: &ServiceQuery<'_>) -> Result<PersistentService, String> {
+        let ServiceQuery { group, name, .. } = *query;
+        let details = self.api.details(query).await?;
         let mut service = PersistentService::default();
         for cluster in list(&details, "clusters") {
-            let own = [("clusterName", text(cluster, "name")), ("pageSize", PAGE_SERVICES)];
-            let (path, query) = ("/v1/ns/catalog/instances", [query, &own].concat());
-            let hosts =
-                self.api.run(self.api.all_pages(path, &query, "list", "count", &["ip", "port"]))?;
+            let hosts = self.api.cluster_hosts(query, text(cluster, "name")).await?;
             if checker(cluster).is_none() {
                 let what = format!("a health checker of {group}@@{name}");
                 let why = "Muster does not have its type, so its instances are not checked";
@@ -155,20 +163,6 @@ impl NacosClient {
         }
         service.settings = service.instances.first().map(|_| settings(&details, group, name));
         Ok(service)
-    }
-
-    /// Reads an object. Nacos reports a missing one with the status 404, or with an empty body.
-    fn find(&self, path: &str, query: &[(&str, &str)]) -> Result<Option<Value>, String> {
-        let response = self.send(path, query)?;
-        if response.status == StatusCode::NOT_FOUND {
-            return Ok(None);
-        }
-        let body = accepted(path, response)?.body;
-        Ok((!body.is_empty()).then(|| serde_json::from_slice(&body).unwrap_or_default()))
-    }
-
-    fn send(&self, path: &str, query: &[(&str, &str)]) -> Result<AgentResponse, String> {
-        self.api.run(self.api.send(Method::GET, path, query, &[]))
     }
 }
 

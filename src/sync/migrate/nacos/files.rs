@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use cli::client::path;
+use cli::client::{ApiError, path};
 use model::appconfig::has_cipher_prefix;
 use model::appconfig::limits::TEXT_BYTES_MAX;
 use model::row::{AppFileIdV1, AppFormatV1};
@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use super::client::NacosClient;
 use super::target::{CopyReport, CopyTarget};
 use crate::fields::text;
-use crate::migrate::cluster::RequestError;
 use crate::migrate::inventory::SkippedItem;
 use crate::migrate::plan::DifferenceKind;
 use crate::migrate::source::MigrationMode;
@@ -30,13 +29,13 @@ pub(super) struct FileCopier {
 
 impl FileCopier {
     /// Compares the files that have changed since the last call, and writes them if the mode says so.
-    pub(super) fn run(
+    pub(super) async fn run(
         &mut self,
         nacos: &NacosClient,
         target: &CopyTarget,
         report: &mut CopyReport,
     ) -> Result<(), String> {
-        for listed in nacos.files(&target.source_id)? {
+        for listed in nacos.files(&target.source_id).await? {
             report.total += 1;
             let id = AppFileIdV1::new(text(&listed, "group"), text(&listed, "dataId"));
             let mut hasher = DefaultHasher::new();
@@ -45,14 +44,15 @@ impl FileCopier {
                 continue;
             }
             let what = format!("file {id} in {}", target.namespace);
-            let mut problem = id.validate().err();
-            if !text(&listed, "encryptedDataKey").is_empty() {
-                problem = Some("it is encrypted; publish it again with its client".to_owned());
-            }
-            if let Some(why) = problem {
+            if let Err(why) = id.validate() {
                 report.omissions.push(SkippedItem::error(what, why));
-            } else if let Some(file) = nacos.file(&target.source_id, &id)? {
-                let result = copy(target, &id, &file, &what, report);
+            } else if let Some(file) = nacos.file(&target.source_id, &id).await? {
+                if [&listed, &file].iter().any(|it| !text(it, "encryptedDataKey").is_empty()) {
+                    let why = "it is encrypted; publish it again with its client";
+                    report.omissions.push(SkippedItem::error(what, why));
+                    continue;
+                }
+                let result = copy(target, &id, &file, &what, report).await;
                 if report.accept(what, result)? {
                     self.settled.insert(id, hasher.finish());
                 }
@@ -62,19 +62,19 @@ impl FileCopier {
     }
 }
 
-fn copy(
+async fn copy(
     target: &CopyTarget,
     id: &AppFileIdV1,
     file: &Value,
     what: &str,
     report: &mut CopyReport,
-) -> Result<(), RequestError> {
+) -> Result<(), ApiError> {
     let mut entry = batch_entry(id, file);
     let history = path("/v1/appconfig/history", &id.path());
-    let releases: Vec<Value> = target.find(&history)?.unwrap_or_default();
+    let releases: Vec<Value> = target.find(&history).await?.unwrap_or_default();
     let current = releases.iter().find(|release| release["Kind"] != "grey");
     let difference = match current.filter(|current| current["Kind"] != "delete") {
-        Some(current) => compare(target, id, &entry, current)?,
+        Some(current) => compare(target, id, &entry, current).await?,
         None => Some(DifferenceKind::OnlyInSource),
     };
     let Some(difference) = difference else { return Ok(()) };
@@ -92,22 +92,22 @@ fn copy(
         // Only the servers know their limits, and whether they can encrypt a file.
         query.extend((target.mode == MigrationMode::DryRun).then_some(("dry-run", "")));
         let body = json!({"Files": [entry]}).to_string().into_bytes();
-        target.cluster.write_bytes(Method::PUT, "/v1/appconfig/batch", &query, body)?;
+        target.cluster.write_bytes(Method::PUT, "/v1/appconfig/batch", &query, body).await?;
     }
     report.add(target.mode, what, &difference);
     Ok(())
 }
 
 /// Compares the entry of a batch with the file in Muster, whose release is `current`.
-fn compare(
+async fn compare(
     target: &CopyTarget,
     id: &AppFileIdV1,
     entry: &Value,
     current: &Value,
-) -> Result<Option<DifferenceKind>, RequestError> {
+) -> Result<Option<DifferenceKind>, ApiError> {
     let location = path("/v1/appconfig/file", &id.path());
-    let content = target.cluster.find_bytes(&location)?;
-    let stored: Value = target.cluster.get(&location, &[("meta", "")])?;
+    let content = target.cluster.find_bytes(&location, &[]).await?;
+    let stored: Value = target.cluster.get(&location, &[("meta", "")]).await?;
     let lacks =
         |stored: &Value, field: &str| entry[field].is_string() && entry[field] != stored[field];
     let fields = [

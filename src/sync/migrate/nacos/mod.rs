@@ -14,12 +14,10 @@ mod follower;
 mod persistent;
 mod target;
 
-use std::sync::mpsc;
-use std::thread;
-
 use cli::console::flags::ParsedArgs;
 use cli::console::out;
 use cli::{CommandResult, Failure};
+use futures_util::future::try_join_all;
 use model::{DEFAULT_NAMESPACE, Name};
 
 use self::client::{NAME, NacosClient, SourceNamespace};
@@ -27,35 +25,40 @@ use self::files::FileCopier;
 use self::follower::NamespaceFollower;
 use self::persistent::InstanceCopier;
 use self::target::{CopyReport, CopyTarget};
+use super::cluster::ClusterClient;
 use super::inventory::SkippedItem;
 use super::source::{MigrationMode, MigrationSource};
 use super::{compare, copy};
 use crate::address::SourceAddress;
 use crate::services::nacos::{PORT, SCHEME};
 
-pub(super) const SOURCE: MigrationSource = MigrationSource { scheme: SCHEME.name, port: PORT, run };
+pub(super) const SOURCE: MigrationSource = MigrationSource {
+    scheme: SCHEME.name,
+    port: PORT,
+    run: |given, address, mode| Box::pin(run(given, address, mode)),
+};
 
 /// A namespace of Nacos, and the namespace of Muster that gets its data.
 type NamespacePair = (SourceNamespace, Name);
 
-fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> CommandResult {
-    let nacos = NacosClient::new(given, address)?;
+async fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> CommandResult {
+    let nacos = NacosClient::new(given, address).await?;
+    let muster = ClusterClient::target(&given.with("namespace", DEFAULT_NAMESPACE)).await?;
     let [mut of_files, mut of_instances] = <[CopyReport; 2]>::default();
     let mut followers = Vec::new();
-    for (source, name) in namespaces(given, &nacos)? {
-        let target = CopyTarget::open(given, mode, &source, &name)?;
+    for (source, name) in namespaces(given, &nacos).await? {
+        let target = CopyTarget::open(&muster, mode, &source, &name).await?;
         let (mut files, mut instances) = (FileCopier::default(), InstanceCopier::new(nacos.url()));
-        files.run(&nacos, &target, &mut of_files)?;
-        match nacos.instances(&source.id) {
-            Ok((_, persistent)) => instances.run(persistent, &target, &mut of_instances)?,
+        files.run(&nacos, &target, &mut of_files).await?;
+        match nacos.instances(&source.id).await {
+            Ok((_, persistent)) => instances.run(persistent, &target, &mut of_instances).await?,
             Err(why) => {
                 let what = format!("the persistent instances in {name}");
                 of_instances.omissions.push(SkippedItem::error(what, why));
             }
         }
         if mode == MigrationMode::Follow {
-            let nacos = NacosClient::new(given, address)?;
-            followers.push(NamespaceFollower::new(nacos, target, files, instances));
+            followers.push(NamespaceFollower::new(&nacos, target, files, instances));
         }
     }
     let mut lines = [&of_files.lines[..], &of_instances.lines[..]].concat();
@@ -75,14 +78,20 @@ fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> Comm
     omissions
         .push(SkippedItem::note(what, "only current files and persistent instances are copied"));
     let errors = copy::report(&omissions);
-    if mode == MigrationMode::Follow { follow(given, followers) } else { copy::verdict(errors) }
+    if mode != MigrationMode::Follow {
+        return copy::verdict(errors);
+    }
+    try_join_all(followers.into_iter().map(NamespaceFollower::run)).await.map(drop)
 }
 
 /// Returns all namespaces, or the one that the flags select.
-fn namespaces(given: &ParsedArgs, nacos: &NacosClient) -> Result<Vec<NamespacePair>, Failure> {
+async fn namespaces(
+    given: &ParsedArgs,
+    nacos: &NacosClient,
+) -> Result<Vec<NamespacePair>, Failure> {
     let (id, target) = (given.get("from-nacos-namespace"), given.get("namespace"));
     let sources = match (id, target) {
-        (None, None) => nacos.namespaces()?,
+        (None, None) => nacos.namespaces().await?,
         _ => vec![SourceNamespace { id: id.unwrap_or_default().to_owned(), ..Default::default() }],
     };
     let mut pairs: Vec<NamespacePair> = Vec::new();
@@ -104,17 +113,4 @@ fn namespaces(given: &ParsedArgs, nacos: &NacosClient) -> Result<Vec<NamespacePa
         pairs.push((source, name));
     }
     Ok(pairs)
-}
-
-/// Follows each namespace on a thread of its own, until a signal or until one of them cannot begin.
-fn follow(given: &ParsedArgs, followers: Vec<NamespaceFollower>) -> CommandResult {
-    let (report, results) = mpsc::sync_channel(1);
-    for follower in followers {
-        let (given, report) = (given.clone(), report.clone());
-        let thread = thread::Builder::new().name("instances".to_owned());
-        let started = thread.spawn(move || drop(report.send(follower.run(&given))));
-        started.map_err(|error| format!("cannot start a thread: {error}"))?;
-    }
-    drop(report);
-    results.recv().unwrap_or(Ok(()))
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cli::client::path;
+use cli::client::{ApiError, path};
 use model::Name;
 use model::instance::{
     CatalogInstance, InstanceChangeV1, InstanceRegistrationV1, InstanceReply, NewInstanceV1,
@@ -15,7 +15,6 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::target::{CopyReport, CopyTarget};
-use crate::migrate::cluster::RequestError;
 use crate::migrate::inventory::SkippedItem;
 use crate::migrate::plan::DifferenceKind;
 use crate::migrate::source::MigrationMode;
@@ -50,7 +49,7 @@ impl InstanceCopier {
 
     /// Compares the services that have changed since the last call, and writes if the mode says so.
     /// A service that Nacos does not list keeps its copies, because Nacos may have lost its data.
-    pub(super) fn run(
+    pub(super) async fn run(
         &mut self,
         services: PersistentServices,
         target: &CopyTarget,
@@ -61,7 +60,7 @@ impl InstanceCopier {
             report.omissions.extend_from_slice(&service.omissions);
             if self.settled.get(&name) != Some(&service) {
                 let what = format!("the persistent instances of {name} in {}", target.namespace);
-                let result = self.copy(&name, &service, target, report);
+                let result = self.copy(&name, &service, target, report).await;
                 if report.accept(what, result)? {
                     self.settled.insert(name, service);
                 }
@@ -70,17 +69,17 @@ impl InstanceCopier {
         Ok(())
     }
 
-    fn copy(
+    async fn copy(
         &self,
         name: &Name,
         service: &PersistentService,
         target: &CopyTarget,
         report: &mut CopyReport,
-    ) -> Result<(), RequestError> {
-        let present: InstanceReply = target.find(&path(ROUTE, name))?.unwrap_or_default();
+    ) -> Result<(), ApiError> {
+        let present: InstanceReply = target.find(&path(ROUTE, name)).await?.unwrap_or_default();
         let (before, namespace) = (self.settled.get(name), &target.namespace);
-        let send = |change: InstanceChangeV1| match target.writes() {
-            true => target.cluster.write(Method::PUT, ROUTE, &json!(change)),
+        let send = async |change: InstanceChangeV1| match target.writes() {
+            true => target.cluster.write(Method::PUT, ROUTE, &json!(change)).await,
             false => Ok(()),
         };
         let what = |address: &str, port: u16| {
@@ -95,7 +94,7 @@ impl InstanceCopier {
                         || copied.is_some_and(|it| same(stored, it)))
             };
             if present.settings.as_deref().is_none_or(is_outdated) {
-                send(InstanceChangeV1::PutSettings(wanted.clone()))?;
+                send(InstanceChangeV1::PutSettings(wanted.clone())).await?;
                 if present.settings.is_some() {
                     let difference = DifferenceKind::Fields(vec!["settings".to_owned()]);
                     report.add(target.mode, &format!("service {name} in {namespace}"), &difference);
@@ -117,7 +116,7 @@ impl InstanceCopier {
             copy.tags.push(Name::clone(&self.mark));
             let (service, instances) = (Name::clone(name), vec![copy]);
             let registration = InstanceRegistrationV1 { service, lease: None, instances };
-            send(InstanceChangeV1::Register(registration))?;
+            send(InstanceChangeV1::Register(registration)).await?;
             report.add(target.mode, &what(&wanted.address, wanted.port), &difference);
         }
         // The reply also has the services whose names differ only in case.
@@ -125,7 +124,7 @@ impl InstanceCopier {
             if let (Some(details), MigrationMode::Follow | MigrationMode::Compare) =
                 (&gone.details, target.mode)
             {
-                send(InstanceChangeV1::Deregister(details.key.clone()))?;
+                send(InstanceChangeV1::Deregister(details.key.clone())).await?;
                 report.add(
                     target.mode,
                     &what(gone.address(), gone.port()),

@@ -1,7 +1,6 @@
 //! The namespace that gets the copies, and the report about them.
 
-use cli::client::path;
-use cli::console::flags::ParsedArgs;
+use cli::client::{ApiError, path};
 use cli::console::out;
 use cli::{CommandResult, Failure};
 use model::{DEFAULT_NAMESPACE, Name};
@@ -10,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::client::{NAME, SourceNamespace};
-use crate::migrate::cluster::{ClusterClient, RequestError};
+use crate::migrate::cluster::ClusterClient;
 use crate::migrate::inventory::SkippedItem;
 use crate::migrate::plan::DifferenceKind;
 use crate::migrate::source::MigrationMode;
@@ -28,24 +27,24 @@ pub(super) struct CopyTarget {
 }
 
 impl CopyTarget {
-    /// Connects to Muster, and creates the namespace if the mode writes.
-    pub(super) fn open(
-        given: &ParsedArgs,
+    /// Creates the namespace if the mode writes.
+    pub(super) async fn open(
+        muster: &ClusterClient,
         mode: MigrationMode,
         source: &SourceNamespace,
         name: &Name,
     ) -> Result<Self, Failure> {
-        let cluster = ClusterClient::target(&given.with("namespace", DEFAULT_NAMESPACE))?;
+        let cluster = muster.in_namespace(DEFAULT_NAMESPACE);
         let exists = &**name == DEFAULT_NAMESPACE
-            || cluster.find::<Value>(&path("/v1/namespace", name), &[])?.is_some();
+            || cluster.find::<Value>(&path("/v1/namespace", name), &[]).await?.is_some();
         let (source_id, namespace) = (source.id.clone(), Name::clone(name));
         let mut target = Self { mode, source_id, namespace, cluster, exists };
         if !exists && target.writes() {
-            create_namespace(&target.cluster, source, name)?;
+            create_namespace(&target.cluster, source, name).await?;
             target.exists = true;
         }
         if target.exists {
-            target.cluster = ClusterClient::target(&given.with("namespace", name))?;
+            target.cluster = muster.in_namespace(name);
         }
         Ok(target)
     }
@@ -55,18 +54,25 @@ impl CopyTarget {
     }
 
     /// Reads an object. Returns `None` if it or the namespace is missing.
-    pub(super) fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, RequestError> {
-        if self.exists { self.cluster.find(path, &[]) } else { Ok(None) }
+    pub(super) async fn find<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<Option<T>, ApiError> {
+        if self.exists { self.cluster.find(path, &[]).await } else { Ok(None) }
     }
 }
 
-fn create_namespace(muster: &ClusterClient, source: &SourceNamespace, name: &str) -> CommandResult {
+async fn create_namespace(
+    muster: &ClusterClient,
+    source: &SourceNamespace,
+    name: &str,
+) -> CommandResult {
     let settings = ::nacos::namespace_settings(&source.id, &source.title, &source.description);
     let settings = settings.unwrap_or_default();
     let meta = settings.meta.iter().map(|(key, value)| (key.to_string(), Value::from(&**value)));
     let body = json!({"Name": name, "Description": &*settings.description,
         "Meta": meta.collect::<Map<_, _>>()});
-    muster.write(Method::PUT, "/v1/namespace", &body)?;
+    muster.write(Method::PUT, "/v1/namespace", &body).await?;
     out::line(format!("Created the namespace {name}"));
     Ok(())
 }
@@ -95,7 +101,7 @@ impl CopyReport {
     pub(super) fn accept(
         &mut self,
         what: String,
-        result: Result<(), RequestError>,
+        result: Result<(), ApiError>,
     ) -> Result<bool, String> {
         let Some(why) = write::refusal(result).map_err(|error| error.to_string())? else {
             return Ok(true);

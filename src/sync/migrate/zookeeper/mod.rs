@@ -5,7 +5,7 @@ mod client;
 use std::collections::BTreeMap;
 
 use cli::CommandResult;
-use cli::client::https;
+use cli::client::{ApiError, https};
 use cli::console::flags::ParsedArgs;
 use cli::console::out;
 use cli::console::progress::Progress;
@@ -16,7 +16,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use self::client::{SourceTree, ZooKeeperClient};
-use super::cluster::{ClusterClient, RequestError};
+use super::cluster::ClusterClient;
 use super::inventory::SkippedItem;
 use super::plan::DifferenceKind;
 use super::source::{MigrationMode, MigrationSource};
@@ -30,34 +30,41 @@ const ROUTE: &str = "/v1/operator/znodes";
 /// Size of the JSON in bytes after which a request gets no further znode.
 const BATCH_BYTES: usize = 256 << 10;
 
-pub(super) const SOURCE: MigrationSource = MigrationSource { scheme: "zookeeper", port: 2181, run };
+pub(super) const SOURCE: MigrationSource = MigrationSource {
+    scheme: "zookeeper",
+    port: 2181,
+    run: |given, address, mode| Box::pin(run(given, address, mode)),
+};
 
 /// Znodes by their paths, so that each comes after its parent.
 type Znodes = BTreeMap<Name, ZnodeV1>;
 
-fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> CommandResult {
+async fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> CommandResult {
     if mode == MigrationMode::Follow {
         return Err("-follow does not work with zookeeper://; run the command again instead".into());
     }
-    let muster = ClusterClient::target(given)?;
+    let muster = ClusterClient::target(given).await?;
     let (scheme, rest) = address.base.split_once("://").unwrap_or_default();
     let (host, top) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let top = percent_decode_str(top).decode_utf8_lossy();
-    let read = || {
-        let flags = client_flags(given, &address.base)?;
-        let tls = (scheme == "https").then(|| muster.run(https::settings(&flags, |_| None)));
-        let tls = tls.transpose()?;
-        ZooKeeperClient::connect(host, tls.as_deref(), address.login.as_ref())?.read_tree(&top)
+    let read = async || {
+        let tls = match scheme {
+            "https" => Some(https::settings(&client_flags(given, &address.base)?, |_| None).await?),
+            _ => None,
+        };
+        // This client blocks, and nothing else runs meanwhile.
+        ZooKeeperClient::connect(host, tls.as_deref(), address.user_and_password().as_ref())?
+            .read_tree(&top)
     };
     let SourceTree { mut persistent, ephemeral, unreadable } =
-        read().map_err(|error| about_source(NAME, &error))?;
+        read().await.map_err(|error| about_source(NAME, &error))?;
     if !top.is_empty()
         && !persistent.contains_key(&*top)
         && unreadable.iter().all(|(path, _)| **path != *top)
     {
         return Err(format!("{NAME} has no persistent {} to copy", describe(&top)).into());
     }
-    let mut target = read_muster(&muster)?;
+    let mut target = read_muster(&muster).await?;
     target.retain(|path, _| is_related(path, &top) && !is_reserved(path));
     let mut omissions = Vec::new();
     for (path, why) in unreadable {
@@ -95,7 +102,7 @@ fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> Comm
             format!("{verb} {}", describe(&znode.path))
         }));
     } else {
-        let refused = write(&muster, changes.iter().map(|(znode, _)| *znode).collect())?;
+        let refused = write(&muster, changes.iter().map(|(znode, _)| *znode).collect()).await?;
         written = written.saturating_sub(refused.len());
         omissions.extend(refused);
     }
@@ -145,15 +152,15 @@ fn difference(source: &ZnodeV1, copy: Option<&ZnodeV1>) -> Option<DifferenceKind
     DifferenceKind::in_marked(&fields)
 }
 
-fn read_muster(muster: &ClusterClient) -> Result<Znodes, RequestError> {
+async fn read_muster(muster: &ClusterClient) -> Result<Znodes, ApiError> {
     let (mut znodes, mut after) = (Znodes::new(), Name::default());
     loop {
-        let page: Vec<Value> = muster.get(ROUTE, &[("after", &after)])?;
+        let page: Vec<Value> = muster.get(ROUTE, &[("after", &after)]).await?;
         if page.is_empty() {
             return Ok(znodes);
         }
         for znode in &page {
-            let znode = json::from_json(znode).map_err(RequestError::Refused)?;
+            let znode = json::from_json(znode).map_err(ApiError::Malformed)?;
             after = Name::clone(&znode.path);
             znodes.insert(Name::clone(&znode.path), znode);
         }
@@ -161,7 +168,10 @@ fn read_muster(muster: &ClusterClient) -> Result<Znodes, RequestError> {
 }
 
 /// Stores znodes in Muster, and returns those that were refused.
-fn write(muster: &ClusterClient, znodes: Vec<&ZnodeV1>) -> Result<Vec<SkippedItem>, RequestError> {
+async fn write(
+    muster: &ClusterClient,
+    znodes: Vec<&ZnodeV1>,
+) -> Result<Vec<SkippedItem>, ApiError> {
     let progress = Progress::count("Copying znodes", znodes.len() as u64);
     let (mut refused, mut valid) = (Vec::new(), Vec::new());
     for znode in znodes {
@@ -177,7 +187,8 @@ fn write(muster: &ClusterClient, znodes: Vec<&ZnodeV1>) -> Result<Vec<SkippedIte
             bytes += text.len();
             batch.push(text);
         }
-        let failures: Vec<Value> = muster.put(ROUTE, format!("[{}]", batch.join(",")).into())?;
+        let failures: Vec<Value> =
+            muster.put(ROUTE, format!("[{}]", batch.join(",")).into()).await?;
         refused.extend(
             failures
                 .iter()

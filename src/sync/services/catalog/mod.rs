@@ -17,13 +17,13 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use cli::client::Agent;
-use cli::console::flags::{Kind, ParsedArgs, flag};
+use cli::client::ApiClient;
+use cli::console::flags::{Kind, flag};
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::Notify;
 
 pub(crate) use self::rows::{CopyLayout, node_and_id};
-use super::connector::{ConnectOptions, Connector, ConnectorScheme, Observer};
+use super::connector::{ConnectOptions, Connector, ConnectorScheme, InstanceSource, Observer};
 use super::record::{Instance, ServiceChange};
 use crate::address::{about_source, public_form};
 use crate::driver::SyncDriver;
@@ -31,13 +31,16 @@ use crate::driver::SyncDriver;
 pub(super) const SCHEME: ConnectorScheme = ConnectorScheme {
     name: "consul",
     flags: &[super::FROM_NAMESPACE, flag("from-datacenter", Kind::Value, "Datacenter of Consul.")],
-    connect,
+    connect: |options| Box::pin(connect(options)),
 };
 
-fn connect(options: &ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
+async fn connect(options: ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
     let address = options.server(SCHEME.name, 8500)?;
-    let agent = address.client(options.given, "Consul", &address.base)?;
-    let origin = public_form(options.address);
+    let agent = address.client(options.given, "Consul", &address.base).await?;
+    let places =
+        ["from-datacenter", "from-namespace"].iter().filter_map(|flag| options.given.get(flag));
+    let origin =
+        places.fold(public_form(options.address), |origin, place| format!("{origin} {place}"));
     Ok(Box::new(CatalogConnector::new("Consul", agent, origin, CopyLayout::Sync)))
 }
 
@@ -45,7 +48,7 @@ fn connect(options: &ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
 pub(crate) struct CatalogConnector<'a> {
     /// `Muster` or `Consul`, for messages.
     name: &'static str,
-    agent: Agent,
+    agent: ApiClient,
     origin: String,
     layout: CopyLayout,
     /// The sync whose lock is a condition of all writes.
@@ -56,27 +59,21 @@ pub(crate) struct CatalogConnector<'a> {
 }
 
 impl<'a> CatalogConnector<'a> {
-    fn new(name: &'static str, agent: Agent, origin: String, layout: CopyLayout) -> Self {
+    fn new(name: &'static str, agent: ApiClient, origin: String, layout: CopyLayout) -> Self {
         let (busy_nodes, nodes_freed) = (RefCell::default(), Notify::new());
         Self { name, agent, origin, layout, driver: None, busy_nodes, nodes_freed }
     }
 
     /// Creates the connector for the cluster in which a sync runs.
-    pub(super) fn of_sync(given: &ParsedArgs, driver: &'a SyncDriver) -> Result<Self, String> {
-        Ok(Self { driver: Some(driver), ..Self::of_muster(given, CopyLayout::Sync)? })
+    pub(super) fn of_sync(driver: &'a SyncDriver) -> Self {
+        Self { driver: Some(driver), ..Self::of_muster(driver.muster.clone(), CopyLayout::Sync) }
     }
 
-    /// Creates the connector for the agent that the flags and the environment name.
-    pub(crate) fn of_muster(given: &ParsedArgs, layout: CopyLayout) -> Result<Self, String> {
-        let agent = Agent::new(given)?;
+    /// Creates a connector for Muster.
+    pub(crate) fn of_muster(agent: ApiClient, layout: CopyLayout) -> Self {
         // Not the agent's address: a process that takes over may use another one.
         let origin = format!("muster/{}", agent.namespace().unwrap_or(model::DEFAULT_NAMESPACE));
-        Ok(Self::new("Muster", agent, origin, layout))
-    }
-
-    /// Runs a future to completion on the calling thread.
-    pub(crate) fn run<T>(&self, work: impl Future<Output = T>) -> T {
-        self.agent.run(work)
+        Self::new("Muster", agent, origin, layout)
     }
 
     fn explain(&self, error: String) -> String {
@@ -88,7 +85,7 @@ impl<'a> CatalogConnector<'a> {
     }
 }
 
-impl Connector for CatalogConnector<'_> {
+impl InstanceSource for CatalogConnector<'_> {
     fn origin(&self) -> String {
         self.origin.clone()
     }
@@ -101,7 +98,9 @@ impl Connector for CatalogConnector<'_> {
             watch::follow(&self.agent, observer).await.map_err(|it| self.explain(it))
         })
     }
+}
 
+impl Connector for CatalogConnector<'_> {
     fn stored_form(&self, service: &str, copy: Instance) -> Result<Option<Instance>, String> {
         self.layout.stored_form(service, copy).map(Some)
     }

@@ -18,25 +18,29 @@ use crate::services::record::{CopyMark, Instance, ORIGIN_KEY, OWNER_KEY};
 type Pairs = Option<BTreeMap<Name, Name>>;
 
 /// A node. Only the list of all nodes has its services and checks.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub(super) struct NodeRow {
     pub(super) node: Name,
     address: Name,
-    meta: Pairs,
+    pub(super) meta: Pairs,
+    #[serde(default)]
     pub(super) peer_name: String,
     pub(super) services: Option<Vec<ServiceRow>>,
     pub(super) checks: Option<Vec<CheckRow>>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub(super) struct ServiceRow {
     #[serde(rename = "ID")]
     id: Name,
     pub(super) service: Name,
+    #[serde(default)]
     kind: String,
+    #[serde(default)]
     address: Name,
+    #[serde(default)]
     port: i64,
     tags: Option<Vec<Name>>,
     meta: Pairs,
@@ -50,14 +54,15 @@ struct WeightsRow {
     warning: i64,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub(super) struct CheckRow {
     #[serde(rename = "CheckID")]
     id: String,
     #[serde(rename = "ServiceID")]
     service_id: Name,
     status: String,
+    #[serde(default)]
     notes: String,
 }
 
@@ -80,6 +85,8 @@ pub(super) struct DetailsRow {
     protocol: String,
     weight: f64,
     meta: Pairs,
+    /// Only instances of Eureka have it.
+    eureka: Option<serde_json::Map<String, Value>>,
 }
 
 impl DetailsRow {
@@ -93,6 +100,10 @@ impl DetailsRow {
             let cluster = instance.tags.iter().find_map(|tag| tag.strip_prefix(CLUSTER_TAG));
             let (cluster, weight) = (cluster.unwrap_or(DEFAULT_CLUSTER), self.weight);
             instance.record = NacosRecord { cluster, weight }.encode(&instance.marked_metadata());
+        }
+        if let Some(mut record) = self.eureka {
+            record.insert("metadata".to_owned(), instance.marked_metadata());
+            instance.record = Value::from(record).to_string();
         }
     }
 }
@@ -138,6 +149,7 @@ pub(super) fn instance(node: &NodeRow, row: &ServiceRow, checks: &[CheckRow]) ->
     }
     let has_warning = checks.iter().any(|check| check.status == "warning");
     let weight = row.weights.as_ref().map(|it| if has_warning { it.warning } else { it.passing });
+    found.has_warning = has_warning && found.status == InstanceStatusV1::Up;
     found.weight = weight.unwrap_or(1).max(1).try_into().unwrap_or(u16::MAX);
     found.tags = row.tags.clone().unwrap_or_default();
     Some(found)
@@ -191,20 +203,25 @@ impl CopyLayout {
     /// Returns the operations of a transaction that write a copy with its node.
     pub(super) fn operations(self, service: &str, copy: &Instance, mark: &CopyMark) -> Vec<Value> {
         let (node, id) = node_and_id(copy);
-        let Instance { address, port, status, weight, tags, record, .. } = copy;
+        let Instance { address, port, status, has_warning, weight, tags, record, .. } = copy;
         let meta = match self {
             Self::Sync => copy.marked_metadata(),
             Self::Mirror(_) => {
                 copy.metadata.iter().map(|(key, value)| (&**key, &**value)).collect()
             }
         };
-        let check = |verb: &str, prefix: &str, name: &str, is_critical: bool, notes: &str| {
+        let check = |verb: &str, prefix: &str, name: &str, status: &str, notes: &str| {
             json!({"Check": {"Verb": verb, "Check": {"Node": node, "CheckID": format!("{prefix}{id}"),
-                "Name": name, "Status": if is_critical { "critical" } else { "passing" },
+                "Name": name, "Status": status,
                 "Notes": notes, "ServiceID": id}}})
         };
         let name =
             format!("Status in {}", if let Self::Mirror(it) = self { it } else { &*mark.origin });
+        let health = match (status.is_failure(), has_warning) {
+            (true, _) => "critical",
+            (false, true) => "warning",
+            (false, false) => "passing",
+        };
         let maintenance = if *status == InstanceStatusV1::OutOfService { "set" } else { "delete" };
         vec![
             json!({"Node": {"Verb": "set", "Node":
@@ -212,8 +229,8 @@ impl CopyLayout {
             json!({"Service": {"Verb": "set", "Node": node, "Service": {"ID": id, "Service": service,
                 "Address": address, "Port": port, "Tags": tags, "Meta": meta,
                 "Weights": {"Passing": weight, "Warning": weight}}}}),
-            check("set", MIRROR_CHECK, &name, status.is_failure(), record),
-            check(maintenance, SERVICE_MAINTENANCE, "Service Maintenance Mode", true, ""),
+            check("set", MIRROR_CHECK, &name, health, record),
+            check(maintenance, SERVICE_MAINTENANCE, "Service Maintenance Mode", "critical", ""),
         ]
     }
 }

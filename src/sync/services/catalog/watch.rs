@@ -5,29 +5,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use cli::client::{self, Agent, AgentResponse, parse};
-use cli::console::out::take_lines;
+use cli::client::{self, ApiClient, ApiError, ApiRequest, ApiResponse, ResponseStream, parse};
 use futures_util::{StreamExt as _, stream};
 use model::Name;
-use reqwest::{Method, Response};
+use reqwest::Method;
 use rt::Clock;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tokio::time::{sleep, timeout};
 
 use super::rows::{self, DetailsRow, HealthRow, NodeRow, joined_id};
-use crate::services::connector::{Observer, READ_MAX, WRITE_MAX};
+use crate::services::connector::{Observer, READ_MAX};
 use crate::services::record::{Instance, ObservedInstances};
 
 const NODES_PATH: &str = "/v1/internal/ui/nodes";
 /// Number of services that are read at the same time.
 const READS_AT_ONCE: usize = 8;
-/// Most parts of a stream that are taken between two reads.
-const PARTS_AT_ONCE: usize = 64;
+/// Most lines of a stream that are taken between two reads.
+const LINES_AT_ONCE: usize = 256;
 /// A stream has a heartbeat every 10 s, so after this time its connection is dead.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Longest line of a stream, in bytes.
-const LINE_BYTES_MAX: usize = 64 << 20;
+/// Longest wait for a change of the whole catalog.
+const WAIT: Duration = Duration::from_secs(20);
 /// Pause between two reads of the details of instances, whose changes no stream reports.
 const DETAILS_INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest pause between two reads of the whole catalog.
@@ -62,7 +61,10 @@ struct ChangedObject {
     service: Name,
 }
 
-pub(super) async fn follow(agent: &Agent, observer: &dyn Observer) -> Result<Infallible, String> {
+pub(super) async fn follow(
+    agent: &ApiClient,
+    observer: &dyn Observer,
+) -> Result<Infallible, String> {
     let mut reader =
         ServiceReader { agent, observer, services: BTreeMap::new(), detailed: BTreeSet::new() };
     // A stream turns on the history, and a dry run changes nothing.
@@ -70,17 +72,17 @@ pub(super) async fn follow(agent: &Agent, observer: &dyn Observer) -> Result<Inf
         observer.list(reader.read_all().await?);
         return std::future::pending().await;
     }
-    let opening = timeout(WRITE_MAX, agent.begin("/v1/stream", &[("topic", "catalog")])).await;
-    match opening.map_err(|_| "the agent did not respond in time")? {
+    let request = agent.request(Method::GET, "/v1/stream").query(&[("topic", "catalog")]);
+    match request.within(SILENCE_MAX).stream().await {
         Ok(stream) => reader.follow(stream).await,
         // Consul has no streams, and in Muster they can be forbidden.
-        Err(why) if why.starts_with("Unexpected response code: 40") => reader.poll().await,
-        Err(why) => Err(why),
+        Err(ApiError::Refused(status, _)) if status.is_client_error() => reader.poll().await,
+        Err(error) => Err(error.into()),
     }
 }
 
 struct ServiceReader<'a> {
-    agent: &'a Agent,
+    agent: &'a ApiClient,
     observer: &'a dyn Observer,
     /// The service of each instance that was read, by the id from [`joined_id`].
     services: BTreeMap<Name, Name>,
@@ -89,34 +91,23 @@ struct ServiceReader<'a> {
 }
 
 impl ServiceReader<'_> {
-    async fn follow(&mut self, mut stream: Response) -> Result<Infallible, String> {
+    async fn follow(&mut self, mut stream: ResponseStream) -> Result<Infallible, String> {
         let clock = Clock::system();
-        let (mut received, mut is_listed) = (Vec::new(), false);
-        let (mut heard, mut details_due) = (clock.now(), clock.now());
+        let (mut is_listed, mut details_due) = (false, clock.now());
         loop {
             let mut changed = BTreeSet::new();
-            match timeout(DETAILS_INTERVAL, stream.chunk()).await {
-                Ok(Ok(Some(part))) => {
-                    received.extend_from_slice(&part);
-                    // Take what else has arrived, so that several services are read at once.
-                    for _ in 1..PARTS_AT_ONCE {
-                        let next = timeout(Duration::from_millis(1), stream.chunk()).await;
-                        let Ok(Ok(Some(part))) = next else { break };
-                        received.extend_from_slice(&part);
-                    }
-                    for line in take_lines(&mut received, LINE_BYTES_MAX).lines() {
-                        let StreamLine { changes, error } = parse(line.as_bytes())?;
-                        error.map_or(Ok(()), Err)?;
-                        changes.into_iter().for_each(|change| self.note(change, &mut changed));
-                    }
-                    // The stream has begun, so it has all that the list lacks.
-                    if !std::mem::replace(&mut is_listed, true) {
-                        self.observer.list(self.read_all().await?);
-                    }
-                    heard = clock.now();
+            let mut patience = DETAILS_INTERVAL;
+            for _ in 0..LINES_AT_ONCE {
+                let Ok(line) = timeout(patience, stream.json_line()).await else { break };
+                let StreamLine { changes, error } = line?;
+                error.map_or(Ok(()), Err)?;
+                changes.into_iter().for_each(|change| self.note(change, &mut changed));
+                // The stream has begun, so it has all that the list lacks.
+                if !std::mem::replace(&mut is_listed, true) {
+                    self.observer.list(self.read_all().await?);
                 }
-                Err(_) if clock.now() < heard + SILENCE_MAX => {}
-                _ => return Err("the stream of changes has ended".to_owned()),
+                // Take what else has arrived, so that several services are read at once.
+                patience = Duration::from_millis(1);
             }
             if clock.now() >= details_due {
                 changed.append(&mut self.detailed);
@@ -151,16 +142,16 @@ impl ServiceReader<'_> {
     }
 
     async fn read_all(&mut self) -> Result<Listing, String> {
-        let response = get(self.agent, "/v1/catalog/services", &[]).await?;
-        let names: BTreeMap<Name, IgnoredAny> = parse(&response.body)?;
+        let response = read(self.agent, "/v1/catalog/services").await?;
+        let names: BTreeMap<Name, IgnoredAny> = response.json()?;
         self.require_all(&response, names.contains_key("consul"))?;
         self.read(names.into_keys().collect()).await
     }
 
     /// A catalog leaves out what a token may not read, which would look as if it had been removed.
     /// Old releases of Consul do not say so, but every catalog has the service of its servers.
-    fn require_all(&self, response: &AgentResponse, has_servers: bool) -> Result<(), String> {
-        match is_filtered(response) || (!has_servers && self.agent.namespace().is_none()) {
+    fn require_all(&self, response: &ApiResponse, has_servers: bool) -> Result<(), String> {
+        match response.is_filtered() || (!has_servers && self.agent.namespace().is_none()) {
             true => Err(FILTERED.to_owned()),
             false => Ok(()),
         }
@@ -189,9 +180,9 @@ impl ServiceReader<'_> {
         let clock = Clock::system();
         loop {
             let start = clock.now();
-            let response = get(self.agent, NODES_PATH, &[]).await?;
+            let response = read(self.agent, NODES_PATH).await?;
             let mut all = Listing::new();
-            let nodes: Vec<NodeRow> = parse(&response.body)?;
+            let nodes: Vec<NodeRow> = response.json()?;
             for node in nodes.iter().filter(|node| node.peer_name.is_empty()) {
                 let checks = node.checks.as_deref().unwrap_or_default();
                 for row in node.services.iter().flatten() {
@@ -205,25 +196,24 @@ impl ServiceReader<'_> {
             self.observer.list(all);
             sleep((clock.now() - start).max(PAUSE_MIN)).await;
             // The filter keeps the response empty.
-            let index = response.index.to_string();
-            let query = [("index", &*index), ("wait", "20s"), ("filter", "Node == \"\"")];
-            get(self.agent, NODES_PATH, &query).await?;
+            let change = read(self.agent, NODES_PATH).query(&[("filter", "Node == \"\"")]);
+            change.after(response.index, WAIT).await?.accepted()?;
         }
     }
 }
 
 /// Returns the service, and those whose names differ from it only in case.
 async fn read_service(
-    agent: &Agent,
+    agent: &ApiClient,
     observer: &dyn Observer,
     name: Name,
 ) -> Result<Listing, String> {
-    let response = send(agent, &client::path("/v1/health/service", &name), &[]).await?;
+    let response = read(agent, &client::path("/v1/health/service", &name)).await?;
     let found = match response.status.as_u16() {
-        200 if is_filtered(&response) => Err(FILTERED.to_owned()),
+        200 if response.is_filtered() => Err(FILTERED.to_owned()),
         200 => parse::<Vec<HealthRow>>(&response.body),
-        400 | 404 | 414 => Err(response.refusal()),
-        _ => return Err(response.refusal()),
+        400 | 404 | 414 => Err(response.error().into()),
+        _ => return Err(response.error().into()),
     };
     let mut all = Listing::new();
     match found {
@@ -260,7 +250,7 @@ fn has_details(instance: &Instance) -> bool {
 }
 
 async fn add_details(
-    agent: &Agent,
+    agent: &ApiClient,
     service: &str,
     seen: &mut ObservedInstances,
 ) -> Result<(), String> {
@@ -268,7 +258,7 @@ async fn add_details(
     if instances.peek().is_none() {
         return Ok(());
     }
-    let response = send(agent, &client::path("/v1/catalog/instances", service), &[]).await?;
+    let response = read(agent, &client::path("/v1/catalog/instances", service)).await?;
     let rows: Vec<DetailsRow> = response.list()?;
     let mut rows: BTreeMap<Name, DetailsRow> =
         rows.into_iter().map(|row| (row.id(), row)).collect();
@@ -280,20 +270,7 @@ async fn add_details(
     Ok(())
 }
 
-fn is_filtered(response: &AgentResponse) -> bool {
-    response.header("x-consul-results-filtered-by-acls") == Some("true")
-}
-
 /// Reads current data: a cluster without a leader fails instead of returning old data.
-async fn send(agent: &Agent, path: &str, query: &[(&str, &str)]) -> Result<AgentResponse, String> {
-    agent.send(Method::GET, path, &[query, &[("consistent", "")]].concat(), None, READ_MAX).await
-}
-
-/// Like [`send`], but any status other than 200 is an error.
-pub(super) async fn get(
-    agent: &Agent,
-    path: &str,
-    query: &[(&str, &str)],
-) -> Result<AgentResponse, String> {
-    send(agent, path, query).await?.accepted()
+pub(super) fn read<'a>(agent: &'a ApiClient, path: &str) -> ApiRequest<'a> {
+    agent.request(Method::GET, path).query(&[("consistent", "")]).within(READ_MAX)
 }

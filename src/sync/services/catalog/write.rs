@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cli::batch::batches;
-use cli::client::{self, parse};
-use reqwest::Method;
+use cli::client::{self, ApiError};
+use model::Name;
+use reqwest::StatusCode;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::watch::get;
+use super::rows::{NodeRow, ServiceRow};
+use super::watch::read;
 use super::{CatalogConnector, CopyLayout, node_and_id};
-use crate::fields::{list, text};
-use crate::services::connector::WRITE_MAX;
 use crate::services::record::ServiceChange;
 
 /// Most operations of a transaction, without its condition. Old releases of Consul accept 64.
@@ -18,8 +19,16 @@ const OPERATIONS_MAX: usize = 63;
 /// Most bytes of a transaction, unless one copy has more. Agents accept 512 KiB by default.
 const BYTES_MAX: usize = 400 << 10;
 
-/// The operations for one copy, as JSON.
-type Step = Vec<String>;
+/// The operations for one copy.
+type Step = Vec<Value>;
+
+/// The reply of `/v1/catalog/node`, unless the node is missing.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct NodeServices {
+    node: NodeRow,
+    services: BTreeMap<Name, ServiceRow>,
+}
 
 pub(super) async fn apply(
     catalog: &CatalogConnector<'_>,
@@ -28,24 +37,24 @@ pub(super) async fn apply(
     let ServiceChange { service, mark, put, remove, .. } = change;
     let nodes = put.iter().chain(remove).map(|copy| node_and_id(copy).0.to_owned()).collect();
     let _claim = NodeClaim::new(catalog, nodes).await;
-    let read_node = async |name: &str| -> Result<Value, String> {
-        parse(&get(&catalog.agent, &client::path("/v1/catalog/node", name), &[]).await?.body)
+    let read_node = async |name: &str| -> Result<Option<NodeServices>, ApiError> {
+        read(&catalog.agent, &client::path("/v1/catalog/node", name)).await?.json()
     };
-    let is_own = |found: &Value| found["Node"]["Meta"][catalog.layout.owner_key()] == *mark.owner;
+    let is_own = |found: &NodeServices| {
+        found.node.meta.as_ref().and_then(|meta| meta.get(catalog.layout.owner_key()))
+            == Some(&mark.owner)
+    };
     let (mut steps, mut refusal) = (Vec::<Step>::new(), None);
     for copy in put {
         // The nodes of mirrors do not have their source in their names.
         if catalog.layout != CopyLayout::Sync {
             let (node, _) = node_and_id(copy);
-            let found = read_node(node).await?;
-            if !found.is_null() && !is_own(&found) {
+            if read_node(node).await?.is_some_and(|found| !is_own(&found)) {
                 refusal = Some(format!("the node {node} is no mirror of this source"));
                 continue;
             }
         }
-        steps.push(
-            catalog.layout.operations(service, copy, mark).iter().map(Value::to_string).collect(),
-        );
+        steps.push(catalog.layout.operations(service, copy, mark));
     }
     let mut removed: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (node, id) in remove.iter().map(node_and_id) {
@@ -53,22 +62,20 @@ pub(super) async fn apply(
     }
     let written: BTreeSet<&str> = put.iter().map(|copy| node_and_id(copy).0).collect();
     for (node, ids) in removed {
-        let found = read_node(node).await?;
-        let mut present = found["Services"].as_object().into_iter().flatten();
-        if is_own(&found) && !written.contains(node) && present.all(|(id, _)| ids.contains(&**id)) {
-            steps.push(vec![
-                json!({"Node": {"Verb": "delete", "Node": {"Node": node}}}).to_string(),
-            ]);
+        let Some(found) = read_node(node).await? else { continue };
+        let loses_all = found.services.keys().all(|id| ids.contains(&**id));
+        if is_own(&found) && !written.contains(node) && loses_all {
+            steps.push(vec![json!({"Node": {"Verb": "delete", "Node": {"Node": node}}})]);
             continue;
         }
-        for id in ids.into_iter().filter(|id| found["Services"][id]["Service"] == **service) {
+        let is_present =
+            |id: &&str| found.services.get(*id).is_some_and(|it| it.service == *service);
+        for id in ids.into_iter().filter(is_present) {
             let row = json!({"ID": id, "Service": service});
-            steps.push(vec![
-                json!({"Service": {"Verb": "delete", "Node": node, "Service": row}}).to_string(),
-            ]);
+            steps.push(vec![json!({"Service": {"Verb": "delete", "Node": node, "Service": row}})]);
         }
     }
-    let size = |step: &Step| (step.len(), step.iter().map(String::len).sum::<usize>());
+    let size = |step: &Step| (step.len(), step.iter().map(|it| it.to_string().len()).sum());
     for batch in batches(&steps, OPERATIONS_MAX, BYTES_MAX, size) {
         // One copy that is refused must not hold back the others.
         match transact(catalog, batch).await? {
@@ -88,24 +95,17 @@ async fn transact(
     catalog: &CatalogConnector<'_>,
     steps: &[Step],
 ) -> Result<Option<String>, String> {
-    let condition =
-        catalog.driver.and_then(|driver| driver.lock_condition()).map(|it| it.to_string());
-    let operations: Vec<&str> =
-        condition.iter().chain(steps.iter().flatten()).map(String::as_str).collect();
-    let body = format!("[{}]", operations.join(",")).into_bytes();
-    let response = catalog.agent.send(Method::PUT, "/v1/txn", &[], Some(body), WRITE_MAX).await?;
-    match response.status.as_u16() {
-        200 => Ok(None),
-        409 => {
-            let outcome: Value = parse(&response.body)?;
-            let error = list(&outcome, "Errors").first().unwrap_or(&Value::Null);
-            match condition.is_some() && error["OpIndex"] == 0 {
-                true => Err("another process has the lock".to_owned()),
-                false => Ok(Some(text(error, "What").to_owned())),
-            }
+    let condition = catalog.driver.and_then(|driver| driver.lock_condition());
+    let operations = condition.iter().chain(steps.iter().flatten()).cloned().collect();
+    match catalog.agent.transaction(operations).await.map(|errors| errors.into_iter().next()) {
+        Ok(Some(error)) if condition.is_some() && error.op_index == 0 => {
+            Err("another process has the lock".to_owned())
         }
-        400 | 413 => Ok(Some(response.refusal())),
-        _ => Err(response.refusal()),
+        Ok(error) => Ok(error.map(|error| error.what)),
+        Err(ApiError::Refused(StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE, why)) => {
+            Ok(Some(why))
+        }
+        Err(error) => Err(error.into()),
     }
 }
 

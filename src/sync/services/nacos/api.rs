@@ -1,25 +1,35 @@
-//! A client for version 1 of Nacos's HTTP API.
+//! The services and instances of a Nacos server, through version 1 or 3 of its HTTP API.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::Cell;
 
-use cli::client::{Agent, AgentResponse, escape};
-use cli::console::flags::ParsedArgs;
 use model::Name;
 use model::instance::names::{DEFAULT_GROUP, grouped_name};
 use reqwest::{Method, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::address::{SourceAddress, about_source, source_client};
+use super::http::{NAME, NacosHttp, PageLayout, Pairs, V3_PAGE, array, body_of};
 use crate::fields::{list, text};
-use crate::services::connector::{READ_MAX, WRITE_MAX};
 
-/// Name of the system in messages.
-pub(crate) const NAME: &str = "Nacos";
 /// Number of services or instances on a page.
-pub(crate) const PAGE_SERVICES: &str = "500";
+const PAGE_SIZE: &str = "500";
+const V3_SERVICES: &str = "/v3/admin/ns/service/list";
+/// The codes in the answer to a heartbeat for an unknown instance, in versions 1 and 3.
+const NOT_FOUND_CODES: [u64; 2] = [20_404, 21_003];
 
-type Pairs<'a> = [(&'a str, &'a str)];
+/// The version of the HTTP API. Nacos 3 has turned version 1 off, and Nacos 2 lacks version 3.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ApiVersion {
+    V1,
+    V3,
+}
+
+/// What a client can do with its instance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum InstanceAction {
+    Register,
+    Deregister,
+    Heartbeat,
+}
 
 /// Names a service in requests.
 pub(crate) struct ServiceQuery<'a> {
@@ -44,42 +54,39 @@ impl<'a> ServiceQuery<'a> {
         grouped_name(self.group, self.name)
     }
 
-    pub(crate) fn pairs(&self) -> [(&str, &str); 3] {
-        [
-            ("namespaceId", self.namespace),
-            ("serviceName", &self.full_name),
-            ("groupName", self.group),
-        ]
+    fn pairs(&self, version: ApiVersion) -> [(&str, &str); 3] {
+        let name = if version == ApiVersion::V1 { &self.full_name } else { self.name };
+        [("namespaceId", self.namespace), ("serviceName", name), ("groupName", self.group)]
     }
 }
 
-fn or_public(namespace: &str) -> &str {
+/// Returns the id of a namespace, which can be empty for `public`.
+pub(crate) fn or_public(namespace: &str) -> &str {
     if namespace.is_empty() { "public" } else { namespace }
 }
 
 /// A client of one Nacos server.
 pub(crate) struct NacosApi {
-    /// The URL below which the API is.
-    pub(crate) url: String,
-    agent: Agent,
-    login: Option<(String, String)>,
-    access_token: RefCell<Option<String>>,
+    pub(crate) http: NacosHttp,
+    version: Cell<Option<ApiVersion>>,
 }
 
 impl NacosApi {
-    /// If the address has no user, `-from-token` is an access token.
-    pub(crate) fn new(given: &ParsedArgs, address: &SourceAddress) -> Result<Self, String> {
-        let (url, login) = (address.base_or("/nacos"), address.login.clone());
-        let mut agent = source_client(given, NAME, &url)?;
-        agent.leave_namespace();
-        agent.add_header("Content-Type", "application/x-www-form-urlencoded".to_owned());
-        let access_token = RefCell::new(agent.replace_token(None).filter(|_| login.is_none()));
-        Ok(Self { url, agent, login, access_token })
+    pub(crate) fn new(http: NacosHttp) -> Self {
+        Self { http, version: Cell::default() }
     }
 
-    /// Runs a future to completion on the calling thread.
-    pub(crate) fn run<T>(&self, work: impl Future<Output = T>) -> T {
-        self.agent.run(work)
+    /// Returns version 3 if the server offers it to this user.
+    pub(crate) async fn version(&self) -> Result<ApiVersion, String> {
+        if let Some(version) = self.version.get() {
+            return Ok(version);
+        }
+        let response = self.http.get(V3_SERVICES, &[("pageNo", "1"), ("pageSize", "1")]).await?;
+        let page = body_of(V3_SERVICES, response).unwrap_or_default();
+        let version =
+            if page.pointer(V3_PAGE.items).is_some() { ApiVersion::V3 } else { ApiVersion::V1 };
+        self.version.set(Some(version));
+        Ok(version)
     }
 
     /// Returns the services of a namespace, in all groups.
@@ -88,141 +95,126 @@ impl NacosApi {
             ("namespaceId", or_public(namespace)),
             ("withInstances", "false"),
             ("hasIpCount", "false"),
-            ("pageSize", PAGE_SERVICES),
+            ("pageSize", PAGE_SIZE),
         ];
-        self.all_pages(
-            "/v1/ns/catalog/services",
-            &query,
-            "serviceList",
-            "count",
-            &["groupName", "name"],
-        )
-        .await
+        let (path, layout) = match self.version().await? {
+            ApiVersion::V1 => {
+                ("/v1/ns/catalog/services", PageLayout { items: "/serviceList", count: "/count" })
+            }
+            ApiVersion::V3 => (V3_SERVICES, V3_PAGE),
+        };
+        let services = self.http.all_pages(path, &query, &layout, &["groupName", "name"]).await;
+        // The server may have been upgraded.
+        services.inspect_err(|_| self.version.set(None))
     }
 
-    /// Returns an object with the `hosts` that the clients of a service get. The inner error concerns
-    /// only this service.
+    /// Returns the instances that the clients of a service get. The inner error concerns only this
+    /// service.
     pub(crate) async fn hosts(
         &self,
         service: &ServiceQuery<'_>,
-    ) -> Result<Result<Value, String>, String> {
-        let path = "/v1/ns/instance/list";
-        let response = self.send(Method::GET, path, &service.pairs(), &[]).await?;
-        Ok(with_array(path, response, "hosts")
-            .map_err(|why| format!("cannot read {}: {why}", service.full_name)))
-    }
-
-    /// Reads all pages of a list. The fields `names` identify an item. Fails if items may be
-    /// missing.
-    pub(crate) async fn all_pages(
-        &self,
-        path: &str,
-        query: &Pairs<'_>,
-        items: &str,
-        count: &str,
-        names: &[&str],
-    ) -> Result<Vec<Value>, String> {
-        let (mut all, mut number, mut expected) = (BTreeMap::new(), 0, None);
-        loop {
-            number += 1;
-            let number = number.to_string();
-            let page = self.json(path, &[query, &[("pageNo", &*number)]].concat(), items).await?;
-            let (before, total) = (all.len(), page[count].as_u64());
-            for item in list(&page, items) {
-                let key: Vec<String> = names.iter().map(|name| item[name].to_string()).collect();
-                all.insert(key, item.clone());
+    ) -> Result<Result<Vec<Value>, String>, String> {
+        let hosts = match self.version().await? {
+            ApiVersion::V1 => {
+                let path = "/v1/ns/instance/list";
+                let response = self.http.get(path, &service.pairs(ApiVersion::V1)).await?;
+                body_of(path, response)
+                    .and_then(|answer| Ok(array(path, &answer, "/hosts")?.to_vec()))
             }
-            let is_unchanged = *expected.get_or_insert(total) == total;
-            // A single page is complete even if two of its items have the same names.
-            let is_whole = before == 0 && total == Some(list(&page, items).len() as u64);
-            if is_whole || is_unchanged && total == Some(all.len() as u64) {
-                return Ok(all.into_values().collect());
-            }
-            if !is_unchanged || all.len() == before {
-                return Err(format!("{NAME}: the list {path} has changed while it was read"));
-            }
-        }
-    }
-
-    /// Reads an object that has an array with this name.
-    pub(crate) async fn json(
-        &self,
-        path: &str,
-        query: &Pairs<'_>,
-        array: &str,
-    ) -> Result<Value, String> {
-        with_array(path, self.send(Method::GET, path, query, &[]).await?, array)
-    }
-
-    /// Sends a request, after a login if that is needed.
-    pub(crate) async fn send(
-        &self,
-        method: Method,
-        path: &str,
-        query: &Pairs<'_>,
-        form: &Pairs<'_>,
-    ) -> Result<AgentResponse, String> {
-        let token = self.access_token.borrow().clone();
-        if token.is_some() || self.login.is_none() {
-            let response =
-                self.send_with(token.as_deref(), (method.clone(), path), query, form).await?;
-            // Access tokens expire after some hours.
-            if response.status != StatusCode::FORBIDDEN || self.login.is_none() {
-                return Ok(response);
-            }
-        }
-        let (user, password) = self.login.clone().unwrap_or_default();
-        let login = [("username", &*user), ("password", &*password)];
-        let response = self.send_with(None, (Method::POST, "/v1/auth/login"), &[], &login).await?;
-        let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        let Some(token) = answer["accessToken"].as_str() else {
-            return Err(format!(
-                "{NAME}: cannot log in as {user}: the status is {}",
-                response.status
-            ));
+            ApiVersion::V3 => self.enabled_hosts(service).await,
         };
-        self.access_token.replace(Some(token.to_owned()));
-        self.send_with(Some(token), (method, path), query, form).await
+        Ok(hosts.map_err(|why| format!("cannot read {}: {why}", service.full_name)))
     }
 
-    async fn send_with(
-        &self,
-        token: Option<&str>,
-        (method, path): (Method, &str),
-        query: &Pairs<'_>,
-        form: &Pairs<'_>,
-    ) -> Result<AgentResponse, String> {
-        let pairs: Vec<String> =
-            form.iter().map(|(key, value)| format!("{key}={}", escape(value))).collect();
-        let is_read = method == Method::GET;
-        let body = (!is_read).then(|| pairs.join("&").into_bytes());
-        let limit = if is_read { READ_MAX } else { WRITE_MAX };
-        let response = self.agent.send_as(token, (method, path), query, body, limit).await;
-        response.map_err(|error| about_source(NAME, &error))
-    }
-}
-
-fn with_array(path: &str, response: AgentResponse, array: &str) -> Result<Value, String> {
-    let answer: Value = serde_json::from_slice(&accepted(path, response)?.body).unwrap_or_default();
-    match answer[array].is_array() {
-        true => Ok(answer),
-        false => Err(format!("{NAME}: the answer to {path} has no list {array:?}")),
-    }
-}
-
-/// Fails unless the status is 200.
-pub(crate) fn accepted(path: &str, response: AgentResponse) -> Result<AgentResponse, String> {
-    let advice = match response.status.as_u16() {
-        200 => return Ok(response),
-        401 | 403 => {
-            "; name an administrator, as in nacos://USER@HOST with -from-token-file".to_owned()
+    /// Version 3 lists instances only for one cluster at a time.
+    async fn enabled_hosts(&self, service: &ServiceQuery<'_>) -> Result<Vec<Value>, String> {
+        let mut hosts = Vec::new();
+        for cluster in list(&self.details(service).await?, "clusters") {
+            hosts.extend(self.cluster_hosts(service, text(cluster, "name")).await?);
         }
-        404 | 410 => "; check the address, and that version 1 of the API is turned on".to_owned(),
-        400 => format!(
-            ": {}",
-            String::from_utf8_lossy(&response.body).chars().take(200).collect::<String>()
-        ),
-        _ => String::new(),
-    };
-    Err(format!("{NAME}: {path} has the status {}{advice}", response.status))
+        hosts.retain(|host| host["enabled"] != false);
+        Ok(hosts)
+    }
+
+    /// Returns the settings of a service with the list `clusters`, in the form of version 1.
+    pub(crate) async fn details(&self, service: &ServiceQuery<'_>) -> Result<Value, String> {
+        let version = self.version().await?;
+        let query = service.pairs(version);
+        if version == ApiVersion::V3 {
+            return details_of_v3(self.http.json("/v3/admin/ns/service", &query).await?);
+        }
+        // Only the console's route has the ports of checks, but not every server offers it.
+        match self.http.find("/v1/ns/catalog/service", &query).await? {
+            Some(details) if details["clusters"].is_array() => Ok(details),
+            _ => {
+                let details = self.http.json("/v1/ns/service", &query).await?;
+                array("/v1/ns/service", &details, "/clusters")?;
+                Ok(details)
+            }
+        }
+    }
+
+    /// Returns all instances of one cluster of a service, also the disabled ones.
+    pub(crate) async fn cluster_hosts(
+        &self,
+        service: &ServiceQuery<'_>,
+        cluster: &str,
+    ) -> Result<Vec<Value>, String> {
+        let version = self.version().await?;
+        let own = [("clusterName", cluster), ("pageSize", PAGE_SIZE)];
+        let query = [&service.pairs(version)[..], &own].concat();
+        if version == ApiVersion::V1 {
+            let layout = PageLayout { items: "/list", count: "/count" };
+            return self
+                .http
+                .all_pages("/v1/ns/catalog/instances", &query, &layout, &["ip", "port"])
+                .await;
+        }
+        let path = "/v3/admin/ns/instance/list";
+        let response = self.http.get(path, &query).await?;
+        // A cluster ends with its last instance.
+        let is_gone = String::from_utf8_lossy(&response.body).contains(" is not found!");
+        if response.status == StatusCode::NOT_FOUND && is_gone {
+            return Ok(Vec::new());
+        }
+        Ok(array(path, &body_of(path, response)?, "/data")?.to_vec())
+    }
+
+    /// Acts for the instance that `instance` names. Returns false if the server does not know it.
+    pub(super) async fn act(
+        &self,
+        action: InstanceAction,
+        service: &ServiceQuery<'_>,
+        instance: &Pairs<'_>,
+        form: &Pairs<'_>,
+    ) -> Result<bool, String> {
+        let version = self.version().await?;
+        let mut query = [&service.pairs(version)[..], instance].concat();
+        let mut path =
+            if version == ApiVersion::V1 { "/v1/ns/instance" } else { "/v3/client/ns/instance" };
+        let mut method =
+            if action == InstanceAction::Deregister { Method::DELETE } else { Method::POST };
+        match (action, version) {
+            (InstanceAction::Heartbeat, ApiVersion::V1) => {
+                (method, path) = (Method::PUT, "/v1/ns/instance/beat")
+            }
+            (InstanceAction::Heartbeat, ApiVersion::V3) => query.push(("heartBeat", "true")),
+            _ => {}
+        }
+        let answer = body_of(path, self.http.send(method, path, &query, form).await?)?;
+        Ok(!NOT_FOUND_CODES.iter().any(|code| answer["code"] == *code))
+    }
+}
+
+fn details_of_v3(answer: Value) -> Result<Value, String> {
+    let service = &answer["data"];
+    let clusters = service["clusterMap"].as_object();
+    let clusters =
+        clusters.ok_or_else(|| format!("{NAME}: the description of a service has no clusters"))?;
+    let clusters = clusters.iter().map(|(name, cluster)| {
+        json!({"name": name, "healthChecker": cluster["healthChecker"], "metadata": cluster["metadata"],
+            "defaultCheckPort": cluster["healthyCheckPort"], "useIPPort4Check": cluster["useInstancePortForCheck"]})
+    });
+    Ok(json!({"metadata": service["metadata"], "protectThreshold": service["protectThreshold"],
+        "clusters": clusters.collect::<Value>()}))
 }

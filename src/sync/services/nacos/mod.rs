@@ -4,6 +4,7 @@
 //! such an instance healthy, so only healthy instances have copies.
 
 pub(crate) mod api;
+pub(crate) mod http;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -15,17 +16,21 @@ use model::Name;
 use model::instance::checker::DEFAULT_CLUSTER;
 use model::instance::names::{group_and_name, grouped_name};
 use model::row::InstanceStatusV1;
-use reqwest::Method;
 use serde_json::{Value, json};
 
-use self::api::{NacosApi, ServiceQuery};
-use super::connector::{ConnectOptions, Connector, ConnectorScheme, Observer, poll};
+use self::api::{InstanceAction, NacosApi, ServiceQuery};
+use self::http::NacosHttp;
+use super::connector::{
+    ConnectOptions, Connector, ConnectorScheme, InstanceSource, Observer, poll,
+};
 use super::record::{Instance, ObservedInstances, ServiceChange};
-use crate::fields::list;
 
 pub(crate) const PORT: u16 = 8848;
-pub(crate) const SCHEME: ConnectorScheme =
-    ConnectorScheme { name: "nacos", flags: &[super::FROM_NAMESPACE], connect };
+pub(crate) const SCHEME: ConnectorScheme = ConnectorScheme {
+    name: "nacos",
+    flags: &[super::FROM_NAMESPACE],
+    connect: |options| Box::pin(connect(options)),
+};
 
 /// Number of services that are read at the same time.
 const READS_AT_ONCE: usize = 4;
@@ -36,11 +41,10 @@ const HEARTBEAT_TIMES: [(&str, &str); 3] = [
     ("preserved.heart.beat.timeout", "60000"),
     ("preserved.ip.delete.timeout", "90000"),
 ];
-/// The code in the answer to a heartbeat for an unknown instance.
-const NOT_FOUND: u64 = 20_404;
 
-fn connect(options: &ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
-    let api = NacosApi::new(options.given, &options.server(SCHEME.name, PORT)?)?;
+async fn connect(options: ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
+    let api =
+        NacosApi::new(NacosHttp::new(options.given, &options.server(SCHEME.name, PORT)?).await?);
     let namespace = options.given.get(super::FROM_NAMESPACE.name).unwrap_or_default().to_owned();
     Ok(Box::new(NacosConnector { api, namespace }))
 }
@@ -82,7 +86,7 @@ impl NacosConnector {
             services.filter(|it| observer.is_target() || observer.wants(&it.catalog_name()));
         let reads = stream::iter(wanted).map(async |service| {
             let seen = match self.api.hosts(&service).await? {
-                Ok(answer) => observation(list(&answer, "hosts"), &service),
+                Ok(hosts) => observation(&hosts, &service),
                 Err(why) => ObservedInstances::unknown(why),
             };
             Ok::<_, String>((service.catalog_name(), seen))
@@ -90,12 +94,13 @@ impl NacosConnector {
         reads.buffer_unordered(READS_AT_ONCE).try_collect().await
     }
 
-    async fn change(
+    /// Returns false if Nacos does not know the copy.
+    async fn act(
         &self,
-        (method, path): (Method, &str),
+        action: InstanceAction,
         service: &str,
         copy: &Instance,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<bool, String> {
         let ((group, name), record) = (group_and_name(service), NacosRecord::of(copy));
         let (service, port) =
             (ServiceQuery::new(&self.namespace, group, name), copy.port.to_string());
@@ -107,16 +112,14 @@ impl NacosConnector {
         ];
         let (weight, metadata) = (record.weight.to_string(), copy.marked_metadata().to_string());
         let form = [("weight", &*weight), ("metadata", &metadata)];
-        let form = if method == Method::POST { &form[..] } else { &[] };
-        let response =
-            self.api.send(method, path, &[&service.pairs()[..], &own].concat(), form).await?;
-        Ok(api::accepted(path, response)?.body)
+        let form = if action == InstanceAction::Register { &form[..] } else { &[] };
+        self.api.act(action, &service, &own, form).await
     }
 }
 
-impl Connector for NacosConnector {
+impl InstanceSource for NacosConnector {
     fn origin(&self) -> String {
-        format!("{} {}", self.api.url, self.namespace).trim_end().to_owned()
+        format!("{} {}", self.api.http.url, self.namespace).trim_end().to_owned()
     }
 
     fn watch<'a>(
@@ -125,7 +128,9 @@ impl Connector for NacosConnector {
     ) -> LocalBoxFuture<'a, Result<Infallible, String>> {
         Box::pin(poll(observer, async move || self.read(observer).await))
     }
+}
 
+impl Connector for NacosConnector {
     fn service_name(&self, name: &str) -> Name {
         let (group, name) = group_and_name(name);
         grouped_name(group, name)
@@ -148,13 +153,13 @@ impl Connector for NacosConnector {
     fn write<'a>(&'a self, change: &'a ServiceChange) -> LocalBoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
             let mut result = Ok(());
-            for (method, copies) in [(Method::POST, &change.put), (Method::DELETE, &change.remove)]
-            {
+            let steps = [
+                (InstanceAction::Register, &change.put),
+                (InstanceAction::Deregister, &change.remove),
+            ];
+            for (action, copies) in steps {
                 for copy in copies {
-                    let done = self
-                        .change((method.clone(), "/v1/ns/instance"), &change.service, copy)
-                        .await;
-                    result = result.and(done.map(drop));
+                    result = result.and(self.act(action, &change.service, copy).await.map(drop));
                 }
             }
             result
@@ -175,10 +180,7 @@ impl Connector for NacosConnector {
         service: &'a str,
         copy: &'a Instance,
     ) -> LocalBoxFuture<'a, Result<bool, String>> {
-        Box::pin(async move {
-            let body = self.change((Method::PUT, "/v1/ns/instance/beat"), service, copy).await?;
-            Ok(serde_json::from_slice::<Value>(&body).unwrap_or_default()["code"] != NOT_FOUND)
-        })
+        Box::pin(self.act(InstanceAction::Heartbeat, service, copy))
     }
 }
 

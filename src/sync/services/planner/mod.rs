@@ -3,6 +3,8 @@
 //!
 //! A change of a service costs as much as the instances of that service, however many others exist.
 
+mod scope;
+mod service;
 #[cfg(test)]
 mod tests;
 
@@ -11,11 +13,12 @@ use std::time::Duration;
 
 use model::Name;
 use model::diagnosis::SYNC_SERVICE;
-use model::row::InstanceStatusV1;
 use rt::Backoff;
 use tokio::time::Instant;
 
-use super::connector::Connector;
+pub(crate) use self::scope::CopyScope;
+use self::service::ServiceState;
+use super::connector::{Connector, Coverage};
 use super::record::{CopyMark, Instance, ObservedInstances, ServiceChange};
 use crate::pattern::NamePatterns;
 
@@ -48,89 +51,12 @@ impl TargetRules for dyn Connector + '_ {
     }
 }
 
-/// Everything that is known about one service of the target.
-#[derive(Default)]
-struct ServiceState {
-    /// The copies that each service of the source asks for; `None` while they are unknown.
-    wanted: Vec<(Name, Option<Vec<Instance>>)>,
-    /// The instances that the target has reported last.
-    present: Vec<Instance>,
-    is_unknown: bool,
-    /// Writes that the target does not show yet, with the time until which they are believed.
-    unseen: BTreeMap<Name, (Option<Instance>, Instant)>,
-    /// Copies whose originals may only be missing because the source has restarted.
-    held: BTreeSet<Name>,
-    is_queued: bool,
-    is_being_written: bool,
-    /// The last pause after a failed write, and its end.
-    retry: Option<(Duration, Instant)>,
-}
-
-impl ServiceState {
-    fn wanted(&self) -> impl Iterator<Item = &Instance> {
-        self.wanted.iter().flat_map(|(_, copies)| copies.iter().flatten())
-    }
-
-    fn is_source_known(&self) -> bool {
-        self.wanted.iter().all(|(_, copies)| copies.is_some())
-    }
-
-    fn copies(&self, owner: &str) -> BTreeMap<&Name, &Instance> {
-        let own = self.present.iter().filter(|it| it.is_copy_of(owner));
-        let mut copies: BTreeMap<_, _> = own.map(|it| (&it.id, it)).collect();
-        for (id, (written, _)) in &self.unseen {
-            match written {
-                Some(copy) => copies.insert(id, copy),
-                None => copies.remove(id),
-            };
-        }
-        copies
-    }
-
-    fn forget_seen(&mut self, owner: &str, now: Instant) {
-        let own = self.present.iter().filter(|it| it.is_copy_of(owner));
-        let own: BTreeMap<_, _> = own.map(|it| (&it.id, it)).collect();
-        self.unseen
-            .retain(|id, (copy, until)| now < *until && own.get(id).copied() != copy.as_ref());
-    }
-
-    fn plan(&self, service: &Name, mark: &CopyMark) -> ServiceChange {
-        let others = || self.present.iter().filter(|it| !it.is_copy_of(&mark.owner));
-        let taken: BTreeSet<&Name> = others().map(|it| &it.id).collect();
-        // A program that moves, or registers with both systems, needs no copy. But what it has
-        // left behind must not hide it.
-        let mut originals = BTreeMap::new();
-        for it in others().filter(|it| it.mark.is_none()) {
-            *originals.entry((&it.address, it.port)).or_insert(true) &= it.status.is_failure();
-        }
-        let mut wanted: BTreeMap<&Name, &Instance> = BTreeMap::new();
-        for copy in self.wanted().filter(|copy| !taken.contains(&copy.id)) {
-            let is_up = copy.status == InstanceStatusV1::Up;
-            if originals.get(&(&copy.address, copy.port)).is_none_or(|failed| *failed && is_up) {
-                let chosen = wanted.entry(&copy.id).or_insert(copy);
-                if is_up && chosen.status != InstanceStatusV1::Up {
-                    *chosen = copy;
-                }
-            }
-        }
-        let (mut put, mut remove, mut keep) = (Vec::new(), Vec::new(), Vec::new());
-        let mut copies = self.copies(&mark.owner);
-        for (id, copy) in wanted {
-            if copies.remove(id) == Some(copy) { &mut keep } else { &mut put }.push(copy.clone());
-        }
-        for (id, copy) in copies {
-            let stays = self.held.contains(id) || !self.is_source_known();
-            if stays { &mut keep } else { &mut remove }.push(copy.clone());
-        }
-        ServiceChange { service: Name::clone(service), mark: mark.clone(), put, remove, keep }
-    }
-}
-
 /// Plans the copies that one sync makes in one target.
 pub(crate) struct CopyPlanner<'a, T: TargetRules + ?Sized> {
     target: &'a T,
     selection: NamePatterns,
     mark: CopyMark,
+    scope: CopyScope<'a>,
     /// The longest time until the target shows a write.
     lag: Duration,
     /// The time for which copies outlast a restart of the source.
@@ -142,6 +68,11 @@ pub(crate) struct CopyPlanner<'a, T: TargetRules + ?Sized> {
     timers: BTreeSet<(Instant, Name)>,
     /// The services that the target has not reported since they were written.
     backlog: BTreeSet<Name>,
+    /// The services that have copies outside of the scope, and those with copies of unreadable places.
+    outside: BTreeSet<Name>,
+    unreadable: BTreeSet<Name>,
+    /// For each service that has any, the result of [`ServiceState::namesakes`].
+    namesakes: BTreeMap<Name, BTreeSet<Name>>,
     is_source_listed: bool,
     is_target_listed: bool,
     may_have_restarted: bool,
@@ -161,18 +92,27 @@ impl<'a, T: TargetRules + ?Sized> CopyPlanner<'a, T> {
             target,
             selection,
             mark,
+            scope: CopyScope::default(),
             lag,
             restart_time,
             services: BTreeMap::new(),
             queue: VecDeque::new(),
             timers: BTreeSet::new(),
             backlog: BTreeSet::new(),
+            outside: BTreeSet::new(),
+            unreadable: BTreeSet::new(),
+            namesakes: BTreeMap::new(),
             is_source_listed: false,
             is_target_listed: false,
             may_have_restarted: false,
             held_until: None,
             writes_running: 0,
         }
+    }
+
+    /// Limits the copies that the planner removes.
+    pub(crate) fn set_scope(&mut self, scope: CopyScope<'a>) {
+        self.scope = scope;
     }
 
     /// Whether a service of the source is copied.
@@ -199,6 +139,7 @@ impl<'a, T: TargetRules + ?Sized> CopyPlanner<'a, T> {
         let originals = seen.map(|all| all.iter().filter(|it| it.mark.is_none()));
         let copies = originals.map(|all| sorted(all.filter_map(copy).collect()));
         let state = self.services.entry(Name::clone(&name)).or_default();
+        state.was_wanted |= copies.as_ref().is_some_and(|copies| !copies.is_empty());
         let place = state.wanted.binary_search_by(|(other, _)| other.cmp(service));
         copies.iter().flatten().for_each(|copy| _ = state.held.remove(&copy.id));
         match (place, copies.as_ref().is_some_and(Vec::is_empty)) {
@@ -225,6 +166,7 @@ impl<'a, T: TargetRules + ?Sized> CopyPlanner<'a, T> {
         for (name, seen) in all {
             problems.insert(Name::clone(name), self.on_source(name, seen.instances.as_deref()));
         }
+        self.unreadable.clone().iter().for_each(|name| self.enqueue(name));
         self.may_have_restarted |=
             !self.is_source_listed || (before >= MASS_REMOVAL && self.wanted_count() == 0);
         self.is_source_listed = true;
@@ -339,7 +281,21 @@ impl<'a, T: TargetRules + ?Sized> CopyPlanner<'a, T> {
                 continue;
             }
             state.forget_seen(&self.mark.owner, now);
-            let change = state.plan(&name, &self.mark);
+            let change = state.plan(&name, &self.mark, &self.scope);
+            for (services, coverage) in [
+                (&mut self.outside, Coverage::Outside),
+                (&mut self.unreadable, Coverage::Unreadable),
+            ] {
+                let has = |copy| self.scope.coverage(&name, state.was_wanted, copy) == coverage;
+                services.remove(&name);
+                if change.keep.iter().any(has) {
+                    services.insert(Name::clone(&name));
+                }
+            }
+            match state.namesakes(&self.mark) {
+                owners if owners.is_empty() => self.namesakes.remove(&name),
+                owners => self.namesakes.insert(Name::clone(&name), owners),
+            };
             if !change.put.is_empty() || !change.remove.is_empty() {
                 (state.is_being_written, self.writes_running) = (true, self.writes_running + 1);
                 return Some(change);
@@ -355,15 +311,16 @@ impl<'a, T: TargetRules + ?Sized> CopyPlanner<'a, T> {
     }
 
     fn hold_if_most_are_missing(&mut self, now: Instant) {
-        let known = || self.services.values().filter(|state| state.is_source_known());
-        let copies: usize = known().map(|state| state.copies(&self.mark.owner).len()).sum();
-        if 2 * known().map(|state| state.wanted().count()).sum::<usize>() >= copies {
+        let known = || self.services.iter().filter(|(_, state)| state.is_source_known());
+        let own = known().map(|(name, it)| it.own_copies(name, &self.mark, &self.scope));
+        let copies: usize = own.map(|copies| copies.len()).sum();
+        if 2 * known().map(|(_, state)| state.wanted().count()).sum::<usize>() >= copies {
             return;
         }
         self.held_until = Some(now + self.restart_time);
-        for state in self.services.values_mut() {
-            let mut held: BTreeSet<Name> =
-                state.copies(&self.mark.owner).into_keys().cloned().collect();
+        for (name, state) in &mut self.services {
+            let own = state.own_copies(name, &self.mark, &self.scope);
+            let mut held: BTreeSet<Name> = own.into_keys().cloned().collect();
             state.wanted().for_each(|copy| _ = held.remove(&copy.id));
             state.held = held;
         }
@@ -406,11 +363,21 @@ impl<'a, T: TargetRules + ?Sized> CopyPlanner<'a, T> {
         self.held_until.is_some() && self.services.values().any(|state| !state.held.is_empty())
     }
 
+    /// Returns the services that have copies outside of the scope.
+    pub(crate) fn services_outside(&self) -> impl Iterator<Item = &Name> {
+        self.outside.iter()
+    }
+
+    /// Returns the owners of the exports that have the name of this sync, but another id.
+    pub(crate) fn namesakes(&self) -> BTreeSet<&Name> {
+        self.namesakes.values().flatten().collect()
+    }
+
     /// Returns the copies that the target had last, with their services, also while a side fails.
     pub(crate) fn copies(&self) -> Vec<(Name, Instance)> {
         let mut all = Vec::new();
         for (name, state) in &self.services {
-            let copies = state.copies(&self.mark.owner).into_values();
+            let copies = state.own_copies(name, &self.mark, &self.scope).into_values();
             all.extend(copies.map(|copy| (Name::clone(name), copy.clone())));
         }
         all

@@ -1,5 +1,6 @@
 //! Plays syncs between simple registries, and checks the rules after each change.
 
+use model::row::InstanceStatusV1;
 use proptest::collection::vec;
 use proptest::prelude::*;
 

@@ -1,5 +1,7 @@
 //! `sync services` between clusters of Muster, and `sync status`.
 
+mod failures;
+
 use std::path::Path;
 use std::time::Duration;
 

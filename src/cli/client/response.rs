@@ -1,0 +1,152 @@
+//! A response that has arrived whole.
+
+use model::rpc::RpcError;
+use reqwest::StatusCode;
+use reqwest::header::{self, HeaderMap};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::{ApiError, ApiResult};
+
+/// Response of the agent, with its whole body.
+pub struct ApiResponse {
+    /// The HTTP status.
+    pub status: StatusCode,
+    /// Value of `X-Consul-Index`, or 0 if the header is missing.
+    pub index: u64,
+    headers: HeaderMap,
+    /// The whole body.
+    pub body: Vec<u8>,
+}
+
+impl ApiResponse {
+    pub(super) fn new(status: StatusCode, headers: HeaderMap, body: Vec<u8>) -> Self {
+        let mut response = Self { status, index: 0, headers, body };
+        if status.is_redirection() {
+            let to = response.headers.get(header::LOCATION);
+            let to =
+                to.map_or("an unknown URL".into(), |to| String::from_utf8_lossy(to.as_bytes()));
+            response.body = format!("redirected to {to}, which is not followed").into_bytes();
+        } else if let Some(Ok(index)) = response.header("X-Consul-Index").map(str::parse) {
+            response.index = index;
+        }
+        response
+    }
+
+    /// Returns the value of a header, if the response has it.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// Returns whether the response lacks something that the token may not read.
+    pub fn is_filtered(&self) -> bool {
+        self.header("X-Consul-Results-Filtered-By-ACLs") == Some("true")
+    }
+
+    /// Returns the response if its status is 200.
+    pub fn accepted(self) -> ApiResult<Self> {
+        if self.status == StatusCode::OK { Ok(self) } else { Err(self.error()) }
+    }
+
+    /// Returns the body if the status is 200, and `None` if it is 404.
+    pub fn found(&self) -> ApiResult<Option<&[u8]>> {
+        match self.status {
+            StatusCode::OK => Ok(Some(self.body.as_slice())),
+            StatusCode::NOT_FOUND => Ok(None),
+            _ => Err(self.error()),
+        }
+    }
+
+    /// Parses the body if the status is 200.
+    pub fn json<T: DeserializeOwned>(&self) -> ApiResult<T> {
+        self.optional()?.ok_or_else(|| self.error())
+    }
+
+    /// Like [`ApiResponse::json`], but returns `None` for the status 404.
+    pub fn optional<T: DeserializeOwned>(&self) -> ApiResult<Option<T>> {
+        self.found()?.map(parse).transpose().map_err(ApiError::Malformed)
+    }
+
+    /// Parses the body as a list. The status 404 means that the list is empty.
+    pub fn list<T: DeserializeOwned>(&self) -> ApiResult<Vec<T>> {
+        self.optional().map(Option::unwrap_or_default)
+    }
+
+    /// Returns the error for a status that the caller does not expect, in the wording of Consul's Go
+    /// client.
+    pub fn error(&self) -> ApiError {
+        // A list of errors has a line for each, but a command prints its error as one line.
+        let text = String::from_utf8_lossy(&self.body).replace("\n\t* ", " * ");
+        let advice = match text.contains("Namespaces are a Consul Enterprise feature") {
+            true => "; create it with muster namespace create, or upgrade the agent",
+            false => "",
+        };
+        let code = self.status.as_u16();
+        let text = format!("Unexpected response code: {code} ({}){advice}", text.trim());
+        if self.is_unavailable() {
+            ApiError::Unavailable(text)
+        } else {
+            ApiError::Refused(self.status, text)
+        }
+    }
+
+    /// Consul's API has the status 500 both for outages and for invalid requests, so its text decides.
+    pub(super) fn is_unavailable(&self) -> bool {
+        let outages = [
+            RpcError::NoLeader,
+            RpcError::NoServers,
+            RpcError::NoPathToDatacenter,
+            RpcError::NotReady,
+        ];
+        match self.status.as_u16() {
+            429 | 502..=504 => true,
+            500 => {
+                let text = String::from_utf8_lossy(&self.body);
+                outages.iter().any(|outage| text.contains(&outage.to_string()))
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Parses JSON from the agent.
+pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(body)
+        .map_err(|error| format!("cannot parse the agent's response: {error}"))
+}
+
+/// Returns the id from the response to a request that has created something.
+pub(crate) fn created_id(body: &[u8]) -> Result<String, String> {
+    #[derive(Deserialize)]
+    struct Created {
+        #[serde(rename = "ID")]
+        id: String,
+    }
+    Ok(parse::<Created>(body)?.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outages_are_told_from_refusals() {
+        for (status, body, is_outage) in [
+            (500, "No cluster leader", true),
+            (500, "rpc error making call: No known Consul servers", true),
+            (429, "", true),
+            (503, "", true),
+            (500, "Invalid session", false),
+            (400, "invalid name \"No cluster leader\"", false),
+            (403, "ACL not found", false),
+        ] {
+            let status = StatusCode::from_u16(status).expect("a status");
+            let error = ApiResponse::new(status, HeaderMap::new(), body.into()).error();
+            assert_eq!(
+                (error.is_outage(), error.is_refusal(status)),
+                (is_outage, !is_outage),
+                "{error}"
+            );
+        }
+    }
+}
