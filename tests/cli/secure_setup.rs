@@ -266,7 +266,7 @@ fn the_commands_that_init_prints_start_a_secure_cluster() {
     // All nodes are members and in the catalog, and the command line shows them over HTTPS.
     let source = usage.lines().next().expect("a command");
     let admin = |command: &str| shell(dir, &format!("{source}\n{command}"));
-    assert_eq!(admin("echo $MUSTER_HTTP_ADDR"), Ok(format!("https://{a}:8501\n")));
+    assert_eq!(admin("echo $MUSTER_HTTP_ADDR"), Ok(format!("https://{a}:8501,https://{b}:8501,https://{c}:8501\n")));
     for script in [usage.clone(), format!("{source}\nmuster catalog nodes")] {
         eventually("all nodes", || {
             let listed = shell(dir, &script)?;

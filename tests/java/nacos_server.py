@@ -64,9 +64,9 @@ class NacosServer:
     def instance(self, method: str, namespace: str, service: str, port: int, **more: Any) -> None:
         self.call(method, "instance", **self.service(namespace, service), ip="10.0.0.1", port=port, **more)
 
-    def hosts(self, namespace: str, service: str) -> list[dict[str, Any]]:
-        """Returns the instances that are offered to callers."""
-        found = self.call("GET", "instances", **self.service(namespace, service))
+    def hosts(self, namespace: str, service: str, cluster: str = "DEFAULT") -> list[dict[str, Any]]:
+        """Returns the instances that are offered to callers. Only version 1 returns those of all clusters."""
+        found = self.call("GET", "instances", **self.service(namespace, service), clusterName=cluster)
         return [host for host in found["data" if self.is_version_3 else "hosts"] if host["healthy"]]
 
     @staticmethod

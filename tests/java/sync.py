@@ -142,7 +142,7 @@ class NacosSyncScenarios(SyncScenarios):
         call(here, "POST", f"/nacos/v1/ns/instance?{fields}&port=2")
         wanted = [(port, 0.25, "east", "1") for port in (1, 2)]
         for read in (
-            lambda: self.server.hosts("dev", "G@@rpc"),
+            lambda: self.server.hosts("dev", "G@@rpc", "east"),
             lambda: call(here, "GET", "/nacos/v1/ns/instance/list?serviceName=G@@rpc")["hosts"],
         ):
             found = lambda: [(it["port"], it["weight"], it["clusterName"], it["metadata"]["a.b"]) for it in read()]
@@ -182,9 +182,9 @@ class NacosSyncScenarios(SyncScenarios):
         command = [self.command[0], "migrate", "-follow", "-from-nacos-namespace=red", f"-from={nacos.url}"]
         follower = Program(self.machine, "follower", command, {"MUSTER_HTTP_ADDR": address})
         nacos.file("POST", "red", "0.yml", content="a: new", type="yaml")
-        nacos.file("DELETE", "red", "1.yml")
+        nacos.file("POST", "red", "new.yml", content="a: new", type="yaml")
         eventually("the change", lambda: read("appconfig/file/G/0.yml?ns=red&meta")["Release"] == 2)
-        eventually("the deletion", lambda: len(read("appconfig/files/G?ns=red")) == 59)
+        eventually("the new file", lambda: len(read("appconfig/files/G?ns=red")) == 61)
         follower.kill()
 
         run("sync", "services", "-once", "-import=*", "-from-namespace=blue", nacos.url)
