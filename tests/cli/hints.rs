@@ -146,3 +146,59 @@ fn only_the_agents_own_group_may_read_a_master_key() {
         Err(_) => support::skip("changing the group of a file needs root"),
     }
 }
+
+#[test]
+fn each_port_tells_a_client_of_another_protocol_what_it_is() {
+    let ports = ["nacos-port=8848", "eureka-port=8761", "apollo-port=8080", "zookeeper-port=2181"]
+        .map(|it| format!("-{it}"));
+    let (_dir, dev) = crate::dev_with(&ports.each_ref().map(String::as_str));
+    for (port, path, said) in [
+        (8300, "/", "is for the RPC"),
+        (8301, "/", "is for the gossip"),
+        (8302, "/v1/agent/self", "is for the gossip"),
+        (8600, "/", "is for DNS"),
+        (2181, "/", "is for ZooKeeper's clients"),
+        (8848, "/nacos", "web UI"),
+        (8761, "/", "web UI"),
+        (8080, "/", "web UI"),
+        (8500, "/nacos/v1/ns/instance/list", "-nacos-port"),
+        (8500, "/eureka/apps", "-eureka-port"),
+    ] {
+        let output = std::process::Command::new("curl")
+            .args(["-sS", "--noproxy", "*", &format!("{}:{port}{path}", dev.ip)])
+            .output();
+        let output = output.expect("curl is installed");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(said), "{port}: {output:?}");
+    }
+    let (_, _, error) = cli(&["members", &format!("-http-addr={}:8301", dev.ip)]);
+    assert!(error.contains("usually 8500"), "{error}");
+    let (_other, encrypted) =
+        crate::dev_with(&["-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="]);
+    for (agent, port) in [(&dev, 8500), (&dev, 8300), (&encrypted, 8500), (&encrypted, 8300)] {
+        let (_, _, error) = run(agent, &["join"], &[&format!("{}:{port}", dev.ip)]);
+        assert!(
+            error.contains("no port for Muster's gossip; the default is 8301"),
+            "{port}: {error}"
+        );
+    }
+}
+
+#[test]
+fn services_at_the_wrong_agent_are_explained() {
+    let (_dir, dev) = dev();
+    let register = |dev: &crate::Muster, node: &str| {
+        let body = serde_json::json!({"Node": node, "Address": "10.0.0.1", "SkipNodeUpdate": true, "Service": {"ID": "web \"1\"", "Service": "web"}});
+        dev.put("/v1/catalog/register", body.to_string());
+    };
+    register(&dev, "far");
+    let (code, _, error) = run(&dev, &["services", "deregister"], &["-id=web \"1\""]);
+    assert!(code == 1 && error.contains("the node far has it"), "{error}");
+
+    register(&dev, "n");
+    // A reload compares the catalog at once.
+    dev.put("/v1/agent/reload", "");
+    eventually("the line in the log", || match fs::read_to_string(&dev.log).expect("a log") {
+        log if log.contains("because this agent does not have it") => Ok(()),
+        log => Err(log),
+    });
+}

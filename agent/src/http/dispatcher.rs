@@ -257,6 +257,11 @@ impl HttpDispatcher {
                                  path starts with '/v1/'\n";
         const NO_UI: &str = "Consul Agent: UI disabled. To enable, set ui_config.enabled=true in \
                              the agent configuration and restart.";
+        const FOR_ADAPTER: &str = "Invalid URL path: this port has Muster's HTTP API. The clients of \
+            Nacos, Eureka and Apollo need the port of their adapter; see -nacos-port, -eureka-port and \
+            -apollo-port\n";
+        const ADAPTER_PATHS: [&[u8]; 4] =
+            [b"/nacos", b"/eureka", b"/services/config", b"/configs/"];
         match &self.context.config.ui {
             Some(ui) if path == b"/" => return finish::moved(method, &ui.path, None),
             None if path == b"/" => return finish::text(StatusCode::OK, NO_UI),
@@ -268,6 +273,8 @@ impl HttpDispatcher {
         let in_api = path.windows(4).any(|part| part == b"/v1/");
         let text = if MESH_PATHS.iter().any(|start| path.starts_with(start)) {
             NO_MESH
+        } else if ADAPTER_PATHS.iter().any(|start| path.starts_with(start)) {
+            FOR_ADAPTER
         } else if in_api {
             IN_API
         } else {

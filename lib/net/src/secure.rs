@@ -112,7 +112,12 @@ pub(crate) async fn accept(
             };
             Box::pin(accept_tls(socket, us, Arc::clone(config), admit)).await
         }
-        other => Err(HandshakeError::Protocol(other)),
+        // Its client explains a closed connection.
+        PROTOCOL_CERTIFICATE => Err(HandshakeError::Protocol(PROTOCOL_CERTIFICATE)),
+        other => {
+            rt::wrong_port::respond(&mut socket, "the RPC of Muster's agents").await;
+            Err(HandshakeError::Protocol(other))
+        }
     }
 }
 

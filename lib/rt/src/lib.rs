@@ -49,6 +49,7 @@ mod thread;
 #[cfg(feature = "sim")]
 mod thread_bound;
 mod tunable;
+pub mod wrong_port;
 
 pub use attempt_limit::AttemptLimit;
 pub use backoff::Backoff;

@@ -168,7 +168,8 @@ fn missing<'a>(ours: &Servers<'a>, configuration: &[RaftServer]) -> Vec<(&'a Mem
             tracing::error!(
                 server = %member.name,
                 "server not added to Raft: that server was started with -bootstrap and leads a \
-                 cluster of its own; restart it without -bootstrap"
+                 cluster of its own; to let it join, start it on an empty data directory and without \
+                 -bootstrap"
             );
             continue;
         }

@@ -113,10 +113,29 @@ fn deregister(given: &ParsedArgs) -> CommandResult {
     };
     for id in ids {
         let path = client::path("/v1/agent/service/deregister", &id);
-        agent.put(&path, &[], None)?;
+        agent.put(&path, &[], None).map_err(|error| {
+            let is_unknown = error.is_refusal(reqwest::StatusCode::NOT_FOUND);
+            match is_unknown.then(|| node_with_service(&agent, &id)).flatten() {
+                Some(node) => format!(
+                    "{error}; the node {node} has it, so run this command at its agent, or else \
+                     deregister it at /v1/catalog/deregister"
+                ),
+                None => error.to_string(),
+            }
+        })?;
         out::line(format!("Deregistered service: {id}"));
     }
     Ok(())
+}
+
+/// Returns a node that has a service with this id in the catalog.
+fn node_with_service(agent: &BlockingClient, id: &str) -> Option<String> {
+    let filter = format!("ServiceID == {}", serde_json::Value::from(id));
+    let read = |path: &str| agent.get::<serde_json::Value>(path, &[("filter", &filter)]).ok();
+    let services = read("/v1/catalog/services")?;
+    let instances =
+        read(&client::path("/v1/catalog/service", services.as_object()?.keys().next()?))?;
+    instances[0]["Node"].as_str().map(str::to_owned)
 }
 
 /// Fails if an argument is no file, and looks like the value of `flag`.

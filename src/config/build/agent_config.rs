@@ -194,7 +194,7 @@ fn gossip_security(
 ) -> Result<PoolSecurity, String> {
     let security = gossip::read(tree, node.dev)?;
     let encrypted = gossip::is_encrypted(&security, node.data_dir.as_deref());
-    let rpc_protected = tls::protects_rpc(tree);
+    let rpc_protected = node.role.server.then(|| tls::protects_rpc(tree));
     gossip::warn_unprotected(node.addresses.bind, encrypted, rpc_protected, warnings);
     gossip::warn(&security, node.addresses.advertise, warnings);
     Ok(security)

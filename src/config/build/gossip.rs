@@ -45,26 +45,31 @@ pub(super) fn is_encrypted(security: &PoolSecurity, data_dir: Option<&Path>) -> 
 
 /// Warns if other machines can reach unprotected ports for gossip or RPC. RPC is protected if
 /// clients need a certificate.
+/// `rpc_protected` is `None` for a client agent, which has no port for RPC.
 pub(super) fn warn_unprotected(
     bind: IpAddr,
     gossip_encrypted: bool,
-    rpc_protected: bool,
+    rpc_protected: Option<bool>,
     warnings: &mut Vec<String>,
 ) {
     if bind.is_loopback() {
         return;
     }
     warnings.push(match (gossip_encrypted, rpc_protected) {
-        (true, true) => return,
-        (true, false) => format!(
+        (true, Some(true) | None) => return,
+        (false, None) => format!(
+            "gossip on {bind} is neither encrypted nor authenticated: anyone who can reach it can \
+             join; keep it on a trusted network, or set encrypt"
+        ),
+        (true, Some(false)) => format!(
             "RPC on {bind} is neither encrypted nor authenticated, only gossip is; keep it on a \
              trusted network, or set tls.internal_rpc.verify_incoming"
         ),
-        (false, true) => format!(
+        (false, Some(true)) => format!(
             "gossip on {bind} is neither encrypted nor authenticated, only RPC is; keep it on a \
              trusted network, or set encrypt"
         ),
-        (false, false) => format!(
+        (false, Some(false)) => format!(
             "gossip and RPC on {bind} are neither encrypted nor authenticated: anyone who can \
              reach them can join; keep them on a trusted network, or set encrypt and \
              tls.internal_rpc.verify_incoming"

@@ -60,6 +60,11 @@ impl PeerStream {
         if stream.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+        // No frame is so long that its length could begin with a letter.
+        if first[0].is_ascii_uppercase() {
+            rt::wrong_port::respond(&mut stream, "the gossip of Muster's agents").await;
+            return Err(io::Error::other(HandshakeError::Foreign));
+        }
         if first != [MAGIC] {
             let mut channel = Self { stream, session: None };
             if params.terms.takes_plain() {
@@ -113,7 +118,11 @@ impl PeerStream {
     pub(crate) async fn read_frame(&mut self, limit: usize) -> io::Result<Vec<u8>> {
         let too_long = || io::Error::new(io::ErrorKind::InvalidData, "frame is too long");
         if self.session.is_none() {
-            let length = self.stream.read_u32().await? as usize;
+            let length = self.stream.read_u32().await?;
+            if &length.to_be_bytes() == b"HTTP" {
+                return Err(io::Error::other(HandshakeError::Foreign));
+            }
+            let length = length as usize;
             if length > limit {
                 return Err(too_long());
             }

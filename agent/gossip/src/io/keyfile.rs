@@ -55,7 +55,8 @@ pub(crate) fn begin(
 fn outdated(settings: &[GossipKey], keys: &[GossipKey]) -> Option<&'static str> {
     settings.iter().any(|key| !keys.contains(key)).then_some(
         "the gossip key in the settings (encrypt) is not in the keyring file, and the file takes \
-         precedence: put the current key into the settings",
+         precedence: put the current key into the settings, or, if they have it, delete the file and \
+         restart the agent",
     )
 }
 

@@ -76,7 +76,9 @@ pub(crate) enum HandshakeError {
     #[error("wrong gossip key: only one of the two nodes encrypts gossip; see -encrypt")]
     OneSided,
     /// The bytes are not a handshake of this protocol.
-    #[error("the other side does not speak Muster's gossip protocol")]
+    #[error(
+        "this is no port for Muster's gossip; the default is 8301, or 8302 between datacenters"
+    )]
     Foreign,
 }
 

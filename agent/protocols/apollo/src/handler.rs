@@ -88,7 +88,9 @@ fn poll(
 
 async fn unknown(call: AuthenticatedRequest) -> ApolloError {
     match call.request.method {
-        Method::GET | Method::HEAD => ApolloError::not_found("no such path"),
+        Method::GET | Method::HEAD => {
+            ApolloError::not_found(format!("no such path. {}", rt::wrong_port::WHERE_HTTP_IS))
+        }
         _ => ApolloError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET"),
     }
 }

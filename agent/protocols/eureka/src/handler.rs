@@ -47,7 +47,15 @@ impl HttpProtocol for EurekaHandler {
         };
         let health =
             any(async || response(StatusCode::OK, "application/json", r#"{"status":"UP"}"#));
-        let greeting = async || text(StatusCode::OK, "Muster serves Eureka's API below /eureka/\n");
+        let greeting = async || {
+            text(
+                StatusCode::OK,
+                format!(
+                    "Muster serves Eureka's API below /eureka/. {}\n",
+                    rt::wrong_port::WHERE_HTTP_IS
+                ),
+            )
+        };
         Router::new()
             .route("/", any(greeting))
             .route("/actuator/health", health.clone())

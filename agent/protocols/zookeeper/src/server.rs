@@ -44,6 +44,9 @@ impl ConnectionHandler for ListenerState {
                 Ok(word) if word.bytes().all(|letter| letter.is_ascii_lowercase()) => {
                     Box::pin(words::answer(&self, word)).await.into_bytes()
                 }
+                _ if rt::wrong_port::is_http(&first) => {
+                    rt::wrong_port::response("ZooKeeper's clients").into_bytes()
+                }
                 _ => serve_session(&self, &mut *stream, &connection, &first).await,
             };
             let _ = timeout(CLOSE_TIME_MAX, async {

@@ -87,7 +87,13 @@ pub(super) async fn accept<F: Future<Output = io::Result<()>> + Send + 'static>(
 /// Answers queries on one connection until a limit or an error ends it. Queries that need only
 /// cached data are answered in the order in which they arrive. Others are answered when their data
 /// has arrived, so that a slow recursor does not delay the queries behind them (RFC 7766 §6.2.1.1).
-async fn converse(stream: TcpStream, responder: &DnsResponder) -> io::Result<()> {
+async fn converse(mut stream: TcpStream, responder: &DnsResponder) -> io::Result<()> {
+    let mut first = [0; 4];
+    timeout(IO_TIME, stream.peek(&mut first)).await??;
+    if rt::wrong_port::is_http(&first) {
+        rt::wrong_port::respond(&mut stream, "DNS").await;
+        return Ok(());
+    }
     let received = metrics::counter!("muster.dns.questions", "network" => "tcp");
     stream.set_nodelay(true)?;
     let client = DnsClient { address: stream.peer_addr()?.ip(), transport: DnsTransport::Tcp };

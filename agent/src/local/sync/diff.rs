@@ -156,7 +156,13 @@ impl LocalState {
             let key = fold(&remote.id);
             missing.remove(&key);
             let Some((id, entry)) = self.services.by_folded(&key) else {
-                self.remove_stray(SyncTarget::Service(key), &remote.id, None);
+                let target = SyncTarget::Service(key);
+                if !self.unsynced.contains(&target) {
+                    tracing::info!(service = %remote.id,
+                        "removing a service from the catalog, because this agent does not have it; \
+                         register the services of this node at /v1/agent/service/register");
+                }
+                self.remove_stray(target, &remote.id, None);
                 continue;
             };
             let (id, before) = (Arc::clone(id), Arc::clone(&entry.row));

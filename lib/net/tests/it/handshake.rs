@@ -82,15 +82,16 @@ async fn rest(mut socket: TcpStream) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn other_protocols_are_closed_silently_and_other_versions_get_a_reason() {
+async fn other_protocols_and_other_versions_get_a_reason() {
     let server = Server::start(echo()).await;
     let good = introduction().await;
     assert_eq!(good[..6], *b"MSTR\x01\x02");
     let accepted = exchange(&server, &good).await;
     assert!(!accepted.is_empty());
-    for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"\x00", b"MSTX\x01\x01\x00\x00"] {
-        assert_eq!(provoke(&server, bytes).await, b"", "{bytes:?}");
+    for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"\x00"] {
+        assert!(provoke(&server, bytes).await.starts_with(b"HTTP/1.0 400"), "{bytes:?}");
     }
+    assert_eq!(provoke(&server, b"MSTX\x01\x01\x00\x00").await, b"");
     let changed = |at: usize, to: u8| {
         let mut bytes = good.clone();
         bytes[at] = to;

@@ -30,6 +30,7 @@ use axum::routing::{MethodFilter as M, any};
 use futures_util::{FutureExt as _, future};
 use model::backend::BoxFuture;
 use model::text::shortened;
+use rt::wrong_port::WHERE_HTTP_IS;
 use serde_json::{Value, json};
 
 use self::call::{ApiVersion, HttpAnswer, HttpCall, lookup};
@@ -209,6 +210,9 @@ fn split_path(path: &str) -> Option<(ApiVersion, &str)> {
 }
 
 fn no_route(route: &str) -> NacosError {
-    let text = format!("Muster does not offer this request of Nacos: {}", shortened(route));
+    let text = format!(
+        "Muster does not offer this request of Nacos: {}. {WHERE_HTTP_IS}",
+        shortened(route)
+    );
     NacosError { status: StatusCode::NOT_FOUND, code: 30_000, message: text }
 }
