@@ -50,7 +50,7 @@ fn write_keys(path: &Path, keys: &str) {
 }
 
 fn acl() -> Value {
-    json!({"enabled": true, "default_policy": "deny", "tokens": {"initial_management": ROOT, "agent": ROOT}})
+    json!({"enabled": true, "default_policy": "deny", "tokens": {"initial_management": ROOT, "agent": ROOT, "dns": ROOT}})
 }
 
 #[test]
@@ -208,4 +208,36 @@ fn a_new_cluster_keeps_the_old_snapshots_and_a_restore_names_missing_master_keys
     shows(&guarded, token, &[], 2, &["guarded cannot save scheduled snapshots"]);
     let (_, _, err) = run(&guarded, token, &["snapshot", "restore"], &[&copy]);
     assert!(err.contains("need the master keys k1"), "{err}");
+}
+
+#[test]
+fn three_leaders_in_one_datacenter_are_a_failure() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let start = |n: u8| {
+        Muster::member(dir.path(), &network, n, &format!("s{n}"), &["-server", "-bootstrap"])
+    };
+    let servers = [1, 2, 3].map(start);
+    shows(&servers[0], "", &[], 2, &["are not in its Raft cluster: s2, s3"]);
+    shows(&servers[1], "", &[], 2, &["are not in its Raft cluster: s1, s3"]);
+    let log = fs::read_to_string(&servers[0].log).expect("a log");
+    assert!(!log.contains("restart it without"), "{log}");
+}
+
+#[test]
+fn the_tokens_of_the_agent_are_tried() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let server = Muster::prepare_member(dir.path(), &network, 1, "s1", &["-server", "-bootstrap"]);
+    let acl = json!({"enabled": true, "default_policy": "deny", "tokens": {"initial_management": ROOT, "agent": ROOT}});
+    let mut server = with_settings(server, &json!({"acl": acl}));
+    server.start();
+    manage(&server, &["services", "register"], &["-name=web"]);
+    for service in [&[][..], &["web"]] {
+        shows(&server, ROOT, service, 1, &["callers get NXDOMAIN"]);
+    }
+    let deleted = "7c1d2e3f-0b7d-4c52-9a61-2d8e4f7b6a10";
+    manage(&server, &["acl", "set-agent-token"], &["dns", deleted]);
+    shows(&server, ROOT, &[], 2, &["acl.tokens.dns of this agent does not exist", "SERVFAIL"]);
+    shows(&server, ROOT, &["web"], 2, &["acl.tokens.dns of this agent does not exist"]);
+    manage(&server, &["acl", "set-agent-token"], &["dns", ROOT]);
+    shows(&server, ROOT, &["web"], 0, &["1 of 1"]);
 }

@@ -146,7 +146,7 @@ class Cluster:
         token = {"Description": role, "SecretID": self.tokens[role], "Policies": [{"Name": role}]}
         return str(self.create("PUT", "/v1/acl/token", "/v1/acl/tokens", token, "Description")["AccessorID"])
 
-    def start(self, name: str, role: str, datacenter: str = "dc1") -> Agent:
+    def start(self, name: str, role: str, datacenter: str = "dc1", settings: dict[str, Any] | None = None) -> Agent:
         host, servers = Host(name, len(self.agents) + 1), [f"10.99.0.{number}" for number in (1, 2, 3)]
         config: dict[str, Any] = {
             "node_name": name,
@@ -178,7 +178,7 @@ class Cluster:
         if "template" in self.scenario.callers and name == ("caller" if self.scenario.has("clients") else "s1"):
             services = [service for service in self.scenario.providers if self.namespace_of(service) == "default"]
             config["template"] = [self.template(service) for service in services]
-        self.agents.append(Agent(self.machine, host, config, self.recorder))
+        self.agents.append(Agent(self.machine, host, config | (settings or {}), self.recorder))
         self.recorder.history.agents[name] = role if datacenter == "dc1" else "remote"
         return self.agents[-1]
 

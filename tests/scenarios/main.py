@@ -15,6 +15,7 @@ from pathlib import Path
 from support import Machine
 
 from agents import Cluster
+from breakages import BREAKAGES, SETTINGS, play_breakage
 from drawing import Scenario, cover_pairs, draw
 from history import to_json
 from judging import Violation, judge
@@ -62,13 +63,16 @@ def summarize(violations: list[Violation]) -> Iterator[str]:
         yield f"{rule} {subject} ({clients}; {times}) at {group[0].agent}: {group[0].detail}"
 
 
-def run_inside(scenario: Scenario, folder: Path) -> bool:
+def run_inside(scenario: Scenario | str, folder: Path) -> bool:
     if os.getpid() != 1:
         sys.exit("--inside needs new namespaces")
     create_bridge()
     with Machine(folder) as machine:
         os.chdir(folder)
         recorder, origin = Recorder(str(scenario)), time.strftime("%X")
+        if isinstance(scenario, str):
+            play_breakage(scenario, Cluster(machine, SETTINGS, recorder))
+            return True
         run, history = Run(Cluster(machine, scenario, recorder)), recorder.history
         try:
             run.play()
@@ -81,8 +85,10 @@ def run_inside(scenario: Scenario, folder: Path) -> bool:
     return not violations
 
 
-def run_isolated(scenario: Scenario, folder: Path) -> bool:
-    command = [*UNSHARE, sys.executable, "-B", __file__, f"--inside={folder}", str(scenario.seed)]
+def run_isolated(scenario: Scenario | str, folder: Path) -> bool:
+    """Runs a drawn scenario, or the breakage with this name."""
+    argument = f"--breakage={scenario}" if isinstance(scenario, str) else str(scenario.seed)
+    command = [*UNSHARE, sys.executable, "-B", __file__, f"--inside={folder}", argument]
     try:
         result = subprocess.run(command, capture_output=True, text=True, timeout=TIME_LIMIT)
         passed, report = result.returncode == 0, result.stdout + result.stderr
@@ -97,14 +103,17 @@ def main() -> bool:
     parser.add_argument("seeds", nargs="*", type=seed_range, help="seeds or ranges, such as 7 20-30")
     parser.add_argument("--pairs", action="store_true", help="add seeds that cover all pairs")
     parser.add_argument("--short", action="store_true", help="add three seeds that take about a minute together")
+    parser.add_argument("--breakage", action="append", choices=[*BREAKAGES, "all"], help="add a mistake for the doctor")
     parser.add_argument("--list", action="store_true", help="only print the scenarios")
     parser.add_argument("--jobs", type=int, default=3, help="scenarios at a time (default: 3)")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
-    scenarios = [draw(seed) for seeds in options.seeds for seed in seeds] + (cover_pairs() if options.pairs else [])
+    scenarios: list[Scenario | str] = [draw(seed) for seeds in options.seeds for seed in seeds]
+    scenarios += cover_pairs() if options.pairs else []
+    scenarios += [name for name in BREAKAGES if {name, "all"} & set(options.breakage or ())]
     scenarios += map(draw, SHORT_SEEDS if options.short else ())
     if not scenarios or options.jobs < 1:
-        parser.error("needs a seed, --pairs or --short, and at least one job")
+        parser.error("needs a seed, --pairs, --short or --breakage, and at least one job")
     if options.list:
         print(*scenarios, sep="\n")
         return True
@@ -118,7 +127,8 @@ def main() -> bool:
         parser.error(f"{program} does not exist: run `cargo build`, or set MUSTER_BINARY")
     os.environ["MUSTER_BINARY"] = str(program)
     home = Path(tempfile.mkdtemp(prefix="muster-scenarios-"))
-    folders = [home / f"{number}-seed-{scenario.seed}" for number, scenario in enumerate(scenarios, 1)]
+    names = [scenario if isinstance(scenario, str) else f"seed-{scenario.seed}" for scenario in scenarios]
+    folders = [home / f"{number}-{name}" for number, name in enumerate(names, 1)]
     with ThreadPoolExecutor(options.jobs) as pool:
         results = list(pool.map(run_isolated, scenarios, folders))
     print(f"{sum(results)} of {len(results)} scenarios passed")

@@ -12,6 +12,7 @@ from support import eventually
 
 from agents import TOKEN_TTL, Agent, Cluster
 from callers import Caller, questions
+from diagnosis import Doctor
 from drawing import FAULTS
 from faults import bring_back, cause
 from history import Change, Client, Signal
@@ -34,6 +35,7 @@ class Run:
         self.cluster, self.scenario, self.recorder = cluster, cluster.scenario, cluster.recorder
         self.history, self.writer = self.recorder.history, Writer(cluster)
         self.providers: list[Provider] = []
+        self.doctor = Doctor(cluster)
         self.finished, self.pool, self.tasks = Event(), ThreadPoolExecutor(THREADS_MAX), list[Future[object]]()
         # The events with their times, for the report.
         self.timeline: list[str] = []
@@ -62,6 +64,7 @@ class Run:
                 self.finished.set()
         for task in self.tasks:
             task.result()
+        self.doctor.expect_quiet()
 
     def play_events(self) -> None:
         with ExitStack() as repairs:
@@ -77,6 +80,7 @@ class Run:
                 self.note_exits()
             time.sleep(max(0, end - self.recorder.now()))
             self.note_exits()
+            self.doctor.expect_faults(kind for kind in self.scenario.kinds if kind in FAULTS)
             self.timeline.append(f"repair {self.recorder.now():.0f} s")
         bring_back(self.cluster.agents)
 

@@ -16,6 +16,7 @@ use model::{Name, NodeId};
 use rt::Rng;
 use rt::net::TcpStream;
 use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
+use tokio::time::Instant;
 
 use crate::discovery::JoinEntrySource;
 use crate::events::DeliveredEvent;
@@ -40,6 +41,10 @@ const TUNNELS_WAITING_MAX: usize = 32;
 /// How long an agent waits before a restart, so that its announcement of the restart reaches some
 /// members. These members pass the announcement on to the others.
 const ANNOUNCE_TIME: Duration = Duration::from_millis(300);
+/// How long a node with another gossip key is remembered. By default, it tries again within 30 s.
+const WRONG_KEY_TIME: Duration = Duration::from_secs(60);
+/// Maximum number of such nodes that are remembered.
+const WRONG_KEYS_MAX: usize = 16;
 
 /// A running gossip pool. Its sockets are open from the start, but it answers no packets until
 /// [`Gossip::open`] is called.
@@ -78,6 +83,10 @@ pub(crate) struct SharedState {
     pub(crate) coordinates: Mutex<Arc<BTreeMap<NodeId, CoordinateV1>>>,
     /// See [`Membership::deafness`].
     pub(crate) is_deaf: watch::Sender<bool>,
+    /// See [`Membership::join_failure`].
+    pub(crate) join_failure: Mutex<Option<String>>,
+    /// See [`Membership::wrong_keys`]. Each address has the time of its last attempt.
+    wrong_keys: Mutex<BTreeMap<IpAddr, Instant>>,
     /// The keys that the pool uses.
     ring: Mutex<Arc<KeyList>>,
     /// The WAN pool that uses the keys of this pool. Set only in the LAN pool of a server.
@@ -91,6 +100,15 @@ pub(crate) struct SharedState {
 }
 
 impl SharedState {
+    /// Remembers that a node with another gossip key has tried to join.
+    pub(crate) fn note_wrong_key(&self, from: IpAddr) {
+        let mut all = rt::lock(&self.wrong_keys);
+        all.retain(|address, time| *address != from && time.elapsed() < WRONG_KEY_TIME);
+        if all.len() < WRONG_KEYS_MAX {
+            all.insert(from, Instant::now());
+        }
+    }
+
     /// Passes a member's message to the agent, or drops it if the agent receives none.
     pub(crate) fn deliver(&self, from: NodeId, body: Vec<u8>) {
         if let Some(inbox) = self.inbox.get() {
@@ -409,6 +427,17 @@ impl Membership for Gossip {
 
     fn inspect(&self) -> BoxFuture<'static, Result<PoolInspection, MembershipError>> {
         self.ask(|done| DriverCommand::Inspect { done })
+    }
+
+    fn join_failure(&self) -> Option<String> {
+        rt::lock(&self.link.join_failure).clone()
+    }
+
+    fn wrong_keys(&self) -> Vec<IpAddr> {
+        let (all, members) = (rt::lock(&self.link.wrong_keys).clone(), self.members());
+        let recent = all.into_iter().filter(|(_, time)| time.elapsed() < WRONG_KEY_TIME);
+        let has_joined = |address: &IpAddr| members.alive().any(|it| it.address.ip() == *address);
+        recent.map(|(address, _)| address).filter(|address| !has_joined(address)).collect()
     }
 
     fn stats(&self) -> BTreeMap<String, String> {

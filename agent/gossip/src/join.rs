@@ -292,12 +292,14 @@ pub(crate) async fn attempt(
     let mut answers = stream::iter(all)
         .map(|address| async move { (address, gossip.contact(address).await) })
         .buffer_unordered(PARALLEL);
+    let mut cause = None;
     while let Some((address, answer)) = answers.next().await {
         match answer {
             Ok(AnsweringNode::Member(_)) => attempt.members += 1,
             Ok(AnsweringNode::Ourselves) => attempt.ourselves += 1,
             Err(error) => {
                 let failure = format!("cannot join {address}: {error}");
+                cause.get_or_insert_with(|| error.to_string());
                 // Report a refusal by a member rather than an address that does not answer.
                 if matches!(error, MembershipError::Taken(_)) {
                     attempt.taken = true;
@@ -307,6 +309,10 @@ pub(crate) async fn attempt(
                 }
             }
         }
+    }
+    if attempt.members > 0 || !attempt.failures.is_empty() {
+        let cause = cause.unwrap_or_else(|| "its join addresses cannot be resolved".to_owned());
+        *rt::lock(&gossip.link.join_failure) = Some(cause).filter(|_| attempt.members == 0);
     }
     attempt
 }

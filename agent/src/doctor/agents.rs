@@ -9,6 +9,8 @@ use super::finding::{Finding, FindingKind, listed};
 use super::kinds::*;
 
 const TLS: &str = "tls.internal_rpc.";
+/// Clocks may differ by this many milliseconds. The facts themselves can be some seconds old.
+const CLOCK_DIFFERENCE_MAX_MS: u64 = 30_000;
 
 /// A server, or the agent that was asked.
 pub(super) struct ReportingAgent<'a> {
@@ -50,6 +52,21 @@ pub(super) fn judge_agents(
         found.extend((is_complete && problems.is_empty()).then_some(fine));
         found.extend(problems);
     }
+    found.extend(clocks(agents));
+}
+
+/// Compares each clock with the one in the middle of the servers' clocks.
+fn clocks(agents: &[ReportingAgent<'_>]) -> Vec<Finding> {
+    let mut servers: Vec<_> = agents.iter().filter(|agent| agent.is_server).collect();
+    servers.sort_by_key(|server| server.facts.now_ms);
+    let Some(middle) = servers.get(servers.len() / 2) else { return Vec::new() };
+    let differing = |agent: &ReportingAgent<'_>| {
+        let difference_ms = agent.facts.now_ms.abs_diff(middle.facts.now_ms);
+        let finding = CLOCK_DIFFERS.with("node", agent.node).with("other", middle.node);
+        (difference_ms > CLOCK_DIFFERENCE_MAX_MS)
+            .then(|| finding.with("seconds", difference_ms / 1_000))
+    };
+    agents.iter().filter_map(differing).collect()
 }
 
 /// Takes pairs of node and value. If the values differ, returns each with its nodes.

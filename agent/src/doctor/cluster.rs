@@ -12,7 +12,9 @@ use model::text::duration::GoDuration;
 
 use super::agents::{ReportingAgent, is_dev, judge_agents};
 use super::finding::{Finding, listed};
+use super::gossip::{GossipEvidence, judge_gossip};
 use super::kinds::*;
+use super::trials::{AgentTrials, judge_trials};
 
 /// A disk is low below this many times its reserve, which is 1 GiB with the default reserve.
 const LOW_RESERVES: u64 = 8;
@@ -32,6 +34,9 @@ pub(crate) struct ClusterEvidence {
     pub(crate) failed_members: Vec<Name>,
     /// Name and address for gossip of the nodes that only gossip cannot reach.
     pub(crate) blocked_nodes: Vec<(Name, Name)>,
+    /// Empty if the token or the server's release cannot have it.
+    pub(crate) gossip: GossipEvidence,
+    pub(crate) trials: AgentTrials,
 }
 
 /// The facts of the agent that was asked.
@@ -57,6 +62,8 @@ pub(crate) fn judge_cluster(evidence: &ClusterEvidence) -> Vec<Finding> {
             servers.extend(survey.servers.iter().flatten());
             servers.sort_by_key(|server| &server.name);
             quorum(&servers, survey.has_leader, &mut found);
+            let is_known = survey.has_leader && survey.servers.is_some();
+            judge_gossip(&evidence.gossip, is_known.then_some(&servers), &mut found);
             services(survey, &mut found);
         }
         Err(error) => found.extend(without_survey(error)),
@@ -87,6 +94,7 @@ pub(crate) fn judge_cluster(evidence: &ClusterEvidence) -> Vec<Finding> {
     }
     judge_agents(&agents, is_complete, &mut found);
     members(evidence, &mut found);
+    judge_trials(&evidence.trials, &mut found);
     found
 }
 

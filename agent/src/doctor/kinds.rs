@@ -282,6 +282,77 @@ pub(super) static TEMPLATES_OK: FindingKind = fine(
     "templates",
     "No template fails on {node}. Other agents' templates were not checked.",
 );
+pub(super) static SERVERS_OUTSIDE: FindingKind = problem(
+    ("servers-outside", Failure, "servers"),
+    "These servers of {datacenter} run, but are not in its Raft cluster: {servers}",
+    "If they lead clusters of their own, data and locks differ between them. Start all but one \
+     cluster on empty data directories, without -bootstrap. The leader's log has other causes.",
+);
+pub(super) static SERVERS_REMOVED: FindingKind = problem(
+    ("servers-removed", Warning, "servers"),
+    "These servers have failed or left, and are no longer in Raft: {servers}",
+    "Start or replace them. `muster force-leave -prune` forgets one that will not return.",
+);
+pub(super) static DATACENTER_DOWN: FindingKind = problem(
+    ("datacenter-down", Failure, "datacenters"),
+    "No server of the datacenter {datacenter} responds: {servers}",
+    "Start them, and check the ports 8300 and 8302. `muster force-leave -wan` removes one that \
+     will not return.",
+);
+pub(super) static REMOTE_SERVERS_DOWN: FindingKind = problem(
+    ("remote-servers-down", Warning, "datacenters"),
+    "Servers of the datacenter {datacenter} have failed: {servers}",
+    "Run `muster doctor -datacenter={datacenter}`.",
+);
+pub(super) static DATACENTER_SILENT: FindingKind = problem(
+    ("datacenter-silent", Warning, "datacenters"),
+    "The leader of the datacenter {datacenter} does not answer: {error}",
+    "Check the port 8300 of its servers, and run `muster doctor` there.",
+);
+pub(super) static WRONG_GOSSIP_KEY: FindingKind = problem(
+    ("wrong-gossip-key", Warning, "security"),
+    "Agents with another gossip key have tried to join in the last minute, from: {addresses}",
+    "Give them the current key, delete serf/local.keyring in their data directories, and \
+     restart them.",
+);
+pub(super) static CLOCK_DIFFERS: FindingKind = problem(
+    ("clock-differs", Warning, "clocks"),
+    "The clock of {node} differs from that of {other} by {seconds} s.",
+    "Synchronize the clocks. Certificates and tokens begin and end by them.",
+);
+pub(super) static TOKEN_UNKNOWN: FindingKind = problem(
+    ("token-unknown", Failure, "agent"),
+    "The token in acl.tokens.{token} of this agent does not exist.",
+    "Create it again, in a cluster from init with `muster init -finish`. Or give the agent \
+     another one.",
+);
+pub(super) static DNS_DENIED: FindingKind = problem(
+    ("dns-denied", Warning, "dns"),
+    "The token of this agent's DNS may not read services or nodes, so callers get NXDOMAIN.",
+    "Set acl.tokens.dns to a token with the templated policy builtin/dns. If nothing uses DNS, \
+     set ports.dns = -1.",
+);
+pub(super) static DNS_FAILING: FindingKind = problem(
+    ("dns-failing", Failure, "dns"),
+    "A query to this agent's DNS has failed: {error}",
+    "Check acl.tokens.dns and the port, and read the agent's log.",
+);
+pub(super) static CATALOG_BEHIND: FindingKind = problem(
+    ("catalog-behind", Failure, "agent"),
+    "This agent cannot write its node, services or checks to the catalog: {error}",
+    "Its log names them. The node needs acl.tokens.agent, and a service the token with which it \
+     was registered.",
+);
+pub(super) static SERVERS_BLOCKED: FindingKind = problem(
+    ("servers-blocked", Warning, "agent"),
+    "This agent reaches these servers only through another agent: {addresses}",
+    "Check the routes and the firewalls between them.",
+);
+pub(super) static JOIN_FAILING: FindingKind = problem(
+    ("join-failing", Failure, "agent"),
+    "This agent cannot join the cluster: {error}",
+    "Check retry_join, the gossip key, and the port 8301 for UDP and TCP.",
+);
 
 // Findings about one service.
 

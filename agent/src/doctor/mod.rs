@@ -8,18 +8,24 @@
 //! | `kinds` | all kinds of findings, with their codes and texts |
 //! | `cluster` | servers, backups, services, syncs and templates |
 //! | `agents` | settings, keys, certificates and limits of the servers and of this agent |
+//! | `gossip` | the servers of gossip and of Raft, in all datacenters |
+//! | `trials` | the tokens, the DNS and the registrations of this agent |
 //! | `service` | the calls of one service |
 
 mod agents;
 mod cluster;
 mod finding;
+mod gossip;
 mod kinds;
 mod service;
 #[cfg(test)]
 mod tests;
+mod trials;
 
 pub(crate) use self::cluster::{ClusterEvidence, LocalEvidence, judge_cluster};
 pub(crate) use self::finding::report;
+pub(crate) use self::gossip::GossipEvidence;
 pub(crate) use self::service::{
     InstanceEvidence, IntentionsWithDefault, ServiceEvidence, judge_service,
 };
+pub(crate) use self::trials::AgentTrials;

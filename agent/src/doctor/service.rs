@@ -13,6 +13,7 @@ use model::text::case;
 
 use super::finding::{Finding, FindingKind, listed};
 use super::kinds::*;
+use super::trials::{AgentTrials, judge_trials};
 
 /// Maximum number of instances that get a finding of their own.
 const NAMED_MAX: usize = 20;
@@ -37,6 +38,8 @@ pub(crate) struct ServiceEvidence {
     pub(crate) intentions: Option<Result<IntentionsWithDefault, String>>,
     /// Pairs of namespace and name of the services with the same name.
     pub(crate) namesakes: Result<Vec<(Name, Name)>, String>,
+    /// Whether callers find the service through the DNS of this agent.
+    pub(crate) trials: AgentTrials,
 }
 
 /// An instance, with what routing has decided about it.
@@ -62,6 +65,7 @@ pub(crate) fn judge_service(evidence: &ServiceEvidence) -> Vec<Finding> {
         Some(Err(reason)) => found.push(INTENTIONS_UNKNOWN.with("reason", reason)),
         None => {}
     }
+    judge_trials(&evidence.trials, &mut found);
     match &evidence.namesakes {
         Ok(all) => {
             let is_missing = evidence.instances.as_ref().is_ok_and(Vec::is_empty);

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use model::NodeId;
 use model::diagnosis::{
-    BackupFacts, ClusterSurvey, DiskFacts, ExpiringCertificate, LimitUsage, ServerFacts,
-    SurveyedServer,
+    BackupFacts, ClusterSurvey, DiskFacts, ExpiringCertificate, GossipFacts, GossipServer,
+    LimitUsage, ServerFacts, SurveyedServer,
 };
 use model::rpc::RpcError;
 
 use super::kinds::DISK_UNKNOWN;
-use super::{ClusterEvidence, judge_cluster, report};
+use super::{AgentTrials, ClusterEvidence, GossipEvidence, judge_cluster, report};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -27,6 +27,14 @@ fn sound() -> ServerFacts {
 /// Returns the codes of the findings that are fine, or of all others. The first two servers are
 /// sound, and have no snapshot.
 fn codes(third: Option<Result<ServerFacts, RpcError>>, is_fine: bool) -> String {
+    codes_with(third, is_fine, GossipEvidence::default())
+}
+
+fn codes_with(
+    third: Option<Result<ServerFacts, RpcError>>,
+    is_fine: bool,
+    gossip: GossipEvidence,
+) -> String {
     let server = |(n, facts): (u8, Option<Result<ServerFacts, RpcError>>)| SurveyedServer {
         id: NodeId([n; 16]),
         name: format!("s{n}").into(),
@@ -42,8 +50,14 @@ fn codes(third: Option<Result<ServerFacts, RpcError>>, is_fine: bool) -> String 
         ..ClusterSurvey::default()
     };
     let (failed_members, blocked_nodes) = (Vec::new(), Vec::new());
-    let evidence =
-        ClusterEvidence { survey: Ok(survey), local: None, failed_members, blocked_nodes };
+    let evidence = ClusterEvidence {
+        survey: Ok(survey),
+        local: None,
+        failed_members,
+        blocked_nodes,
+        gossip,
+        trials: AgentTrials::default(),
+    };
     let report = report(judge_cluster(&evidence));
     assert!(!report.to_string().contains('?'), "an argument is missing: {report}");
     let all = report["Findings"].as_array().into_iter().flatten();
@@ -66,13 +80,14 @@ fn each_bad_fact_has_its_finding() {
         Some(BackupFacts { interval_ms: HOUR_MS, age_ms: Some(age_ms), ..BackupFacts::default() })
     }
     type Change = fn(&mut ServerFacts);
-    let cases: [(Change, &str); 14] = [
+    let cases: [(Change, &str); 15] = [
         (|_| {}, ""),
         (|it| it.disk = disk(100), "disk-full"),
         (|it| it.disk = disk(900), "disk-low"),
         (|it| it.disk = Some(Err("gone".into())), "disk-unknown"),
         (|it| it.agent.version = "0.9".into(), "versions-differ"),
         (|it| it.agent.gossip_keys = vec![7, 8], "gossip-rotation"),
+        (|it| it.agent.now_ms = 600_000, "clock-differs"),
         (|it| it.agent.has_exposed_http = true, "http-exposed"),
         (|it| it.agent.expiring_certificates = certificate(60), "certificate-expires"),
         (|it| it.agent.expiring_certificates = certificate(40), "certificate-invalid"),
@@ -107,4 +122,43 @@ fn arguments_stay_text_on_one_short_line() {
     let finding = DISK_UNKNOWN.with("server", "{reason}\n}").with("reason", "é".repeat(999));
     let wanted = format!("The disk of {{reason}} }} was not checked: {}…", "é".repeat(400));
     assert_eq!(report(vec![finding])["Findings"][0]["Message"], wanted);
+}
+
+#[test]
+fn servers_of_gossip_are_compared_with_those_of_raft() {
+    let (alive, failed, left) = ((true, false), (false, false), (false, true));
+    for (more, expected_servers, in_dc2, wanted) in [
+        (vec![("dc1", alive)], 3, Ok(1), "servers-outside"),
+        (vec![("dc1", left)], 3, Ok(1), ""),
+        (vec![("dc1", left)], 5, Ok(1), "servers-removed"),
+        (vec![("dc1", failed)], 3, Ok(1), "servers-removed"),
+        (vec![("dc2", alive), ("dc2", left)], 3, Ok(1), ""),
+        (vec![("dc2", alive), ("dc2", alive)], 3, Ok(1), "servers-outside"),
+        (
+            vec![("dc2", alive), ("dc2", failed)],
+            3,
+            Err("late"),
+            "remote-servers-down datacenter-silent",
+        ),
+        (vec![("dc3", failed)], 3, Ok(1), "datacenter-down"),
+    ] {
+        let server = |(n, (datacenter, (is_alive, has_left))): (u8, (&str, _))| GossipServer {
+            id: NodeId([n; 16]),
+            name: format!("s{n}").into(),
+            datacenter: datacenter.into(),
+            is_alive,
+            has_left,
+        };
+        let servers = (1..).zip([("dc1", alive); 3].into_iter().chain(more)).map(server).collect();
+        let facts = GossipFacts {
+            datacenter: "dc1".into(),
+            servers,
+            expected_servers,
+            wrong_keys: Vec::new(),
+        };
+        let in_dc2 = in_dc2.map(|count| vec![NodeId([4; 16]); count]).map_err(str::to_owned);
+        let gossip = GossipEvidence { facts, remote: [("dc2".into(), in_dc2)].into() };
+        let found = codes_with(Some(Ok(sound())), false, gossip);
+        assert_eq!(found.replace("backup-none", "").trim(), wanted);
+    }
 }

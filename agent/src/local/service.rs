@@ -54,6 +54,8 @@ pub struct LocalRegistry {
     pub(super) leader_changed: Notify,
     /// Notified when the leader refuses a change for lack of disk space.
     pub(crate) catalog_full: Notify,
+    /// Why the catalog lacks changes of this agent. It stays until they have arrived.
+    pub(super) sync_error: Mutex<Option<model::rpc::RpcError>>,
     checks_touched: Notify,
     waiting: mpsc::Sender<oneshot::Sender<()>>,
     clock: Clock,
@@ -97,6 +99,7 @@ pub(crate) async fn load(
     let local = Arc::new(LocalRegistry {
         state: Mutex::new(LocalState::new(template.row(&config.reloadable), rules)),
         store,
+        sync_error: Mutex::default(),
         changed: watch::Sender::new(0),
         paused: watch::Sender::new(0),
         push_wanted: Notify::new(),

@@ -21,6 +21,9 @@ pub const SYNC_SERVICE: &str = "muster-sync";
 pub const SYNC_KEY_PREFIX: &str = "muster-sync/";
 /// Begins the key with the last state of each sync, and is followed by the name of the sync.
 pub const SYNC_RECORD_PREFIX: &str = "muster-sync/.status/";
+/// The statistic of a client agent that lists the servers which it reaches only through another agent. It
+/// is in the group `consul`, and missing if there is none.
+pub const INDIRECT_SERVERS: &str = "indirect_servers";
 
 /// A request for facts. Any server answers it, also without a leader. In the mode `consistent`, the
 /// server first tries to catch up with the leader, and uses no cached facts.
@@ -34,6 +37,8 @@ pub enum DiagnosisOp {
     Namesakes(Name),
     /// Finds the nodes whose agents talk to the servers although gossip cannot reach them.
     BlockedNodes,
+    /// Returns what gossip knows about the servers of all datacenters, if the token has `operator:read`.
+    Gossip,
 }
 
 /// The reply to a [`DiagnosisOp`] of the same name.
@@ -46,6 +51,35 @@ pub enum DiagnosisReply {
     Namesakes(Vec<(Name, Name)>),
     /// Pairs of node and address for gossip.
     BlockedNodes(Vec<(Name, Name)>),
+    Gossip(GossipFacts),
+}
+
+/// What a server knows through gossip.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GossipFacts {
+    /// The datacenter of the server.
+    pub datacenter: Name,
+    /// The servers of all datacenters.
+    pub servers: Vec<GossipServer>,
+    /// The largest `bootstrap_expect` among the live servers of its datacenter.
+    pub expected_servers: u32,
+    /// The addresses from which nodes with another gossip key have lately tried to join.
+    pub wrong_keys: Vec<Name>,
+}
+
+/// A server as gossip knows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GossipServer {
+    /// Id of the server.
+    pub id: NodeId,
+    /// Name of its node. Between datacenters, a dot and its datacenter follow.
+    pub name: Name,
+    /// Its datacenter.
+    pub datacenter: Name,
+    /// Whether it responds.
+    pub is_alive: bool,
+    /// Whether it has left, or autopilot has removed it.
+    pub has_left: bool,
 }
 
 impl From<DiagnosisOp> for Op {

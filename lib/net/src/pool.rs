@@ -156,6 +156,15 @@ impl Pool {
         let _ = self.0.find_detours.set(Box::new(find));
     }
 
+    /// Returns the servers whose connections lead through another agent.
+    pub(crate) fn detours(&self) -> std::collections::BTreeSet<SocketAddr> {
+        let slots = rt::lock(&self.0.slots);
+        let found = slots
+            .iter()
+            .filter(|(_, slot)| matches!(&*slot.borrow(), State::Ready(it) if it.is_detour));
+        found.map(|((address, _), _)| *address).collect()
+    }
+
     /// Continues the connection of another agent to a server. Closes it instead unless this pool has
     /// a direct connection to that server, so that no other address can be reached in this way.
     pub fn pass_on(&self, agent: rt::net::DetachedStream, server: SocketAddr) {

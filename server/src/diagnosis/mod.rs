@@ -6,7 +6,9 @@
 //! | `own_facts` | what this server reports about itself |
 
 mod catalog;
+mod gossip;
 mod own_facts;
 
 pub(crate) use self::catalog::{UnhealthyServices, blocked_nodes, namesakes, orphaned_syncs};
+pub(crate) use self::gossip::gossip_facts;
 pub(crate) use self::own_facts::own_facts;

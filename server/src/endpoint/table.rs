@@ -330,7 +330,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         | Op::CatalogHealth
         | Op::AutopilotState
         | Op::RaftConfiguration => operator(Access::Read),
-        Op::Diagnosis(DiagnosisOp::Report) => operator(Access::Read),
+        Op::Diagnosis(DiagnosisOp::Report | DiagnosisOp::Gossip) => operator(Access::Read),
         // The reply has only what the token may read.
         Op::Diagnosis(_) => RequiredPermission::ValidToken,
         Op::NamespaceWrite(_) => operator(Access::Write),

@@ -380,6 +380,10 @@ impl Driver {
             }
             IoStepResult::KeysStored(written) => self.core.on_keys_stored(now, written),
             IoStepResult::WrongKey { from, why } => {
+                // Any scanner of ports looks like a node without a key.
+                if why == crate::keyring::handshake::HandshakeError::WrongKey {
+                    self.link.note_wrong_key(from.ip());
+                }
                 self.keyring_requests.note_wrong_key(now, from, why)
             }
             IoStepResult::Message { from, body } => self.link.deliver(from, body),

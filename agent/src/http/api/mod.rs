@@ -121,7 +121,7 @@ pub(crate) fn node_routes(
     templates: TemplateStatuses,
     facts: AgentFactsSource,
 ) -> Vec<Route> {
-    let doctor = doctor::routes(facts, templates.clone());
+    let doctor = doctor::routes(facts, templates.clone(), Arc::clone(local));
     let containers = in_any_namespace(agent::container_routes(containers));
     let templates = in_any_namespace(agent::template_routes(templates));
     [agent::routes(local), event::routes(events), containers, templates, doctor].concat()

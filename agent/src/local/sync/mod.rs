@@ -13,6 +13,7 @@
 
 pub(super) mod diff;
 pub(super) mod everywhere;
+mod last_error;
 pub(super) mod new_check;
 pub(super) mod node_checks;
 pub(super) mod refused_checks;
@@ -157,6 +158,7 @@ impl CatalogSyncer {
                     let now = self.clock.now();
                     let (draw, is_limited) = (self.rng.unit(), error.is_limited());
                     self.schedule.on_full_failed(now, count, draw, is_limited);
+                    *rt::lock(&self.local.sync_error) = Some(error);
                     return;
                 }
             }
@@ -181,6 +183,9 @@ impl CatalogSyncer {
         }
         match pushed {
             Ok(permitted) => {
+                // Only a full comparison sends a refused change again.
+                rt::lock(&self.local.sync_error)
+                    .take_if(|it| permitted && (is_full || !it.is_denied()));
                 self.schedule.on_pushed();
                 if !permitted {
                     self.schedule.on_denied(self.clock.now(), count, self.rng.unit());
@@ -192,6 +197,7 @@ impl CatalogSyncer {
                 tracing::warn!(%error,
                     "not all changes of local services and checks were written to the catalog; \
                      retrying");
+                *rt::lock(&self.local.sync_error) = Some(error.clone());
                 let now = self.clock.now();
                 self.schedule.on_pushed();
                 if error.is_temporary() {
@@ -323,6 +329,7 @@ impl CatalogSyncer {
             PushOutcome::Refused => {
                 tracing::warn!(changes = %push.changes(), %error,
                     "changes not written to the catalog: their ACL token lacks the permission");
+                *rt::lock(&self.local.sync_error) = Some(error);
             }
             PushOutcome::Failed => {
                 tracing::warn!(changes = %push.changes(), %error,

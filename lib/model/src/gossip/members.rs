@@ -107,6 +107,16 @@ pub trait Membership: Send + Sync + 'static {
         self.wan().map_or_else(Arc::default, |wan| wan.members())
     }
 
+    /// Why the last attempt to join has failed; `None` if a member has answered.
+    fn join_failure(&self) -> Option<String> {
+        None
+    }
+
+    /// The addresses from which nodes with another gossip key have lately tried to join.
+    fn wrong_keys(&self) -> Vec<std::net::IpAddr> {
+        Vec::new()
+    }
+
     /// Statistics for operators (`serf_lan` in `/v1/agent/self`), by name.
     fn stats(&self) -> BTreeMap<String, String>;
 

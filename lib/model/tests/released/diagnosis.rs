@@ -5,8 +5,8 @@ use std::sync::Arc;
 use model::NodeId;
 use model::diagnosis::{
     AgentFacts, BackupFacts, BackupPause, ClusterSurvey, DiagnosisOp, DiagnosisReply, DiskFacts,
-    ExpiringCertificate, FailingSync, LimitUsage, NamespaceHealth, ServerFacts, ServiceSample,
-    SurveyedServer,
+    ExpiringCertificate, FailingSync, GossipFacts, GossipServer, LimitUsage, NamespaceHealth,
+    ServerFacts, ServiceSample, SurveyedServer,
 };
 use model::row::Status;
 use model::rpc::{Body, Op};
@@ -17,6 +17,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("diagnosis report", DiagnosisOp::Report.into()),
         ("diagnosis namesakes", DiagnosisOp::Namesakes("web".into()).into()),
         ("diagnosis blocked nodes", DiagnosisOp::BlockedNodes.into()),
+        ("diagnosis gossip", DiagnosisOp::Gossip.into()),
     ]
 }
 
@@ -65,5 +66,16 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         ("diagnosis report", DiagnosisReply::Report(facts).into()),
         ("diagnosis namesakes", DiagnosisReply::Namesakes(namesakes).into()),
         ("diagnosis blocked nodes", DiagnosisReply::BlockedNodes(blocked).into()),
+        ("diagnosis gossip", DiagnosisReply::Gossip(gossip()).into()),
     ]
+}
+
+fn gossip() -> GossipFacts {
+    let (id, name, datacenter) = (model::NodeId([7; 16]), "s1.dc2".into(), "dc2".into());
+    GossipFacts {
+        datacenter: "dc1".into(),
+        servers: vec![GossipServer { id, name, datacenter, is_alive: false, has_left: true }],
+        expected_servers: 3,
+        wrong_keys: vec!["10.0.0.9".into()],
+    }
 }

@@ -602,7 +602,12 @@ impl Backend for Client {
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {
         let known = self.0.with_servers(|servers| servers.list().len());
         let consul = [("known_servers", known.to_string()), ("server", "false".to_owned())];
-        let consul = consul.map(|(key, value)| (key.to_owned(), value)).into();
+        let mut consul = BTreeMap::from(consul.map(|(key, value)| (key.to_owned(), value)));
+        let indirect: Vec<String> =
+            self.0.pool.detours().iter().map(SocketAddr::to_string).collect();
+        if !indirect.is_empty() {
+            consul.insert(model::diagnosis::INDIRECT_SERVERS.to_owned(), indirect.join(", "));
+        }
         BTreeMap::from([("consul".to_owned(), consul)])
     }
 }

@@ -119,7 +119,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             (Needs::Token, DiagnosisOp::BlockedNodes.into())
         }
         Op::Diagnosis(DiagnosisOp::BlockedNodes) => (Needs::Token, DiagnosisOp::Report.into()),
-        Op::Diagnosis(DiagnosisOp::Report) => (Needs::Read, Op::Datacenters),
+        Op::Diagnosis(DiagnosisOp::Report) => (Needs::Read, DiagnosisOp::Gossip.into()),
+        Op::Diagnosis(DiagnosisOp::Gossip) => (Needs::Read, Op::Datacenters),
         Op::Datacenters => (Needs::Nothing, Op::RaftConfiguration),
         Op::RaftConfiguration => (Needs::Read, Op::Register(Box::new(registration()))),
         Op::Register(_) => {

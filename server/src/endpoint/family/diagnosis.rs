@@ -14,7 +14,7 @@ use model::{LogIndex, Name};
 use tokio::time::{Instant, timeout};
 
 use crate::acl::AclSubject;
-use crate::diagnosis::{UnhealthyServices, blocked_nodes, namesakes, own_facts};
+use crate::diagnosis::{UnhealthyServices, blocked_nodes, gossip_facts, namesakes, own_facts};
 use crate::endpoint::route::ReadConfirmation;
 use crate::endpoint::{Endpoint, rejected};
 
@@ -85,6 +85,10 @@ impl Endpoint {
                 let search = move || blocked_nodes(&state, &token, &members);
                 DiagnosisReply::BlockedNodes(on_thread(search).await?)
             }
+            DiagnosisOp::Gossip => DiagnosisReply::Gossip(gossip_facts(
+                &*self.parts.gossip,
+                &self.parts.config.datacenter,
+            )),
         };
         self.reply(LogIndex::ZERO, reply.into())
     }
@@ -127,7 +131,8 @@ impl Endpoint {
         };
         let ask = |server: RaftServer| {
             let member = members.list.iter().find(|member| member.id == server.id);
-            let name = Name::clone(member.map_or(&server.address, |member| &member.name));
+            let known = if server.node.is_empty() { &server.address } else { &server.node };
+            let name = Name::clone(member.map_or(known, |member| &member.name));
             let is_gone = member
                 .is_some_and(|it| matches!(it.state, MemberState::Failed | MemberState::Left));
             let answer = if server.id == self.parts.config.node_id {

@@ -1,23 +1,27 @@
 //! `/v1/doctor`: collects the facts that [`crate::doctor`] judges. Consul has no such endpoints.
 
+mod trials;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::acl::Caller;
 use model::acl::{Access, Resource};
-use model::diagnosis::{AgentFactsSource, DiagnosisOp, DiagnosisReply};
+use model::diagnosis::{AgentFactsSource, DiagnosisOp, DiagnosisReply, INDIRECT_SERVERS};
 use model::gossip::members::MemberState;
 use model::row::NameMap;
-use model::rpc::{Body, Instance, Op, RpcError};
+use model::rpc::{Body, Consistency, Instance, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::timeout;
 
+use self::trials::{try_agent, try_dns_token};
 use super::connect::intentions_for;
 use super::discovery::{instances, shown_dc};
 use super::traffic::selection::InstanceSelection;
 use crate::doctor::{
-    ClusterEvidence, InstanceEvidence, IntentionsWithDefault, LocalEvidence, ServiceEvidence,
-    judge_cluster, judge_service, report,
+    AgentTrials, ClusterEvidence, GossipEvidence, InstanceEvidence, IntentionsWithDefault,
+    LocalEvidence, ServiceEvidence, judge_cluster, judge_service, report,
 };
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
@@ -26,6 +30,7 @@ use crate::http::reads::cached::CacheStatus;
 use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
+use crate::local::LocalRegistry;
 use crate::templates::TemplateStatuses;
 
 /// How long a request looks for a server. It exceeds the time for which that server waits for the
@@ -33,9 +38,23 @@ use crate::templates::TemplateStatuses;
 const HOLD: Duration = Duration::from_secs(3);
 /// Maximum time for each of the steps, which run at the same time.
 const STEP_MAX: Duration = Duration::from_secs(4);
+/// Maximum wait for the leader of another datacenter, which follows a step.
+const REMOTE_MAX: Duration = Duration::from_secs(2);
 
-pub(super) fn routes(facts: AgentFactsSource, templates: TemplateStatuses) -> Vec<Route> {
-    let whole = move |call: Call| whole_cluster(call, facts.clone(), templates.clone());
+/// The parts of the agent that the findings about it come from.
+struct AgentParts {
+    facts: AgentFactsSource,
+    templates: TemplateStatuses,
+    registry: Arc<LocalRegistry>,
+}
+
+pub(super) fn routes(
+    facts: AgentFactsSource,
+    templates: TemplateStatuses,
+    registry: Arc<LocalRegistry>,
+) -> Vec<Route> {
+    let parts = Arc::new(AgentParts { facts, templates, registry });
+    let whole = move |call: Call| whole_cluster(call, Arc::clone(&parts));
     vec![
         Route::get("/v1/doctor/cluster", whole).in_any_namespace(),
         Route::get("/v1/doctor/service/", service).namespaced().needs(RoutePermission::ByHandler),
@@ -59,16 +78,41 @@ async fn diagnose(
     }
 }
 
-async fn whole_cluster(
-    call: Call,
-    facts: AgentFactsSource,
-    templates: TemplateStatuses,
-) -> Result<ApiResponse, ApiError> {
+async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse, ApiError> {
     let options = Options { hold: HOLD, ..call.options()? };
-    let (survey, blocked, caller) = tokio::join!(
+    let caller_and_trials = async {
+        let caller = in_time(call.caller()).await;
+        let (node, membership) = (&call.context.config.node_name, &call.context.gossip);
+        let is_alone = || membership.members().alive().count() <= 1;
+        let join_error = membership.join_failure().filter(|_| is_alone());
+        let trials = match &caller {
+            _ if !options.dc.is_empty() => AgentTrials::default(),
+            Ok(caller) if caller.allows(Resource::Agent, Access::Read, node) => {
+                // The start page asks every few seconds, and so must not cause writes.
+                if options.consistency == Consistency::Consistent {
+                    parts.registry.retry_refused().await;
+                }
+                let sync_error = parts.registry.last_sync_error().map(|error| error.to_string());
+                let mut stats = call.context.backend.stats().remove("consul").unwrap_or_default();
+                let indirect_servers = stats.remove(INDIRECT_SERVERS);
+                AgentTrials {
+                    sync_error,
+                    indirect_servers,
+                    join_error,
+                    ..Box::pin(try_agent(&call.context)).await
+                }
+            }
+            Ok(_) => AgentTrials::default(),
+            // An agent that cannot join cannot verify a token either, so everyone gets this cause.
+            Err(_) => AgentTrials { join_error, ..AgentTrials::default() },
+        };
+        (caller, trials)
+    };
+    let (survey, blocked, gossip, (caller, mut trials)) = tokio::join!(
         diagnose(&call, &options, DiagnosisOp::Survey),
         diagnose(&call, &options, DiagnosisOp::BlockedNodes),
-        in_time(call.caller()),
+        Box::pin(gossip(&call, &options)),
+        caller_and_trials,
     );
     let blocked_nodes = match blocked {
         Ok(DiagnosisReply::BlockedNodes(nodes)) => nodes,
@@ -85,16 +129,55 @@ async fn whole_cluster(
         }
         Err(error) => return Err(error),
     };
-    let mut evidence =
-        ClusterEvidence { survey, local: None, failed_members: Vec::new(), blocked_nodes };
+    if !survey.as_ref().is_ok_and(|survey| survey.has_leader) {
+        // These failures follow from the outage.
+        (trials.dns_error, trials.sync_error) = (None, None);
+    }
+    let mut evidence = ClusterEvidence {
+        survey,
+        local: None,
+        failed_members: Vec::new(),
+        blocked_nodes,
+        gossip,
+        trials,
+    };
     if options.dc.is_empty() {
         if let Ok(caller) = &caller {
             evidence.failed_members = failed_members(&call, caller);
         }
-        let local = async { local(&call, &*caller?, facts, &templates).await };
+        let local = async { local(&call, &*caller?, parts.facts.clone(), &parts.templates).await };
         evidence.local = Some(local.await.map_err(|error| error.to_string()));
     }
     Ok(ApiResponse::json(report(judge_cluster(&evidence)).to_string()))
+}
+
+/// Returns the servers that gossip knows, and asks each other datacenter for those of its Raft.
+async fn gossip(call: &Call, options: &Options) -> GossipEvidence {
+    // The survey reports a missing permission or server.
+    let Ok(DiagnosisReply::Gossip(facts)) = diagnose(call, options, DiagnosisOp::Gossip).await
+    else {
+        return GossipEvidence::default();
+    };
+    let remote = facts.servers.iter().filter(|it| it.is_alive && it.datacenter != facts.datacenter);
+    let names: BTreeSet<&Name> = remote.map(|server| &server.datacenter).collect();
+    let ask = async |name: Name| {
+        let (dc, namespace) = (Name::clone(&name), DEFAULT_NAMESPACE.into());
+        let options = Options { dc, namespace, ..options.clone() };
+        let servers = match timeout(REMOTE_MAX, call.write(&options, Op::RaftConfiguration)).await {
+            Ok(Ok(reply)) => match reply.body {
+                Body::RaftServers { servers, .. } => Ok(servers.iter().map(|it| it.id).collect()),
+                _ => Err(RpcError::unexpected_reply().to_string()),
+            },
+            // The token may be valid only in this datacenter.
+            Ok(Err(ApiError::Rpc(error))) if error.is_denied() => return None,
+            Ok(Err(error)) => Err(error.to_string()),
+            Err(_) => Err("no answer in time".to_owned()),
+        };
+        Some((name, servers))
+    };
+    let questions: Vec<_> = names.into_iter().map(|name| ask(Name::clone(name))).collect();
+    let remote = futures_util::future::join_all(questions).await.into_iter().flatten().collect();
+    GossipEvidence { facts, remote }
 }
 
 fn failed_members(call: &Call, caller: &Caller) -> Vec<Name> {
@@ -134,7 +217,16 @@ async fn service(call: Call) -> Result<ApiResponse, ApiError> {
         let is_default = &*options.namespace == DEFAULT_NAMESPACE;
         if is_default { Some(in_time(mesh(&call, &options, service)).await) } else { None }
     };
-    let (read, mesh, namesakes) = tokio::join!(
+    let dns = async {
+        let is_served = &*options.namespace == DEFAULT_NAMESPACE && options.dc.is_empty();
+        if is_served {
+            Box::pin(try_dns_token(&call.context, Some(service))).await
+        } else {
+            AgentTrials::default()
+        }
+    };
+    let (trials, read, mesh, namesakes) = tokio::join!(
+        dns,
         in_time(Box::pin(selection.read(&call, &options))),
         Box::pin(mesh),
         diagnose(&call, &options, DiagnosisOp::Namesakes(Name::clone(service))),
@@ -150,6 +242,7 @@ async fn service(call: Call) -> Result<ApiResponse, ApiError> {
         reads_all_nodes: caller.authority().allows_read_all(Resource::Node),
         proxies: Arc::default(),
         intentions: None,
+        trials,
         namesakes: match namesakes {
             Ok(DiagnosisReply::Namesakes(all)) => Ok(all),
             Ok(_) => Err(RpcError::unexpected_reply().to_string()),
