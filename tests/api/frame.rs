@@ -29,7 +29,8 @@ fn every_route_has_its_methods_and_no_others() {
              internal/ui/catalog-overview internal/ui/locks internal/ui/exported-services \
              internal/ui/gateway-services-nodes/x internal/ui/gateway-intentions/x \
              internal/ui/service-topology/x internal/ui/metrics-proxy/x \
-             internal/ui/oidc-auth-methods appconfig/apps appconfig/files/x appconfig/tags/x \
+             internal/ui/oidc-auth-methods internal/ui/ldap-auth-methods \
+             appconfig/apps appconfig/files/x appconfig/tags/x \
              appconfig/approvals appconfig/releases search internal/ui/ports \
              appconfig/subscribers/x appconfig/bound/x client-leases catalog/instances/x \
              agent/connect/ca/leaf/x connect/intentions/match connect/intentions/check stream \

@@ -15,6 +15,7 @@ mod imports;
 mod input;
 mod intention;
 mod kv;
+mod ldap;
 mod lease;
 mod lists;
 mod lock;

@@ -15,7 +15,8 @@ use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 const ONE: &str = "/v1/acl/auth-method";
 
 static NAME: Flag = flag("name", Kind::Value, "Name of the auth method.");
-static TYPE: Flag = flag("type", Kind::Value, "Type of the auth method: jwt, kubernetes or oidc.");
+static TYPE: Flag =
+    flag("type", Kind::Value, "Type of the auth method: jwt, kubernetes, ldap or oidc.");
 static CONTENT: [Flag; 8] = [
     flag("display-name", Kind::Value, "Name for display."),
     flag("description", Kind::Value, "Description of the auth method."),

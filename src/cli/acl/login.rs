@@ -14,7 +14,11 @@ use super::{Command, CommandResult, Failure, body, file_text, no_arguments, pass
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 static LOGIN: [Flag; 8] = [
-    flag("user", Kind::Value, "Name of a user, to log in with a password."),
+    flag(
+        "user",
+        Kind::Value,
+        "Name of a user, to log in with a password. With -method, a user of that LDAP directory.",
+    ),
     password::FILE,
     flag("method", Kind::Value, "Name of the auth method."),
     flag(
@@ -43,6 +47,7 @@ pub(super) const COMMANDS: [Command; 2] = [
 Writes the secret of the token to a file that only its owner can read.
 
     muster login -user=ann -token-sink-file=token
+    muster login -user=ann -method=company -token-sink-file=token
     muster login -method=ci -bearer-token-file=jwt -token-sink-file=token
     muster kv get -token-file=token web/limit
 
@@ -105,15 +110,25 @@ fn login(given: &ParsedArgs) -> CommandResult {
 }
 
 fn login_with_password(given: &ParsedArgs) -> CommandResult {
-    let mut others = ["method", "type", "bearer-token-file"].into_iter();
+    let mut others = ["type", "bearer-token-file"].into_iter();
     if let Some(other) = others.find(|name| given.get(name).is_some()) {
         return Err(format!("-{other} cannot be used with -user").into());
     }
     let (name, sink) = (required(given, "user")?, Path::new(required(given, "token-sink-file")?));
     let agent = BlockingClient::new(given)?;
-    let login = json!({ "Name": name, "Password": password::read(given, false)? }).to_string();
+    let password = password::read(given, false)?;
+    let (path, login) = match given.get("method") {
+        Some(method) => {
+            let meta = meta(given.list("meta"))?;
+            (
+                "/v1/acl/login",
+                json!({"AuthMethod": method, "Username": name, "Password": password, "Meta": meta}),
+            )
+        }
+        None => ("/v1/acl/login/password", json!({"Name": name, "Password": password})),
+    };
     write_secret(sink, || {
-        let answer = agent.ok(Method::POST, "/v1/acl/login/password", &[], Some(login.into()))?;
+        let answer = agent.ok(Method::POST, path, &[], Some(login.to_string().into()))?;
         Ok(parse::<NewToken>(&answer)?.secret)
     })
 }

@@ -217,6 +217,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST /v1/acl/login", "", r#"{"AuthMethod": "none", "BearerToken": "x"}"#),
     ("POST /v1/acl/logout", "", ""),
     ("GET /v1/internal/ui/oidc-auth-methods", "", ""),
+    ("GET /v1/internal/ui/ldap-auth-methods", "", ""),
     ("POST /v1/acl/oidc/auth-url", "", r#"{"AuthMethod": "none", "RedirectURI": "x"}"#),
     ("POST /v1/acl/oidc/callback", "", r#"{"AuthMethod": "none", "State": "x", "Code": "x"}"#),
     ("POST /v1/internal/acl/authorize", "", r#"[{"Resource": "acl", "Access": "read"}]"#),

@@ -56,7 +56,8 @@ pub enum AclRead {
     Identity,
     /// Reads the state of the replication from the primary datacenter.
     Replication,
-    /// Lists the auth methods of type `oidc` without their settings, for users who want to log in.
+    /// Lists the auth methods of type `oidc` and `ldap` without their settings, for users who want to
+    /// log in.
     OidcMethods,
     /// Reads the user with this name.
     User { name: Name },

@@ -135,7 +135,7 @@ pub struct AclRoleV1 {
 pub struct AclAuthMethodV1 {
     /// Name in its original case. Names are unique without regard to case.
     pub name: Name,
-    /// Type of the method: `jwt`, `oidc`, `kubernetes` or `aws-iam`.
+    /// Type of the method: `jwt`, `oidc`, `ldap`, `kubernetes` or `aws-iam`.
     pub kind: Name,
     /// Name for display.
     pub display_name: Name,

@@ -17,6 +17,8 @@ const SAMPLE: &str = "fake";
 pub(crate) struct LoginAttributes {
     /// Name of the auth method.
     pub(super) method: Name,
+    /// Name of the person, if the method has verified one.
+    pub(crate) person: Option<Name>,
     /// The fields that selectors can use.
     pub(super) schema: &'static FilterSchema,
     /// Texts by group and name. The attribute `value.role` has the group `value`.
@@ -34,7 +36,7 @@ impl LoginAttributes {
     ) -> Self {
         let variables = variables.into_iter().map(|name| (name, String::new())).collect();
         let (groups, lists) = (BTreeMap::new(), BTreeMap::new());
-        Self { method: "".into(), schema, groups, lists, variables }
+        Self { method: "".into(), person: None, schema, groups, lists, variables }
     }
 
     /// Adds the texts of one group, both as fields and as variables.
@@ -50,6 +52,11 @@ impl LoginAttributes {
     /// cannot.
     pub(super) fn with_lists(self, lists: BTreeMap<Name, Vec<Name>>) -> Self {
         Self { lists, ..self }
+    }
+
+    /// Sets the name of the person.
+    pub(super) fn by(self, person: Name) -> Self {
+        Self { person: Some(person), ..self }
     }
 
     /// Sets the name of the auth method.

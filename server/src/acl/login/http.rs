@@ -55,6 +55,21 @@ pub(super) fn authorities(pem: &str) -> Result<TrustedCertificates, String> {
     Ok(store)
 }
 
+/// Returns the certificates in this PEM text, or those of the operating system if it is empty.
+pub(super) async fn trusted_by(pem: &str) -> Result<Arc<TrustedCertificates>, String> {
+    if pem.is_empty() { system_authorities().await } else { authorities(pem).map(Arc::new) }
+}
+
+/// Returns the TLS settings of a client without a certificate.
+pub(super) fn client_tls(trusted: Arc<TrustedCertificates>) -> Result<ClientConfig, String> {
+    Ok(ClientConfig::builder_with_provider(Arc::new(tls::provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(PeerVerifier::new(trusted)))
+        .with_no_client_auth())
+}
+
 /// Checks the URL of a server.
 pub(super) fn parse_url(text: &str) -> Result<Url, String> {
     let url = Url::parse(text).map_err(|error| error.to_string())?;
@@ -99,15 +114,9 @@ impl HttpClient {
         let trusted = match authority {
             // Plain HTTP needs no certificates, and small containers have none.
             "" if url.scheme() == "http" => Arc::new(TrustedCertificates::default()),
-            "" => system_authorities().await?,
-            pem => Arc::new(authorities(pem)?),
+            pem => trusted_by(pem).await?,
         };
-        let tls = ClientConfig::builder_with_provider(Arc::new(tls::provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(PeerVerifier::new(trusted)))
-            .with_no_client_auth();
+        let tls = client_tls(trusted)?;
         let client = Client::builder()
             .tls_backend_preconfigured(tls)
             .redirect(redirect::Policy::none())

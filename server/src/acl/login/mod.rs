@@ -14,6 +14,7 @@
 //! | `keys`, `provider` | public keys, and the servers that publish them |
 //! | `oidc` | users who log in at an OpenID Connect provider, with a browser |
 //! | `kubernetes` | service accounts of Kubernetes |
+//! | `ldap` | people with a password in an LDAP directory |
 //! | `aws` | AWS identities: only the configuration |
 //! | `attributes` | what is known about a login |
 //! | `binding` | binding rules |
@@ -29,6 +30,7 @@ mod http;
 mod jwt;
 mod keys;
 mod kubernetes;
+mod ldap;
 mod oidc;
 mod provider;
 mod settings;
@@ -37,20 +39,23 @@ mod signature;
 mod tests;
 mod token_rules;
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use model::row::{AclAuthMethodV1, AclBindingRuleV1};
+use model::row::{AclAuthMethodV1, AclBindingRuleV1, SecretV1};
 use model::rpc::RpcError;
 use model::text::duration::{GoDuration, quote};
+use serde_json::{Map, Value};
 
 pub(crate) use self::attributes::LoginAttributes;
 pub(crate) use self::binding::{BoundPermissions, bind};
 use self::jwt::JwtMethod;
 use self::kubernetes::KubernetesMethod;
+use self::ldap::LdapMethod;
 use self::oidc::OidcMethod;
-pub(crate) use self::oidc::{LoginClient, OidcLogins, hide_client_secret};
+pub(crate) use self::oidc::{LoginClient, OidcLogins};
 use super::names::is_word;
-use super::{check_size, rejected};
+use super::{HIDDEN, check_size, rejected};
 
 /// Maximum length of the name of an auth method.
 const NAME_BYTES_MAX: usize = 128;
@@ -65,6 +70,7 @@ enum Method {
     Jwt(Box<JwtMethod>),
     Oidc(Box<OidcMethod>),
     Kubernetes(KubernetesMethod),
+    Ldap(Box<LdapMethod>),
     /// Contains the variables that the method's binding rules can use.
     Aws(Vec<String>),
 }
@@ -76,8 +82,9 @@ impl Method {
             "jwt" => JwtMethod::parse(config).map(|method| Self::Jwt(Box::new(method))),
             "oidc" => OidcMethod::parse(config).map(|method| Self::Oidc(Box::new(method))),
             "kubernetes" => KubernetesMethod::parse(config).map(Self::Kubernetes),
+            "ldap" => LdapMethod::parse(config).map(|method| Self::Ldap(Box::new(method))),
             "aws-iam" => aws::parse(config).map(Self::Aws),
-            _ => Err("Type should be one of: [aws-iam jwt kubernetes oidc]".to_owned()),
+            _ => Err("Type should be one of: [aws-iam jwt kubernetes ldap oidc]".to_owned()),
         }
     }
 
@@ -87,6 +94,7 @@ impl Method {
             Self::Jwt(method) => method.sample(),
             Self::Oidc(method) => method.sample(),
             Self::Kubernetes(_) => kubernetes::sample(),
+            Self::Ldap(_) => ldap::sample(),
             Self::Aws(variables) => aws::sample(variables),
         }
     }
@@ -118,6 +126,22 @@ pub(crate) fn check_method(row: &AclAuthMethodV1) -> Result<(), RpcError> {
     Method::parse(row).map(drop).map_err(|why| rejected(format!("Invalid Auth Method: {why}")))
 }
 
+/// Hides the secret with which an auth method identifies itself to a provider or a directory.
+pub(crate) fn hide_client_secret(row: &mut Arc<AclAuthMethodV1>) {
+    let secret = match &*row.kind {
+        "oidc" => "OIDCClientSecret",
+        "ldap" => "BindPassword",
+        _ => return,
+    };
+    let mut settings: Map<String, Value> = serde_json::from_str(&row.config.0).unwrap_or_default();
+    for (key, value) in &mut settings {
+        if key.eq_ignore_ascii_case(secret) {
+            *value = HIDDEN.into();
+        }
+    }
+    Arc::make_mut(row).config = SecretV1(Value::Object(settings).to_string().into());
+}
+
 /// Checks a new or changed binding rule of this auth method.
 pub(crate) fn check_rule(
     method: &AclAuthMethodV1,
@@ -144,6 +168,7 @@ pub(crate) async fn verify(
             Err(format!("auth method {name} needs a browser; see /v1/acl/oidc/auth-url"))
         }
         Method::Kubernetes(method) => method.login(bearer).await,
+        Method::Ldap(ldap) => Ok(Box::pin(ldap.login(&method.name, bearer)).await?),
         Method::Aws(_) => {
             let kind = quote(&method.kind);
             Err(format!("logins with auth methods of type {kind} are not supported"))

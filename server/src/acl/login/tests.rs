@@ -386,7 +386,7 @@ async fn methods_are_checked() {
     for (kind, config, why) in [
         ("jwt", jwt.clone(), None),
         ("aws-iam", aws.clone(), None),
-        ("ldap", jwt.clone(), Some("Type should be one of: [aws-iam jwt kubernetes oidc]")),
+        ("saml", jwt.clone(), Some("Type should be one of: [aws-iam jwt kubernetes ldap oidc]")),
         // Consul's Go client sends all settings that exist, most of them without a value.
         ("jwt", and("OIDCScopes", json!([])), None),
         (

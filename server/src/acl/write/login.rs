@@ -52,10 +52,16 @@ pub(crate) fn log_in(
     if has_nothing {
         return Err(RpcError::Forbidden(PERMISSION_DENIED.to_owned()));
     }
+    let text = match (&attributes.person, way) {
+        // The history of files and the audit log show the description as the author.
+        (Some(person), _) => format!("{person} via {}", method.name),
+        (None, LoginKind::Credentials) => "token created via login".to_owned(),
+        (None, LoginKind::Oidc) => "token created via OIDC login".to_owned(),
+    };
     let ttl_ms = method.max_token_ttl_ns.div_ceil(1_000_000);
     Ok(AclChange::create(AclRowV1::Token(Box::new(AclTokenV1 {
         secret: SecretV1(new_secret(context.rng)),
-        description: description(*way, meta)?,
+        description: description(&text, meta)?,
         policies,
         roles,
         service_identities: services,
@@ -75,11 +81,7 @@ fn existing(names: &[Name], find: impl Fn(&str) -> Option<AclId>) -> Vec<AclId> 
     super::links::without_repetitions(&ids)
 }
 
-fn description(way: LoginKind, meta: &NameMap) -> Result<Name, RpcError> {
-    let text = match way {
-        LoginKind::Credentials => "token created via login",
-        LoginKind::Oidc => "token created via OIDC login",
-    };
+fn description(text: &str, meta: &NameMap) -> Result<Name, RpcError> {
     if meta.is_empty() {
         return Ok(text.into());
     }

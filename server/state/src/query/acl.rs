@@ -84,7 +84,8 @@ pub(super) fn read(space: &Space, read: &AclRead) -> Option<QueryResult> {
         }
         AclRead::AuthMethods => AclReply::AuthMethods(acl.auth_methods.values().cloned().collect()),
         AclRead::OidcMethods => {
-            let found = acl.auth_methods.values().filter(|row| &*row.kind == "oidc");
+            let found =
+                acl.auth_methods.values().filter(|row| matches!(&*row.kind, "oidc" | "ldap"));
             AclReply::AuthMethods(found.map(|row| Arc::new(without_settings(row))).collect())
         }
         AclRead::BindingRule { id } => {

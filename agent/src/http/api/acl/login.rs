@@ -31,7 +31,10 @@ async fn bootstrap(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn login(call: Call) -> Result<ApiResponse, ApiError> {
     let what = body(&call, "Failed to decode request body", decode::login)?;
-    only_object(&write(&call, &without_token(&call)?, what).await?)
+    match write(&call, &without_token(&call)?, what).await {
+        Err(ApiError::Rpc(error)) => Err(error.for_login().into()),
+        reply => only_object(&reply?),
+    }
 }
 
 /// Returns the options of the request without its token, so that an invalid token causes no error.

@@ -1,5 +1,5 @@
-//! Logins at an OpenID Connect provider: `/v1/acl/oidc`, and `/v1/internal/ui/oidc-auth-methods`,
-//! which lists the auth methods for these logins.
+//! Logins at an OpenID Connect provider: `/v1/acl/oidc`. Also the lists of the auth methods
+//! that the web UI offers before a login.
 
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::post("/v1/acl/oidc/auth-url", begin),
         Route::post("/v1/acl/oidc/callback", finish),
-        Route::watch("/v1/internal/ui/oidc-auth-methods", methods),
+        Route::watch("/v1/internal/ui/oidc-auth-methods", |call| methods(call, "oidc")),
+        Route::watch("/v1/internal/ui/ldap-auth-methods", |call| methods(call, "ldap")),
     ]
 }
 
@@ -44,9 +45,10 @@ async fn ask(call: &Call, what: AclWrite) -> Result<AclReply, ApiError> {
     write(call, &Options { hold: options.hold.max(HOLD_MIN), ..options }, what).await
 }
 
-async fn methods(call: Call) -> Result<ApiResponse, ApiError> {
+async fn methods(call: Call, kind: &str) -> Result<ApiResponse, ApiError> {
     match read(&call, AclRead::OidcMethods).await? {
-        (AclReply::AuthMethods(rows), meta) => {
+        (AclReply::AuthMethods(mut rows), meta) => {
+            rows.retain(|row| &*row.kind == kind);
             Ok(ApiResponse::json(encode::oidc_methods(&rows)).meta(&meta))
         }
         _ => Err(unexpected_reply()),

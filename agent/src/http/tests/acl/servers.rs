@@ -117,7 +117,11 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             AclRead::Roles { .. } => roles(false),
             AclRead::AuthMethod { name } => methods(&**name == "m"),
             AclRead::AuthMethods => methods(false),
-            AclRead::OidcMethods => methods(true),
+            AclRead::OidcMethods => {
+                let row =
+                    |kind: &str| Arc::new(AclAuthMethodV1 { kind: kind.into(), ..auth_method() });
+                AclReply::AuthMethods(vec![row("oidc"), row("ldap")])
+            }
             AclRead::BindingRule { id } => rules(&**id == ID),
             AclRead::BindingRules { .. } => rules(false),
             AclRead::User { .. } | AclRead::Users => AclReply::Users(Vec::new(), names()),

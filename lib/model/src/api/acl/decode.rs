@@ -158,9 +158,16 @@ pub fn bootstrap(body: &Value) -> Result<AclWrite, InputError> {
 /// Parses the body of `/v1/acl/login`.
 pub fn login(body: &Value) -> Result<AclWrite, InputError> {
     let mut object = ObjectReader::new(body, "ACLLoginParams")?;
+    let mut bearer = object.text(&["BearerToken"])?.to_string();
+    let (name, password) = (object.text(&["Username"])?, object.text(&["Password"])?);
+    // For an auth method of type `ldap`, name and password together are the credentials.
+    if bearer.is_empty() && !name.is_empty() {
+        let login = PasswordLogin { name: name.into(), password: SecretV1(password.into()) };
+        bearer = serde_json::json!(login).to_string();
+    }
     let login = AclWrite::Login {
         auth_method: object.text(&["AuthMethod"])?.into(),
-        bearer: SecretV1(object.text(&["BearerToken"])?.into()),
+        bearer: SecretV1(bearer.into()),
         meta: names(object.text_map(&["Meta"])?).unwrap_or_default(),
     };
     refuse_tenants(&mut object)?;

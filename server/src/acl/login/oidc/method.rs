@@ -1,17 +1,13 @@
 //! The settings of an auth method of type `oidc`, and the requests to its provider.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use model::row::{AclAuthMethodV1, SecretV1};
 use model::text::duration::quote;
 use reqwest::Url;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::pending::PendingLogin;
-use crate::acl::HIDDEN;
 use crate::acl::login::attributes::LoginAttributes;
 use crate::acl::login::claims;
 use crate::acl::login::provider::{KeyProvider, OidcEndpoints};
@@ -230,21 +226,6 @@ impl OidcMethod {
         }
         Ok(())
     }
-}
-
-/// Hides the client's secret in the settings of an auth method of type `oidc`. Leaves methods of
-/// other types unchanged.
-pub(crate) fn hide_client_secret(row: &mut Arc<AclAuthMethodV1>) {
-    if &*row.kind != "oidc" {
-        return;
-    }
-    let mut settings: Map<String, Value> = serde_json::from_str(&row.config.0).unwrap_or_default();
-    for (key, value) in &mut settings {
-        if key.eq_ignore_ascii_case("OIDCClientSecret") {
-            *value = HIDDEN.into();
-        }
-    }
-    Arc::make_mut(row).config = SecretV1(Value::Object(settings).to_string().into());
 }
 
 /// Returns an address in a form in which it can be compared. Removes the port of a loopback address,

@@ -30,7 +30,6 @@ use rt::{Clock, Rate, RateLimit, Rng};
 use tokio::time::timeout;
 
 pub(super) use self::method::OidcMethod;
-pub(crate) use self::method::hide_client_secret;
 pub(crate) use self::pending::LoginClient;
 use self::pending::{PendingLogin, PendingLogins};
 use super::LoginAttributes;

@@ -1,0 +1,335 @@
+//! The auth method `ldap`: people log in with the name and the password that they have in an LDAP
+//! directory or in Active Directory.
+//!
+//! The leader searches the user's entry, reads the groups, and then binds as that entry. Names are escaped
+//! in filters (RFC 4515), so they never change a search.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use ldap3::{
+    Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, SearchOptions,
+    ldap_escape,
+};
+use model::Name;
+use model::acl::{LOGIN_REFUSED, PASSWORD_BYTES_MAX, PasswordLogin};
+use model::command::Rejection;
+use model::row::{NameMap, SecretV1};
+use model::rpc::RpcError;
+use model::text::filter::JWT_LOGIN;
+use reqwest::Url;
+use rt::AttemptLimit;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
+
+use super::attributes::LoginAttributes;
+use super::http::{authorities, client_tls, trusted_by};
+use super::settings::AuthMethodSettings;
+use crate::acl::rejected;
+
+/// Time limit of a login, including its wait for a turn. Agents wait longer for the leader.
+const LOGIN_MAX: Duration = Duration::from_secs(6);
+/// Time for which one server is tried, before the next one.
+const CONNECT_MAX: Duration = Duration::from_secs(2);
+const URLS_MAX: usize = 8;
+const NAME_BYTES_MAX: usize = 256;
+const GROUPS_MAX: i32 = 2_000;
+/// Finds the groups of OpenLDAP's three kinds, and the direct ones of Active Directory.
+const GROUP_FILTER: &str = "(|(member={dn})(uniqueMember={dn})(memberUid={user}))";
+/// The result code for a wrong password (RFC 4511, appendix A).
+const INVALID_CREDENTIALS: u32 = 49;
+
+/// Limits the logins that wait for a directory, so that one that is down holds up nothing else.
+static RUNNING: Semaphore = Semaphore::const_new(16);
+/// Each name may fail five times, and then once in six seconds.
+static ATTEMPTS: Mutex<AttemptLimit<String>> =
+    Mutex::new(AttemptLimit::new(Duration::from_secs(6), 5));
+
+pub(super) struct LdapMethod {
+    urls: Vec<Url>,
+    /// Trusted certificates in PEM format; empty for those of the operating system.
+    authority: String,
+    allows_plain_text: bool,
+    /// The account that searches; empty for anonymous searches.
+    bind_dn: String,
+    bind_password: String,
+    user_base: String,
+    user_attribute: String,
+    /// What a user's entry must also match; may be empty.
+    user_filter: String,
+    /// Empty if the groups are those in the user's `memberOf`.
+    group_base: String,
+    group_filter: String,
+}
+
+/// A person whose password is right.
+struct DirectoryUser {
+    /// As the directory spells it.
+    name: String,
+    dn: String,
+    group_dns: Vec<String>,
+}
+
+impl LdapMethod {
+    pub(super) fn parse(config: &str) -> Result<Self, String> {
+        let mut settings = AuthMethodSettings::parse(config)?;
+        let or =
+            |text: String, default: &str| if text.is_empty() { default.to_owned() } else { text };
+        let method = Self {
+            urls: settings
+                .texts("URLs")?
+                .iter()
+                .map(|it| parse_url(it))
+                .collect::<Result<_, _>>()?,
+            authority: settings.text("CACert")?,
+            allows_plain_text: settings.flag("AllowPlainText")?,
+            bind_dn: settings.text("BindDN")?,
+            bind_password: settings.text("BindPassword")?,
+            user_base: settings.text("UserBaseDN")?,
+            user_attribute: or(settings.text("UserAttribute")?, "uid"),
+            user_filter: settings.text("UserFilter")?,
+            group_base: settings.text("GroupBaseDN")?,
+            group_filter: or(settings.text("GroupFilter")?, GROUP_FILTER),
+        };
+        settings.finish()?;
+        method.check().map(|()| method)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if !(1..=URLS_MAX).contains(&self.urls.len()) {
+            return Err(format!("Config.URLs needs 1 to {URLS_MAX} addresses"));
+        }
+        if self.user_base.is_empty() {
+            return Err("Config.UserBaseDN is required".to_owned());
+        }
+        if self.bind_dn.is_empty() != self.bind_password.is_empty() {
+            return Err("Config.BindDN and Config.BindPassword need each other".to_owned());
+        }
+        if !self.authority.is_empty() {
+            authorities(&self.authority)
+                .map_err(|why| format!("Config.CACert is invalid: {why}"))?;
+        }
+        for (keys, filter) in [
+            ("UserAttribute or Config.UserFilter", self.user_search("a")),
+            ("GroupFilter", self.group_search("a", "a")),
+        ] {
+            if ldap3::parse_filter(filter).is_err() {
+                return Err(format!(
+                    "Config.{keys} is invalid; a filter has the form (name=value)"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Verifies a [`PasswordLogin`] in JSON.
+    pub(super) async fn login(
+        &self,
+        method: &str,
+        credentials: &str,
+    ) -> Result<LoginAttributes, RpcError> {
+        let PasswordLogin { name: username, password: SecretV1(password) } =
+            serde_json::from_str(credentials)
+                .map_err(|_| rejected("an auth method of type ldap needs Username and Password"))?;
+        let refused = || RpcError::Forbidden(LOGIN_REFUSED.to_owned());
+        // A bind without a password is anonymous, and succeeds for any name (RFC 4513, section 5.1.2).
+        if !(1..=PASSWORD_BYTES_MAX).contains(&password.len())
+            || !(1..=NAME_BYTES_MAX).contains(&username.len())
+        {
+            return Err(refused());
+        }
+        let key =
+            format!("{method} {}", username.split_whitespace().collect::<String>().to_lowercase());
+        {
+            let mut attempts = rt::lock(&ATTEMPTS);
+            if !attempts.allows(&key, Instant::now()) {
+                return Err(RpcError::Rejected(Rejection::TooManyOpen));
+            }
+            attempts.begin(&key, Instant::now());
+        }
+        let found = timeout(LOGIN_MAX, self.verify(&username, &password)).await;
+        let found = found.unwrap_or_else(|_| Err("it has not answered in time".to_owned()));
+        if !matches!(found, Ok(None)) {
+            rt::lock(&ATTEMPTS).succeed(&key, Instant::now());
+        }
+        let user = found.map_err(|why| rejected(format!("cannot ask the directory: {why}")))?;
+        user.map(attributes).ok_or_else(refused)
+    }
+
+    /// Returns `None` if the name or the password is wrong.
+    async fn verify(&self, name: &str, password: &str) -> Result<Option<DirectoryUser>, String> {
+        let _turn = RUNNING.acquire().await.map_err(|error| error.to_string())?;
+        let (connection, mut ldap) = self.connect().await?;
+        tokio::select! {
+            biased;
+            user = self.ask(&mut ldap, name, password) => user,
+            _ = connection.drive() => Err("it has closed the connection".to_owned()),
+        }
+    }
+
+    async fn connect(&self) -> Result<(LdapConnAsync, Ldap), String> {
+        let mut errors = Vec::new();
+        for url in &self.urls {
+            let mut settings = LdapConnSettings::new().set_conn_timeout(CONNECT_MAX);
+            if url.scheme() == "ldaps" || !self.allows_plain_text {
+                let tls = client_tls(trusted_by(&self.authority).await?)?;
+                settings = settings.set_starttls(url.scheme() == "ldap").set_config(Arc::new(tls));
+            }
+            match LdapConnAsync::from_url_with_settings(settings, url).await {
+                Ok(connected) => return Ok(connected),
+                Err(error) => errors.push(format!("{url}: {error}")),
+            }
+        }
+        Err(errors.join("; "))
+    }
+
+    async fn ask(
+        &self,
+        ldap: &mut Ldap,
+        name: &str,
+        password: &str,
+    ) -> Result<Option<DirectoryUser>, String> {
+        if !self.bind_dn.is_empty() {
+            let bound = ldap.simple_bind(&self.bind_dn, &self.bind_password).await;
+            bound
+                .and_then(|it| it.success())
+                .map_err(|error| format!("it refuses BindDN: {error}"))?;
+        }
+        let wanted = [self.user_attribute.as_str(), "memberOf"];
+        let found = search(ldap, &self.user_base, &self.user_search(name), &wanted).await?;
+        // With two entries, a password could open the account of another person.
+        let Ok([entry]) = <[SearchEntry; 1]>::try_from(found) else { return Ok(None) };
+        let names = values(&entry, &self.user_attribute);
+        let name = names.iter().find(|it| it.eq_ignore_ascii_case(name)).or(names.first());
+        let Some(name) = name.filter(|_| !entry.dn.is_empty()).cloned() else { return Ok(None) };
+        let group_dns = match self.group_base.as_str() {
+            "" => values(&entry, "memberOf").to_vec(),
+            base => {
+                let groups =
+                    search(ldap, base, &self.group_search(&name, &entry.dn), &["cn"]).await?;
+                groups.into_iter().map(|group| group.dn).collect()
+            }
+        };
+        match ldap.simple_bind(&entry.dn, password).await.and_then(|it| it.success()) {
+            Ok(_) => Ok(Some(DirectoryUser { name, dn: entry.dn, group_dns })),
+            Err(LdapError::LdapResult { result }) if result.rc == INVALID_CREDENTIALS => Ok(None),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    fn user_search(&self, name: &str) -> String {
+        format!("(&({}={}){})", self.user_attribute, ldap_escape(name), self.user_filter)
+    }
+
+    /// Replaces both placeholders in one pass, because a name can contain either.
+    fn group_search(&self, name: &str, dn: &str) -> String {
+        let parts =
+            self.group_filter.split("{dn}").map(|part| part.replace("{user}", &ldap_escape(name)));
+        parts.collect::<Vec<_>>().join(&ldap_escape(dn))
+    }
+}
+
+async fn search(
+    ldap: &mut Ldap,
+    base: &str,
+    filter: &str,
+    wanted: &[&str],
+) -> Result<Vec<SearchEntry>, String> {
+    let limited = ldap.with_search_options(SearchOptions::new().sizelimit(GROUPS_MAX));
+    let found =
+        limited.search(base, Scope::Subtree, filter, wanted).await.and_then(|it| it.success());
+    let (entries, _) =
+        found.map_err(|error| format!("the search below {base} has failed: {error}"))?;
+    // The library panics at an entry that is malformed.
+    rt::panic_as_error(|| entries.into_iter().map(SearchEntry::construct).collect())
+}
+
+/// Returns the values of an attribute, whose name has no case.
+fn values<'a>(entry: &'a SearchEntry, attribute: &str) -> &'a [String] {
+    let found = entry.attrs.iter().find(|(name, _)| name.eq_ignore_ascii_case(attribute));
+    found.map_or(&[], |(_, values)| values)
+}
+
+fn parse_url(text: &str) -> Result<Url, String> {
+    let is_server = |url: &Url| {
+        matches!(url.scheme(), "ldap" | "ldaps") && url.has_host() && url.username().is_empty()
+    };
+    let url = Url::parse(text).ok().filter(is_server);
+    url.ok_or_else(|| {
+        "each of Config.URLs must be ldaps://HOST or ldap://HOST, with an optional port".to_owned()
+    })
+}
+
+/// Returns the attributes of an imaginary login, with which new binding rules are checked.
+pub(super) fn sample() -> LoginAttributes {
+    attributes(DirectoryUser { name: String::new(), dn: String::new(), group_dns: Vec::new() })
+        .sample()
+}
+
+fn attributes(user: DirectoryUser) -> LoginAttributes {
+    let texts: NameMap =
+        [("username".into(), user.name.as_str().into()), ("dn".into(), user.dn.into())].into();
+    let names = user.group_dns.iter().filter_map(|dn| first_value(dn)).map(Name::from).collect();
+    let dns = user.group_dns.into_iter().map(Name::from).collect();
+    let lists = [("groups".into(), names), ("group_dns".into(), dns)].into();
+    LoginAttributes::new(&JWT_LOGIN, [])
+        .with_texts("value", texts)
+        .with_lists(lists)
+        .by(user.name.into())
+}
+
+/// Returns the first value of a distinguished name without its escapes (RFC 4514): `a, b` for
+/// `cn=a\, b,dc=example`.
+fn first_value(dn: &str) -> Option<String> {
+    let (mut rest, mut value) = (dn.split_once('=')?.1.as_bytes(), Vec::new());
+    loop {
+        let (byte, length) = match *rest {
+            [] | [b',' | b'+', ..] => return String::from_utf8(value).ok(),
+            [b'\\', high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => {
+                (u8::from_str_radix(str::from_utf8(&[high, low]).ok()?, 16).ok()?, 3)
+            }
+            [b'\\', escaped, ..] => (escaped, 2),
+            [byte, ..] => (byte, 1),
+        };
+        value.push(byte);
+        rest = &rest[length..];
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn any_name_of_a_group_comes_back_from_its_dn(name in "\\PC*", other in "\\PC*") {
+            let dn = format!("cn={},dc=example", ldap3::dn_escape(&name));
+            prop_assert_eq!(first_value(&dn), Some(name));
+            first_value(&other);
+        }
+
+        #[test]
+        fn a_name_adds_nothing_to_a_filter(name in r"(\PC|[()*\\]|\{dn\}|\{user\})+") {
+            let method = LdapMethod::parse(r#"{"URLs": "ldap://a", "UserBaseDN": "dc=a"}"#).expect("valid");
+            let shape = |filter: String| filter.replace(|c| !"()*".contains(c), "");
+            prop_assert_eq!(shape(method.user_search(&name)), "(())");
+            prop_assert_eq!(shape(method.group_search(&name, &name)), "(()()())");
+        }
+    }
+
+    #[test]
+    fn mistakes_in_the_settings_are_named() {
+        for (more, said) in [
+            (r#""URLs": "https://a""#, "must be ldaps://HOST"),
+            (r#""URLs": []"#, "1 to 8"),
+            (r#""URLs": "ldap://a", "BindDN": "cn=a""#, "need each other"),
+            (r#""URLs": "ldap://a", "UserFilter": "a=b""#, "UserFilter is invalid"),
+            (r#""URLs": "ldap://a", "CACert": "x""#, "no certificate"),
+        ] {
+            let error = LdapMethod::parse(&format!(r#"{{"UserBaseDN": "dc=a", {more}}}"#)).err();
+            assert!(error.as_ref().is_some_and(|it| it.contains(said)), "{error:?}");
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Logins with the passwords of a real LDAP directory.
+
+use std::fs;
+use std::net::TcpStream;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use support::appconfig::AppClient;
+use support::certificates::Authority;
+use support::child::ChildProcess;
+use support::http::Answer;
+use support::process::signal;
+use tempfile::TempDir;
+
+use crate::{Muster, dev_with_acls, eventually, run};
+
+const ROOT: &str = "11111111-1111-1111-1111-111111111111";
+
+/// An agent, and a directory at the same address.
+struct Company {
+    agent: Muster,
+    root: AppClient,
+    directory: ChildProcess,
+    authority: String,
+    dir: TempDir,
+}
+
+impl Company {
+    fn start() -> Self {
+        let (dir, agent) = dev_with_acls(ROOT, &["-log-level=trace"]);
+        let authority = Authority::new(dir.path(), "ca");
+        let issued = authority.issue(&agent.ip);
+        let mut command =
+            Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/directory/serve"));
+        command.arg(dir.path()).arg(&agent.ip).args([issued.certificate, issued.key]);
+        let directory =
+            ChildProcess::start(&mut command, &dir.path().join("slapd.log")).expect("it runs");
+        eventually("slapd listens", || {
+            TcpStream::connect((&*agent.ip, 3636)).map_err(|it| it.to_string())
+        });
+        let root = AppClient::of(&agent).with("X-Consul-Token", ROOT);
+        root.put("/v1/acl/policy", json!({"Name": "ops", "Rules": r#"acl = "read""#}).to_string());
+        let authority = fs::read_to_string(authority.file).expect("a file");
+        let company = Self { agent, root, directory, authority, dir };
+        company.configure(&json!({}));
+        let rule = json!({"AuthMethod": "company", "Selector": "ops in list.groups", "BindType": "policy", "BindName": "ops"});
+        company.root.put("/v1/acl/binding-rule", rule.to_string());
+        company
+    }
+
+    /// Stores the method `company`. `changes` replace its usual settings.
+    fn configure(&self, changes: &Value) {
+        let mut config = json!({"URLs": [format!("ldaps://{}:3636", self.agent.ip)], "CACert": self.authority,
+            "BindDN": "cn=muster,dc=example", "BindPassword": "search-secret",
+            "UserBaseDN": "ou=people,dc=example", "GroupBaseDN": "ou=groups,dc=example"});
+        for (key, value) in changes.as_object().expect("an object") {
+            config[key] = value.clone();
+        }
+        self.root.put(
+            "/v1/acl/auth-method",
+            json!({"Name": "company", "Type": "ldap", "Config": config}).to_string(),
+        );
+    }
+
+    fn log_in(&self, name: &str, password: &str) -> Answer {
+        let login = json!({"AuthMethod": "company", "Username": name, "Password": password});
+        self.agent.http("POST", "/v1/acl/login", login.to_string())
+    }
+
+    #[track_caller]
+    fn expect(&self, (name, password): (&str, &str), status: u16, said: &str) {
+        let response = self.log_in(name, password);
+        assert!(
+            response.status == status && response.text().contains(said),
+            "{name}: {} {}",
+            response.status,
+            response.text()
+        );
+    }
+}
+
+const ANN: (&str, &str) = ("ann", "first-secret");
+
+#[test]
+fn groups_give_permissions_and_names_stay_text() {
+    let company = Company::start();
+    let [password, token] =
+        ["password", "token"].map(|name| company.dir.path().join(name).display().to_string());
+    fs::write(&password, "first-secret\n").expect("written");
+    let flags = [
+        "-method=company",
+        "-user=ANN",
+        &format!("-password-file={password}"),
+        &format!("-token-sink-file={token}"),
+    ];
+    assert_eq!(run(&company.agent, &["login"], &flags), (0, String::new(), String::new()));
+    let as_ann = format!("-token-file={token}");
+    let own = run(&company.agent, &["acl", "token", "read"], &[&as_ann, "-self"]).1;
+    assert!(own.contains("ann via company") && own.contains("ops"), "{own}");
+    let method =
+        run(&company.agent, &["acl", "auth-method", "read"], &[&as_ann, "-name=company"]).1;
+    assert!(method.contains("cn=muster") && !method.contains("search-secret"), "{method}");
+
+    company.expect(("bo*(x)", "密码 "), 200, "bo*(x) via company");
+    company.expect(("cy", "first-secret"), 403, "Permission denied");
+    let refusal = company.log_in("nobody", "first-secret").text();
+    for login in [
+        ("ann", ""),
+        ("ann", "wrong"),
+        ("a*", ANN.1),
+        ("*", ANN.1),
+        ("ann)(cn=*", ANN.1),
+        ("twin", ANN.1),
+        ("ann\0", ANN.1),
+    ] {
+        company.expect(login, 403, &refusal);
+    }
+    // Other spellings of a name share its limit.
+    let statuses: Vec<u16> = (0..12)
+        .map(|spaces| company.log_in(&format!("CY{:spaces$}", ""), "wrong").status)
+        .collect();
+    assert!(statuses[0] == 403 && statuses.contains(&429), "{statuses:?}");
+
+    // Active Directory's way: the groups are in the user's entry.
+    company.configure(&json!({"GroupBaseDN": ""}));
+    company.expect(ANN, 200, "ops");
+    company.configure(&json!({"UserFilter": "(!(uid=ann))"}));
+    company.expect(ANN, 403, &refusal);
+    assert_eq!(company.agent.json("/v1/internal/ui/ldap-auth-methods")[0]["Name"], "company");
+    assert_eq!(company.agent.json("/v1/internal/ui/oidc-auth-methods"), json!([]));
+    let log = fs::read_to_string(&company.agent.log).expect("a log");
+    assert!(!log.contains("first-secret") && !log.contains("search-secret"));
+}
+
+#[test]
+fn tls_is_required_and_a_silent_directory_stops_no_local_user() {
+    let company = Company::start();
+    let [plain, closed] = [3389, 1].map(|port| format!("ldap://{}:{port}", company.agent.ip));
+    let stranger =
+        fs::read_to_string(Authority::new(company.dir.path(), "other").file).expect("a file");
+    for (changes, status, said) in [
+        (json!({"URLs": [closed, plain]}), 200, "ann"),
+        (json!({"CACert": stranger}), 500, "certificate"),
+        (json!({"URLs": plain, "CACert": stranger}), 500, "certificate"),
+        (json!({"URLs": plain, "CACert": stranger, "AllowPlainText": true}), 200, "ann"),
+        (json!({"BindPassword": "wrong"}), 500, "it refuses BindDN"),
+    ] {
+        company.configure(&changes);
+        company.expect(ANN, status, said);
+    }
+
+    company.configure(&json!({}));
+    company.root.put("/v1/acl/user", r#"{"Name": "eve", "Password": "local-secret"}"#);
+    assert!(signal(company.directory.pid(), libc::SIGSTOP));
+    std::thread::scope(|threads| {
+        let company = &company;
+        for number in 0..40 {
+            threads.spawn(move || {
+                company.expect((&format!("user-{number}"), "x"), 500, "cannot ask the directory")
+            });
+        }
+        let login = r#"{"Name": "eve", "Password": "local-secret"}"#;
+        let began = support::now();
+        while began.elapsed() < Duration::from_secs(2) {
+            assert_eq!(company.agent.http("POST", "/v1/acl/login/password", login).status, 200);
+        }
+    });
+    assert!(signal(company.directory.pid(), libc::SIGCONT));
+    company.expect(ANN, 200, "ann");
+}
