@@ -17,6 +17,7 @@ mod intention;
 mod kv;
 mod ldap;
 mod lease;
+mod lifetime;
 mod lists;
 mod lock;
 mod login_proxy;

@@ -13,7 +13,7 @@ const CONFIG_DIR: &str = "/etc/muster.d";
 const RESTART: &str = "sudo systemctl restart muster";
 
 /// Runs shell commands in `dir`. Returns their output, or their error if one of them fails.
-fn shell(dir: &Path, script: &str) -> Result<String, String> {
+pub(crate) fn shell(dir: &Path, script: &str) -> Result<String, String> {
     let bin = Path::new(program()).parent().expect("a folder");
     let done = Command::new("sh")
         .args(["-e", "-c", script])
@@ -31,12 +31,12 @@ fn shell(dir: &Path, script: &str) -> Result<String, String> {
 
 /// Returns the blocks of indented lines in a text, without the indentation and without code in
 /// fences.
-fn command_blocks(text: &str) -> Vec<String> {
+pub(crate) fn command_blocks(text: &str) -> Vec<String> {
     let blocks = text.split("\n\n").filter(|block| block.starts_with("    "));
     blocks.map(|block| block.lines().map(str::trim).collect::<Vec<_>>().join("\n")).collect()
 }
 
-fn repository_file(path: &str) -> String {
+pub(crate) fn repository_file(path: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).expect(path)
 }
 
@@ -45,15 +45,15 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// A machine on which the package is installed.
-struct Machine {
+pub(crate) struct Machine {
     ip: String,
-    root: PathBuf,
+    pub(crate) root: PathBuf,
     /// Stands for [`CONFIG_DIR`].
     config_dir: String,
 }
 
 impl Machine {
-    fn new(dir: &Path, ip: &str) -> Self {
+    pub(crate) fn new(dir: &Path, ip: &str) -> Self {
         let root = dir.join(ip);
         let config_dir = format!("{}/etc", root.display());
         fs::create_dir_all(&config_dir).expect("a folder");
@@ -69,25 +69,34 @@ impl Machine {
         fs::write(Path::new(&self.config_dir).join(name), text).expect("written");
     }
 
-    /// Runs a command that installs files from `from` and then restarts the service.
-    fn start(&self, from: &Path, command: &str, args: &[&str]) -> Muster {
-        let command = command.replace(" --no-block", "");
-        let install = command.strip_suffix(RESTART).expect("a restart");
+    /// Runs a command that installs files from `from`, up to its call of `systemctl`.
+    pub(crate) fn install(&self, from: &Path, command: &str) {
+        let (install, _) = command.split_once("sudo systemctl").expect("a reload or a restart");
         let install = install.replace("sudo ", "").replace("-o muster ", "");
         let install = install.replace(CONFIG_DIR, &self.config_dir);
         shell(from, &format!("{install} true")).expect("installed");
         let installed = fs::read_to_string(Path::new(&self.config_dir).join("muster.hcl"));
         self.write("muster.hcl", &installed.expect("a file"));
+    }
 
+    /// Runs a command that installs files from `from` and then restarts the service.
+    fn start(&self, from: &Path, command: &str, args: &[&str]) -> Muster {
+        let mut agent = self.prepare(from, command, args);
+        agent.start();
+        agent
+    }
+
+    /// Like [`Machine::start`], but leaves the start to the caller.
+    pub(crate) fn prepare(&self, from: &Path, command: &str, args: &[&str]) -> Muster {
+        assert!(command.replace(" --no-block", "").ends_with(RESTART), "{command}");
+        self.install(from, command);
         let unit = repository_file("packaging/systemd/muster.service");
         assert!(unit.contains(&format!("/muster agent -config-dir={CONFIG_DIR}\n")), "{unit}");
         // The machines of this test cannot all listen on 127.0.0.1.
         let mut all =
             vec![format!("-config-dir={}", self.config_dir), format!("-client={}", self.ip)];
         all.extend(args.iter().map(|arg| (*arg).to_owned()));
-        let mut agent = Muster::prepare(&self.root, &self.ip, "agent", all);
-        agent.start();
-        agent
+        Muster::prepare(&self.root, &self.ip, "agent", all)
     }
 }
 
@@ -101,7 +110,7 @@ fn start_servers(dir: &Path, folders: &Path, commands: &str) -> Vec<Muster> {
 }
 
 /// Runs a command until its output contains all these texts.
-fn expect_output(dir: &Path, script: &str, texts: &[&str]) {
+pub(crate) fn expect_output(dir: &Path, script: &str, texts: &[&str]) {
     eventually(script, || {
         let said = shell(dir, script)?;
         if texts.iter().all(|text| said.contains(text)) { Ok(()) } else { Err(said) }
@@ -164,11 +173,12 @@ fn the_page_on_production_leads_to_an_application_and_a_second_datacenter() {
     }
     let (namespace, name) = (setting("discovery.namespace"), setting("application.name"));
     let instance = format!("namespaceId={namespace}&serviceName={name}&ip={client_ip}&port=8080");
-    admin(&nacos(&local, &format!("-X POST 'URL/ns/instance?{instance}'")), &["ok"]);
+    let register = nacos(&local, &format!("-X POST 'URL/ns/instance?{instance}'"));
+    admin(&register, &["ok"]);
     let mut look = look.lines();
     admin(look.next().expect("a command"), &[&format!("{client_ip}:8080")]);
-    // Further checks may warn, with the exit code 1, but none may fail.
-    look.for_each(|check| admin(&format!("{check} || [ $? = 1 ]"), &["ok"]));
+    // Registering again stands for the heartbeats.
+    look.for_each(|check| admin(&format!("{register}\n{check} >&2"), &[]));
 
     // The leader saves snapshots where the package's service can write.
     assert!(
@@ -210,12 +220,24 @@ fn init_checks_its_options_and_writes_valid_settings_for_all_adapters() {
     let dir = temporary.path();
     let all = "-adapter=Nacos,eureka,polaris -adapter=apollo,spring-config,etcd,zookeeper,nacos";
     shell(dir, &format!("muster init {all} -ui -master-key -backups 127.0.0.2")).expect("written");
-    // An editor on Windows has saved the file from which the gossip key is read.
+    // The directory is from release 0.3.0, and an editor on Windows has saved the file with its gossip key.
+    let key = shell(dir, "cd muster-cluster/admin && cat gossip.key && rm gossip.key cluster.json")
+        .expect("a key");
     let file = dir.join("muster-cluster/clients/muster.hcl");
     let text = fs::read_to_string(&file).expect("a file").replace('\n', "\r\n");
     fs::write(&file, format!("\u{feff}{text}bind_addr = \"127.0.0.1\"")).expect("written");
     shell(dir, "muster init -primary=muster-cluster -datacenter=dc2 127.0.0.3").expect("written");
-    for folder in ["muster-cluster/server-1", "muster-cluster/clients", "muster-dc2/server-1"] {
+    let script = "cp -r muster-cluster old && muster init -update -dir=old && rm muster-dc2/admin/cluster.json
+        muster init -update -dir=muster-dc2 -remove=server-1 127.0.0.5
+        cmp old/server-1/muster.hcl muster-cluster/server-1/muster.hcl
+        cmp old/admin/agent-tokens.json muster-cluster/admin/agent-tokens.json
+        cmp old/clients/.muster.hcl.old muster-cluster/clients/muster.hcl";
+    shell(dir, script).expect("an update changes only what the user has changed");
+    assert_eq!(
+        shell(dir, "cat old/admin/gossip.key muster-dc2/admin/gossip.key"),
+        Ok(key.repeat(2))
+    );
+    for folder in ["muster-cluster/server-1", "muster-cluster/clients", "muster-dc2/server-2"] {
         let script = format!(
             "sed -i \"s|{CONFIG_DIR}|$PWD/{folder}|; s|/var/lib/muster|$PWD/data|\" {folder}/muster.hcl
             muster validate {folder} 2>&1 && grep -q 'strict_service_permissions = true' {folder}/*.hcl"
@@ -234,6 +256,8 @@ fn init_checks_its_options_and_writes_valid_settings_for_all_adapters() {
         ("-primary=muster-cluster 127.0.0.4", "name the new one with -datacenter"),
         ("-primary=muster-cluster -datacenter=dc3 127.0.0.2", "address of a server in dc1"),
         ("-primary=muster-dc2 -datacenter=dc3 127.0.0.4", "name the directory of dc1"),
+        ("-update", "-dir names a directory that init wrote"),
+        ("-remove=server-1 127.0.0.4", "-remove needs -update"),
     ] {
         let error = shell(dir, &format!("muster init -dir=new {arguments}")).expect_err(said);
         assert!(error.contains(said) && !dir.join("new").exists(), "{error}");
@@ -266,7 +290,10 @@ fn the_commands_that_init_prints_start_a_secure_cluster() {
     // All nodes are members and in the catalog, and the command line shows them over HTTPS.
     let source = usage.lines().next().expect("a command");
     let admin = |command: &str| shell(dir, &format!("{source}\n{command}"));
-    assert_eq!(admin("echo $MUSTER_HTTP_ADDR"), Ok(format!("https://{a}:8501,https://{b}:8501,https://{c}:8501\n")));
+    assert_eq!(
+        admin("echo $MUSTER_HTTP_ADDR"),
+        Ok(format!("https://{a}:8501,https://{b}:8501,https://{c}:8501\n"))
+    );
     for script in [usage.clone(), format!("{source}\nmuster catalog nodes")] {
         eventually("all nodes", || {
             let listed = shell(dir, &script)?;
@@ -295,6 +322,8 @@ fn the_commands_that_init_prints_start_a_secure_cluster() {
             if found == [client_ip.as_str()] { Ok(()) } else { Err(format!("{found:?}")) }
         });
     }
+
+    eventually("the doctor has nothing against the cluster", || admin("muster doctor >&2"));
 
     // Requests without a token are denied.
     assert!(shell(dir, &register).expect_err("no token").contains("Permission denied"));

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -16,11 +17,11 @@ MUSTER = os.environ["MUSTER_BINARY"]
 class InitCluster:
     """Three servers, and the client agents that scenarios add."""
 
-    def __init__(self, machine: Machine, server_settings: str = "") -> None:
+    def __init__(self, machine: Machine, server_settings: str = "", *options: str) -> None:
         self.machine, self.folder = machine, machine.folder / "muster-cluster"
         self.environment = {"PATH": os.environ["PATH"], "MUSTER_BINARY": MUSTER}
         ips = [f"{NETWORK}.{number}" for number in (1, 2, 3)]
-        self.muster("init", *ips)
+        self.muster("init", *options, *ips)
         self.management = (self.folder / "admin/management.token").read_text().strip()
         self.authority = self.folder / "admin/consul-agent-ca.pem"
         self.servers = [InitAgent(self, f"server-{n}", f"server-{n}", ip, server_settings) for n, ip in enumerate(ips, 1)]
@@ -91,7 +92,8 @@ class InitAgent(Program):
     def __init__(self, cluster: InitCluster, name: str, folder: str, ip: str, settings: str = "") -> None:
         self.cluster, self.name, self.ip = cluster, name, ip
         files, config = cluster.folder / folder, cluster.machine.folder / f"{name}.hcl"
-        config.write_text((files / "muster.hcl").read_text().replace("/etc/muster.d", str(files)))
+        text = (files / "muster.hcl").read_text().replace("/etc/muster.d", str(files))
+        config.write_text(re.sub("/var/lib/muster(/cluster)?", str(cluster.machine.folder / name), text))
         flags = [f"-node={name}", f"-bind={ip}", f"-client={ip}", f"-data-dir={cluster.machine.folder / name}"]
         flags += [f"-hcl={settings}"] if settings else []
         super().__init__(cluster.machine, name, [MUSTER, "agent", f"-config-file={config}", *flags])

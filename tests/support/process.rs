@@ -244,6 +244,11 @@ impl Muster {
         self
     }
 
+    /// Makes another release the program of the next start.
+    pub fn use_program(&mut self, program: &str) {
+        program.clone_into(&mut self.program);
+    }
+
     /// Adds an environment variable.
     pub fn variable(mut self, name: &str, value: &str) -> Self {
         self.variables.push((name.to_owned(), value.to_owned()));

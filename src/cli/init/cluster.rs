@@ -1,15 +1,16 @@
-//! The servers and secrets of a new cluster, and the permissions of its tokens.
+//! The servers and secrets of a cluster, and the permissions of its tokens.
 
 use std::net::{IpAddr, SocketAddr};
 
 use model::AclId;
 use rt::Rng;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::acl_setup::AclSetup;
 use super::features::ClusterFeatures;
 use crate::control::keyring;
-use crate::offline::certificates::CertificateWithKey;
+use crate::offline::certificates::{self, CA_DAYS, CertificateWithKey};
 
 /// Folder for all client agents. No server can have this name.
 pub(super) const CLIENTS: &str = "clients";
@@ -33,101 +34,170 @@ const SERVERS_MAX: usize = 9;
 /// §2.3.4).
 const NAME_BYTES_MAX: usize = 63;
 
-/// A cluster that does not run yet. Tokens are represented by their secrets.
-pub(super) struct NewCluster {
+/// A datacenter as its folders describe it.
+pub(super) struct ClusterPlan {
     pub(super) datacenter: String,
-    pub(super) servers: Vec<NewServer>,
+    pub(super) servers: Vec<PlannedServer>,
+    pub(super) authority: CertificateWithKey,
     pub(super) gossip_key: String,
+    /// The secret of the token with all permissions.
     pub(super) management_token: String,
     /// Token that all client agents use for their own requests.
-    pub(super) client_token: String,
+    pub(super) client_token: PlannedToken,
     /// Token with which all agents answer DNS queries.
-    pub(super) dns_token: String,
+    pub(super) dns_token: PlannedToken,
     /// Token with which the servers copy from `primary`.
-    pub(super) replication_token: String,
+    pub(super) replication_token: PlannedToken,
+    /// Accessor ids of the tokens of servers that were removed.
+    pub(super) retired_tokens: Vec<String>,
     /// `None` if this is the first datacenter.
     pub(super) primary: Option<PrimaryDatacenter>,
     pub(super) features: ClusterFeatures,
 }
 
-pub(super) struct NewServer {
+pub(super) struct PlannedServer {
     /// Name of the node, and of its folder.
     pub(super) name: String,
     pub(super) address: IpAddr,
     /// Token that the server's agent uses for its own requests.
-    pub(super) token: String,
+    pub(super) token: PlannedToken,
 }
 
-/// The datacenter that owns the policies and tokens, and the secrets that all datacenters share.
+pub(super) struct PlannedToken {
+    pub(super) accessor: String,
+    pub(super) secret: String,
+}
+
+/// The datacenter that owns the policies and tokens.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub(super) struct PrimaryDatacenter {
     pub(super) name: String,
     /// HTTPS addresses of its servers.
     pub(super) servers: Vec<SocketAddr>,
-    pub(super) gossip_key: String,
-    pub(super) management_token: String,
-    pub(super) authority: CertificateWithKey,
 }
 
-impl NewCluster {
+impl PlannedToken {
+    pub(super) fn random() -> Self {
+        Self { accessor: random_id(), secret: random_id() }
+    }
+}
+
+impl ClusterPlan {
     /// Checks the arguments, which have the form `[name=]address`, and chooses random secrets.
     pub(super) fn new(datacenter: &str, arguments: &[String]) -> Result<Self, String> {
-        if !(1..=SERVERS_MAX).contains(&arguments.len()) {
+        let mut plan = Self {
+            datacenter: label("datacenter", datacenter)?,
+            servers: Vec::new(),
+            authority: certificates::self_signed(&certificates::authority(CA_DAYS, None))?,
+            gossip_key: keyring::new_key()?,
+            management_token: random_id(),
+            client_token: PlannedToken::random(),
+            dns_token: PlannedToken::random(),
+            replication_token: PlannedToken::random(),
+            retired_tokens: Vec::new(),
+            primary: None,
+            features: ClusterFeatures::default(),
+        };
+        for (number, argument) in (1..).zip(arguments) {
+            plan.servers.push(PlannedServer::parse(argument, number)?);
+        }
+        plan.check().map(|()| plan)
+    }
+
+    /// Removes the servers with these names. Then each argument adds a server, or gives the one with its
+    /// name another address.
+    pub(super) fn change_servers(
+        &mut self,
+        removed: &[String],
+        arguments: &[String],
+    ) -> Result<(), String> {
+        // A new server must not get the name of one that still runs.
+        let numbers = self
+            .servers
+            .iter()
+            .filter_map(|it| it.name.strip_prefix("server-")?.parse::<u16>().ok());
+        let next = numbers.max().map_or(self.servers.len(), usize::from) + 1;
+        for name in removed {
+            let position = self.servers.iter().position(|it| it.name.eq_ignore_ascii_case(name));
+            let position = position.ok_or_else(|| format!("-remove: there is no server {name}"))?;
+            self.retired_tokens.push(self.servers.remove(position).token.accessor);
+        }
+        for (number, argument) in (next..).zip(arguments) {
+            let server = PlannedServer::parse(argument, number)?;
+            match self.servers.iter_mut().find(|known| known.name == server.name) {
+                Some(known) => known.address = server.address,
+                None => self.servers.push(server),
+            }
+        }
+        self.check()
+    }
+
+    /// Checks that all servers can be in one cluster.
+    pub(super) fn check(&self) -> Result<(), String> {
+        if !(1..=SERVERS_MAX).contains(&self.servers.len()) {
             return Err(format!(
                 "expected the addresses of 1 to {SERVERS_MAX} servers, got {}; for example: muster \
                  init 10.0.0.1 10.0.0.2 10.0.0.3",
-                arguments.len()
+                self.servers.len()
             ));
         }
-        let mut servers: Vec<NewServer> = Vec::new();
-        for (number, argument) in (1..).zip(arguments) {
-            let server = NewServer::parse(argument, number)?;
-            servers.iter().try_for_each(|other| server.check_against(other))?;
-            servers.push(server);
+        for (position, server) in self.servers.iter().enumerate() {
+            self.servers[..position].iter().try_for_each(|other| server.check_against(other))?;
+            let is_taken =
+                |primary: &&PrimaryDatacenter| primary.servers.contains(&server.https_address());
+            if let Some(PrimaryDatacenter { name, .. }) = self.primary.as_ref().filter(is_taken) {
+                return Err(format!("{} is the address of a server in {name}", server.address));
+            }
         }
-        Ok(Self {
-            datacenter: label("datacenter", datacenter)?,
-            servers,
-            gossip_key: keyring::new_key()?,
-            management_token: random_id(),
-            client_token: random_id(),
-            dns_token: random_id(),
-            replication_token: random_id(),
-            primary: None,
-            features: ClusterFeatures::default(),
-        })
+        Ok(())
     }
 
-    /// Makes this a further datacenter of an existing cluster.
-    pub(super) fn join(&mut self, primary: PrimaryDatacenter) -> Result<(), String> {
-        let name = &primary.name;
+    /// Makes this a further datacenter of an existing cluster, with the secrets that all share.
+    pub(super) fn join(&mut self, primary: Self) -> Result<(), String> {
+        let (servers, name) = (primary.https_addresses(), primary.datacenter);
+        if let Some(first) = primary.primary {
+            return Err(format!(
+                "{name} is not the primary datacenter; name the directory of {}",
+                first.name
+            ));
+        }
         if name.eq_ignore_ascii_case(&self.datacenter) {
             return Err(format!(
                 "{name} is the primary datacenter; name the new one with -datacenter"
             ));
         }
-        let is_taken = |server: &&NewServer| primary.servers.contains(&server.https_address());
-        if let Some(NewServer { address, .. }) = self.servers.iter().find(is_taken) {
-            return Err(format!("{address} is the address of a server in {name}"));
+        self.authority = primary.authority;
+        self.gossip_key = primary.gossip_key;
+        self.management_token = primary.management_token;
+        self.primary = Some(PrimaryDatacenter { name, servers });
+        self.check()
+    }
+
+    pub(super) fn https_addresses(&self) -> Vec<SocketAddr> {
+        self.servers.iter().map(PlannedServer::https_address).collect()
+    }
+
+    /// Returns the description of the token for this purpose. All datacenters have the same policies and
+    /// tokens, so their names must differ.
+    pub(super) fn token_description(&self, purpose: &str) -> String {
+        match self.primary {
+            Some(_) => format!("{purpose} in {}", self.datacenter),
+            None => purpose.to_owned(),
         }
-        self.gossip_key.clone_from(&primary.gossip_key);
-        self.management_token.clone_from(&primary.management_token);
-        self.primary = Some(primary);
-        Ok(())
     }
 
     /// Returns the policies and the tokens that the agents need.
     pub(super) fn acl_setup(&self) -> AclSetup {
         let datacenter = &self.datacenter;
-        // All datacenters have the same policies and tokens, so their names must differ.
-        let place = self.primary.as_ref().map(|_| format!(" in {datacenter}")).unwrap_or_default();
-        let token = |description: &str, secret: &str, field: &str, permission: Value| {
-            json!({"AccessorID": random_id(), "SecretID": secret,
-                "Description": format!("{description}{place}"), field: [permission]})
+        let token = |purpose: &str, token: &PlannedToken, field: &str, permission: Value| {
+            json!({"AccessorID": token.accessor, "SecretID": token.secret,
+                "Description": self.token_description(purpose), field: [permission]})
         };
         let mut tokens = Vec::new();
-        for NewServer { name, token: secret, .. } in &self.servers {
+        for PlannedServer { name, token: own, .. } in &self.servers {
             let identity = json!({"NodeName": name, "Datacenter": datacenter});
-            tokens.push(token(&format!("agent of {name}"), secret, "NodeIdentities", identity));
+            tokens.push(token(&format!("agent of {name}"), own, "NodeIdentities", identity));
         }
         let name = format!("client-agents-{datacenter}");
         tokens.push(token("client agents", &self.client_token, "Policies", json!({"Name": name})));
@@ -136,16 +206,16 @@ impl NewCluster {
         let mut policies = vec![json!({"Name": name, "Rules": self.client_rules(),
             "Datacenters": [datacenter],
             "Description": "Lets an agent register any node except the servers"})];
+        let retired_tokens = self.retired_tokens.clone();
         let Some(primary) = &self.primary else {
-            let servers = self.servers.iter().map(NewServer::https_address).collect();
-            return AclSetup { servers, policies, tokens };
+            return AclSetup { servers: self.https_addresses(), policies, tokens, retired_tokens };
         };
         let name = format!("replication-{datacenter}");
         let link = json!({"Name": name});
         tokens.push(token("replication", &self.replication_token, "Policies", link));
         policies.push(json!({"Name": name, "Rules": REPLICATION_RULES,
             "Description": "Lets servers copy from the primary datacenter"}));
-        AclSetup { servers: primary.servers.clone(), policies, tokens }
+        AclSetup { servers: primary.servers.clone(), policies, tokens, retired_tokens }
     }
 
     /// Returns the rules for client agents. Their names are not known yet, so the rules allow all
@@ -161,9 +231,9 @@ impl NewCluster {
     }
 }
 
-impl NewServer {
+impl PlannedServer {
     /// Parses `[name=]address`. The default name ends with `number`.
-    fn parse(argument: &str, number: u32) -> Result<Self, String> {
+    pub(super) fn parse(argument: &str, number: usize) -> Result<Self, String> {
         if argument.starts_with('-') {
             return Err(format!("put the option {argument} before the addresses"));
         }
@@ -181,7 +251,7 @@ impl NewServer {
         if address.is_unspecified() || address.is_multicast() {
             return Err(format!("{address} is not the address of one machine"));
         }
-        Ok(Self { name, address, token: random_id() })
+        Ok(Self { name, address, token: PlannedToken::random() })
     }
 
     /// Checks that both servers can be in one cluster.
@@ -226,9 +296,9 @@ fn random_id() -> String {
 mod tests {
     use super::*;
 
-    fn cluster(datacenter: &str, arguments: &str) -> Result<NewCluster, String> {
+    fn cluster(datacenter: &str, arguments: &str) -> Result<ClusterPlan, String> {
         let arguments: Vec<String> = arguments.split_whitespace().map(str::to_owned).collect();
-        NewCluster::new(datacenter, &arguments)
+        ClusterPlan::new(datacenter, &arguments)
     }
 
     #[test]
@@ -238,6 +308,19 @@ mod tests {
         assert_eq!(names, ["server-1", "ada", "server-3"]);
         assert_eq!(cluster.datacenter, "paris");
         assert_eq!(cluster.servers[1].https_address().to_string(), "[fd00::2]:8501");
+    }
+
+    #[test]
+    fn servers_are_moved_added_and_removed() {
+        let mut plan = cluster("dc1", "10.0.0.1 10.0.0.2 10.0.0.3").expect("valid");
+        let [first, last] = [0, 2].map(|at| plan.servers[at].token.accessor.clone());
+        let arguments = ["10.0.0.4", "Server-1=10.0.0.3"].map(str::to_owned);
+        plan.change_servers(&["server-3".to_owned()], &arguments).expect("valid");
+        let all: Vec<_> =
+            plan.servers.iter().map(|it| format!("{}={}", it.name, it.address)).collect();
+        assert_eq!(all, ["server-1=10.0.0.3", "server-2=10.0.0.2", "server-4=10.0.0.4"]);
+        assert_eq!((&plan.servers[0].token.accessor, &plan.retired_tokens), (&first, &vec![last]));
+        assert!(plan.change_servers(&[], &["10.0.0.2".to_owned()]).is_err());
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::cluster::{HTTPS_PORT, NewCluster, NewServer};
+use super::cluster::{ClusterPlan, HTTPS_PORT, PlannedServer};
 use super::features::AdapterPort;
 
 /// Directory from which the package's service reads its configuration.
@@ -20,10 +20,14 @@ pub(super) const MASTER_KEYS_FILE: &str = "master.keys";
 const DATA_DIR: &str = "/var/lib/muster/cluster";
 /// Directory for scheduled snapshots. The package's service can write only below `/var/lib/muster`.
 pub(super) const SNAPSHOT_DIR: &str = "/var/lib/muster/snapshots";
+const OWN_SETTINGS: &str =
+    "# \"muster init -update\" writes this file again, so put your own settings into another one.";
 
-pub(super) fn server(cluster: &NewCluster, server: &NewServer) -> String {
-    let NewServer { name, address, token } = server;
-    let NewCluster { management_token, dns_token, replication_token, .. } = cluster;
+pub(super) fn server(cluster: &ClusterPlan, server: &PlannedServer) -> String {
+    let (PlannedServer { name, address, .. }, token) = (server, &server.token.secret);
+    let (dns_token, replication_token) =
+        (&cluster.dns_token.secret, &cluster.replication_token.secret);
+    let management_token = &cluster.management_token;
     let (shared, count) = (shared(cluster), cluster.servers.len());
     let addresses = for_adapters(cluster, |it| format!("  {} = \"{address}\"\n", it.name));
     let (ports, features) = (adapter_ports(cluster), server_features(cluster));
@@ -44,6 +48,7 @@ pub(super) fn server(cluster: &NewCluster, server: &NewServer) -> String {
     };
     format!(
         r#"# Configuration of the server {name}. It contains secrets.
+{OWN_SETTINGS}
 
 {shared}
 
@@ -78,6 +83,15 @@ auto_encrypt {{
   allow_tls = true
 }}
 
+audit {{
+  enabled = true
+  sink "file" {{
+    path             = "{DATA_DIR}/audit.json"
+    rotate_bytes     = 67108864
+    rotate_max_files = 15
+  }}
+}}
+
 acl {{
   enabled        = true
   default_policy = "deny"
@@ -95,8 +109,8 @@ acl {{
     )
 }
 
-pub(super) fn client(cluster: &NewCluster) -> String {
-    let NewCluster { client_token, dns_token, .. } = cluster;
+pub(super) fn client(cluster: &ClusterPlan) -> String {
+    let (client_token, dns_token) = (&cluster.client_token.secret, &cluster.dns_token.secret);
     let shared = shared(cluster);
     let ports = match adapter_ports(cluster).as_str() {
         "" => String::new(),
@@ -104,6 +118,7 @@ pub(super) fn client(cluster: &NewCluster) -> String {
     } + &for_adapters(cluster, |adapter| adapter_block(adapter, &[]));
     format!(
         r#"# Configuration of a client agent. It contains secrets.
+{OWN_SETTINGS}
 
 {shared}
 
@@ -144,8 +159,8 @@ acl {{
 }
 
 /// Returns the settings that are equal on all agents.
-fn shared(cluster: &NewCluster) -> String {
-    let NewCluster { datacenter, gossip_key, servers, primary, .. } = cluster;
+fn shared(cluster: &ClusterPlan) -> String {
+    let ClusterPlan { datacenter, gossip_key, servers, primary, .. } = cluster;
     let addresses = list(servers.iter().map(|server| server.address));
     let primary = primary.as_ref().map(|it| format!("\n\nprimary_datacenter = \"{}\"", it.name));
     let primary = primary.unwrap_or_default();
@@ -158,7 +173,7 @@ encrypt    = "{gossip_key}"{primary}"#
 }
 
 /// Returns the blocks for the optional parts of a server, each after an empty line.
-fn server_features(cluster: &NewCluster) -> String {
+fn server_features(cluster: &ClusterPlan) -> String {
     let features = &cluster.features;
     let mut blocks = vec![for_adapters(cluster, |it| adapter_block(it, &["tls = true"]))];
     if features.has_ui {
@@ -192,11 +207,11 @@ fn adapter_block(adapter: &AdapterPort, lines: &[&str]) -> String {
     if lines.is_empty() { String::new() } else { block(adapter.name, &lines) }
 }
 
-fn adapter_ports(cluster: &NewCluster) -> String {
+fn adapter_ports(cluster: &ClusterPlan) -> String {
     for_adapters(cluster, |it| format!("  {} = {}\n", it.name, it.port))
 }
 
-fn for_adapters(cluster: &NewCluster, text: impl Fn(&AdapterPort) -> String) -> String {
+fn for_adapters(cluster: &ClusterPlan, text: impl Fn(&AdapterPort) -> String) -> String {
     cluster.features.adapters.iter().map(text).collect()
 }
 

@@ -1,4 +1,4 @@
-//! The optional parts of a new cluster: the web UI, adapters, a master key and scheduled snapshots.
+//! The optional parts of a cluster: the web UI, adapters, a master key and scheduled snapshots.
 
 use crate::console::flags::{ParsedArgs, invalid};
 use crate::control::keyring;
@@ -13,7 +13,6 @@ pub struct AdapterPort {
 }
 
 /// What the flags have turned on.
-#[derive(Default)]
 pub(super) struct ClusterFeatures {
     pub(super) has_ui: bool,
     pub(super) adapters: Vec<AdapterPort>,
@@ -22,9 +21,19 @@ pub(super) struct ClusterFeatures {
     pub(super) has_backups: bool,
 }
 
+impl Default for ClusterFeatures {
+    fn default() -> Self {
+        Self { has_ui: false, adapters: Vec::new(), master_keys: None, has_backups: true }
+    }
+}
+
 impl ClusterFeatures {
-    /// Reads the flags. `known` has all adapters.
-    pub(super) fn new(given: &ParsedArgs, known: &[AdapterPort]) -> Result<Self, String> {
+    /// Changes what the flags name. `known` has all adapters.
+    pub(super) fn apply(
+        &mut self,
+        given: &ParsedArgs,
+        known: &[AdapterPort],
+    ) -> Result<(), String> {
         let names = given.list("adapter").iter().flat_map(|list| list.split(','));
         let names: Vec<String> =
             names.map(|name| name.trim().to_ascii_lowercase().replace('-', "_")).collect();
@@ -32,13 +41,19 @@ impl ClusterFeatures {
             let all: Vec<&str> = known.iter().map(|adapter| adapter.name).collect();
             return Err(invalid(name, "adapter", &format!("use one of {}", all.join(", "))));
         }
-        let is_wanted = |adapter: &AdapterPort| names.iter().any(|name| name == adapter.name);
-        let master_key = given.is("master-key").then(keyring::new_key).transpose()?;
-        Ok(Self {
-            has_ui: given.is("ui"),
-            adapters: known.iter().copied().filter(is_wanted).collect(),
-            master_keys: master_key.map(|key| key + "\n"),
-            has_backups: given.is("backups"),
-        })
+        let is_wanted = |adapter: &AdapterPort| {
+            names.iter().any(|name| name == adapter.name)
+                || self.adapters.iter().any(|it| it.name == adapter.name)
+        };
+        self.adapters = known.iter().copied().filter(is_wanted).collect();
+        if given.is("master-key") && self.master_keys.is_none() {
+            self.master_keys = Some(keyring::new_key()? + "\n");
+        }
+        for (name, feature) in [("ui", &mut self.has_ui), ("backups", &mut self.has_backups)] {
+            if given.get(name).is_some() {
+                *feature = given.is(name);
+            }
+        }
+        Ok(())
     }
 }

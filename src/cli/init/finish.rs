@@ -1,8 +1,7 @@
 //! `init -finish`: creates the policies and the tokens of the agents in the running cluster. Objects
-//! that exist stay as they are, so the command can be repeated.
+//! that exist are not replaced, so the command can be repeated.
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use reqwest::{Method, StatusCode};
@@ -10,9 +9,9 @@ use rt::Clock;
 use serde_json::Value;
 
 use super::acl_setup::AclSetup;
-use super::cluster::ADMIN;
 use super::config::CA_FILE;
-use super::folders::{MANAGEMENT_FILE, SETUP_FILE};
+use super::directory::ClusterDirectory;
+use super::folders::MANAGEMENT_FILE;
 use crate::CommandResult;
 use crate::client::{self, BlockingClient};
 use crate::console::{flags, out};
@@ -23,10 +22,9 @@ const REQUEST_MAX: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Tries all servers in turn, until one has created all objects or `wait` has passed.
-pub(super) fn run(dir: &Path, wait: Duration) -> CommandResult {
-    let admin = dir.join(ADMIN);
-    let setup = AclSetup::read(&admin.join(SETUP_FILE), "dir")?;
-    let agents = setup.servers.iter().map(|server| client_for(*server, &admin));
+pub(super) fn run(directory: &ClusterDirectory<'_>, wait: Duration) -> CommandResult {
+    let setup = directory.acl_setup()?;
+    let agents = setup.servers.iter().map(|server| client_for(*server, directory));
     let agents = agents.collect::<Result<Vec<BlockingClient>, String>>()?;
     let clock = Clock::system();
     let start = clock.now();
@@ -58,11 +56,14 @@ pub(super) fn run(dir: &Path, wait: Duration) -> CommandResult {
 }
 
 /// Returns a client that uses HTTPS and the management token.
-fn client_for(server: SocketAddr, admin: &Path) -> Result<BlockingClient, String> {
+pub(super) fn client_for(
+    server: SocketAddr,
+    directory: &ClusterDirectory<'_>,
+) -> Result<BlockingClient, String> {
     let args = [
         format!("-http-addr=https://{server}"),
-        format!("-ca-file={}", admin.join(CA_FILE).display()),
-        format!("-token-file={}", admin.join(MANAGEMENT_FILE).display()),
+        format!("-ca-file={}", directory.in_admin(CA_FILE).display()),
+        format!("-token-file={}", directory.in_admin(MANAGEMENT_FILE).display()),
     ];
     BlockingClient::new(&flags::parse(&[client::FLAGS], &args)?)
 }
@@ -71,8 +72,11 @@ fn create_all(agent: &BlockingClient, setup: &AclSetup) -> Result<(), String> {
     let text = |object: &Value, field: &str| object[field].as_str().unwrap_or_default().to_owned();
     for policy in &setup.policies {
         let name = text(policy, "Name");
-        if create(agent, "/v1/acl/policy", &client::path("/v1/acl/policy/name", &name), policy)? {
+        let path = client::path("/v1/acl/policy/name", &name);
+        if create(agent, "/v1/acl/policy", &path, policy)? {
             out::line(format!("Created the policy \"{name}\""));
+        } else if protect_new_servers(agent, &path, &text(policy, "Rules"))? {
+            out::line(format!("Added the new servers to the policy \"{name}\""));
         }
     }
     for token in &setup.tokens {
@@ -81,7 +85,33 @@ fn create_all(agent: &BlockingClient, setup: &AclSetup) -> Result<(), String> {
             out::line(format!("Created the token \"{}\"", text(token, "Description")));
         }
     }
+    for accessor in &setup.retired_tokens {
+        let path = client::path("/v1/acl/token", accessor);
+        if agent.call(Method::GET, &path, &[], None)?.status == StatusCode::OK {
+            agent.ok(Method::DELETE, &path, &[], None)?;
+            out::line(format!("Deleted the token {accessor} of a removed server"));
+        }
+    }
     Ok(())
+}
+
+/// Adds the rules for single nodes that a policy lacks, and keeps what users have added. Returns whether
+/// any was missing.
+fn protect_new_servers(agent: &BlockingClient, path: &str, wanted: &str) -> Result<bool, String> {
+    let mut policy: Value = agent.get(path, &[])?;
+    let rules = policy["Rules"].as_str().unwrap_or_default();
+    let is_missing = |line: &&str| {
+        line.split_once(" {")
+            .is_some_and(|(node, _)| node.starts_with("node ") && !rules.contains(node))
+    };
+    let missing: Vec<&str> = wanted.lines().filter(is_missing).collect();
+    if missing.is_empty() {
+        return Ok(false);
+    }
+    policy["Rules"] = format!("{}\n{}\n", rules.trim_end(), missing.join("\n")).into();
+    let path = client::path("/v1/acl/policy", policy["ID"].as_str().unwrap_or_default());
+    agent.ok(Method::PUT, &path, &[], Some(policy.to_string().into_bytes()))?;
+    Ok(true)
 }
 
 /// Sends an object to `endpoint`, unless it can be read at `path`. Returns whether it was created.

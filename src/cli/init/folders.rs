@@ -1,16 +1,18 @@
-//! Writes the folders of a new cluster. Only their owner can read them.
+//! Writes the folders of a cluster. Only their owner can read them.
 
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use rt::disk::FileReplacement;
 use tls::CertificateIssuer;
 
-use super::cluster::{ADMIN, CLIENTS, NewCluster};
+use super::cluster::{ADMIN, CLIENTS, ClusterPlan};
 use super::config::{self, CA_FILE, CERT_FILE, CONFIG_FILE, KEY_FILE, MASTER_KEYS_FILE};
+use super::directory::ClusterDescription;
 use crate::escape::quoted;
-use crate::offline::certificates::{self, CA_DAYS, CERTIFICATE_DAYS, write_new};
+use crate::offline::certificates::{self, CERTIFICATE_DAYS};
 
 /// Name of the authority's key, which `tls cert create` expects by default.
 pub(super) const CA_KEY_FILE: &str = "consul-agent-ca-key.pem";
@@ -18,34 +20,40 @@ pub(super) const CA_KEY_FILE: &str = "consul-agent-ca-key.pem";
 pub(super) const MANAGEMENT_FILE: &str = "management.token";
 /// File with the `AclSetup` in JSON.
 pub(super) const SETUP_FILE: &str = "agent-tokens.json";
+/// File with the `ClusterDescription` in JSON.
+pub(super) const DESCRIPTION_FILE: &str = "cluster.json";
+pub(super) const GOSSIP_KEY_FILE: &str = "gossip.key";
+/// Keeps the settings that an update has replaced. The command that installs a folder leaves it out.
+pub(super) const OLD_CONFIG_FILE: &str = ".muster.hcl.old";
 /// Shell script that sets the environment variables of the command line.
 pub(super) const ENV_FILE: &str = "env";
 
 /// Creates `dir` with all folders. Fails if `dir` exists, and leaves nothing behind after a failure.
-pub(super) fn create(dir: &Path, cluster: &NewCluster) -> Result<(), String> {
-    write_folder(dir, &[])?;
-    fill(dir, cluster).inspect_err(|_| {
+pub(super) fn create(dir: &Path, cluster: &ClusterPlan) -> Result<(), String> {
+    let shown = dir.display();
+    DirBuilder::new().mode(0o700).create(dir).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => {
+            format!("{shown} already exists; change that cluster with -update, or name a new directory with -dir")
+        }
+        _ => format!("cannot create {shown}: {error}"),
+    })?;
+    write_all(dir, cluster).inspect_err(|_| {
         let _ = fs::remove_dir_all(dir);
     })
 }
 
-fn fill(dir: &Path, cluster: &NewCluster) -> Result<(), String> {
-    let admin = dir.join(ADMIN);
-    let ca = match &cluster.primary {
-        Some(primary) => &primary.authority,
-        None => &certificates::self_signed(&certificates::authority(CA_DAYS, None))?,
-    };
+/// Writes all folders, with new certificates for the servers. Other files in them stay.
+pub(super) fn write_all(dir: &Path, cluster: &ClusterPlan) -> Result<(), String> {
+    let (admin, ca) = (dir.join(ADMIN), &cluster.authority);
     let master_keys = cluster.features.master_keys.as_ref().map(|keys| (MASTER_KEYS_FILE, keys));
-    let setup = serde_json::to_string_pretty(&cluster.acl_setup());
-    let setup = setup.map_err(|error| error.to_string())? + "\n";
-    let management_token = format!("{}\n", cluster.management_token);
-    let environment = environment(&admin, cluster)?;
     let files = [
         (CA_FILE, &ca.certificate),
         (CA_KEY_FILE, &ca.key),
-        (MANAGEMENT_FILE, &management_token),
-        (SETUP_FILE, &setup),
-        (ENV_FILE, &environment),
+        (MANAGEMENT_FILE, &format!("{}\n", cluster.management_token)),
+        (GOSSIP_KEY_FILE, &format!("{}\n", cluster.gossip_key)),
+        (SETUP_FILE, &json(&cluster.acl_setup())?),
+        (DESCRIPTION_FILE, &json(&ClusterDescription::of(cluster))?),
+        (ENV_FILE, &environment(&admin, cluster)?),
     ];
     write_folder(&admin, &[&files[..], master_keys.as_slice()].concat())?;
 
@@ -71,7 +79,7 @@ fn fill(dir: &Path, cluster: &NewCluster) -> Result<(), String> {
 
 /// Returns shell commands after which the command line uses the first server that responds, over
 /// HTTPS and with the management token.
-fn environment(admin: &Path, cluster: &NewCluster) -> Result<String, String> {
+fn environment(admin: &Path, cluster: &ClusterPlan) -> Result<String, String> {
     let admin = std::path::absolute(admin)
         .map_err(|error| format!("cannot find {}: {error}", admin.display()))?;
     let admin = admin.to_str().ok_or_else(|| format!("{} is not UTF-8", admin.display()))?;
@@ -85,14 +93,26 @@ fn environment(admin: &Path, cluster: &NewCluster) -> Result<String, String> {
     Ok(variables.map(|(name, value)| format!("export MUSTER_{name}={}\n", quoted(&value))).concat())
 }
 
-/// Creates a folder with files, each given by its name and its text.
+fn json(value: &impl serde::Serialize) -> Result<String, String> {
+    Ok(serde_json::to_string_pretty(value).map_err(|error| error.to_string())? + "\n")
+}
+
+/// Writes files, each given by its name and its text. A crash leaves the old file or the new one.
 fn write_folder(folder: &Path, files: &[(&str, &String)]) -> Result<(), String> {
-    let shown = folder.display();
-    DirBuilder::new().mode(0o700).create(folder).map_err(|error| match error.kind() {
-        io::ErrorKind::AlreadyExists => {
-            format!("{shown} already exists; name a new directory with -dir")
+    let created = DirBuilder::new().mode(0o700).recursive(true).create(folder);
+    created.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+    let write = |path: &Path, bytes: &[u8]| {
+        let written = FileReplacement::begin(path, "new").and_then(|file| file.finish(bytes));
+        written.map_err(|error| format!("cannot write {}: {error}", path.display()))
+    };
+    for (name, text) in files {
+        let path = folder.join(name);
+        match fs::read(&path) {
+            Ok(old) if old == text.as_bytes() => continue,
+            Ok(old) if *name == CONFIG_FILE => write(&folder.join(OLD_CONFIG_FILE), &old)?,
+            _ => {}
         }
-        _ => format!("cannot create {shown}: {error}"),
-    })?;
-    files.iter().try_for_each(|(name, text)| write_new(&folder.join(name), text, 0o600))
+        write(&path, text.as_bytes())?;
+    }
+    Ok(())
 }

@@ -1,15 +1,16 @@
 //! `init`: prepares a new cluster with TLS, encrypted gossip, and access control that denies by
-//! default.
+//! default. With `-update`, it writes the folders of an existing one again.
 //!
 //! Only a running cluster can create tokens. So `init` chooses their secrets and writes them into
 //! the agents' configuration, and `init -finish` creates tokens with these secrets later.
 //!
 //! | module | contents |
 //! |---|---|
-//! | `cluster` | the servers and secrets of the new cluster, and the permissions of its tokens |
+//! | `cluster` | the servers and secrets of the cluster, and the permissions of its tokens |
 //! | `acl_setup` | the file with the policies and tokens that `-finish` creates |
 //! | `features` | the web UI, adapters, a master key and scheduled snapshots |
-//! | `primary` | reads the directory of the cluster to which a datacenter is added |
+//! | `directory` | reads the directory of an existing cluster |
+//! | `gossip_key` | asks the running cluster for its gossip key, and replaces that |
 //! | `config` | the configuration of servers and client agents |
 //! | `folders` | writes the configuration, the certificates and the administrator's files |
 //! | `steps` | the commands that remain for the user |
@@ -18,18 +19,20 @@
 mod acl_setup;
 mod cluster;
 mod config;
+mod directory;
 mod features;
 mod finish;
 mod folders;
-mod primary;
+mod gossip_key;
 mod steps;
 
 use std::path::Path;
 use std::time::Duration;
 
-use self::cluster::{NewCluster, PrimaryDatacenter};
+use self::cluster::{ClusterPlan, PlannedServer};
+use self::directory::ClusterDirectory;
 pub use self::features::AdapterPort;
-use self::features::ClusterFeatures;
+use self::gossip_key::ClusterKeyring;
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::{Command, CommandResult, no_arguments};
@@ -53,11 +56,30 @@ static FLAGS: &[Flag] = &[
         "Adapter to turn on at its usual port, such as nacos: with TLS at each server's address, and at 127.0.0.1 of client agents.",
     ),
     flag("master-key", Kind::Bool, "Give the servers a master key for secret files."),
-    flag("backups", Kind::Bool, "Let the leader save a snapshot every hour, and keep 48."),
+    flag(
+        "backups",
+        Kind::Bool,
+        "Let the leader save a snapshot every hour, and keep 48. Default true.",
+    ),
     flag(
         "primary",
         Kind::Value,
         "Directory that init wrote for the first datacenter. The new datacenter joins it, and shares its authority, gossip key and tokens.",
+    ),
+    flag(
+        "update",
+        Kind::Bool,
+        "Write the folders of an existing directory again, with its current keys and new certificates. An argument adds a server, or gives the one with that name another address.",
+    ),
+    flag(
+        "remove",
+        Kind::List,
+        "With -update: name of a server that no longer belongs to the cluster.",
+    ),
+    flag(
+        "rotate-gossip-key",
+        Kind::Bool,
+        "Replace the gossip key of the running cluster, and then do what -update does.",
     ),
     flag("finish", Kind::Bool, "Create the tokens of the agents, after the servers have started."),
     flag("wait", Kind::Value, "With -finish: how long to wait for the servers. Default 60s."),
@@ -72,8 +94,9 @@ The arguments are the IP addresses of the servers. The servers are named server-
 unless a name precedes the address. The command creates a directory with a folder for each server, one
 for client agents and one for the administrator, and prints the commands that remain.
 
-    muster init -ui -adapter=nacos -master-key -backups 10.0.0.1 10.0.0.2 10.0.0.3
-    muster init -primary=muster-cluster -datacenter=paris ada=10.1.0.1 bob=10.1.0.2 eve=10.1.0.3",
+    muster init -ui -adapter=nacos -master-key 10.0.0.1 10.0.0.2 10.0.0.3
+    muster init -primary=muster-cluster -datacenter=paris ada=10.1.0.1 bob=10.1.0.2 eve=10.1.0.3
+    muster init -update server-1=10.0.0.4",
         arguments: "[<name>=]<address>…",
         flags: || FLAGS.to_vec(),
         client: false,
@@ -93,17 +116,84 @@ pub fn run(given: &ParsedArgs, adapters: &[AdapterPort]) -> CommandResult {
             ));
         }
         let wait = given.duration("wait")?.unwrap_or(WAIT);
-        return finish::run(Path::new(dir.unwrap_or(DIR)), wait);
+        return finish::run(
+            &ClusterDirectory { path: Path::new(dir.unwrap_or(DIR)), flag: "dir" },
+            wait,
+        );
     }
-    let mut cluster = NewCluster::new(given.get("datacenter").unwrap_or("dc1"), &given.rest)?;
-    cluster.features = ClusterFeatures::new(given, adapters)?;
+    if given.is("update") || given.is("rotate-gossip-key") {
+        return update(given, dir.unwrap_or(DIR), adapters);
+    }
+    if given.get("remove").is_some() {
+        return Err("-remove needs -update".into());
+    }
+    let mut cluster = ClusterPlan::new(given.get("datacenter").unwrap_or("dc1"), &given.rest)?;
+    cluster.features.apply(given, adapters)?;
     let mut usual_dir = DIR.to_owned();
     if let Some(primary) = given.get("primary") {
-        cluster.join(PrimaryDatacenter::read(Path::new(primary))?)?;
+        let directory = ClusterDirectory { path: Path::new(primary), flag: "primary" };
+        cluster.join(directory.plan(adapters)?)?;
+        cluster.gossip_key =
+            running_key(&directory, &directory.plan(adapters)?).unwrap_or(cluster.gossip_key);
         usual_dir = format!("muster-{}", cluster.datacenter);
     }
     let dir = dir.unwrap_or(&usual_dir);
     folders::create(Path::new(dir), &cluster)?;
     out::lines(steps::text(dir, &cluster).lines());
     Ok(())
+}
+
+/// Writes the folders of an existing cluster again.
+fn update(given: &ParsedArgs, dir: &str, adapters: &[AdapterPort]) -> CommandResult {
+    let directory = ClusterDirectory { path: Path::new(dir), flag: "dir" };
+    let (before, mut cluster) = (directory.plan(adapters)?, directory.plan(adapters)?);
+    if given.get("datacenter").is_some_and(|name| !name.eq_ignore_ascii_case(&cluster.datacenter)) {
+        return Err(format!(
+            "{dir} is the directory of {}; name another with -dir",
+            cluster.datacenter
+        )
+        .into());
+    }
+    if let Some(path) = given.get("primary") {
+        let primary = ClusterDirectory { path: Path::new(path), flag: "primary" }.plan(adapters)?;
+        if cluster.primary.as_ref().is_none_or(|known| known.name != primary.datacenter) {
+            return Err(
+                format!("{} is not the primary datacenter of {dir}", primary.datacenter).into()
+            );
+        }
+        cluster.join(primary)?;
+    }
+    cluster.features.apply(given, adapters)?;
+    cluster.change_servers(given.list("remove"), &given.rest)?;
+    if given.is("rotate-gossip-key") {
+        let mut keyring = ClusterKeyring::find(&directory, &before)?;
+        keyring.use_new_key()?;
+        cluster.gossip_key.clone_from(&keyring.current);
+        folders::write_all(directory.path, &cluster)?;
+        keyring.remove_old_keys()?;
+    } else {
+        cluster.gossip_key = running_key(&directory, &before).unwrap_or(cluster.gossip_key);
+        folders::write_all(directory.path, &cluster)?;
+    }
+    let is_new = |server: &&PlannedServer| {
+        before.servers.iter().all(|old| (&old.name, old.address) != (&server.name, server.address))
+    };
+    let new_servers: Vec<_> = cluster.servers.iter().filter(is_new).collect();
+    out::lines(steps::after_update(dir, &new_servers).lines());
+    for name in given.list("remove") {
+        out::line(format!(
+            "\nRun \"muster leave\" on {name} if it still runs, and delete its folder."
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the gossip key of the running cluster, which `muster keyring` may have replaced.
+fn running_key(directory: &ClusterDirectory<'_>, stored: &ClusterPlan) -> Option<String> {
+    let keyring = ClusterKeyring::find(directory, stored).inspect_err(|why| {
+        out::error(format!(
+            "warning: using the stored gossip key, because no server has named its own: {why}"
+        ));
+    });
+    keyring.ok().map(|keyring| keyring.current)
 }

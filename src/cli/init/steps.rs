@@ -2,20 +2,19 @@
 
 use std::path::Path;
 
-use super::cluster::{ADMIN, CLIENTS, NewCluster};
+use super::cluster::{ADMIN, CLIENTS, ClusterPlan, PlannedServer};
 use super::config::{CA_FILE, CONFIG_DIR, MASTER_KEYS_FILE, SNAPSHOT_DIR};
-use super::folders::{ENV_FILE, MANAGEMENT_FILE};
+use super::folders::{ENV_FILE, MANAGEMENT_FILE, OLD_CONFIG_FILE};
 use crate::escape::quoted;
+use crate::offline::certificates::CERTIFICATE_DAYS;
 
 /// Returns the instructions for the folders in `dir`. Lines for a shell are indented.
-pub(super) fn text(dir: &str, cluster: &NewCluster) -> String {
+pub(super) fn text(dir: &str, cluster: &ClusterPlan) -> String {
     let servers = cluster.servers.iter();
     let servers: Vec<String> =
         servers.map(|one| format!("    # on {}\n    {}", one.address, start(&one.name))).collect();
     let (servers, clients) = (servers.join("\n"), start(CLIENTS));
-    let option = if dir == super::DIR { String::new() } else { format!(" -dir={}", quoted(dir)) };
-    // Begin a relative path with `./`, so that it cannot look like an option.
-    let env = quoted(&Path::new(".").join(dir).join(ADMIN).join(ENV_FILE).to_string_lossy());
+    let (option, env) = (dir_option(dir), env_file(dir));
     let notes = notes(cluster);
     format!(
         "Wrote the folders to {dir}. All of them contain secrets. Keep the folder {ADMIN} off the
@@ -41,8 +40,42 @@ machines of the cluster: it has the key of the certificate authority.
     )
 }
 
+/// Returns the instructions after an update. `new_servers` have been added, or have another address.
+pub(super) fn after_update(dir: &str, new_servers: &[&PlannedServer]) -> String {
+    let (option, env) = (dir_option(dir), env_file(dir));
+    let mut steps = vec![format!(
+        "On this machine, update the tokens and the addresses of the servers:\n\n    muster init -finish{option}\n    . {env}"
+    )];
+    steps.extend(new_servers.iter().map(|PlannedServer { name, address, .. }| {
+        format!("Copy the folder {name} to its machine, and start the server:\n\n    # on {address}\n    {}", start(name))
+    }));
+    steps.push(format!(
+        "Install the other folders in the same way, on one server at a time. Running agents do not need
+them at once. A reload is enough for new certificates and master keys:
+
+    {} && sudo systemctl reload muster",
+        install("FOLDER")
+    ));
+    let steps: Vec<String> =
+        (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect();
+    format!(
+        "Wrote the folders in {dir} again, with the current keys and with certificates for {CERTIFICATE_DAYS} days.
+Settings that have changed are kept in {OLD_CONFIG_FILE}.\n\n{}",
+        steps.join("\n\n")
+    )
+}
+
+fn dir_option(dir: &str) -> String {
+    if dir == super::DIR { String::new() } else { format!(" -dir={}", quoted(dir)) }
+}
+
+fn env_file(dir: &str) -> String {
+    // Begin a relative path with `./`, so that it cannot look like an option.
+    quoted(&Path::new(".").join(dir).join(ADMIN).join(ENV_FILE).to_string_lossy())
+}
+
 /// Returns a paragraph for each optional part that needs something from the user.
-fn notes(cluster: &NewCluster) -> String {
+fn notes(cluster: &ClusterPlan) -> String {
     let mut notes = vec![String::new()];
     if let Some(primary) = &cluster.primary {
         notes.push(format!(
@@ -75,6 +108,9 @@ and sign in with the token in {ADMIN}/{MANAGEMENT_FILE}.",
 fn start(folder: &str) -> String {
     // Do not wait for a server, because it is not ready before the others have started.
     let option = if folder == CLIENTS { "" } else { " --no-block" };
-    let install = format!("sudo install -b -o muster -m 600 -t {CONFIG_DIR} {folder}/*");
-    format!("{install} && sudo systemctl restart{option} muster")
+    format!("{} && sudo systemctl restart{option} muster", install(folder))
+}
+
+fn install(folder: &str) -> String {
+    format!("sudo install -b -o muster -m 600 -t {CONFIG_DIR} {folder}/*")
 }

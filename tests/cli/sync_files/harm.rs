@@ -1,7 +1,7 @@
 //! What a repository, a second sync or a team must not be able to break.
 
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::{ROOT, Repository, Site, assert_has};
 
@@ -77,7 +77,7 @@ fn of_500_branches_and_tags_the_newest_are_labels() {
     };
     import(&mut (1..=440).map(|number| (number, format!("heads/b{number}"))));
     import(&mut (1..=60).map(|number| (number, format!("tags/v{number}"))));
-    let start = Instant::now();
+    let start = support::now();
     assert_has(&site.once(&[&url], 0), &["left out: 450", "labels: 50"]);
     assert!(start.elapsed() < Duration::from_secs(60), "{:?}", start.elapsed());
 
