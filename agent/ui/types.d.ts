@@ -333,6 +333,8 @@ interface AgentPort {
   TLS: boolean;
   /** Whether clients that name no namespace get that of the request. */
   InNamespace: boolean;
+  /** Whether the credentials of a client can choose the namespace of its team. */
+  ServesTeams: boolean;
 }
 
 interface Subscriber {
@@ -828,6 +830,7 @@ interface Reads {
   '/v1/internal/ui/node/': FullNode | null;
   '/v1/internal/ui/health-summary': HealthSummary;
   '/v1/internal/ui/nodes': FullNode[];
+  '/v1/internal/ui/ldap-auth-methods': ProviderMethod[];
   '/v1/internal/ui/oidc-auth-methods': ProviderMethod[];
   '/v1/connect/intentions': Intention[];
   '/v1/internal/ui/ports': AgentPort[];
@@ -899,7 +902,7 @@ interface Writes {
 
 /** The body and the answer of `POST`, by path. */
 interface Posts {
-  '/v1/acl/login': { body: { AuthMethod: string; BearerToken: string }; answer: AclToken };
+  '/v1/acl/login': { body: { AuthMethod: string } & ({ BearerToken: string } | { Username: string; Password: string }); answer: AclToken };
   '/v1/acl/login/password': { body: { Name: string; Password: string }; answer: AclToken };
   '/v1/acl/logout': { body: undefined; answer: null };
   '/v1/acl/oidc/auth-url': { body: { AuthMethod: string; RedirectURI: string; ClientNonce: string }; answer: { AuthURL: string } };

@@ -2,6 +2,7 @@
 
 import sys
 
+from connect import ConnectScenarios
 from example import ExampleScenarios
 from jetcd import JetcdScenarios
 from jvm import TARGET
@@ -14,6 +15,7 @@ from sync import EurekaSyncScenarios, NacosSyncScenarios
 
 GROUPS = {
     "example": ExampleScenarios,
+    "connect": ConnectScenarios,
     "shop-agents": ShopScenarios,
     "shop-servers": ShopOnServersScenarios,
     "nacos": NacosScenarios,

@@ -5,8 +5,11 @@ import { test } from 'node:test';
 
 import { Agent, open } from './support.js';
 
+let first;
+
 test('the start page names another namespace that is down, and that access control is off', async (t) => {
   const agent = await Agent.start('s1');
+  first = agent;
   const page = await open(t, agent, '/ui/');
   const findings = page.locator('.findings');
   await findings.getByText('Access control is off on s1').waitFor();
@@ -26,4 +29,29 @@ test('the start page names another namespace that is down, and that access contr
   const chinese = await open(t, agent, '/ui/', { locale: 'zh-CN' });
   await chinese.getByText(`命名空间 prod 中有 1 个服务没有正常的实例：${Service}`).waitFor();
   await chinese.getByText('s1 未启用访问控制').waitFor();
+});
+
+test('failures of the cluster are on the first screen, and equal ones of several servers are one', async (t) => {
+  // A file is in the place of the folder.
+  const settings = { server: true, snapshot_schedule: { interval: '1h', path: '/dev/null' } };
+  await Agent.start('s2', settings);
+  await Agent.start('s3', settings);
+  for (let number = 0; number < 15; number += 1) {
+    const Service = `service-${number}`;
+    const Check = { Name: Service, ServiceID: Service, Status: 'warning', Output: JSON.stringify(Array(99).fill('slow')) };
+    await first.put('/v1/catalog/register', { Node: 'x', Address: '10.0.0.7', Service: { Service }, Check });
+  }
+  const page = await open(t, first, '/ui/', { viewport: { width: 1440, height: 900 } });
+  const failure = page.locator('.findings li', { hasText: 'cannot save scheduled snapshots' });
+  await failure.getByText('(also on s3)').waitFor();
+  const { y, height } = await failure.boundingBox();
+  assert.ok(y + height < 900, `it ends at ${y + height}`);
+  const problem = page.locator('.problems li').first();
+  await problem.getByText('1 of 1 instance with a warning').waitFor();
+  assert.ok((await problem.boundingBox()).height < 70);
+
+  const navigation = page.getByRole('navigation');
+  await navigation.getByRole('group', { name: 'Cluster' }).getByRole('link', { name: 'This agent' }).click();
+  await page.getByText(new URL(first.url).host).waitFor();
+  assert.equal(await navigation.getByRole('link', { name: 'Znodes' }).count(), 0);
 });

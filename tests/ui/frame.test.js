@@ -69,6 +69,8 @@ test('the start page loads three files, and another page one more', async (t) =>
   await page.getByRole('heading', { level: 1 }).waitFor();
   const files = ['css/all.css', 'js/main.js', 'js/pages/overview.js'];
   await eventually('three files are loaded', async () => (await loadedFiles(page)).join() === files.join());
+  // A visitor who may read nothing gets the form to sign in.
+  await page.getByRole('dialog').getByLabel('Secret ID').press('Escape');
   await page.getByRole('navigation').getByRole('link', { name: 'Services' }).click();
   await page.getByRole('heading', { name: 'Services' }).waitFor();
   files.push('js/pages/services.js');

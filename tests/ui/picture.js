@@ -44,7 +44,7 @@ async function report(id, Status, Output) {
 async function startShop() {
   const agents = [];
   for (const node of NODES) {
-    agents.push(await Agent.start(node, { server: node.startsWith('server'), ui_config: { enabled: true } }));
+    agents.push(await Agent.start(node, { server: node.startsWith('server'), bootstrap: node === NODES[0], ui_config: { enabled: true } }));
   }
   const machines = agents.slice(3);
   for (const service of SERVICES) {
@@ -63,7 +63,7 @@ async function startShop() {
 test('picture', async (t) => {
   const machines = await startShop();
   const page = await open(t, machines.at(-1), '/ui/', {
-    viewport: { width: 1200, height: 636 }, deviceScaleFactor: 1.5, colorScheme: 'light', bypassCSP: true,
+    viewport: { width: 1200, height: 700 }, deviceScaleFactor: 1.5, colorScheme: 'light', bypassCSP: true,
   });
   await page.addStyleTag({ content: `
     @font-face { font-family: Inter; font-weight: 100 900; src: url(data:font/woff2;base64,${await readFile(FONT, 'base64')}); }

@@ -65,7 +65,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
 /** An agent, which stops at the end of the tests. */
 export class Agent {
   /**
-   * Starts an agent. The first one is a server, and the others join it.
+   * Starts an agent. The first one is a server, with `-dev` unless it has the setting `bootstrap`. The others join it.
    *
    * @param {string} node
    * @param {object} [settings] in the form of a configuration file
@@ -74,7 +74,8 @@ export class Agent {
     agents += 1;
     const ip = `${NETWORK}.${first + agents}`;
     const dir = await mkdtemp(join(tmpdir(), 'muster-ui-'));
-    const role = agents === 1 ? ['-dev'] : [`-data-dir=${dir}`, `-retry-join=${NETWORK}.${first + 1}`];
+    const isDev = agents === 1 && !settings.bootstrap;
+    const role = isDev ? ['-dev'] : [`-data-dir=${dir}`, `-retry-join=${NETWORK}.${first + 1}`];
     const file = join(dir, 'settings.json');
     const ui = MUSTER_UI_DIR && { ui_config: { dir: MUSTER_UI_DIR } };
     await writeFile(file, JSON.stringify({ ...ui, ...settings }));

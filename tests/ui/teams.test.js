@@ -36,7 +36,6 @@ const press = (page, name) => page.getByRole('button', { name, exact: true }).la
 const closed = (page) => page.getByRole('dialog').waitFor({ state: 'detached' });
 
 async function signIn(page, say, user, password) {
-  await page.getByRole('banner').getByRole('button', { name: say('Sign in') }).press('Enter');
   await press(page, say('Use a name and password'));
   await page.getByLabel(say('User name')).and(page.locator(':focus')).waitFor();
   await type(page, user, password);
@@ -116,6 +115,7 @@ testInEachLanguage('a user changes the password, and stays signed in', async (t,
   const dora = `dora-${language}`;
   await agent.put('/v1/acl/user', { Name: dora, Password: 'first', Roles: [{ Name: 'shop-owner' }] });
   const page = await open(t, agent, '/ui/dc1/namespaces/shop', { locale });
+  await page.getByRole('banner').getByRole('button', { name: say('Sign in') }).press('Enter');
   await signIn(page, say, dora, 'first');
   const ownRole = page.getByRole('listitem').filter({ hasText: dora }).getByText(say('Owner'), { exact: true });
   await ownRole.waitFor();

@@ -1,9 +1,10 @@
 # Prepares what `support.js` needs, and exports its variables. Scripts source this in the root of the
-# repository. Installs what is missing: Chromium and Node.js from the system's packages, the rest under
+# repository. Installs what is missing: Chromium, Node.js and slapd from the system's packages, the rest under
 # target/. Builds the program unless MUSTER_BINARY names one.
 
 missing=()
 command -v chromium >/dev/null || missing+=(chromium)
+[ -x /usr/sbin/slapd ] || missing+=(slapd)
 command -v npm >/dev/null || missing+=(nodejs npm)
 scripts/install-packages "${missing[@]}"
 

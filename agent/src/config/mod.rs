@@ -218,6 +218,8 @@ pub struct AdapterPort {
     pub namespace: model::Name,
     /// Whether clients must use TLS.
     pub tls: bool,
+    /// Whether the credentials of a client can choose another namespace.
+    pub serves_teams: bool,
 }
 
 /// Settings for several datacenters.

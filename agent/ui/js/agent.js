@@ -1,6 +1,6 @@
 /** Information about the agent, which the agent has written into `index.html`. */
 
-const { path = '/ui/', datacenter = '', node = '', acl, lastKnown, version = '' } = document.documentElement.dataset;
+const { path = '/ui/', datacenter = '', node = '', acl, lastKnown, off = '', version = '' } = document.documentElement.dataset;
 
 export const agent = {
   /** Path of the interface, with a slash at both ends. */
@@ -14,5 +14,7 @@ export const agent = {
   hasLastKnown: lastKnown !== 'off',
   /** Whether it also asks other agents in that time. */
   usesPeers: lastKnown === 'peers',
+  /** The sections of the navigation for what is turned off. */
+  off: off.split(' '),
   version,
 };

@@ -1,7 +1,7 @@
 /** Starts the interface. */
 
 import { ApiError } from './api.js';
-import { completeSignIn, followOtherTabs, loadAccount } from './components/account.js';
+import { completeSignIn, followOtherTabs, greetVisitor, loadAccount } from './components/account.js';
 import { applySettings } from './components/settings.js';
 import { loadDatacenters, shell } from './components/shell.js';
 import { failure } from './components/state.js';
@@ -31,7 +31,7 @@ async function openPage() {
   // Before the router, because the address that the provider opens is not a page.
   await completeSignIn();
   startRouter();
-  loadAccount();
+  loadAccount().then(greetVisitor);
   loadDatacenters();
   followServers(readAgain);
 }

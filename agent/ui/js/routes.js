@@ -1,5 +1,5 @@
 /**
- * All pages. A new page needs a line here, and one in `sections` if the navigation should show it.
+ * All pages. A new page needs a line here, and one in `groups` if the navigation should show it.
  *
  * The paths follow the datacenter in the address, as in Consul: `/ui/dc1/services/web`. `:name`
  * stands for one part of the path, and `*` at the end for any further parts.
@@ -56,28 +56,52 @@ export function loadCodeMirror() {
   return import('./vendor/codemirror.js');
 }
 
+/** @typedef {{ path: string, icon: import('./components/icon.js').IconName, title: () => string }} Section */
+
 /**
- * Entries of the navigation. The first one is the start page.
+ * The groups of the navigation.
  *
- * @type {{ path: string, icon: import('./components/icon.js').IconName, title: () => string }[]}
+ * @type {{ title?: () => string, sections: Section[] }[]}
  */
-export const sections = [
-  { path: 'overview', icon: 'overview', title: () => say.overview },
-  { path: 'services', icon: 'services', title: () => say.services },
-  { path: 'nodes', icon: 'nodes', title: () => say.nodes },
-  { path: 'intentions', icon: 'intentions', title: () => say.intentions },
-  { path: 'appconfig', icon: 'file', title: () => say.appconfig },
-  { path: 'connect', icon: 'plug', title: () => say.connectShort },
-  { path: 'kv', icon: 'keys', title: () => say.keys },
-  { path: 'znodes', icon: 'tree', title: () => say.znodes },
-  { path: 'locks', icon: 'lock', title: () => say.locks },
-  { path: 'queries', icon: 'queries', title: () => say.queries },
-  { path: 'events', icon: 'events', title: () => say.events },
-  { path: 'agent', icon: 'agent', title: () => say.ownAgent },
-  { path: 'namespaces', icon: 'folder', title: () => say.namespaces },
-  { path: 'datacenters', icon: 'datacenters', title: () => say.datacenters },
-  { path: 'acls', icon: 'access', title: () => say.access },
+export const groups = [
+  {
+    sections: [
+      { path: 'overview', icon: 'overview', title: () => say.overview },
+      { path: 'connect', icon: 'plug', title: () => say.connectShort },
+    ],
+  },
+  {
+    title: () => say.discoveryGroup,
+    sections: [
+      { path: 'services', icon: 'services', title: () => say.services },
+      { path: 'nodes', icon: 'nodes', title: () => say.nodes },
+      { path: 'intentions', icon: 'intentions', title: () => say.intentions },
+      { path: 'queries', icon: 'queries', title: () => say.queries },
+    ],
+  },
+  {
+    title: () => say.dataGroup,
+    sections: [
+      { path: 'appconfig', icon: 'file', title: () => say.appconfig },
+      { path: 'kv', icon: 'keys', title: () => say.keys },
+      { path: 'znodes', icon: 'tree', title: () => say.znodes },
+      { path: 'locks', icon: 'lock', title: () => say.locks },
+      { path: 'events', icon: 'events', title: () => say.events },
+    ],
+  },
+  {
+    title: () => say.clusterGroup,
+    sections: [
+      { path: 'namespaces', icon: 'folder', title: () => say.namespaces },
+      { path: 'acls', icon: 'access', title: () => say.access },
+      { path: 'datacenters', icon: 'datacenters', title: () => say.datacenters },
+      { path: 'agent', icon: 'agent', title: () => say.ownAgent },
+    ],
+  },
 ];
+
+/** Entries of the navigation. The first one is the start page. */
+export const sections = groups.flatMap((group) => group.sections);
 
 /** The sections whose data belongs to a namespace. All others show the same in every namespace. */
 export const NAMESPACED = ['overview', 'services', 'nodes', 'appconfig', 'kv', 'znodes', 'search', 'connect'];

@@ -82,6 +82,7 @@ pub(super) fn share_with(
             address: one.listener.address(agent.advertise),
             namespace: Name::clone(&one.listener.namespace),
             tls: one.listener.tls,
+            serves_teams: one.settings.bool(adapter::TEAM_NAMESPACES.name) == Some(true),
         });
         if one.listener.tls && agent.reloadable.https.is_none() {
             agent.reloadable.https = super::tls::load_https(tree, warnings)?;

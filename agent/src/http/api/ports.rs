@@ -30,7 +30,7 @@ async fn ports(call: Call) -> Result<ApiResponse, ApiError> {
         });
         let address = addresses.min_by_key(|address| address.ip().is_loopback())?;
         let namespace = model::DEFAULT_NAMESPACE.into();
-        Some(AdapterPort { protocol: "http", address, namespace, tls })
+        Some(AdapterPort { protocol: "http", address, namespace, tls, serves_teams: false })
     });
     let ports = own.iter().flatten().chain(&config.adapter_ports);
     Ok(ApiResponse::json(Json::build(|json| {
@@ -41,6 +41,7 @@ async fn ports(call: Call) -> Result<ApiResponse, ApiError> {
                 fields.number("Port", port.address.port());
                 fields.bool("TLS", port.tls);
                 fields.bool("InNamespace", port.namespace == call.namespace);
+                fields.bool("ServesTeams", port.serves_teams && config.acl.enabled);
             });
         });
     })))

@@ -71,7 +71,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
 struct Ui {
     source: FileSource,
     /// Texts that replace placeholders in `index.html`, by the name of the placeholder.
-    values: [(&'static str, String); 7],
+    values: [(&'static str, String); 8],
 }
 
 /// Where the files come from.
@@ -115,6 +115,13 @@ impl Ui {
             (false, false) if !config.last_known_good_max_age.is_zero() => "on",
             _ => "off",
         };
+        // The navigation leaves out the sections of what is turned off.
+        let sections = [
+            ("znodes", config.adapters.contains(&"zookeeper")),
+            ("intentions", config.connect_enabled),
+            ("acls", config.acl.enabled),
+        ];
+        let off = sections.into_iter().filter(|(_, is_on)| !is_on).map(|(section, _)| section);
         let values = [
             ("{{path}}", path),
             ("{{assets}}", assets),
@@ -122,6 +129,7 @@ impl Ui {
             ("{{node}}", config.node_name.clone()),
             ("{{acl}}", acl.to_owned()),
             ("{{last-known}}", last_known.to_owned()),
+            ("{{off}}", off.collect::<Vec<_>>().join(" ")),
             ("{{version}}", MUSTER_VERSION.to_owned()),
         ];
         Self { source, values }

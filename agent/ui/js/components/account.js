@@ -64,6 +64,16 @@ export async function signIn() {
   await showAgain();
 }
 
+/** Shows the form to a visitor who may read nothing without signing in. */
+export async function greetVisitor() {
+  if (!agent.hasAcl || secret() || token) return;
+  const body = ['service', 'node', 'appconfig', 'key'].map((Resource) => ({ Resource, Segment: '', Access: 'read-some' }));
+  // If the agent cannot tell, the page says why.
+  const verdicts = await post('/v1/internal/acl/authorize', { body }).catch(() => undefined);
+  const isStartPage = ['', 'overview'].includes(placeOf(location.pathname).parts[0] ?? '');
+  if (isStartPage && verdicts?.data.every(({ Allow }) => !Allow) && !document.querySelector('dialog')) await signIn();
+}
+
 /** Changes the address if the user may read nothing in its namespace, but something in another one. */
 async function moveToReadable() {
   const { datacenter, namespace, parts: [section = ''] } = placeOf(location.pathname);

@@ -27,10 +27,14 @@ const PENDING = 'provider-login';
  * @property {string} page where the user was
  */
 
-/** Returns the auth methods with which users can sign in at a provider. */
-export async function providerMethods() {
+/**
+ * Returns the auth methods with which users can sign in at a provider, or with the password of a directory.
+ *
+ * @param {'oidc' | 'ldap'} type
+ */
+export async function providerMethods(type) {
   try {
-    return (await get('/v1/internal/ui/oidc-auth-methods')).data;
+    return (await get(`/v1/internal/ui/${type}-auth-methods`)).data;
   } catch (error) {
     // The other ways to sign in remain.
     if (!(error instanceof ApiError)) throw error;

@@ -6,7 +6,7 @@ import { ApiError, get } from '../api.js';
 import { h, redraw } from '../dom.js';
 import { DEFAULT_NAMESPACE, namespaceNames, namespaceTitle } from '../namespaces.js';
 import { UNKNOWN, current } from '../router.js';
-import { NAMESPACED, sections } from '../routes.js';
+import { NAMESPACED, groups } from '../routes.js';
 import { say } from '../text/shell.js';
 import { accountMenu } from './account.js';
 import { dialogs } from './dialog.js';
@@ -59,10 +59,13 @@ export function shell() {
       onclick: (event) => {
         if (event.currentTarget.matches(':popover-open')) event.currentTarget.hidePopover();
       },
-    }, sections.map(({ path, icon: name, title }) => h('a', {
-      href: pathOf(datacenter, [path], namespace),
-      'aria-current': path === section ? 'page' : undefined,
-    }, icon(name), title())),
+    }, groups.map(({ title, sections }) => h('div', { role: title && 'group', 'aria-label': title?.() },
+      title && h('small', { 'aria-hidden': 'true' }, title()),
+      sections.filter(({ path }) => path === section || !agent.off.includes(path)).map(({ path, icon: name, title: text }) => h('a', {
+        key: path,
+        href: pathOf(datacenter, [path], namespace),
+        'aria-current': path === section ? 'page' : undefined,
+      }, icon(name), text())))),
     !agent.hasAcl && h('a.unprotected', { href: pathOf(datacenter, ['acls'], namespace) }, icon('warning'), say.unprotected)),
     // The styles of a section apply only inside this element.
     h('div.section', { 'data-section': section },

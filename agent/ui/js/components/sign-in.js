@@ -1,6 +1,6 @@
 /**
- * The dialog to sign in: with the secret of a token, with a password, with an auth method, at an OpenID
- * Connect provider, or, in a new cluster, by creating the first token.
+ * The dialog to sign in: with the secret of a token, with a password of Muster or of a directory, with an
+ * auth method, at an OpenID Connect provider, or, in a new cluster, by creating the first token.
  */
 
 import { ApiError, get, post, put } from '../api.js';
@@ -41,6 +41,26 @@ const withPassword = {
   ],
   getToken: logInWithPassword,
 };
+
+/**
+ * @param {ProviderMethod} method of type `ldap`
+ * @returns {Way}
+ */
+function withDirectory({ Name: AuthMethod, DisplayName }) {
+  return {
+    name: `directory/${AuthMethod}`,
+    title: () => say.withProvider(DisplayName || AuthMethod),
+    fields: (form) => [h('p', { key: 'about' }, say.directoryText(DisplayName || AuthMethod)), withPassword.fields(form)],
+    getToken: async ({ user: Username = '', password: Password = '' }) => {
+      try {
+        return (await post('/v1/acl/login', { body: { AuthMethod, Username, Password } })).data;
+      } catch (error) {
+        const isUnbound = error instanceof ApiError && error.text === 'Permission denied';
+        throw isUnbound ? new FieldError('user', say.noBinding) : passwordError(error, say.wrongPassword);
+      }
+    },
+  };
+}
 
 /** @returns {Way} */
 function withMethod() {
@@ -90,9 +110,17 @@ export async function askForToken() {
   let chosen = withToken;
   /** @type {ProviderMethod[]} */
   let methods = [];
-  providerMethods().then((found) => {
+  providerMethods('oidc').then((found) => {
     methods = found;
     redraw();
+  });
+  providerMethods('ldap').then((found) => {
+    ways.unshift(...found.map(withDirectory));
+    // Most people of a company use its directory. But do not take away what the user has begun to type.
+    const hasTyped = /** @type {HTMLInputElement | null} */ (document.querySelector('dialog [name=secret]'))?.value !== '';
+    if (chosen === withToken && !hasTyped) chosen = ways[0] ?? chosen;
+    drawNow();
+    if (found.length > 0 && !hasTyped) document.querySelector('dialog')?.querySelector('input')?.focus();
   });
   /** @type {SignedIn | undefined} */
   let result;
@@ -117,7 +145,7 @@ export async function askForToken() {
     ],
     submit: async (values) => {
       const token = await chosen.getToken(values);
-      result = { token, stays: Boolean(values.stay), isLogin: chosen.name === 'method', user: values.user };
+      result = { token, stays: Boolean(values.stay), isLogin: Boolean(token.AuthMethod) && chosen !== withToken, user: chosen === withPassword ? values.user : undefined };
     },
   });
   if (result && chosen === withFirstToken) await showSecret(result.token.SecretID);

@@ -1,6 +1,7 @@
-/** What our agent does on its own machine: the templates that it renders, and the containers that it registers. */
+/** Our agent on its own machine: its release and ports, the templates that it renders, and the containers that it registers. */
 
 import { agent } from '../agent.js';
+import { asked } from '../asked.js';
 import { heading, subheading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
 import { pairs } from '../components/pairs.js';
@@ -11,6 +12,7 @@ import { relativeTime } from '../components/time.js';
 import { h } from '../dom.js';
 import { say } from '../text/agent.js';
 import { say as common } from '../text/shell.js';
+import { addressOf } from './connect/samples.js';
 
 /** The icon and colour of each state. */
 const LOOKS = /** @type {const} */ ({
@@ -29,6 +31,7 @@ const SEARCHED_MIN = 10;
 export default function ownAgent(page) {
   const head = () => heading(page, { title: common.ownAgent, note: page.isLocal && h('span.tag', agent.node) });
   if (!page.isLocal) return () => [head(), empty(say.elsewhere(agent.datacenter))];
+  const ports = asked(page, () => page.get('/v1/internal/ui/ports'));
   const templates = page.watch('/v1/agent/templates');
   const containers = page.watch('/v1/agent/containers');
 
@@ -44,6 +47,7 @@ export default function ownAgent(page) {
     const count = (templates.answer?.data.length ?? 0) + (containers.answer?.data.Containers.length ?? 0);
     return [
       head(),
+      h('section.panel', pairs([[say.release, agent.version], [say.datacenter, agent.datacenter], [say.ports, ports().data?.map(portView)]])),
       count >= SEARCHED_MIN && h('div.filters', search(page, common.search)),
       h('section.part', { 'aria-label': say.templates },
         subheading(say.templates),
@@ -60,6 +64,11 @@ export default function ownAgent(page) {
         ])),
     ];
   };
+}
+
+/** @param {AgentPort} port */
+function portView(port) {
+  return h('p', h('code', addressOf(port)), ' ', h('span.muted', port.TLS ? `${port.Protocol}, TLS` : port.Protocol));
 }
 
 /** @param {keyof typeof LOOKS} state */

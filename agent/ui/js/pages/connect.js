@@ -10,14 +10,11 @@ import { h } from '../dom.js';
 import { DEFAULT_NAMESPACE } from '../namespaces.js';
 import { say } from '../text/connect.js';
 import { say as common } from '../text/shell.js';
-import { KINDS, USUAL_PORTS, addressOf } from './connect/samples.js';
+import { KINDS, USUAL_PORTS, addressOf, isLoopback, isProgram, portFor, textsOf } from './connect/samples.js';
 
 /** @typedef {import('./connect/samples.js').Sample} Sample */
 
 const EXAMPLE_APP = 'shop';
-
-/** @param {AgentPort} port */
-const isLoopback = ({ Host }) => Host.startsWith('127.') || Host === '::1';
 
 /** @param {import('../page.js').Page} page */
 export default function connect(page) {
@@ -25,36 +22,23 @@ export default function connect(page) {
   const ports = asked(page, () => page.get('/v1/internal/ui/ports', { query: { dc: undefined } }));
 
   /**
-   * Returns the best port for a sample: one in the namespace, that other machines reach, without TLS.
-   *
-   * @param {Sample} sample
-   * @param {AgentPort[]} all
-   */
-  function portFor({ protocol, namespaces }, all) {
-    const rank = (/** @type {AgentPort} */ port) => 4 * Number(!port.InNamespace) + 2 * Number(isLoopback(port)) + Number(port.TLS);
-    return all.filter((port) => port.Protocol === protocol && (port.InNamespace || namespaces === 'any')).sort((a, b) => rank(a) - rank(b))[0];
-  }
-
-  /**
    * @param {Sample} sample
    * @param {AgentPort} port
    * @param {string} app
    */
-  function ready({ title, protocol, namespaces, files }, port, app) {
-    const isProgram = protocol === 'http' && namespaces === 'any';
+  function ready(sample, port, app) {
+    const { title, protocol } = sample;
     return h('section.panel', { key: title, 'aria-label': title },
       h('h2', title),
       h('ul.facts',
-        isProgram && h('li', port.InNamespace ? say.registers(app) : say.onlyFinds),
-        isLoopback(port) && h('li', say.loopback(addressOf(port), protocol)),
-        port.TLS && h('li', isProgram ? say.tlsOfProgram : say.tls),
+        isProgram(sample) && h('li', port.InNamespace ? say.registers(app) : say.onlyFinds),
+        isLoopback(port) && !port.TLS && h('li', say.loopback(addressOf(port), protocol)),
+        port.TLS && h('li', isProgram(sample) ? say.tlsOfProgram : say.tls(addressOf(port))),
         protocol === 'nacos' && h('li', say.alsoPort(port.Port + 1000)),
         protocol === 'polaris' && h('li', say.alsoPort(port.Port + 2)),
         protocol === 'apollo' && agent.hasAcl && h('li', say.accessKey(app))),
-      Object.entries(files({ app, namespace, port, needsToken: agent.hasAcl })).map(([name, lines]) => {
-        const text = `${lines.filter((line) => line !== false).join('\n')}\n`;
-        return h('div.sample', { key: name }, h('header', h('code', name), copyButton(text)), h('pre', { tabindex: 0 }, text));
-      }));
+      textsOf(sample, { app, namespace, port, needsToken: agent.hasAcl }).map(([name, text]) =>
+        h('div.sample', { key: name }, h('header', h('code', name), copyButton(text)), h('pre', { tabindex: 0 }, text))));
   }
 
   /**

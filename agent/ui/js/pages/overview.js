@@ -37,7 +37,7 @@ export default function overview(page) {
   /** @param {HealthSummary} data */
   function view({ Services: all, Nodes: list, Checks: reported }) {
     if (all.length === 0 && list.length === 0) {
-      return emptyList(summary, 'service:read', [h('p.muted', say.emptyNamespace(page.namespace)), findings.view()]);
+      return emptyList(summary, 'service:read', [h('p.muted', say.emptyNamespace(page.namespace)), findings.failures(), findings.view()]);
     }
     const isOutdated = outage() !== undefined || summary.isOutdated;
     const bad = isOutdated && page.hasOwnAgent ? completed(reported, members?.answer?.data) : reported;
@@ -51,10 +51,11 @@ export default function overview(page) {
       releaseNotice(page, members?.answer?.data ?? []),
       totals(page, counts(all, byNode, bad), checks, isOutdated, only),
       h('div.overview',
+        // A failure of the cluster stands first, because it may explain all the rest.
         h('div.attention',
-          h('section.panel', h('h2', say.attention), problemList(page, problems(all, list, bad), known, isOutdated, only)),
-          findings.view()),
-        h('div.sidebar-panels', serverPanel(), syncs(all)),
+          findings.failures(),
+          h('section.panel', { key: 'problems' }, h('h2', say.attention), problemList(page, problems(all, list, bad), known, isOutdated, only))),
+        h('div.sidebar-panels', serverPanel(), findings.view(), syncs(all)),
         h('section.panel.changes', h('h2', say.changes), changes.view(known, history.missing))),
     ];
   }
@@ -65,6 +66,6 @@ export default function overview(page) {
     heading(page, { title: say.title }),
     loaded(summary, view),
     // Gossip knows the servers even if the agent has no data of the catalog.
-    outage() && members && !summary.answer && [serverPanel(), findings.view()],
+    outage() && members && !summary.answer && [serverPanel(), findings.failures(), findings.view()],
   ];
 }

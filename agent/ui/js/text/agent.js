@@ -5,6 +5,9 @@ import { texts } from '../i18n.js';
 
 export const say = texts({
   elsewhere: (/** @type {string} */ datacenter) => ({ en: `This agent is in the datacenter ${datacenter}`, zh: `此 Agent 位于数据中心 ${datacenter}` }),
+  release: { en: 'Release', zh: '版本' },
+  datacenter: { en: 'Datacenter', zh: '数据中心' },
+  ports: { en: 'Ports', zh: '端口' },
 
   // Templates
   templates: { en: 'Templates', zh: '模板' },

@@ -31,10 +31,10 @@ export const say = texts({
     en: `Only programs on the agent's machine reach ${address}. The setting addresses.${protocol} or client_addr changes that.`,
     zh: `只有 Agent 所在机器上的程序能访问 ${address}。可通过 addresses.${protocol} 或 client_addr 修改。`,
   }),
-  tls: {
-    en: "This port needs TLS. Turn it on in the client, which must trust the cluster's CA. With verify_incoming, it also needs a certificate.",
-    zh: '此端口需要 TLS。请在客户端开启 TLS 并信任集群的 CA；若设置了 verify_incoming，还需要客户端证书。',
-  },
+  tls: (/** @type {string} */ address) => ({
+    en: `${address} needs TLS, so these settings use the client agent on the application's machine. muster init opens the port there without TLS.`,
+    zh: `${address} 需要 TLS，因此以下配置使用应用所在机器上的 Client Agent。muster init 会在其上开放不带 TLS 的端口。`,
+  }),
   tlsOfProgram: {
     en: "This port needs TLS. Set MUSTER_CACERT to the file of the cluster's CA. With verify_incoming, the client also needs a certificate.",
     zh: '此端口需要 TLS。请将 MUSTER_CACERT 设为集群 CA 证书文件；若设置了 verify_incoming，还需要客户端证书。',

@@ -22,7 +22,7 @@ export const say = texts({
   createMethod: { en: 'Create auth method', zh: '创建认证方法' },
   type: { en: 'Type', zh: '类型' },
   methodType: (/** @type {string} */ type) => {
-    const name = { jwt: 'JWT', kubernetes: 'Kubernetes', oidc: 'OpenID Connect', 'aws-iam': 'AWS IAM' }[type] ?? type;
+    const name = { jwt: 'JWT', kubernetes: 'Kubernetes', ldap: 'LDAP', oidc: 'OpenID Connect', 'aws-iam': 'AWS IAM' }[type] ?? type;
     return { en: name, zh: name };
   },
   displayName: { en: 'Display name', zh: '显示名称' },

@@ -39,8 +39,8 @@ export const say = texts({
     zh: '最后已知的数据中没有问题，此后的故障无法得知。',
   },
   serviceProblem: (/** @type {Problem} */ { health, isDown, instances, of }) => ({
-    en: isDown && health === 'critical' ? 'no healthy instance' : `${number(instances)} of ${plural(of, '# instance', '# instances')}`,
-    zh: isDown && health === 'critical' ? '没有正常的实例' : `${number(of)} 个实例中的 ${number(instances)} 个`,
+    en: isDown && health === 'critical' ? 'no healthy instance' : `${number(instances)} of ${plural(of, '# instance', '# instances')} ${{ passing: 'healthy', warning: 'with a warning', critical: 'failing', maintenance: 'in maintenance' }[health]}`,
+    zh: isDown && health === 'critical' ? '没有正常的实例' : `${number(of)} 个实例中有 ${number(instances)} 个${{ passing: '正常', warning: '有警告', critical: '故障', maintenance: '在维护' }[health]}`,
   }),
   nodeProblem: (/** @type {number} */ instances) => ({
     en: instances > 0 ? `node with ${plural(instances, '# instance', '# instances')}` : 'node',
@@ -122,7 +122,7 @@ export const say = texts({
   }),
   noMembers: { en: 'The times when nodes joined or failed are not shown.', zh: '未显示节点加入或故障的时间。' },
   noTimes: {
-    en: 'Muster stores no history. Changes appear here while this tab is open.',
-    zh: 'Muster 不保存历史记录。此标签页打开期间的变更会显示在此处。',
+    en: 'Changes appear here while this tab is open.',
+    zh: '此标签页打开期间的变更会显示在此处。',
   },
 });

@@ -30,6 +30,7 @@ export const say = texts({
   },
 
   // OpenID Connect providers
+  directoryText: (/** @type {string} */ name) => ({ en: `Use your account of ${name}.`, zh: `请使用您的 ${name} 账号。` }),
   withProvider: (/** @type {string} */ name) => ({ en: `Continue with ${name}`, zh: `使用 ${name} 登录` }),
   providerRefused: (/** @type {string} */ why) => ({ en: `The provider refused the login: ${why}`, zh: `身份提供商拒绝了登录：${why}` }),
   unknownLogin: {

@@ -87,6 +87,7 @@ fn agent_config(
         address: it.listener.address(id.ip()),
         namespace: DEFAULT_NAMESPACE.into(),
         tls: false,
+        serves_teams: false,
     };
     agent::Config {
         node_id: node_id(id),

@@ -17,7 +17,7 @@ import { colored } from './rules/colors.js';
 import { lifetimeText } from './methods.js';
 
 /** The settings that are secret. Their names can be written in any case. */
-const SECRETS = new Set(['serviceaccountjwt', 'oidcclientsecret']);
+const SECRETS = new Set(['serviceaccountjwt', 'oidcclientsecret', 'bindpassword']);
 
 export default accessPage((page) => {
   const { name = '' } = page.params;

@@ -95,7 +95,6 @@ const SPRING = [
       'spring.config.import=consul:',
       `spring.cloud.consul.host=${hostOf(port)}`,
       `spring.cloud.consul.port=${port.Port}`,
-      port.TLS && 'spring.cloud.consul.scheme=https',
       needsToken && `spring.cloud.consul.config.acl-token=${TOKEN}`,
       needsToken && `spring.cloud.consul.discovery.acl-token=${TOKEN}`,
       'spring.cloud.consul.discovery.prefer-ip-address=true',
@@ -182,3 +181,35 @@ export const KINDS = [
 
 /** The ports at which the clients of each adapter expect their server. @type {Record<string, number>} */
 export const USUAL_PORTS = { nacos: 8848, eureka: 8761, spring_config: 8888, apollo: 8080, polaris: 8091, http: 8500 };
+
+/** @param {AgentPort} port */
+export const isLoopback = ({ Host }) => Host.startsWith('127.') || Host === '::1';
+
+/** Whether a sample is a program, which sets up TLS itself, rather than settings. @param {Sample} sample */
+export const isProgram = ({ protocol, namespaces }) => protocol === 'http' && namespaces === 'any';
+
+/**
+ * Returns the best port for a sample: one in the namespace, that other machines reach, without TLS.
+ *
+ * @param {Sample} sample
+ * @param {AgentPort[]} all
+ */
+export function portFor({ protocol, namespaces }, all) {
+  const rank = (/** @type {AgentPort} */ port) => 4 * Number(!port.InNamespace) + 2 * Number(isLoopback(port)) + Number(port.TLS);
+  const usable = all.filter((port) => port.Protocol === protocol && (port.InNamespace || port.ServesTeams || namespaces === 'any'));
+  return usable.sort((a, b) => rank(a) - rank(b))[0];
+}
+
+/**
+ * Returns the name and the text of each file. Settings cannot make a client trust the cluster's CA. So for a
+ * port with TLS, they name the same port of the client agent on the application's machine, which has none.
+ *
+ * @param {Sample} sample
+ * @param {Target} target
+ * @returns {[string, string][]}
+ */
+export function textsOf(sample, target) {
+  const local = { ...target.port, Host: '127.0.0.1', TLS: false, Port: (sample.protocol === 'http' && USUAL_PORTS.http) || target.port.Port };
+  const files = sample.files({ ...target, port: target.port.TLS && !isProgram(sample) ? local : target.port });
+  return Object.entries(files).map(([name, lines]) => [name, `${lines.filter((line) => line !== false).join('\n')}\n`]);
+}

@@ -29,10 +29,11 @@ export function reasonOf(checks, member) {
  * the cause of an error usually stands at its end.
  *
  * @param {HealthCheck} check
+ * @param {number} [length] of the line
  */
-export function summaryOf({ Name, CheckID, Output }) {
+export function summaryOf({ Name, CheckID, Output }, length = LINE_MAX) {
   const [line = ''] = Output.trim().split('\n', 1);
-  const short = line.length > LINE_MAX ? `${line.slice(0, LINE_MAX / 2)} … ${line.slice(-LINE_MAX / 2)}` : line;
+  const short = line.length > length ? `${line.slice(0, length / 2)} … ${line.slice(-length / 2)}` : line;
   return short ? `${Name || CheckID}: ${short}` : Name || CheckID;
 }
 

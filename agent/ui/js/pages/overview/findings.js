@@ -27,17 +27,21 @@ export function findingPanel(page) {
   const isShown = ({ Level, Code, Arguments }) =>
     Level !== 'ok' && !(OF_SERVICES.includes(Code) && Arguments.namespace === page.namespace);
 
-  /** @param {Finding} finding */
-  function row(finding) {
+  /** @param {Finding[]} equal the same finding about one or more servers */
+  function row([finding, ...equal]) {
+    if (!finding) return '';
     const [style, name] = LOOKS[finding.Level];
     const namespace = OF_SERVICES.includes(finding.Code) && finding.Arguments.namespace;
     return h('li', { key: finding.Message },
       h(`span.${style}`, { role: 'img', 'aria-label': say.level(finding.Level), title: say.level(finding.Level) }, icon(name)),
-      h('p', withCode(say.message(finding))),
+      h('p', withCode(say.message(finding)), equal.length > 0 && [' ', h('span.muted', say.also(equal.map(serverOf).join(', ')))]),
       h('p.muted', namespace
         ? h('a', { href: pathOf(page.datacenter, ['overview'], namespace) }, say.open(namespace))
         : withCode(say.advice(finding))));
   }
+
+  /** @param {Finding[]} findings */
+  const list = (findings) => h('ul', [...Map.groupBy(findings, withoutServer).values()].map(row));
 
   return {
     /** Whether the services of all other namespaces that the user may read are known to be healthy. */
@@ -45,14 +49,39 @@ export function findingPanel(page) {
       const found = all()?.filter(({ Subject }) => Subject === 'services') ?? [];
       return found.length > 0 && found.filter(isShown).every(({ Code }) => Code === 'services-hidden');
     },
+    /** Shows the failures of the cluster itself, if it has any. */
+    failures() {
+      const found = all()?.filter(isClusterFailure) ?? [];
+      return found.length > 0 && h('section.panel.findings', { key: 'failures' }, h('h2', say.failures), list(found));
+    },
+    /** Shows all other findings. */
     view() {
-      const shown = all()?.filter(isShown);
+      const shown = all()?.filter((finding) => isShown(finding) && !isClusterFailure(finding));
       return h('section.panel.findings', h('h2', say.title),
         watch.error ? h('p.muted', say.notChecked(watch.error.text))
           : !shown ? skeleton()
-            : shown.length > 0 ? h('ul', shown.map(row)) : h('p.muted', say.none));
+            : shown.length > 0 ? list(shown) : h('p.muted', say.none));
     },
   };
+}
+
+/** @param {Finding} finding */
+function isClusterFailure({ Level, Subject }) {
+  return Level === 'failure' && Subject !== 'services';
+}
+
+/** @param {Finding} finding */
+function serverOf({ Arguments }) {
+  return Arguments.server ?? Arguments.node;
+}
+
+/**
+ * Returns all that a finding says, except for the server that it is about.
+ *
+ * @param {Finding} finding
+ */
+function withoutServer({ Code, Advice, Arguments }) {
+  return JSON.stringify([Code, Advice, { ...Arguments, server: '', node: '' }]);
 }
 
 /**

@@ -10,6 +10,8 @@ import { countsOf, healthOf } from '../services.js';
 
 /** Number of problems that are shown. The lists of services and nodes contain all problems. */
 const SHOWN = 10;
+/** Number of characters of a check's output that are shown. The page of the service has all. */
+const OUTPUT_MAX = 80;
 
 /**
  * @typedef {object} Problem
@@ -113,5 +115,5 @@ function whyOf({ checks, health }) {
   const [first] = ofNode.length > 0 ? ofNode : checks.toSorted(byUrgency);
   if (!first) return '';
   if (ofNode.length > 0) return say.becauseOf(first.Node, reasonOf(ofNode.filter(({ Node }) => Node === first.Node)));
-  return health === 'maintenance' ? first.Notes : summaryOf(first);
+  return health === 'maintenance' ? first.Notes : summaryOf(first, OUTPUT_MAX);
 }

@@ -13,6 +13,7 @@ import { bindTypes, say } from '../../../text/methods.js';
 const CONFIGS = {
   jwt: { JWKSURL: 'https://gitlab.example.com/oauth/discovery/keys', BoundIssuer: 'https://gitlab.example.com', BoundAudiences: ['muster'], ClaimMappings: { project_path: 'project' } },
   kubernetes: { Host: 'https://10.0.0.1:6443', CACert: '', ServiceAccountJWT: '' },
+  ldap: { URLs: ['ldaps://ldap.example.com'], BindDN: 'cn=muster,dc=example,dc=com', BindPassword: '', UserBaseDN: 'ou=people,dc=example,dc=com', GroupBaseDN: 'ou=groups,dc=example,dc=com' },
   oidc: { OIDCDiscoveryURL: 'https://login.example.com', OIDCClientID: 'muster', OIDCClientSecret: '', AllowedRedirectURIs: [RETURN_ADDRESS], ClaimMappings: { email: 'email' } },
 };
 
@@ -27,7 +28,7 @@ export async function createMethod(page) {
       field(form, { name: 'name', label: access.name, hint: say.methodNameHint, required: true, isCode: true, class: 'half' }),
       choice(form, {
         name: 'type', label: say.type, value: type, class: 'half',
-        choices: { jwt: say.methodType('jwt'), kubernetes: say.methodType('kubernetes'), oidc: say.methodType('oidc') },
+        choices: { jwt: say.methodType('jwt'), kubernetes: say.methodType('kubernetes'), ldap: say.methodType('ldap'), oidc: say.methodType('oidc') },
         onchange: (value) => (type = /** @type {typeof type} */ (value)),
       }),
       methodFields(form, { Config: CONFIGS[type] }),

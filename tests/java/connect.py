@@ -1,0 +1,45 @@
+"""Starts Spring applications with exactly the settings that the web UI of a cluster from `muster init` shows."""
+
+import json
+from pathlib import Path
+
+from init_cluster import InitCluster
+from jvm import ADDRESS, PORTS, Jvm, wait_for_start
+from support import Machine, eventually, request
+
+SAMPLES = Path(__file__).parents[2] / "agent/ui/js/pages/connect/samples.js"
+# Prints the text of a sample, with the functions of the page "Connect an application".
+PRINT_SAMPLE = """
+const [file, title, app, ports] = process.argv.slice(1);
+const { KINDS, portFor, textsOf } = await import(file);
+const sample = KINDS[0].samples.find((one) => one.title === title);
+console.log(textsOf(sample, { app, namespace: 'shop', port: portFor(sample, JSON.parse(ports)), needsToken: true })[0][1]);
+"""
+
+
+class ConnectScenarios:
+    def __init__(self, machine: Machine) -> None:
+        self.machine, self.cluster = machine, InitCluster(machine, "", "-ui", "-adapter=nacos,spring-config")
+        self.cluster.add_client("app", 'addresses { nacos = "127.0.0.1", spring_config = "127.0.0.1" }')
+        self.cluster.muster("team", "create", "shop", "-user=ann", "-password-file=-", stdin="battery-staple")
+        self.token = json.loads(self.cluster.muster("acl", "token", "create", "-role-name=shop-app", "-format=json"))["SecretID"]
+
+    def start(self, title: str, app: str, *options: str) -> int:
+        """Starts one of the shop's applications without its own settings. Returns the port that its file in Muster names."""
+        port, file = next(PORTS), self.machine.folder / f"{app}.properties"
+        self.cluster.muster("appconfig", "publish", "-namespace=shop", f"{app}/{app}.properties", f"server.port={port}")
+        ports = json.dumps(self.cluster.servers[0].get("/v1/internal/ui/ports?ns=shop"))
+        file.write_text(self.cluster.run("node", "--input-type=module", "--eval", PRINT_SAMPLE, SAMPLES, title, app, ports))
+        arguments = [*options, f"shop.{app.title()}", f"--spring.config.location=file:{file}"]
+        program = Jvm(self.machine, app, f"shop/{app}", arguments, MUSTER_TOKEN=self.token)
+        wait_for_start(program, lambda: f"Started {app.title()} in" in program.log.read_text())
+        assert request(f"{ADDRESS}:{port}", "GET", "/actuator")[0] == 200
+        return port
+
+    def test_the_settings_for_nacos_read_a_file_and_register(self) -> None:
+        port = self.start("Spring Cloud Alibaba (Nacos)", "stock", "-Ddubbo.enabled=false")
+        instances = lambda: self.cluster.servers[0].get("/v1/health/service/stock?ns=shop&passing")
+        assert eventually("the instance", instances)[0]["Service"]["Port"] == port
+
+    def test_the_settings_for_spring_cloud_config_read_the_file_of_the_team(self) -> None:
+        self.start("Spring Cloud Config", "orders", "-Deureka.client.enabled=false")
