@@ -54,6 +54,8 @@ class EurekaSyncScenarios(SyncScenarios):
             "--server.port=8761",
             "--eureka.client.register-with-eureka=false",
             "--eureka.client.fetch-registry=false",
+            # As its own peer, it would register an instance again whose last heartbeat is copied after its end.
+            "--eureka.server.my-url=http://localhost:8761/eureka/",
             # Its lists still lag behind, but not for 30 s.
             "--eureka.server.response-cache-update-interval-ms=4000",
         ]
