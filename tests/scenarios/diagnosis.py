@@ -19,10 +19,9 @@ CAUSES = {
     **dict.fromkeys(("servers-cut", "provider-cut", "caller-cut"), (*OUTAGE, "servers-blocked")),
     **dict.fromkeys(("server-deaf", "server-mute", "leader-cut"), OUTAGE),
     **dict.fromkeys(("disks-low", "disks-full"), ("disk-full",)),
+    "servers-emptied": ("servers-emptied",),
     "dc2-killed": ("datacenter-down",),
 }
-# Empty servers are a new cluster, which has no fault unless the agents' tokens are missing in it.
-WITHOUT_SYMPTOM = ("servers-emptied",)
 # Crashed programs stay unhealthy, whatever is repaired.
 OF_PROGRAMS = ("services-down", "services-degraded")
 
@@ -66,7 +65,8 @@ class Doctor:
         nodes = dict.fromkeys(("provider-cut", "gossip-blocked"), {self.first_provider.name, cluster.provider.name})
         nodes |= dict.fromkeys(("caller-cut", "caller-killed"), {cluster.caller.name})
         nodes |= dict.fromkeys(("leader-cut", "server-deaf", "server-mute"), {first.name})
-        kinds = [kind for kind in kinds if kind not in WITHOUT_SYMPTOM]
+        # Without client agents, no agent remembers that empty servers have had data.
+        kinds = [kind for kind in kinds if kind != "servers-emptied" or cluster.scenario.has("clients")]
         # Without a leader, the outage is all that can be found.
         hiding = OUTAGE if len(kinds) > 1 else ()
         for kind in kinds:

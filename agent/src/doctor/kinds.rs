@@ -348,6 +348,12 @@ pub(super) static SERVERS_BLOCKED: FindingKind = problem(
     "This agent reaches these servers only through another agent: {addresses}",
     "Check the routes and the firewalls between them.",
 );
+pub(super) static SERVERS_EMPTIED: FindingKind = problem(
+    ("servers-emptied", Warning, "servers"),
+    "The servers are a new cluster, without the data that this agent has known.",
+    "Restore a snapshot with `muster snapshot restore`. Otherwise the agent forgets that data \
+     within an hour.",
+);
 pub(super) static JOIN_FAILING: FindingKind = problem(
     ("join-failing", Failure, "agent"),
     "This agent cannot join the cluster: {error}",

@@ -16,6 +16,8 @@ pub(crate) struct AgentTrials {
     pub(crate) sync_error: Option<String>,
     /// The servers that the agent reaches only through another agent.
     pub(crate) indirect_servers: Option<String>,
+    /// Whether the servers are another cluster than the one that the agent has known.
+    pub(crate) awaits_restore: bool,
     /// Why the agent is alone.
     pub(crate) join_error: Option<String>,
 }
@@ -28,9 +30,11 @@ pub(super) fn judge_trials(trials: &AgentTrials, found: &mut Vec<Finding>) {
         dns_error,
         sync_error,
         indirect_servers,
+        awaits_restore,
         join_error,
     } = trials;
     found.extend(unknown_tokens.iter().map(|kind| TOKEN_UNKNOWN.with("token", kind)));
+    found.extend(awaits_restore.then(|| SERVERS_EMPTIED.found()));
     found.extend(is_dns_denied.then(|| DNS_DENIED.found()));
     found.extend(indirect_servers.as_ref().map(|all| SERVERS_BLOCKED.with("addresses", all)));
     for (kind, error) in

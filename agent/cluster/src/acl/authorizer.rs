@@ -102,6 +102,11 @@ impl Authorizer {
         &self.tokens
     }
 
+    /// Whether the servers are a new cluster, for whose restore this agent waits.
+    pub fn awaits_restore(&self) -> bool {
+        self.known.with(|known| known.origin.is_replaced())
+    }
+
     /// Returns the tokens of clients that may register services.
     pub fn writers(&self) -> &WriterTokens {
         &self.writers

@@ -32,6 +32,7 @@ const CHINESE = {
   'dns-failing': ['对此 Agent 的 DNS 查询失败：{error}', '请检查 acl.tokens.dns 和端口，并查看 Agent 的日志。'],
   'catalog-behind': ['此 Agent 无法将其节点、服务或检查写入目录：{error}', '详情见其日志。节点需要 acl.tokens.agent，服务需要注册时所用的令牌。'],
   'servers-blocked': ['此 Agent 只能通过其他 Agent 连接以下 Server：{addresses}', '请检查它们之间的路由和防火墙。'],
+  'servers-emptied': ['Server 已是一个新集群，没有此 Agent 先前所知的数据。', '请用 `muster snapshot restore` 恢复快照，否则 Agent 会在一小时内丢弃这些数据。'],
   'join-failing': ['此 Agent 无法加入集群：{error}', '请检查 retry_join、Gossip 密钥，以及 8301 端口的 UDP 和 TCP。'],
   'disk-full': ['{server} 的磁盘仅剩 {free} MiB，作为 Leader 时会拒绝写入。', '请释放其数据目录所在磁盘的空间。'],
   'disk-low': ['{server} 的磁盘仅剩 {free} MiB。', '请释放空间。低于 {reserve} MiB 时将拒绝写入。'],

@@ -129,6 +129,8 @@ async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse
         }
         Err(error) => return Err(error),
     };
+    // The new servers know no old token, so this needs no permission.
+    trials.awaits_restore = options.dc.is_empty() && call.context.authorizer.awaits_restore();
     if !survey.as_ref().is_ok_and(|survey| survey.has_leader) {
         // These failures follow from the outage.
         (trials.dns_error, trials.sync_error) = (None, None);
