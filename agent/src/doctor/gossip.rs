@@ -8,7 +8,7 @@ use model::{Name, NodeId};
 use super::finding::{Finding, listed};
 use super::kinds::*;
 
-/// Fewer servers cannot lose one.
+/// The smallest number of servers with which a cluster still works after one has failed.
 const SERVERS_MIN: usize = 3;
 
 /// What gossip knows, and what the other datacenters say about themselves.

@@ -7,13 +7,13 @@ use reqwest::Method;
 use rt::Rng;
 use serde::Deserialize;
 
-use crate::client::BlockingClient;
+use crate::client::{ApiResult, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, wants_json};
 use crate::{Command, CommandResult, Failure, no_arguments};
 
-const PATH: &str = "/v1/operator/keyring";
+pub(crate) const PATH: &str = "/v1/operator/keyring";
 
 static KEYRING: &[Flag] = &[
     flag(
@@ -128,10 +128,20 @@ fn keyring(given: &ParsedArgs) -> CommandResult {
     for (flag, method, doing) in changes {
         let Some(key) = given.get(flag) else { continue };
         out::line(format!("==> {doing}"));
-        let body = serde_json::json!({ "Key": key }).to_string().into_bytes();
-        agent.ok(method, PATH, &query, Some(body))?;
+        change_key(&agent, method, key, &query)?;
     }
     Ok(())
+}
+
+/// Makes all members install (`POST`), use (`PUT`) or remove (`DELETE`) a key.
+pub(crate) fn change_key(
+    agent: &BlockingClient,
+    method: Method,
+    key: &str,
+    query: &[(&str, &str)],
+) -> ApiResult<()> {
+    let body = serde_json::json!({ "Key": key }).to_string().into_bytes();
+    agent.ok(method, PATH, query, Some(body)).map(drop)
 }
 
 fn show(pool: &Pool, primary: bool) {

@@ -154,9 +154,9 @@ impl ClusterPlan {
     }
 
     /// Makes this a further datacenter of an existing cluster, with the secrets that all share.
-    pub(super) fn join(&mut self, primary: Self) -> Result<(), String> {
-        let (servers, name) = (primary.https_addresses(), primary.datacenter);
-        if let Some(first) = primary.primary {
+    pub(super) fn join(&mut self, primary: &Self) -> Result<(), String> {
+        let (servers, name) = (primary.https_addresses(), primary.datacenter.clone());
+        if let Some(first) = &primary.primary {
             return Err(format!(
                 "{name} is not the primary datacenter; name the directory of {}",
                 first.name
@@ -167,9 +167,9 @@ impl ClusterPlan {
                 "{name} is the primary datacenter; name the new one with -datacenter"
             ));
         }
-        self.authority = primary.authority;
-        self.gossip_key = primary.gossip_key;
-        self.management_token = primary.management_token;
+        self.authority.clone_from(&primary.authority);
+        self.gossip_key.clone_from(&primary.gossip_key);
+        self.management_token.clone_from(&primary.management_token);
         self.primary = Some(PrimaryDatacenter { name, servers });
         self.check()
     }

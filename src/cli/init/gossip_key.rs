@@ -5,16 +5,14 @@ use std::time::Duration;
 
 use reqwest::Method;
 use serde::Deserialize;
-use serde_json::json;
 
 use super::cluster::ClusterPlan;
 use super::directory::ClusterDirectory;
 use super::finish::client_for;
-use crate::client::{ApiResult, BlockingClient};
+use crate::client::BlockingClient;
 use crate::console::out;
-use crate::control::keyring::new_key;
+use crate::control::keyring::{PATH, change_key, new_key};
 
-const PATH: &str = "/v1/operator/keyring";
 /// Time limit for asking one server which key is in use.
 const QUESTION_MAX: Duration = Duration::from_secs(5);
 
@@ -61,8 +59,8 @@ impl ClusterKeyring {
     /// Makes all members of all datacenters encrypt with a new key.
     pub(super) fn use_new_key(&mut self) -> Result<(), String> {
         let key = new_key()?;
-        self.send(Method::POST, &key)?;
-        self.send(Method::PUT, &key)?;
+        change_key(&self.server, Method::POST, &key, &[])?;
+        change_key(&self.server, Method::PUT, &key, &[])?;
         self.current = key;
         out::line("All members encrypt with a new gossip key.");
         Ok(())
@@ -76,11 +74,6 @@ impl ClusterKeyring {
         Ok(all
             .iter()
             .filter(|key| **key != self.current)
-            .try_for_each(|key| self.send(Method::DELETE, key))?)
-    }
-
-    fn send(&self, method: Method, key: &str) -> ApiResult<()> {
-        let body = json!({ "Key": key }).to_string().into_bytes();
-        self.server.ok(method, PATH, &[], Some(body)).map(drop)
+            .try_for_each(|key| change_key(&self.server, Method::DELETE, key, &[]))?)
     }
 }

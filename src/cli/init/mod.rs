@@ -132,9 +132,9 @@ pub fn run(given: &ParsedArgs, adapters: &[AdapterPort]) -> CommandResult {
     let mut usual_dir = DIR.to_owned();
     if let Some(primary) = given.get("primary") {
         let directory = ClusterDirectory { path: Path::new(primary), flag: "primary" };
-        cluster.join(directory.plan(adapters)?)?;
-        cluster.gossip_key =
-            running_key(&directory, &directory.plan(adapters)?).unwrap_or(cluster.gossip_key);
+        let primary = directory.plan(adapters)?;
+        cluster.join(&primary)?;
+        cluster.gossip_key = running_key(&directory, &primary).unwrap_or(cluster.gossip_key);
         usual_dir = format!("muster-{}", cluster.datacenter);
     }
     let dir = dir.unwrap_or(&usual_dir);
@@ -161,7 +161,7 @@ fn update(given: &ParsedArgs, dir: &str, adapters: &[AdapterPort]) -> CommandRes
                 format!("{} is not the primary datacenter of {dir}", primary.datacenter).into()
             );
         }
-        cluster.join(primary)?;
+        cluster.join(&primary)?;
     }
     cluster.features.apply(given, adapters)?;
     cluster.change_servers(given.list("remove"), &given.rest)?;

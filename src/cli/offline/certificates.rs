@@ -25,6 +25,7 @@ pub(crate) const CERTIFICATE_DAYS: u64 = 365;
 const SKEW: Duration = Duration::from_secs(600);
 
 /// A certificate and its private key, in PEM format.
+#[derive(Clone)]
 pub(crate) struct CertificateWithKey {
     pub(crate) certificate: String,
     pub(crate) key: String,
