@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use model::acl::{AclRead, AclReply, RecheckReply, RecheckRequest};
+use model::acl::{AclRead, RecheckReply, RecheckRequest};
 use model::backend::Backend;
 use model::command::Rejection;
-use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::rpc::{Consistency, Op, Request, RpcError};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// How long a read of discovery waits for servers that are connected but silent, if the agent has an
@@ -94,10 +94,5 @@ pub(crate) async fn recheck(
     known: RecheckRequest,
 ) -> Result<RecheckReply, RpcError> {
     let reply = backend.ask(Request::new(Op::AclRead(AclRead::Recheck(known.into())))).await?;
-    if let Body::Acl(reply) = reply.body
-        && let AclReply::Recheck(reply) = *reply
-    {
-        return Ok(reply);
-    }
-    Err(RpcError::unexpected_reply())
+    reply.body.try_into()
 }

@@ -10,8 +10,8 @@ use futures_util::future::{AbortHandle, Abortable, BoxFuture};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use model::backend::Backend;
-use model::row::Status;
-use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::row::{CheckV1, Status};
+use model::rpc::{Body, Consistency, NodeWithServices, Op, Request, RpcError};
 use model::{LogIndex, Name};
 use rt::{Backoff, Clock, Rng};
 use tokio::sync::{Semaphore, watch};
@@ -201,16 +201,15 @@ impl RemoteAlias {
     async fn read(&self, after: LogIndex) -> Result<(LogIndex, AliasHealth), RpcError> {
         let op = Op::HealthNode { node: Name::clone(&self.node) };
         let (index, body) = self.ask(op, Consistency::Stale, after).await?;
-        let Body::Checks(checks) = body else { return Err(RpcError::unexpected_reply()) };
+        let checks: Vec<Arc<CheckV1>> = body.try_into()?;
         if let Some(health) = alias::judge_remote(&checks, &self.service) {
             return Ok((index, health));
         }
         // The target has no checks, or does not exist. Only the leader knows for certain: a server
         // that was just started may not have the target yet.
         let op = Op::NodeServices { node: Name::clone(&self.node) };
-        let Body::Node(found) = self.ask(op, Consistency::Default, LogIndex::ZERO).await?.1 else {
-            return Err(RpcError::unexpected_reply());
-        };
+        let (_, body) = self.ask(op, Consistency::Default, LogIndex::ZERO).await?;
+        let found: Option<NodeWithServices> = body.try_into()?;
         let exists = found.is_some_and(|(_, services)| {
             self.service.is_empty()
                 || services.iter().any(|one| one.id.eq_ignore_ascii_case(&self.service))

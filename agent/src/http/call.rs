@@ -262,6 +262,16 @@ impl Call {
         async move { Ok(self.completed(options, asking.await?)) }
     }
 
+    /// Like [`Call::ask`], but converts the body into the type that the operation returns.
+    pub(crate) fn ask_for<T: TryFrom<Body>>(
+        &self,
+        options: &Options,
+        op: Op,
+    ) -> impl Future<Output = Result<Reply<T>, ApiError>> {
+        let asking = self.ask_servers(options, op);
+        async move { Ok(self.completed(options, asking.await?).typed()?) }
+    }
+
     /// Like [`Call::ask`], but returns the reply as the servers sent it.
     pub(crate) fn ask_servers(&self, options: &Options, op: Op) -> BoxFuture<'_, RpcResult> {
         let jitter = self.jitter(options);
@@ -337,11 +347,11 @@ impl Call {
 
     /// Encodes the body of a reply with `encode`, or reuses the answer of another request that
     /// waited for the same data. Therefore, `encode` may depend only on the body, the path and the
-    /// query.
-    pub(crate) async fn encoded(
+    /// query. It gets the body as the type that the operation returns.
+    pub(crate) async fn encoded<T: TryFrom<Body>>(
         &self,
         body: Body,
-        encode: impl FnOnce(Body) -> Result<ApiResponse, ApiError>,
+        encode: impl FnOnce(T) -> Result<ApiResponse, ApiError>,
     ) -> Result<ApiResponse, ApiError> {
         match body.is_large() {
             true => Box::pin(rt::large_work_in_place(|| self.encoded_at_once(body, encode))).await,
@@ -350,11 +360,12 @@ impl Call {
     }
 
     /// Like [`Call::encoded`], for a body with few rows.
-    pub(crate) fn encoded_at_once(
+    pub(crate) fn encoded_at_once<T: TryFrom<Body>>(
         &self,
         body: Body,
-        encode: impl FnOnce(Body) -> Result<ApiResponse, ApiError>,
+        encode: impl FnOnce(T) -> Result<ApiResponse, ApiError>,
     ) -> Result<ApiResponse, ApiError> {
+        let encode = |body: Body| encode(body.try_into().map_err(|_| unexpected_reply())?);
         match &self.watch {
             Some(watch) => watch.answer(body, encode),
             None => encode(body),
@@ -373,10 +384,19 @@ impl Call {
     }
 
     /// Sends a write, or another operation that does not block, to the servers.
-    pub async fn write(&self, options: &Options, op: Op) -> Result<Reply, ApiError> {
+    pub async fn send(&self, options: &Options, op: Op) -> Result<Reply, ApiError> {
         let mut reply = self.context.backend.ask(self.request(options, op, Duration::ZERO)).await?;
         reply.meta.filtered = reply.meta.filtered && !self.token.is_anonymous();
         Ok(reply)
+    }
+
+    /// Like [`Call::send`], but returns only the body, as the type that the operation returns.
+    pub(crate) async fn send_for<T: TryFrom<Body>>(
+        &self,
+        options: &Options,
+        op: Op,
+    ) -> Result<T, ApiError> {
+        Ok(self.send(options, op).await?.typed()?.body)
     }
 }
 

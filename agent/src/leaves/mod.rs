@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cluster::view::{ASK_HOLD, View, ViewQuery, ViewSubscription, is_outage};
 use model::backend::Backend;
-use model::connect::{ConnectOp, ConnectReply, LeafCertificate};
+use model::connect::{ConnectOp, ConnectReply, LeafCertificate, SignedCertificate};
 use model::rpc::{Request, RpcError};
 use model::{LogIndex, Name};
 use rt::{Backoff, Clock, Rng, Tasks, millis};
@@ -222,9 +222,7 @@ impl Leaves {
         let op = ConnectOp::SignLeaf { service: Name::clone(service), csr: csr.into() };
         let request = Request { token: Name::clone(token), ..Request::new(op.into()) };
         let reply = self.backend.ask(request).await?;
-        let Some(ConnectReply::Certificate(signed)) = reply.body.connect() else {
-            return Err(RpcError::unexpected_reply());
-        };
+        let signed = SignedCertificate::try_from(reply.body)?;
         let leaf = LeafCertificate {
             serial: Name::clone(&signed.serial),
             cert_pem: Name::clone(&signed.cert_pem),

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use cluster::record;
 use model::NodeId;
-use model::acl::{AclRead, AclReply, GrantReply, GrantRequest};
+use model::acl::{AclRead, GrantReply, GrantRequest};
 use model::backend::Backend;
-use model::rpc::{Body, Op, Request, RpcError};
+use model::rpc::{Op, Request, RpcError};
 use peers::PeerHandle;
 
 use super::PeerDependencies;
@@ -101,13 +101,7 @@ async fn ask(
 ) -> Result<GrantReply, RpcError> {
     let (token, namespace) = scope.clone();
     let op = Op::AclRead(AclRead::Grants(Box::new(wanted.clone())));
-    match backend.ask(Request { token, namespace, ..Request::new(op) }).await?.body {
-        Body::Acl(reply) => match *reply {
-            AclReply::Grants(reply) => Ok(reply),
-            _ => Err(RpcError::unexpected_reply()),
-        },
-        _ => Err(RpcError::unexpected_reply()),
-    }
+    backend.ask(Request { token, namespace, ..Request::new(op) }).await?.body.try_into()
 }
 
 async fn load(path: Option<PathBuf>) -> Option<StoredGrants> {

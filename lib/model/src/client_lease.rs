@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{AclId, LogIndex};
 use crate::row::{ClientKindV1, ClientLeaseV1, InstanceKeyV1, LeaseKeyV1};
-use crate::rpc::{Body, Op, RpcError};
+use crate::rpc::{Body, Op};
 
 /// The TTLs that a lease can have, in milliseconds. The highest is etcd's.
 pub const TTL_MS: RangeInclusive<u64> = 1_000..=9_000_000_000_000;
@@ -137,16 +137,5 @@ impl From<LeaseOp> for Op {
 impl From<LeaseReply> for Body {
     fn from(reply: LeaseReply) -> Self {
         Body::ClientLease(Box::new(reply))
-    }
-}
-
-impl TryFrom<Body> for LeaseReply {
-    type Error = RpcError;
-
-    fn try_from(body: Body) -> Result<Self, RpcError> {
-        match body {
-            Body::ClientLease(reply) => Ok(*reply),
-            _ => Err(RpcError::unexpected_reply()),
-        }
     }
 }

@@ -8,6 +8,7 @@ mod error;
 mod properties;
 mod protocol;
 mod reply;
+mod typed_reply;
 
 use std::cell::Cell;
 use std::net::IpAddr;
@@ -50,6 +51,7 @@ pub use self::reply::{
     CoordinateMap, Instance, LARGE_ROWS, LockQueue, LockedKey, Meta, RaftServer, Reply, RpcResult,
     ServerStatus,
 };
+pub use self::typed_reply::NodeWithServices;
 
 /// Consistency mode of a read (Consul API docs, "Consistency Modes").
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]

@@ -14,7 +14,7 @@ use model::acl::{
     AclIdentity, AclRead, AclReply, DownPolicy, ExpandedToken, ParsedPolicyCache, RecheckRequest,
     TokenFingerprint, TokenVerdict, UNCHECKED_ACCESSOR, secret_hash,
 };
-use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError};
+use model::rpc::{Body, Consistency, Op, Request, RpcError};
 use rt::{BoundedCache, Clock, MemoryShare, SharedRequest, SharedRequests, Tasks};
 use tokio::time::Instant;
 
@@ -198,13 +198,10 @@ impl Inner {
             request.consistency = Consistency::Stale;
             answer = self.datacenters.ask(&primary, request).await;
         }
-        match answer? {
-            Reply { body: Body::Acl(reply), .. } => match *reply {
-                AclReply::ExpandedToken(found) => self.subject(*found),
-                // The list is empty, because the server that answered has no such token.
-                AclReply::Tokens(..) => Err(missing),
-                _ => Err(RpcError::unexpected_reply()),
-            },
+        match answer?.body.try_into()? {
+            AclReply::ExpandedToken(found) => self.subject(*found),
+            // The list is empty, because the server that answered has no such token.
+            AclReply::Tokens(..) => Err(missing),
             _ => Err(RpcError::unexpected_reply()),
         }
     }

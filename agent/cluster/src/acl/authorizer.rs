@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use model::acl::{
-    Access, AclIdentity, AclRead, AclReply, DownPolicy, PasswordLogin, Resource, SignedText,
-    TokenVerdict, secret_hash,
+    Access, AclIdentity, AclRead, DownPolicy, PasswordLogin, Resource, SignedText, TokenVerdict,
+    secret_hash,
 };
 use model::backend::Backend;
 use model::row::SecretV1;
-use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::rpc::{Consistency, Op, Request, RpcError};
 use model::{AclId, DEFAULT_NAMESPACE, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
@@ -483,13 +483,7 @@ impl Authorizer {
             ..Request::new(Op::AclRead(AclRead::Identity))
         };
         let reply = self.contact.unless_unreachable(self.backend.ask(request)).await;
-        match reply?.body {
-            Body::Acl(reply) => match *reply {
-                AclReply::Identity(identity) => Ok(identity),
-                _ => Err(RpcError::unexpected_reply()),
-            },
-            _ => Err(RpcError::unexpected_reply()),
-        }
+        reply?.body.try_into()
     }
 
     /// Compiles the policies of a token. If they have not changed, reuses the earlier result.

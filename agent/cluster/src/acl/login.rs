@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use model::acl::{AclRead, AclReply, DownPolicy, LOGIN_REFUSED, PasswordLogin, SignedText};
 use model::backend::Backend;
-use model::rpc::{Body, ClientProtocol, Consistency, Op, Request, RpcError};
+use model::rpc::{ClientProtocol, Consistency, Op, Request, RpcError};
 use model::{AclId, Name};
 use rt::{AttemptLimit, Clock, SharedRequests};
 
@@ -240,8 +240,7 @@ impl Logins {
             }
             answer => answer.map_err(RpcError::for_login)?.body,
         };
-        if let Body::Acl(reply) = body
-            && let AclReply::Tokens(tokens, _) = *reply
+        if let AclReply::Tokens(tokens, _) = body.try_into()?
             && let Some(token) = tokens.first()
         {
             return Ok(Name::clone(&token.secret.0));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use model::backend::Backend;
 use model::history::{ChangeBatch, ChangesRead, TopicV1};
 use model::range::{KeyRangeV1, RangeEndV1, RangeRejectionV1};
-use model::rpc::{Body, ClientProtocol, Consistency, Request, RpcError};
+use model::rpc::{ClientProtocol, Consistency, Request, RpcError};
 use model::{LogIndex, Name};
 use rt::{Backoff, MemoryShare, Rng, Tasks};
 use tokio::sync::Notify;
@@ -210,14 +210,12 @@ impl ChangeFeed {
         request: Request,
         seen: LogIndex,
     ) -> Result<ChangeBatch, RpcError> {
-        match self.backend.ask(request).await?.body {
-            // The server has caught up with its leader, so this is no longer the same cluster.
-            Body::Changes(batch) if batch.revision < seen => {
-                Err(RangeRejectionV1::Future { newest: batch.revision }.into())
-            }
-            Body::Changes(batch) => Ok(*batch),
-            _ => Err(RpcError::unexpected_reply()),
+        let batch = ChangeBatch::try_from(self.backend.ask(request).await?.body)?;
+        // The server has caught up with its leader, so this is no longer the same cluster.
+        if batch.revision < seen {
+            return Err(RangeRejectionV1::Future { newest: batch.revision }.into());
         }
+        Ok(batch)
     }
 
     /// Waits after a failure, each time longer.

@@ -18,10 +18,10 @@ use model::range::{
     RangeTxnOutcomeV1, RangeTxnV1, RelationV1, SortFieldV1, StepResultV1,
 };
 use model::row::KvV1;
-use model::rpc::{Body, Consistency, Request};
+use model::rpc::{Consistency, Request};
 
 use crate::call::{CallContext, MessageStream};
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{EtcdError, EtcdResult, typed};
 use crate::messages::{
     self, CampaignRequest, CampaignResponse, HeaderResponse, KeyValue, LeaderKey, LeaderRequest,
     LeaderResponse, LeaseGrantRequest, LockRequest, LockResponse, ProclaimRequest, UnlockRequest,
@@ -264,8 +264,7 @@ async fn changes(
     let consistency = Consistency::Default;
     let request = Request { min_index, wait_ms, consistency, ..call.request(op) };
     match call.member.context.send(request).await.map(|reply| reply.body) {
-        Ok(Body::Changes(batch)) => Ok(Some(*batch)),
-        Ok(_) => Err(EtcdError::UNEXPECTED_REPLY),
+        Ok(body) => typed(body).map(Some),
         Err(error) => match error.range_rejection() {
             Some(RangeRejectionV1::TooOld { .. }) => Ok(None),
             Some(RangeRejectionV1::HistoryOff) => {

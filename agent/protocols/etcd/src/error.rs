@@ -6,7 +6,7 @@ use adapter::ErrorKind;
 use adapter::grpc::{GrpcCode, GrpcStatus};
 use model::command::Rejection;
 use model::range::RangeRejectionV1;
-use model::rpc::RpcError;
+use model::rpc::{Body, RpcError};
 
 /// The result of a method.
 pub(crate) type EtcdResult<T> = Result<T, EtcdError>;
@@ -63,6 +63,11 @@ impl EtcdError {
     pub(crate) fn new(code: GrpcCode, text: String) -> Self {
         Self { code, text: Cow::Owned(text) }
     }
+}
+
+/// Converts the body of a reply into the type that its operation returns.
+pub(crate) fn typed<T: TryFrom<Body>>(body: Body) -> Result<T, EtcdError> {
+    body.try_into().map_err(|_| EtcdError::UNEXPECTED_REPLY)
 }
 
 impl From<RpcError> for EtcdError {

@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use adapter::AdapterContext;
-use model::rpc::{Body, Op, Reply, Request, ServerStatus};
+use model::rpc::{Op, Reply, Request, ServerStatus};
 use model::{LogIndex, NodeId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{EtcdResult, typed};
 use crate::messages::{self, ResponseHeader};
 use crate::read_turns::RangeReadQueues;
 
@@ -105,9 +105,7 @@ impl LocalMember {
             self.id.store(own.map_or(0, member_id), Ordering::Relaxed);
         }
         let request = Request { hold_ms: STATUS_HOLD_MS, ..self.request(Op::ServerStatus) };
-        let Body::ServerStatus(status) = self.send(request).await?.body else {
-            return Err(EtcdError::UNEXPECTED_REPLY);
-        };
+        let status: ServerStatus = typed(self.send(request).await?.body)?;
         let name = status.cluster_id.as_ref().unwrap_or(&agent.datacenter);
         let cluster_id = u64::from(crc32fast::hash(name.as_bytes())) + 1;
         // Patroni stops trusting a member whose term goes back, unless the cluster is another one.
@@ -118,7 +116,7 @@ impl LocalMember {
             self.raft_term.store(status.term, Ordering::Relaxed);
             self.revision.store(status.revision.0, Ordering::Relaxed);
         }
-        Ok(*status)
+        Ok(status)
     }
 
     /// Keeps the ids and the term in headers current. Waits only if they are not known yet.

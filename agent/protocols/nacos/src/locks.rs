@@ -112,10 +112,7 @@ impl NamedLock<'_> {
     }
 
     async fn run(&self, txn: RangeTxnV1) -> Result<RangeTxnOutcomeV1, RpcError> {
-        match self.ask(Op::RangeTxn(Box::new(txn))).await? {
-            Body::RangeTxn(outcome) => Ok(*outcome),
-            _ => Err(RpcError::unexpected_reply()),
-        }
+        self.ask(Op::RangeTxn(Box::new(txn))).await?.try_into()
     }
 
     async fn ask(&self, op: Op) -> Result<Body, RpcError> {

@@ -8,12 +8,12 @@ use model::LogIndex;
 use model::api::input::{self, InputError, ObjectReader};
 use model::api::json::{Json, ObjectWriter};
 use model::row::AutopilotV1;
-use model::rpc::{AutopilotServer, AutopilotState, AutopilotWrite, Body, Op};
+use model::rpc::{AutopilotServer, AutopilotState, AutopilotWrite, Op};
 use model::text::date::rfc3339;
 use model::text::duration::GoDuration;
 use serde_json::Value;
 
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::request::options;
 use crate::http::response::ApiResponse;
@@ -30,13 +30,10 @@ pub(crate) fn routes() -> Vec<Route> {
 
 async fn configuration(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
-    let row = match call.ask(&options, Op::AutopilotConfiguration).await?.body {
-        Body::Autopilot(Some(row)) => row,
-        Body::Autopilot(None) => {
-            return Err(ApiError::Internal("autopilot config not initialized yet".into()));
-        }
-        _ => return Err(unexpected_reply()),
-    };
+    let row: Option<Arc<AutopilotV1>> =
+        call.ask_for(&options, Op::AutopilotConfiguration).await?.body;
+    let row =
+        row.ok_or_else(|| ApiError::Internal("autopilot config not initialized yet".into()))?;
     let json = Json::build_object(|fields| {
         fields.bool("CleanupDeadServers", row.cleanup_dead_servers);
         fields.text("LastContactThreshold", &GoDuration(row.last_contact_threshold_ns).to_string());
@@ -71,10 +68,7 @@ async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
     };
     let configuration = Box::new(AutopilotWrite(row));
     let op = Op::AutopilotConfigure { configuration, cas };
-    match call.write(&options, op).await?.body {
-        Body::Bool(held) => Ok(ApiResponse::bool(held)),
-        _ => Err(unexpected_reply()),
-    }
+    Ok(ApiResponse::bool(call.send_for(&options, op).await?))
 }
 
 /// Parses a configuration. Absent fields have their defaults; a duration of `null` is 0.
@@ -115,10 +109,7 @@ fn row(body: &Value) -> Result<AutopilotV1, InputError> {
 
 async fn seen(call: &Call) -> Result<Option<Arc<AutopilotState>>, ApiError> {
     let options = call.options()?;
-    match call.write(&options, Op::AutopilotState).await?.body {
-        Body::AutopilotState(state) => Ok(state),
-        _ => Err(unexpected_reply()),
-    }
+    call.send_for(&options, Op::AutopilotState).await
 }
 
 /// Answers with the health of the servers. The status code is 429 if they are not healthy, because

@@ -9,14 +9,14 @@ use model::api::json::Json;
 use model::api::registration::{self, RegistrationError};
 use model::api::{self};
 use model::row::{NodeV1, ServiceV1};
-use model::rpc::{Body, Consistency, Instance, NewLease, Op};
+use model::rpc::{Consistency, Instance, NewLease, NodeWithServices, Op};
 use model::text::filter::{
     NODE, NodeRecord, SERVICE, SERVICE_NODE, ServiceNodeRecord, ServiceRecord,
 };
 
 use super::discovery::{elsewhere, filter, instances, near, node_meta, shown_dc, tags};
 use super::lease;
-use crate::http::call::{Call, decode_failed, unexpected_reply};
+use crate::http::call::{Call, decode_failed};
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
@@ -72,7 +72,7 @@ async fn register(mut call: Call) -> Result<ApiResponse, ApiError> {
         let create = Op::LeaseCreate(Box::new(NewLease { ttl_ms, registration }));
         return Ok(ApiResponse::json(lease::json(lease::write(&call, &options, create).await?)));
     }
-    call.write(&options, Op::Register(Box::new(registration))).await?;
+    call.send(&options, Op::Register(Box::new(registration))).await?;
     Ok(ApiResponse::bool(true))
 }
 
@@ -89,7 +89,7 @@ async fn deregister(mut call: Call) -> Result<ApiResponse, ApiError> {
             return Err(ApiError::BadRequest(text.to_owned()));
         }
     };
-    call.write(&options, op).await?;
+    call.send(&options, op).await?;
     Ok(ApiResponse::bool(true))
 }
 
@@ -99,7 +99,7 @@ async fn datacenters(call: Call) -> Result<ApiResponse, ApiError> {
     let mut options = call.own_options()?;
     options.consistency = Consistency::Stale;
     let (reply, source) = call.discover(&options, Op::Datacenters).await?;
-    let Body::Names(names) = reply.body else { return Err(unexpected_reply()) };
+    let names: Vec<Name> = reply.body.try_into()?;
     Ok(source.add_headers(ApiResponse::json(Json::build(|json| json.texts(&names)))))
 }
 
@@ -110,8 +110,7 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
     let (reply, source) = call.discover(&options, op).await?;
     let dc = shown_dc(&call, &options);
     let answer = call
-        .encoded(reply.body, |body| {
-            let Body::Nodes(mut rows) = body else { return Err(unexpected_reply()) };
+        .encoded(reply.body, |mut rows: Vec<Arc<NodeV1>>| {
             if let Some(filter) = filter {
                 rows.retain(|row| filter.matches(&NodeRecord(row, dc)));
             }
@@ -130,10 +129,7 @@ async fn services(call: Call) -> Result<ApiResponse, ApiError> {
     let Some(filter) = filter else {
         let (reply, source) = call.ask_cached(&options, Op::Services { meta }).await?;
         let answer = call
-            .encoded(reply.body, |body| match body {
-                Body::Services(list) => Ok(services_answer(&list)),
-                _ => Err(unexpected_reply()),
-            })
+            .encoded(reply.body, |list: Vec<(Name, Vec<Name>)>| Ok(services_answer(&list)))
             .await?;
         return Ok(source.add_headers(answer.meta(&reply.meta)));
     };
@@ -203,8 +199,7 @@ async fn ask_node(
     let filter = filter(call, &SERVICE)?;
     let (reply, source) = call.discover(&options, Op::NodeServices { node }).await?;
     let answer = call
-        .encoded(reply.body, |body| {
-            let Body::Node(mut found) = body else { return Err(unexpected_reply()) };
+        .encoded(reply.body, |mut found: Option<NodeWithServices>| {
             if let (Some((_, services)), Some(filter)) = (&mut found, filter) {
                 services.retain(|row| filter.matches(&ServiceRecord(row)));
             }

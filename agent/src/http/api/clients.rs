@@ -13,7 +13,7 @@ use model::row::{
     ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceStatusV1, InstanceWeightV1, LeaseKeyV1,
     NameMap, ServiceSettingsV1,
 };
-use model::rpc::Body;
+use model::rpc::{Body, RpcError};
 use model::text::date::rfc3339_millis;
 use model::text::duration::GoDuration;
 use serde_json::Value;
@@ -49,10 +49,8 @@ async fn leases(call: Call) -> Result<ApiResponse, ApiError> {
         text.parse::<u32>().ok().filter(|limit| (1..=PAGE_LEASES_MAX).contains(limit))
     })?;
     let op = LeaseOp::List { kind, after, limit: limit.unwrap_or(LEASES_DEFAULT) };
-    let reply = call.write(&options, op.into()).await.map_err(needs_upgrade)?;
-    let Ok(LeaseReply::Leases(rows)) = LeaseReply::try_from(reply.body) else {
-        return Err(unexpected_reply());
-    };
+    let reply = call.send(&options, op.into()).await.map_err(needs_upgrade)?;
+    let LeaseReply::Leases(rows) = reply.body.try_into()? else { return Err(unexpected_reply()) };
     Ok(ApiResponse::json(Json::build(|json| json.array(&rows, lease))))
 }
 
@@ -71,8 +69,9 @@ async fn instances(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, service) = (call.options()?, call.named("Missing service name")?);
     let reply = call.ask(&options, InstanceRead::Service(service).into()).await;
     let reply = reply.map_err(needs_upgrade)?;
-    let found = InstanceReply::of(&reply.body).map_err(|_| unexpected_reply())?;
-    let (node, id) = (call.params.text("node"), call.params.text("id"));
+    let found = InstanceReply::of(&reply.body)?;
+    let node = call.params.text("node");
+    let id = call.params.text("id");
     let selects = |wanted: &str, name: &str| wanted.is_empty() || wanted.eq_ignore_ascii_case(name);
     let selected = found
         .instances
@@ -85,9 +84,8 @@ async fn put_override(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let (key, edits) = override_edits(&call.json()?)?;
     let op = InstanceOp::Write(None, vec![InstanceChangeV1::Edit(key, edits)]);
-    let reply = call.write(&options, op.into()).await.map_err(needs_upgrade)?;
-    let Body::Batch(mut results) = reply.body else { return Err(unexpected_reply()) };
-    match results.pop().ok_or_else(unexpected_reply)?? {
+    let reply = call.send(&options, op.into()).await.map_err(needs_upgrade)?;
+    match only_result(reply.body)? {
         Body::Bool(true) => Ok(ApiResponse::bool(true)),
         _ => Err(ApiError::NotFound("The node has no instance with this ServiceID".into())),
     }
@@ -108,7 +106,7 @@ async fn put_metadata(call: Call) -> Result<ApiResponse, ApiError> {
     let metadata = serde_json::from_value(call.json()?);
     let metadata =
         metadata.map_err(|_| ApiError::BadRequest("The body must be an object of texts".into()))?;
-    let read = call.write(&options, InstanceRead::Service(Name::clone(&name)).into()).await;
+    let read = call.send(&options, InstanceRead::Service(Name::clone(&name)).into()).await;
     let read = read.map_err(needs_upgrade)?;
     let old = InstanceReply::of(&read.body)?.settings.as_deref();
     let change = InstanceChangeV1::PutSettings(ServiceSettingsV1 {
@@ -127,9 +125,14 @@ pub(super) async fn write_for_nacos(
 ) -> Result<ApiResponse, ApiError> {
     change.check().map_err(ApiError::BadRequest)?;
     let op = InstanceOp::Write(Some(ClientKindV1::Nacos), vec![change]);
-    let reply = call.write(&call.write_options()?, op.into()).await?;
-    let Body::Batch(mut results) = reply.body else { return Err(unexpected_reply()) };
-    Ok(ApiResponse::bool(results.pop().ok_or_else(unexpected_reply)?? == Body::Bool(true)))
+    let reply = call.send(&call.write_options()?, op.into()).await?;
+    Ok(ApiResponse::bool(only_result(reply.body)? == Body::Bool(true)))
+}
+
+/// Returns the result of a batch with one change.
+fn only_result(batch: Body) -> Result<Body, ApiError> {
+    let mut results: Vec<Result<Body, RpcError>> = batch.try_into()?;
+    Ok(results.pop().ok_or_else(unexpected_reply)??)
 }
 
 /// Parses the body of an override. A field that is `null` removes its part of the override.

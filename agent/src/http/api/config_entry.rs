@@ -1,19 +1,21 @@
 //! `/v1/config`: config entries. The servers check permissions and the values of an entry. The
 //! handlers check only whether an entry can be decoded, because Consul answers 400 if it cannot.
 
+use std::sync::Arc;
+
 use model::api::input;
 use model::config_entry::{
     self, ConfigEntry, ConfigEntryRead, ConfigEntryWrite, ConfigKind, KindError,
 };
-use model::row::SecretV1;
-use model::rpc::{Body, Op};
+use model::row::{ConfigEntryV1, SecretV1};
+use model::rpc::Op;
 use model::text::duration::quote;
 use model::text::filter::{Filter, SERVICE_DEFAULTS, ServiceDefaultsRecord};
 use model::{LogIndex, Name};
 
 use super::discovery;
 use super::kv::number;
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
@@ -34,10 +36,8 @@ async fn put(call: Call) -> Result<ApiResponse, ApiError> {
     ConfigEntry::decode(&payload).map_err(|error| failed(error.to_string()))?;
     let json = SecretV1(payload.to_string().into());
     let write = ConfigEntryWrite::Put { json, cas: cas(&call)? };
-    match call.write(&options, Op::ConfigEntryWrite(Box::new(write))).await?.body {
-        Body::Bool(written) => Ok(ApiResponse::bool(written)),
-        _ => Err(unexpected_reply()),
-    }
+    let written = call.send_for(&options, Op::ConfigEntryWrite(Box::new(write))).await?;
+    Ok(ApiResponse::bool(written))
 }
 
 async fn get(call: Call) -> Result<ApiResponse, ApiError> {
@@ -54,8 +54,7 @@ async fn get(call: Call) -> Result<ApiResponse, ApiError> {
         };
         let reply = call.ask(&options, Op::ConfigEntryRead(read)).await?;
         let answer = call
-            .encoded(reply.body, |body| {
-                let Body::ConfigEntries(mut rows) = body else { return Err(unexpected_reply()) };
+            .encoded(reply.body, |mut rows: Vec<Arc<ConfigEntryV1>>| {
                 if let Some(filter) = filter {
                     rows.retain(|row| filter.matches(&ServiceDefaultsRecord::new(row)));
                 }
@@ -67,15 +66,14 @@ async fn get(call: Call) -> Result<ApiResponse, ApiError> {
     let read = ConfigEntryRead::One { kind: Name::clone(&kind), name: Name::clone(&name) };
     let reply = call.ask(&options, Op::ConfigEntryRead(read)).await?;
     let answer = call
-        .encoded(reply.body, |body| match body {
-            Body::ConfigEntries(rows) => Ok(match rows.first() {
+        .encoded(reply.body, |rows: Vec<Arc<ConfigEntryV1>>| {
+            Ok(match rows.first() {
                 Some(row) => ApiResponse::json(config_entry::write_one(row)),
                 None => {
                     let (kind, name) = (quote(&kind), quote(&name));
                     ApiResponse::not_found(format!("Config entry not found for {kind} / {name}"))
                 }
-            }),
-            _ => Err(unexpected_reply()),
+            })
         })
         .await?;
     Ok(answer.meta(&reply.meta))
@@ -92,11 +90,8 @@ async fn delete(call: Call) -> Result<ApiResponse, ApiError> {
     ConfigKind::parse(&kind).map_err(invalid)?;
     let cas = cas(&call)?;
     let write = ConfigEntryWrite::Delete { kind, name, cas };
-    match call.write(&options, Op::ConfigEntryWrite(Box::new(write))).await?.body {
-        Body::Bool(deleted) if cas.is_some() => Ok(ApiResponse::bool(deleted)),
-        Body::Bool(_) => Ok(ApiResponse::json("{}")),
-        _ => Err(unexpected_reply()),
-    }
+    let deleted = call.send_for(&options, Op::ConfigEntryWrite(Box::new(write))).await?;
+    Ok(if cas.is_some() { ApiResponse::bool(deleted) } else { ApiResponse::json("{}") })
 }
 
 /// Returns the kind and the name in the path. Both can be empty. The name can contain slashes.

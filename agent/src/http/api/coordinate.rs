@@ -1,9 +1,12 @@
 //! `/v1/coordinate`: network coordinates of nodes, from which round-trip times can be estimated.
 
-use model::api::{self, coordinate::CoordinateUpdateError};
-use model::rpc::{Body, Consistency, CoordinateUpdate, Op};
+use std::sync::Arc;
 
-use crate::http::call::{Call, unexpected_reply};
+use model::api::{self, coordinate::CoordinateUpdateError};
+use model::row::NodeCoordinateV1;
+use model::rpc::{Consistency, CoordinateMap, CoordinateUpdate, Op};
+
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
@@ -41,9 +44,7 @@ async fn datacenters(call: Call) -> Result<ApiResponse, ApiError> {
     enabled(&call)?;
     let mut options = call.own_options()?;
     options.consistency = Consistency::Stale;
-    let Body::CoordinateMaps(maps) = call.ask(&options, Op::CoordinateMaps).await?.body else {
-        return Err(unexpected_reply());
-    };
+    let maps: Vec<CoordinateMap> = call.ask_for(&options, Op::CoordinateMaps).await?.body;
     Ok(ApiResponse::json(api::coordinate::maps(&maps)))
 }
 
@@ -65,8 +66,7 @@ async fn list(call: &Call, op: Op) -> Result<ApiResponse, ApiError> {
     let reply = call.ask(&options, op).await?;
     let segment = call.params.has("segment").then(|| call.params.text("segment"));
     let answer = call
-        .encoded(reply.body, |body| {
-            let Body::Coordinates(mut rows) = body else { return Err(unexpected_reply()) };
+        .encoded(reply.body, |mut rows: Vec<Arc<NodeCoordinateV1>>| {
             if let Some(segment) = segment {
                 rows.retain(|row| *row.segment == *segment);
             }
@@ -84,7 +84,7 @@ async fn update(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let row = api::coordinate::update(&call.json()?)?;
     // The update also succeeds if the node does not exist.
-    call.write(&options, Op::CoordinateUpdate(Box::new(CoordinateUpdate { row, soon: true })))
+    call.send(&options, Op::CoordinateUpdate(Box::new(CoordinateUpdate { row, soon: true })))
         .await?;
     Ok(ApiResponse::empty())
 }

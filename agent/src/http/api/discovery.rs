@@ -84,8 +84,5 @@ pub(crate) fn shown_dc<'a>(call: &'a Call, options: &'a Options) -> &'a str {
 
 /// Returns the instances of a reply.
 pub(crate) fn instances(body: rpc::Body) -> Result<Arc<[rpc::Instance]>, ApiError> {
-    match body {
-        rpc::Body::Instances(list) => Ok(list),
-        _ => Err(crate::http::call::unexpected_reply()),
-    }
+    Ok(body.try_into()?)
 }

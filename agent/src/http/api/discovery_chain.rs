@@ -1,13 +1,16 @@
 //! `/v1/discovery-chain`: where the connections to a service go. The servers send the config
 //! entries, and the agent compiles them. So it can also answer from its cache and during an outage.
 
+use std::sync::Arc;
+
 use model::LogIndex;
 use model::config_entry::{ChainOverrides, ChainRequest, ConfigEntryRead, compile_chain};
-use model::connect::{ConnectOp, ConnectReply};
-use model::rpc::{Body, Op, Reply};
+use model::connect::{CaRoots, ConnectOp};
+use model::row::ConfigEntryV1;
+use model::rpc::{Op, Reply};
 
 use super::discovery::shown_dc;
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
 use crate::http::request::options::Options;
@@ -30,7 +33,7 @@ async fn chain(call: Call) -> Result<ApiResponse, ApiError> {
     let overrides = overrides(&call)?;
     let op = Op::ConfigEntryRead(ConfigEntryRead::Chain(service.clone()));
     let (reply, source) = changed_entries(&call, &options, op).await?;
-    let Body::ConfigEntries(rows) = reply.body else { return Err(unexpected_reply()) };
+    let rows: Vec<Arc<ConfigEntryV1>> = reply.body.try_into()?;
     let trust_domain = trust_domain(&call, &options).await?;
     let datacenter = match &*call.params.text("compile-dc") {
         "" => shown_dc(&call, &options).to_owned(),
@@ -89,8 +92,6 @@ async fn trust_domain(call: &Call, options: &Options) -> Result<String, ApiError
     // Roots are public, so all clients share one read.
     let options = Options { min_index: LogIndex::ZERO, token: "".into(), ..options.clone() };
     let (reply, _) = call.ask_cached(&options, ConnectOp::Roots.into()).await?;
-    let Some(ConnectReply::Roots(roots)) = reply.body.connect() else {
-        return Err(unexpected_reply());
-    };
+    let roots = CaRoots::try_from(reply.body)?;
     Ok(format!("{}.consul", roots.trusted.cluster_id))
 }

@@ -46,7 +46,7 @@ async fn fire(call: Call) -> Result<ApiResponse, ApiError> {
     };
     event.check()?;
     let json = Json::build(|json| api::event::event(json, &event, 0));
-    call.write(&options, Op::EventFire(Box::new(event))).await?;
+    call.send(&options, Op::EventFire(Box::new(event))).await?;
     Ok(ApiResponse::json(json))
 }
 

@@ -10,14 +10,14 @@ use futures_util::future::Either;
 use model::api::json::Json;
 use model::catalog::delta;
 use model::catalog::protection::ProtectionDecision;
-use model::row::{NameMap, Status};
+use model::row::{CheckV1, NameMap, Status};
 use model::rpc::{Body, CheckStateFilter, Instance, Op};
 use model::text::filter::{CHECK, CheckRecord, HEALTH, HealthRecord};
 use model::{LogIndex, Name, api};
 
 use self::popular_answers::{EncodedAnswer, HealthQuery, PopularAnswers};
 use super::discovery::{elsewhere, filter, flag, instances, near, node_meta, shown_dc, tags};
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
 use crate::http::request::options::Options;
@@ -81,8 +81,7 @@ async fn checks(call: Call, op: Result<Op, ApiError>) -> Result<ApiResponse, Api
     }
     let (reply, source) = call.discover(&options, near(&call, &options, op)).await?;
     let answer = call
-        .encoded(reply.body, |body| {
-            let Body::Checks(mut rows) = body else { return Err(unexpected_reply()) };
+        .encoded(reply.body, |mut rows: Vec<Arc<CheckV1>>| {
             if let Some(filter) = filter {
                 rows.retain(|row| filter.matches(&CheckRecord(row)));
             }

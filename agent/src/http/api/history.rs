@@ -5,7 +5,7 @@ use model::api::json::Json;
 use model::history::{
     HistoryCommandV1, HistoryModeV1, HistoryOp, HistorySettingsV1, HistoryStatus, TopicV1,
 };
-use model::rpc::Body;
+use model::rpc::Reply;
 use model::text::duration::GoDuration;
 use serde_json::Value;
 
@@ -22,9 +22,9 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 async fn list(call: Call) -> Result<ApiResponse, ApiError> {
-    let reply = call.ask(&call.options()?, HistoryOp::Status.into()).await?;
-    let Body::History(topics) = &reply.body else { return Err(unexpected_reply()) };
-    Ok(ApiResponse::json(Json::build(|json| json.array(topics, describe))).meta(&reply.meta))
+    let reply: Reply<Vec<HistoryStatus>> =
+        call.ask_for(&call.options()?, HistoryOp::Status.into()).await?;
+    Ok(ApiResponse::json(Json::build(|json| json.array(&reply.body, describe))).meta(&reply.meta))
 }
 
 async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
@@ -33,8 +33,8 @@ async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
         ApiError::BadRequest("The topic must be kv, catalog or znodes".to_owned())
     })?;
     let command = parse(topic, &call.json()?).map_err(decode_failed)?;
-    let reply = call.write(&options, HistoryOp::Write(command).into()).await?;
-    let Body::History(topics) = &reply.body else { return Err(unexpected_reply()) };
+    let topics: Vec<HistoryStatus> =
+        call.send_for(&options, HistoryOp::Write(command).into()).await?;
     let status = topics.first().ok_or_else(unexpected_reply)?;
     Ok(ApiResponse::json(Json::build(|json| describe(json, status))))
 }

@@ -46,13 +46,10 @@ async fn get(call: Call) -> Result<ApiResponse, ApiError> {
     }
     let (reply, source) = call.read_keys(&options, |key| read_at(past, Op::KvGet { key })).await?;
     let answer = call
-        .encoded(reply.body, |body| match body {
-            Body::KvEntry(None) => Ok(ApiResponse::missing()),
-            Body::KvEntry(Some(row)) if call.params.has("raw") => Ok(raw(row.value.clone())),
-            Body::KvEntry(Some(row)) => {
-                Ok(ApiResponse::json(api::kv::entries(&[row], &call.namespace)))
-            }
-            _ => Err(unexpected_reply()),
+        .encoded(reply.body, |row: Option<Arc<KvV1>>| match row {
+            None => Ok(ApiResponse::missing()),
+            Some(row) if call.params.has("raw") => Ok(raw(row.value.clone())),
+            Some(row) => Ok(ApiResponse::json(api::kv::entries(&[row], &call.namespace))),
         })
         .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
@@ -93,12 +90,11 @@ async fn list(
     let (reply, source) =
         call.read_keys(options, |prefix| read_at(past, Op::KvList { prefix })).await?;
     let answer = call
-        .encoded(reply.body, |body| match body {
-            Body::KvEntries(rows) if rows.is_empty() => Ok(ApiResponse::missing()),
-            Body::KvEntries(rows) => {
-                Ok(entries(rows, Name::clone(&call.namespace), call.params.has("exact-keys")))
+        .encoded(reply.body, |rows: Vec<Arc<KvV1>>| {
+            if rows.is_empty() {
+                return Ok(ApiResponse::missing());
             }
-            _ => Err(unexpected_reply()),
+            Ok(entries(rows, Name::clone(&call.namespace), call.params.has("exact-keys")))
         })
         .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
@@ -152,12 +148,11 @@ async fn keys(
     let op = |prefix| Op::KvKeys { prefix, separator: Bytes::copy_from_slice(separator) };
     let (reply, source) = call.read_keys(options, |prefix| read_at(past, op(prefix))).await?;
     let answer = call
-        .encoded(reply.body, |body| match body {
-            Body::Keys(list) if list.is_empty() && !call.rest.is_empty() => {
-                Ok(ApiResponse::missing())
+        .encoded(reply.body, |list: Vec<Bytes>| {
+            if list.is_empty() && !call.rest.is_empty() {
+                return Ok(ApiResponse::missing());
             }
-            Body::Keys(list) => Ok(ApiResponse::json(api::kv::keys(&list))),
-            _ => Err(unexpected_reply()),
+            Ok(ApiResponse::json(api::kv::keys(&list)))
         })
         .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
@@ -207,7 +202,7 @@ async fn send_write(
     options: &Options,
     write: KvWrite,
 ) -> Result<ApiResponse, ApiError> {
-    match call.write(options, Op::Kv(write)).await?.body {
+    match call.send(options, Op::Kv(write)).await?.body {
         Body::Bool(held) => Ok(ApiResponse::bool(held)),
         Body::Done => Ok(ApiResponse::bool(true)),
         _ => Err(unexpected_reply()),

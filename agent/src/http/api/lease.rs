@@ -7,10 +7,10 @@ use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
 use model::Name;
 use model::api::json::Json;
-use model::rpc::{Body, CatalogLease, NewLease, Op, RpcError};
+use model::rpc::{CatalogLease, NewLease, Op, RpcError};
 use model::text::duration::GoDuration;
 
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
@@ -56,10 +56,7 @@ pub(super) async fn write(
     options: &Options,
     op: Op,
 ) -> Result<CatalogLease, ApiError> {
-    match call.write(options, op).await?.body {
-        Body::Lease(lease) => Ok(lease),
-        _ => Err(unexpected_reply()),
-    }
+    call.send_for(options, op).await
 }
 
 pub(super) fn json(lease: CatalogLease) -> Vec<u8> {
@@ -78,7 +75,7 @@ async fn renew(call: Call) -> Result<ApiResponse, ApiError> {
 async fn revoke(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let id = call.named(MISSING)?;
-    call.write(&options, Op::LeaseRevoke { id }).await?;
+    call.send(&options, Op::LeaseRevoke { id }).await?;
     Ok(ApiResponse::bool(true))
 }
 
@@ -110,7 +107,7 @@ async fn keep(call: Call, options: Options, id: Name, every: Duration) {
     let mut pause = every;
     loop {
         tokio::time::sleep(pause).await;
-        pause = match call.write(&options, Op::LeaseRenew { id: Name::clone(&id) }).await {
+        pause = match call.send(&options, Op::LeaseRenew { id: Name::clone(&id) }).await {
             Ok(_) => every,
             Err(error) => match error.status() {
                 // The status 400 means that the namespace was deleted.

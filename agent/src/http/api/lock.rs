@@ -35,7 +35,7 @@ async fn queue(call: Call) -> Result<ApiResponse, ApiError> {
         session.transpose().map_err(|why| ApiError::BadRequest(format!("session: {why}")))?;
     let reply = call.ask(&options, Op::LockQueue { key: call.rest.clone(), session }).await;
     let reply = reply.map_err(|error| error.or_needs_upgrade(FEATURE))?;
-    let Body::LockQueue(queue) = &reply.body else { return Err(unexpected_reply()) };
+    let queue = LockQueue::try_from(reply.body)?;
     let body = json!({
         "Key": call.rest_text(),
         "Holder": queue.holder.map(|id| id.to_string()),
@@ -57,10 +57,10 @@ pub(super) async fn acquire(
     let reply = match call.params.has("queue") {
         true => {
             let op = Op::Kv(KvWrite::AcquireOrWait { key, value, flags, session });
-            call.write(options, op).await.map_err(|error| error.or_needs_upgrade(FEATURE))?
+            call.send(options, op).await.map_err(|error| error.or_needs_upgrade(FEATURE))?
         }
         false => {
-            call.write(options, Op::Kv(KvWrite::Acquire { key, value, flags, session })).await?
+            call.send(options, Op::Kv(KvWrite::Acquire { key, value, flags, session })).await?
         }
     };
     match reply.body {
@@ -83,9 +83,9 @@ async fn find_reason(call: &Call, options: &Options, failed: LogIndex) -> Option
         ..options.clone()
     };
     let (key, session) = (call.rest.clone(), call.params.text("acquire").parse().ok());
-    let reply = match call.write(&options, Op::LockQueue { key: key.clone(), session }).await {
+    let reply = match call.send(&options, Op::LockQueue { key: key.clone(), session }).await {
         Err(ApiError::Rpc(error)) if error.is_foreign() => {
-            call.write(&options, Op::KvGet { key }).await
+            call.send(&options, Op::KvGet { key }).await
         }
         reply => reply,
     };

@@ -20,7 +20,7 @@ pub(crate) fn routes() -> Vec<Route> {
 async fn read(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, service) = (call.options()?, call.named("Missing service name")?);
     let reply = call.ask(&options, InstanceRead::Service(service).into()).await?;
-    let mut found = InstanceReply::of(&reply.body)?.clone();
+    let mut found = InstanceReply::try_from(reply.body)?;
     found
         .instances
         .retain(|it| it.details.as_ref().is_some_and(|it| it.kind == ClientKindV1::Nacos));

@@ -1,5 +1,7 @@
 //! `/v1/namespace` and `/v1/namespaces`: Consul Enterprise's API for namespaces.
 
+use std::sync::Arc;
+
 use model::Name;
 use model::api::json::Json;
 use model::api::namespace::{namespace, settings};
@@ -43,15 +45,15 @@ fn one(row: &NamespaceV1) -> ApiResponse {
 
 async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let reply = call.ask(&call.options()?, Op::Namespaces { name: None }).await?;
-    let Body::Namespaces(rows) = &reply.body else { return Err(unexpected_reply()) };
-    let json = Json::build(|json| json.array(rows, |json, row| namespace(json, row)));
+    let rows: Vec<Arc<NamespaceV1>> = reply.body.try_into()?;
+    let json = Json::build(|json| json.array(&rows, |json, row| namespace(json, row)));
     Ok(ApiResponse::json(json).meta(&reply.meta))
 }
 
 async fn read(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, name) = (call.options()?, named(&call)?);
     let reply = call.ask(&options, Op::Namespaces { name: Some(Name::clone(&name)) }).await?;
-    let Body::Namespaces(rows) = &reply.body else { return Err(unexpected_reply()) };
+    let rows: Vec<Arc<NamespaceV1>> = reply.body.try_into()?;
     let answer = match rows.first() {
         Some(row) => one(row),
         None => ApiResponse::not_found(missing(&name)),
@@ -84,7 +86,7 @@ async fn write(call: &Call, command: NamespaceCommandV1) -> Result<ApiResponse, 
     command.check().map_err(ApiError::BadRequest)?;
     let name = Name::clone(command.name());
     let creates = matches!(command, NamespaceCommandV1::Create(_));
-    match call.write(&options, Op::NamespaceWrite(Box::new(command))).await?.body {
+    match call.send(&options, Op::NamespaceWrite(Box::new(command))).await?.body {
         // The list is empty if another client has deleted the namespace again.
         Body::Namespaces(rows) => {
             rows.first().map(|row| one(row)).ok_or_else(|| ApiError::NotFound(missing(&name)))

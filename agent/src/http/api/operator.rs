@@ -62,7 +62,7 @@ async fn transfer_leader(call: Call) -> Result<ApiResponse, ApiError> {
         "" => None,
         text => Some(text.parse::<NodeId>().map_err(|_| unknown_id(text))?),
     };
-    call.write(&options, Op::TransferLeader { to }).await?;
+    call.send(&options, Op::TransferLeader { to }).await?;
     Ok(ApiResponse::json(&br#"{"Success":true}"#[..]))
 }
 
@@ -99,7 +99,7 @@ async fn remove_peer(call: Call) -> Result<ApiResponse, ApiError> {
             })?
             .id
     };
-    call.write(&options, Op::RemovePeer { id }).await?;
+    call.send(&options, Op::RemovePeer { id }).await?;
     Ok(ApiResponse::empty())
 }
 
@@ -107,8 +107,7 @@ async fn remove_peer(call: Call) -> Result<ApiResponse, ApiError> {
 /// other datacenters.
 async fn usage(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
-    let Reply { meta, body } = call.ask(&options, Op::Usage).await?;
-    let Body::Usage(usage) = body else { return Err(unexpected_reply()) };
+    let Reply { meta, body: usage } = call.ask_for::<CatalogUsage>(&options, Op::Usage).await?;
     let own: Name = shown_dc(&call, &options).into();
     let mut datacenters = match call.params.has("global") {
         true => usage_of_others(&call, &options, &own).await?,
@@ -157,9 +156,7 @@ async fn usage_of_others(
         namespace: default_name(),
         ..call.own_options()?
     };
-    let Body::Names(names) = call.ask(&own, Op::Datacenters).await?.body else {
-        return Err(unexpected_reply());
-    };
+    let names: Vec<Name> = call.ask_for(&own, Op::Datacenters).await?.body;
     let mut asked = Vec::new();
     for name in names.iter().filter(|name| *name != known) {
         asked.push(usage_of(call, options, name));
@@ -187,10 +184,7 @@ async fn usage_of(
     let asked = async {
         let dc = call.known_dc(name)?;
         let options = Options { dc, min_index: LogIndex::ZERO, ..options.clone() };
-        match call.ask(&options, Op::Usage).await?.body {
-            Body::Usage(usage) => Ok(usage),
-            _ => Err(unexpected_reply()),
-        }
+        Ok(call.ask_for(&options, Op::Usage).await?.body)
     };
     (Name::clone(name), asked.await)
 }

@@ -77,9 +77,8 @@ async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let reply = call.ask(&options, Op::PreparedQueries).await?;
     let answer = call
-        .encoded(reply.body, |body| match body {
-            Body::PreparedQueries(rows) => Ok(ApiResponse::json(query::definitions(&rows))),
-            _ => Err(unexpected_reply()),
+        .encoded(reply.body, |rows: Vec<Arc<PreparedQueryV1>>| {
+            Ok(ApiResponse::json(query::definitions(&rows)))
         })
         .await?;
     Ok(answer.meta(&reply.meta))
@@ -107,12 +106,11 @@ async fn definition(call: Call, id: &str) -> Result<ApiResponse, ApiError> {
     }
     let reply = call.ask(&options, Op::PreparedQuery { id: id.into() }).await?;
     let answer = call
-        .encoded(reply.body, |body| match body {
-            Body::PreparedQueries(rows) if rows.is_empty() => {
-                Ok(ApiResponse::not_found("Query not found"))
+        .encoded(reply.body, |rows: Vec<Arc<PreparedQueryV1>>| {
+            if rows.is_empty() {
+                return Ok(ApiResponse::not_found("Query not found"));
             }
-            Body::PreparedQueries(rows) => Ok(ApiResponse::json(query::definitions(&rows))),
-            _ => Err(unexpected_reply()),
+            Ok(ApiResponse::json(query::definitions(&rows)))
         })
         .await?;
     Ok(answer.meta(&reply.meta))
@@ -274,10 +272,7 @@ fn writable_id(call: &Call) -> Result<QueryId, ApiError> {
 }
 
 async fn write(call: &Call, options: &Options, write: QueryWrite) -> Result<QueryId, ApiError> {
-    match call.write(options, Op::PreparedQueryWrite(Box::new(write))).await?.body {
-        Body::PreparedQueryId(id) => Ok(id),
-        _ => Err(unexpected_reply()),
-    }
+    call.send_for(options, Op::PreparedQueryWrite(Box::new(write))).await
 }
 
 #[cfg(test)]

@@ -1,11 +1,10 @@
 //! `/v1/search`: one search over services and files, which a server runs.
 
 use model::api::json::{Json, ObjectWriter};
-use model::appconfig::{AppOp, AppReply, FileMatch, SearchQuery, SearchResults, ServiceMatch};
-use model::rpc::Body;
+use model::appconfig::{AppOp, FileMatch, SearchQuery, SearchResults, ServiceMatch};
 
 use super::appconfig::{encode, request};
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
@@ -18,12 +17,12 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 async fn search(call: Call) -> Result<ApiResponse, ApiError> {
-    let (options, query) = (call.options()?, query(&call)?);
+    let options = call.options()?;
+    let query = query(&call)?;
     let reply = call.ask(&options, AppOp::Search(query).into()).await;
     let reply = reply.map_err(|error| error.or_needs_upgrade("the search"))?;
-    let Body::AppConfig(body) = &reply.body else { return Err(unexpected_reply()) };
-    let AppReply::Search(results) = &**body else { return Err(unexpected_reply()) };
-    Ok(ApiResponse::json(as_json(results)).meta(&reply.meta))
+    let results = SearchResults::try_from(reply.body)?;
+    Ok(ApiResponse::json(as_json(&results)).meta(&reply.meta))
 }
 
 fn query(call: &Call) -> Result<SearchQuery, ApiError> {

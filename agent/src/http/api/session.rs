@@ -1,10 +1,13 @@
 //! `/v1/session`: sessions, which hold locks on keys.
 
-use model::api;
-use model::api::json::Json;
-use model::rpc::{Body, Op, Reply};
+use std::sync::Arc;
 
-use crate::http::call::{Call, decode_failed, unexpected_reply};
+use model::api::json::Json;
+use model::row::SessionV1;
+use model::rpc::{Op, Reply};
+use model::{SessionId, api};
+
+use crate::http::call::{Call, decode_failed};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
@@ -30,16 +33,14 @@ async fn create(call: Call) -> Result<ApiResponse, ApiError> {
     if session.node.is_empty() {
         return Err(ApiError::Internal("Must provide Node".into()));
     }
-    let Body::Session(id) = call.write(&options, Op::SessionCreate(session)).await?.body else {
-        return Err(unexpected_reply());
-    };
+    let id: SessionId = call.send_for(&options, Op::SessionCreate(session)).await?;
     Ok(ApiResponse::json(Json::build_object(|fields| fields.name("ID").plain(id))))
 }
 
 async fn destroy(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let id = call.named(MISSING)?;
-    call.write(&options, Op::SessionDestroy { id }).await?;
+    call.send(&options, Op::SessionDestroy { id }).await?;
     Ok(ApiResponse::bool(true))
 }
 
@@ -47,14 +48,12 @@ async fn renew(call: Call) -> Result<ApiResponse, ApiError> {
     // Consul also parses the parameters of a read here, and rejects invalid ones.
     let options = call.options()?;
     let id = call.named(MISSING)?;
-    let reply = call.write(&options, Op::SessionRenew { id: id.clone() }).await?;
-    match reply.body {
-        Body::Sessions(rows) if rows.is_empty() => {
-            Err(ApiError::NotFound(format!("Session id '{id}' not found")))
-        }
-        Body::Sessions(rows) => Ok(ApiResponse::json(api::kv::sessions(&rows))),
-        _ => Err(unexpected_reply()),
+    let rows: Vec<Arc<SessionV1>> =
+        call.send_for(&options, Op::SessionRenew { id: id.clone() }).await?;
+    if rows.is_empty() {
+        return Err(ApiError::NotFound(format!("Session id '{id}' not found")));
     }
+    Ok(ApiResponse::json(api::kv::sessions(&rows)))
 }
 
 async fn info(call: Call) -> Result<ApiResponse, ApiError> {
@@ -76,9 +75,8 @@ async fn list(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn sessions(call: &Call, reply: Reply) -> Result<ApiResponse, ApiError> {
     let answer = call
-        .encoded(reply.body, |body| match body {
-            Body::Sessions(rows) => Ok(ApiResponse::json(api::kv::sessions(&rows))),
-            _ => Err(unexpected_reply()),
+        .encoded(reply.body, |rows: Vec<Arc<SessionV1>>| {
+            Ok(ApiResponse::json(api::kv::sessions(&rows)))
         })
         .await?;
     Ok(answer.meta(&reply.meta))

@@ -3,6 +3,7 @@
 
 use cluster::SILENCE_MAX;
 use cluster::view::is_unanswered;
+use model::Name;
 use model::api::json::Json;
 use model::rpc::{Body, Consistency, Op};
 
@@ -38,9 +39,7 @@ async fn leader(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 async fn peers(call: Call) -> Result<ApiResponse, ApiError> {
-    let Body::Names(names) = call.ask(&stale_options(&call)?, Op::StatusPeers).await?.body else {
-        return Err(unexpected_reply());
-    };
+    let names: Vec<Name> = call.ask_for(&stale_options(&call)?, Op::StatusPeers).await?.body;
     let json = Json::build(|json| if names.is_empty() { json.null() } else { json.texts(&names) });
     Ok(ApiResponse::json(json))
 }

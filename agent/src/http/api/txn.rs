@@ -4,10 +4,10 @@ use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
 use model::api;
 use model::api::input::{self, InputError};
-use model::rpc::{Body, Op, TxnOp};
-use model::txn::{KvVerbV1, OPERATIONS_MAX, TxnOpV1};
+use model::rpc::{Op, TxnOp};
+use model::txn::{KvVerbV1, OPERATIONS_MAX, TxnOpV1, TxnOutcomeV1};
 
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
@@ -33,9 +33,8 @@ async fn txn(mut call: Call) -> Result<ApiResponse, ApiError> {
     let write = ops.iter().any(TxnOp::is_write);
     let options = if write { call.write_options()? } else { call.options()? };
     let op = Op::Txn(ops);
-    let reply =
-        if write { call.write(&options, op).await? } else { call.ask(&options, op).await? };
-    let Body::Txn(outcome) = reply.body else { return Err(unexpected_reply()) };
+    let reply = if write { call.send(&options, op).await? } else { call.ask(&options, op).await? };
+    let outcome = TxnOutcomeV1::try_from(reply.body)?;
     let status = if outcome.is_ok() { StatusCode::OK } else { StatusCode::CONFLICT };
     let meta = (!write).then_some(&reply.meta);
     let dc = super::discovery::shown_dc(&call, &options);

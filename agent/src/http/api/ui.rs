@@ -9,11 +9,11 @@ use model::Name;
 use model::acl::{Access, Resource};
 use model::api::json::Json;
 use model::api::ui;
-use model::catalog::overview::FullNode;
+use model::catalog::overview::{CatalogHealth, FullNode};
 use model::catalog::summary::{CatalogSummary, SummaryScope};
 use model::gossip::members::Members;
 use model::row::NameMap;
-use model::rpc::{Body, Consistency, Instance, LockHolders, Meta, Op, Reply, RpcError};
+use model::rpc::{Body, Consistency, Instance, LockHolders, LockedKey, Meta, Op, Reply, RpcError};
 use model::text::filter::{FULL_NODE, FullNodeRecord, HEALTH, HealthRecord};
 
 use super::discovery::{elsewhere, filter, shown_dc};
@@ -68,7 +68,7 @@ async fn full_nodes(
     node: Option<Name>,
 ) -> Result<(Meta, CacheStatus, Vec<FullNode>), ApiError> {
     let (Reply { meta, body }, source) = ask(call, options, Op::FullNodes { node }).await?;
-    let Body::FullNodes(mut nodes) = body else { return Err(unexpected_reply()) };
+    let mut nodes: Vec<FullNode> = body.try_into()?;
     let gossip = &call.context.gossip;
     let members = if options.dc.is_empty() { gossip.members() } else { gossip.wan_members() };
     add_versions(&mut nodes, &members);
@@ -100,8 +100,7 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
     let filter = filter(&call, &FULL_NODE)?;
     let (meta, source, nodes) = full_nodes(&call, &options, None).await?;
     let answer = call
-        .encoded(Body::FullNodes(nodes), |body| {
-            let Body::FullNodes(mut nodes) = body else { return Err(unexpected_reply()) };
+        .encoded(Body::FullNodes(nodes), |mut nodes: Vec<FullNode>| {
             nodes.retain(|node| {
                 !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&FullNodeRecord(node)))
             });
@@ -224,8 +223,7 @@ async fn topology(call: Call) -> Result<ApiResponse, ApiError> {
 async fn catalog_overview(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let (reply, source) = ask(&call, &options, Op::CatalogHealth).await?;
-    let encode = |body| {
-        let Body::CatalogHealth(health) = body else { return Err(unexpected_reply()) };
+    let encode = |health: CatalogHealth| {
         Ok(ApiResponse::json(Json::build(|json| ui::catalog_health(json, &health))))
     };
     Ok(source.add_headers(call.encoded(reply.body, encode).await?.meta(&reply.meta)))
@@ -242,8 +240,7 @@ async fn locks(call: Call) -> Result<ApiResponse, ApiError> {
     let (reply, source) = ask(&call, &options, op).await?;
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let answer = call
-        .encoded(reply.body, |body| {
-            let Body::LockedKeys(mut rows) = body else { return Err(unexpected_reply()) };
+        .encoded(reply.body, |mut rows: Vec<LockedKey>| {
             let is_truncated = rows.len() > limit;
             rows.truncate(limit);
             Ok(ApiResponse::json(Json::build(|json| ui::locked_keys(json, &rows, is_truncated))))

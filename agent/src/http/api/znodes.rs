@@ -53,9 +53,9 @@ async fn import(call: Call) -> Result<ApiResponse, ApiError> {
     };
     let znodes: Result<Vec<_>, _> = items.iter().map(copy::from_json).collect();
     let op = ZnodeOp::Import(znodes.map_err(ApiError::BadRequest)?);
-    let reply = call.write(&call.write_options()?, op.into()).await;
+    let reply = call.send(&call.write_options()?, op.into()).await;
     let reply = reply.map_err(|error| error.or_needs_upgrade("znodes"))?;
-    let Ok(ZnodeReply::Imported(failures)) = ZnodeReply::try_from(reply.body) else {
+    let ZnodeReply::Imported(failures) = reply.body.try_into()? else {
         return Err(unexpected_reply());
     };
     let failures = failures.iter().map(|failure| {

@@ -26,7 +26,8 @@ use std::time::Duration;
 
 use model::backend::Backend;
 use model::gossip::members::{Members, Membership};
-use model::rpc::{Body, Op, Reply, Request, RpcError};
+use model::row::CheckV1;
+use model::rpc::{Body, NodeWithServices, Op, Reply, Request, RpcError};
 use model::{Name, NodeId};
 use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot};
@@ -214,9 +215,8 @@ impl CatalogSyncer {
         let token = Name::clone(&self.local.state().tokens.for_agent().0);
         let services = self.ask(Op::NodeServices { node: Arc::clone(&self.node) }, &token).await?;
         let checks = self.ask(Op::HealthNode { node: Arc::clone(&self.node) }, &token).await?;
-        let (Body::Node(node), Body::Checks(mut checks)) = (services, checks) else {
-            return Err(RpcError::unexpected_reply());
-        };
+        let node: Option<NodeWithServices> = services.try_into()?;
+        let mut checks: Vec<Arc<CheckV1>> = checks.try_into()?;
         let (node, services) = node.map_or((None, Vec::new()), |(node, s)| (Some(node), s));
         self.local.follow_requests(&mut checks);
         self.local.state().compare(&CatalogCopy { node, services, checks });
@@ -270,9 +270,7 @@ impl CatalogSyncer {
         }
         let token = Name::clone(&self.local.state().tokens.for_agent().0);
         let reply = self.request(Op::HealthNode { node: Arc::clone(&self.node) }, &token).await?;
-        let Body::Checks(catalog) = reply.body else {
-            return Err(RpcError::unexpected_reply());
-        };
+        let catalog: Vec<Arc<CheckV1>> = reply.body.try_into()?;
         let reports = self.local.state().failure_reports(refused, &catalog, reply.meta.filtered);
         for batch in reports.chunks(BATCH_OPS_MAX) {
             for (report, result) in batch.iter().zip(self.send(batch).await?) {

@@ -56,13 +56,13 @@ impl Meta {
     }
 }
 
-/// A successful reply.
+/// A successful reply. [`Reply::typed`] converts its body into the type that an operation returns.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reply {
+pub struct Reply<T = Body> {
     /// Index and consistency of the reply.
     pub meta: Meta,
     /// Content of the reply.
-    pub body: Body,
+    pub body: T,
 }
 
 /// An instance of a service on its node.

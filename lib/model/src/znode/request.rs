@@ -9,7 +9,7 @@ use super::{
 };
 use crate::id::{LogIndex, Name};
 use crate::row::{ZnodeStatV1, ZnodeV1};
-use crate::rpc::{Body, Op, RpcError};
+use crate::rpc::{Body, Op};
 
 /// Body of [`Op::Znode`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -221,16 +221,5 @@ impl From<ZnodeOutcomeV1> for ZnodeReply {
 impl From<ZnodeReply> for Body {
     fn from(reply: ZnodeReply) -> Self {
         Body::Znode(Box::new(reply))
-    }
-}
-
-impl TryFrom<Body> for ZnodeReply {
-    type Error = RpcError;
-
-    fn try_from(body: Body) -> Result<Self, RpcError> {
-        match body {
-            Body::Znode(reply) => Ok(*reply),
-            _ => Err(RpcError::unexpected_reply()),
-        }
     }
 }

@@ -4,7 +4,7 @@ use futures_util::future::join;
 use model::acl::{Access, AclNames, Resource};
 use model::backend::BoxFuture;
 use model::row::{AclPolicyV1, AclTokenV1, SecretV1};
-use model::rpc::{Meta, RpcResult};
+use model::rpc::{Meta, Reply, RpcResult};
 use model::{AclId, LogIndex};
 use tokio::time::{advance, sleep};
 

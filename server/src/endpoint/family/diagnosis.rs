@@ -9,7 +9,7 @@ use model::acl::{Access, Resource};
 use model::backend::BoxFuture;
 use model::diagnosis::{ClusterSurvey, DiagnosisOp, DiagnosisReply, ServerFacts, SurveyedServer};
 use model::gossip::members::MemberState;
-use model::rpc::{Body, Consistency, RaftServer, Request, RpcError, RpcResult};
+use model::rpc::{Consistency, RaftServer, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use tokio::time::{Instant, timeout};
 
@@ -162,14 +162,7 @@ impl Endpoint {
     ) -> BoxFuture<'static, Result<Arc<ServerFacts>, RpcError>> {
         let address = server.address.parse().map_err(|_| rejected("its address is not valid"));
         let answer = address.map(|at| self.parts.peers.ask(at, question, REPORT_TIME_MAX));
-        Box::pin(async move {
-            if let Body::Diagnosis(reply) = answer?.await?.body
-                && let DiagnosisReply::Report(facts) = *reply
-            {
-                return Ok(facts);
-            }
-            Err(RpcError::unexpected_reply())
-        })
+        Box::pin(async move { answer?.await?.body.try_into() })
     }
 
     fn report(&self) -> BoxFuture<'static, Result<Arc<ServerFacts>, RpcError>> {

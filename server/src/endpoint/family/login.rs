@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::acl::{AclRead, AclReply, PasswordLogin};
 use model::row::AclTokenV1;
-use model::rpc::{Body, Op, Request, RpcError};
+use model::rpc::{Op, Request, RpcError};
 
 use crate::acl::{self, OwningDatacenter, login_refused};
 use crate::endpoint::{Endpoint, rejected};
@@ -21,10 +21,7 @@ impl Endpoint {
         read: &AclRead,
     ) -> Result<AclReply, RpcError> {
         if let OwningDatacenter::Primary(primary) = acl::owner_of_read(read, &self.parts.config)? {
-            return match self.parts.datacenters.ask(&primary, request.clone()).await?.body {
-                Body::Acl(reply) => Ok(*reply),
-                _ => Err(RpcError::unexpected_reply()),
-            };
+            return self.parts.datacenters.ask(&primary, request.clone()).await?.body.try_into();
         }
         // The password may have been set a moment ago. Without a leader, use what this server has.
         let _ = tokio::time::timeout(CATCH_UP_MAX, self.catch_up()).await;

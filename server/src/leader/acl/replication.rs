@@ -21,7 +21,7 @@ use model::acl::{AclRead, AclReplication, AclReply, TokenFilter};
 use model::backend::BoxFuture;
 use model::command::{AclCommandV1, Command};
 use model::row::{AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1};
-use model::rpc::{Body, Op, RpcError, RpcResult};
+use model::rpc::{Op, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::Backoff;
 
@@ -195,8 +195,7 @@ impl List {
         if reply.meta.filtered {
             return Err(rejected("the replication token may not read all objects"));
         }
-        let Body::Acl(found) = reply.body else { return Err(RpcError::unexpected_reply()) };
-        let rows = match *found {
+        let rows = match reply.body.try_into()? {
             AclReply::Policies(rows) => Rows::Policies(rows),
             AclReply::Roles(rows, _) => Rows::Roles(rows),
             AclReply::Tokens(rows, _) => Rows::Tokens(rows),
@@ -318,8 +317,9 @@ impl Replication<'_> {
             Err(error) if error.is_foreign() => return Ok(()),
             answer => answer?.body,
         };
-        let Body::Acl(reply) = body else { return Err(RpcError::unexpected_reply()) };
-        let AclReply::Users(theirs, _) = *reply else { return Err(RpcError::unexpected_reply()) };
+        let AclReply::Users(theirs, _) = body.try_into()? else {
+            return Err(RpcError::unexpected_reply());
+        };
         let theirs: Vec<_> = theirs.into_iter().map(|row| row.user).collect();
         if theirs.iter().any(|user| &*user.password_hash.0 == HIDDEN) {
             return Err(rejected("the replication token needs acl:write to copy users"));

@@ -9,7 +9,7 @@ use std::time::Duration;
 use model::command::{Command, ConfigEntryCommandV1, ConfigEntryKeyV1};
 use model::config_entry::ConfigEntryRead;
 use model::row::ConfigEntryV1;
-use model::rpc::{Body, Op, RpcError, RpcResult};
+use model::rpc::{Op, RpcError, RpcResult};
 use model::{LogIndex, Name};
 
 use crate::acl::{primary_datacenter, rejected};
@@ -96,7 +96,7 @@ async fn store(
     if reply.meta.filtered {
         return Err(rejected("the replication token may not read all config entries"));
     }
-    let Body::ConfigEntries(theirs) = reply.body else { return Err(RpcError::unexpected_reply()) };
+    let theirs: Vec<Arc<ConfigEntryV1>> = reply.body.try_into()?;
     let ours = context.consensus.state().config_entries(NAMESPACE);
     for command in changes(&ours, &theirs) {
         if let ConfigEntryCommandV1::Copy { deleted, .. } = &command {

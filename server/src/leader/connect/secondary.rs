@@ -4,7 +4,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use model::connect::{ConnectOp, ConnectReply};
+use model::connect::{ConnectOp, ConnectReply, SignedCertificate};
 use model::row::{IntermediateCaV1, ServiceCaV1};
 use model::rpc::{Op, RpcError, RpcResult};
 use model::{LogIndex, Name};
@@ -107,9 +107,7 @@ async fn intermediate(
     let datacenter = context.config.datacenter.as_str().into();
     let op = ConnectOp::SignIntermediate { datacenter, csr: csr.into() };
     let reply = ask(context, primary, op, LogIndex::ZERO).await?;
-    let Some(ConnectReply::Certificate(signed)) = reply.body.connect() else {
-        return Err(RpcError::unexpected_reply());
-    };
+    let signed = SignedCertificate::try_from(reply.body)?;
     tracing::info!(%primary, root = %signed.root_id, "got a new intermediate certificate");
     Ok(IntermediateCaV1 {
         root_id: Name::clone(&signed.root_id),

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::instance::InstanceRead;
-use model::rpc::{Body, Request, RpcError};
+use model::instance::{CatalogRegistration, InstanceRead};
+use model::rpc::{Request, RpcError};
 use model::{LogIndex, Name};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -123,7 +123,7 @@ async fn read(
         scope.request(InstanceRead::ChangedFor { owner: Name::clone(owner), after }.into());
     let request = Request { min_index: after, wait_ms: rt::millis(READ_WAIT), ..request };
     let reply = owned.writer.keeper.backend.ask(request).await?;
-    let Body::Registrations(changed) = reply.body else { return Err(RpcError::unexpected_reply()) };
+    let changed: Vec<CatalogRegistration> = reply.body.try_into()?;
     let now = owned.now();
     owned.change(|table| {
         for registration in changed {

@@ -6,11 +6,11 @@ use model::acl::{LOGIN_REFUSED, PasswordLogin};
 use model::etcd_auth::{EtcdAuthEditV1, EtcdAuthErrorV1, EtcdAuthOp, EtcdAuthRead, EtcdAuthReply};
 use model::range::KeyRangeV1;
 use model::row::{EtcdPermissionV1, SecretV1};
-use model::rpc::{Body, RpcError};
+use model::rpc::RpcError;
 
 use super::warning::warn_without_acls;
 use crate::call::CallContext;
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{EtcdError, EtcdResult, typed};
 use crate::messages::{
     AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, EmptyRequest, HeaderResponse,
     NameRequest, Permission, RoleGetResponse, RoleGrantPermissionRequest, RoleRequest,
@@ -60,7 +60,7 @@ pub(crate) async fn authenticate(
         Err(RpcError::Forbidden(text)) if text == LOGIN_REFUSED => return Err(LOGIN_FAILED),
         answer => answer?.body,
     };
-    let EtcdAuthReply::Token(token) = reply(body)? else { return Err(EtcdError::UNEXPECTED_REPLY) };
+    let EtcdAuthReply::Token(token) = typed(body)? else { return Err(EtcdError::UNEXPECTED_REPLY) };
     Ok(AuthenticateResponse { header: call.recent_header(), token: token.0.to_string() })
 }
 
@@ -200,12 +200,5 @@ async fn names(call: &CallContext, what: EtcdAuthRead) -> EtcdResult<Vec<String>
 }
 
 pub(super) async fn read(call: &CallContext, what: EtcdAuthRead) -> EtcdResult<EtcdAuthReply> {
-    reply(call.ask(EtcdAuthOp::Read(what).into()).await?.body)
-}
-
-fn reply(body: Body) -> EtcdResult<EtcdAuthReply> {
-    match body {
-        Body::EtcdAuth(reply) => Ok(*reply),
-        _ => Err(EtcdError::UNEXPECTED_REPLY),
-    }
+    typed(call.ask(EtcdAuthOp::Read(what).into()).await?.body)
 }

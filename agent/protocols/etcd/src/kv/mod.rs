@@ -17,13 +17,13 @@ use std::time::Duration;
 
 use adapter::ErrorKind;
 use model::LogIndex;
-use model::history::{HistoryCommandV1, HistoryOp, TopicV1};
+use model::history::{HistoryCommandV1, HistoryOp, HistoryStatus, TopicV1};
 use model::range::{RangeRejectionV1, RangeStepV1, RangeTxnOutcomeV1, RangeTxnV1, STEPS_MAX};
-use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::rpc::{Consistency, Op, Request, RpcError};
 
 pub(crate) use self::range_stream::range_stream;
 use crate::call::CallContext;
-use crate::error::{EtcdError, EtcdResult};
+use crate::error::{EtcdError, EtcdResult, typed};
 use crate::messages::response_op::Response;
 use crate::messages::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest,
@@ -77,9 +77,7 @@ pub(crate) async fn compact(
     let revision = u64::try_from(request.revision).map_err(|_| EtcdError::COMPACTED)?;
     prepare_history(&call).await?;
     let op = HistoryOp::Write(HistoryCommandV1::Compact(LogIndex(revision)));
-    let Body::History(topics) = call.ask(op.into()).await?.body else {
-        return Err(EtcdError::UNEXPECTED_REPLY);
-    };
+    let topics: Vec<HistoryStatus> = typed(call.ask(op.into()).await?.body)?;
     let status = topics.first().ok_or(EtcdError::UNEXPECTED_REPLY)?;
     Ok(HeaderResponse { header: call.header(status.revision) })
 }
@@ -131,10 +129,7 @@ async fn send(
         None => None,
     };
     let request = Request { consistency, ..call.request(Op::RangeTxn(Box::new(txn))) };
-    match call.member.context.send(request).await?.body {
-        Body::RangeTxn(outcome) => Ok(*outcome),
-        _ => Err(EtcdError::UNEXPECTED_REPLY),
-    }
+    typed(call.member.context.send(request).await?.body)
 }
 
 /// Turns the history of the keys on.

@@ -17,7 +17,7 @@ use model::Name;
 use model::api::json::ObjectWriter;
 use model::appconfig::{AppClient, AppRead, AppReply, ContentBody, FileView, ReleaseView};
 use model::row::{AppFileIdV1, AppReleaseInfoV1};
-use model::rpc::{Body, Op, RpcError};
+use model::rpc::{Op, RpcError};
 use rt::{BoundedCache, MemoryShare};
 use serde_json::Value;
 
@@ -124,11 +124,7 @@ impl ConfigService {
 
     /// Sends an operation to the leader. Returns `None` if the namespace does not exist.
     pub(crate) async fn ask(&self, sender: &Sender, op: Op) -> Result<Option<AppReply>, RpcError> {
-        match self.access.ask(sender, op).await? {
-            Some(Body::AppConfig(reply)) => Ok(Some(*reply)),
-            Some(_) => Err(RpcError::unexpected_reply()),
-            None => Ok(None),
-        }
+        self.access.ask(sender, op).await?.map(AppReply::try_from).transpose()
     }
 
     /// Reads a file from the leader. Returns `None` if it is missing or deleted.

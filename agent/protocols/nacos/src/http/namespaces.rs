@@ -95,10 +95,7 @@ impl HttpApi {
         sender: &Sender,
         name: Option<Name>,
     ) -> Result<Vec<Arc<NamespaceV1>>, RpcError> {
-        match self.access.ask_in_default(sender, Op::Namespaces { name }).await? {
-            Body::Namespaces(rows) => Ok(rows),
-            _ => Err(RpcError::unexpected_reply()),
-        }
+        self.access.ask_in_default(sender, Op::Namespaces { name }).await?.try_into()
     }
 
     /// Describes a namespace. Without a row, it is `public`.

@@ -7,7 +7,7 @@ use model::appconfig::{
     PlainText,
 };
 use model::row::AppFileIdV1;
-use model::rpc::{Body, RpcError};
+use model::rpc::RpcError;
 
 use super::{file_id, not_found, response, text_of};
 use crate::call::Call;
@@ -111,11 +111,8 @@ impl EditedFile {
     }
 
     async fn read(&self, read: AppRead) -> Result<Option<AppReply>, RpcError> {
-        match if_namespace_exists(self.call.ask(&self.sender, read.into()).await)? {
-            Some(Body::AppConfig(reply)) => Ok(Some(*reply)),
-            Some(_) => Err(RpcError::unexpected_reply()),
-            None => Ok(None),
-        }
+        let body = if_namespace_exists(self.call.ask(&self.sender, read.into()).await)?;
+        body.map(AppReply::try_from).transpose()
     }
 
     async fn edit(&self, edit: FileEditV1<PlainText>) -> PolarisResult<FileResponse> {

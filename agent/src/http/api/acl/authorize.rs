@@ -3,12 +3,12 @@
 
 use cluster::acl::Caller;
 use http::Method;
-use model::acl::{AclRead, AclReply, Authority};
+use model::acl::{AclIdentity, AclRead, Authority};
 use model::api::acl::authorize::{AccessQuestion, QUESTIONS_MAX, answers, questions};
 use model::api::input;
-use model::rpc::{Body, Op};
+use model::rpc::Op;
 
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::context::RoutePermission;
 use crate::http::error::ApiError;
 use crate::http::request::namespace::default_name;
@@ -39,14 +39,8 @@ async fn authorize(call: Call) -> Result<ApiResponse, ApiError> {
     }
     // Ask the other datacenter what the token may do, because its policies there can be different.
     let options = Options { namespace: default_name(), ..options };
-    let reply = call.write(&options, Op::AclRead(AclRead::Identity)).await?;
-    let Body::Acl(reply) = reply.body else { return Err(unexpected_reply()) };
-    match *reply {
-        AclReply::Identity(identity) => {
-            answer(&questions, &Caller::new(&identity)?.authority().in_namespace(&call.namespace))
-        }
-        _ => Err(unexpected_reply()),
-    }
+    let identity: AclIdentity = call.send_for(&options, Op::AclRead(AclRead::Identity)).await?;
+    answer(&questions, &Caller::new(&identity)?.authority().in_namespace(&call.namespace))
 }
 
 fn answer(

@@ -37,7 +37,7 @@ use std::sync::Arc;
 use model::acl::{AclRead, AclReply, AclWrite};
 use model::api::acl::encode;
 use model::api::input::{self, InputError};
-use model::rpc::{Body, Meta, Op};
+use model::rpc::{Meta, Op};
 use model::{AclId, Name};
 use serde_json::Value;
 
@@ -134,19 +134,13 @@ fn first_object(reply: &AclReply) -> Result<Option<ApiResponse>, ApiError> {
 
 /// Sends a read to the servers, with the options of the request.
 async fn read(call: &Call, read: AclRead) -> Result<(AclReply, Meta), ApiError> {
-    let reply = call.ask(&call.options()?, Op::AclRead(read)).await?;
-    match reply.body {
-        Body::Acl(found) => Ok((*found, reply.meta)),
-        _ => Err(unexpected_reply()),
-    }
+    let reply = call.ask_for(&call.options()?, Op::AclRead(read)).await?;
+    Ok((reply.body, reply.meta))
 }
 
 /// Sends a write to the servers.
 async fn write(call: &Call, options: &Options, write: AclWrite) -> Result<AclReply, ApiError> {
-    match call.write(options, Op::AclWrite(Box::new(write))).await?.body {
-        Body::Acl(reply) => Ok(*reply),
-        _ => Err(unexpected_reply()),
-    }
+    call.send_for(options, Op::AclWrite(Box::new(write))).await
 }
 
 /// Deletes an object. If there is none, returns the error 404 with the text `missing`.

@@ -5,11 +5,11 @@ use model::Name;
 use model::acl::{AclRead, AclReply, AclWrite, LOGIN_REFUSED, PASSWORD_BYTES_MAX, PasswordLogin};
 use model::api::acl::decode;
 use model::api::json::Json;
-use model::rpc::{Body, Consistency, Op, RpcError};
+use model::rpc::{Consistency, Op, RpcError};
 
 use super::login::without_token;
 use super::{body, only_object};
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
@@ -86,12 +86,12 @@ async fn ask_for_token(
     op: Op,
     login: &PasswordLogin,
 ) -> Result<ApiResponse, ApiError> {
-    let reply = call.write(options, op).await.map_err(|error| match error {
+    let reply = call.send(options, op).await.map_err(|error| match error {
         ApiError::Rpc(error) => ApiError::Rpc(error.for_login()),
         other => other,
     });
-    let Body::Acl(reply) = reply?.body else { return Err(unexpected_reply()) };
-    if let AclReply::Tokens(tokens, _) = &*reply
+    let reply = AclReply::try_from(reply?.body)?;
+    if let AclReply::Tokens(tokens, _) = &reply
         && call.dc()?.is_empty()
     {
         call.context.authorizer.note_login(login, tokens.first().map(|token| &token.secret.0));

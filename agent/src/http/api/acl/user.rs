@@ -51,7 +51,7 @@ async fn update(call: Call) -> Result<ApiResponse, ApiError> {
     };
     if let Some(roles) = parameter(&call, "if-roles", "ids with commas between them", &ids)? {
         let write = Op::AclWrite(Box::new(AclWrite::UserUpdateIf { input: user.clone(), roles }));
-        match call.write(&call.write_options()?, write).await.map(|reply| reply.body) {
+        match call.send(&call.write_options()?, write).await.map(|reply| reply.body) {
             Ok(Body::Acl(reply)) => return only_object(&reply),
             Ok(Body::Bool(false)) => {
                 let changed = ApiResponse::text("The user has changed: read it again");

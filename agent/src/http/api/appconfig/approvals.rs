@@ -16,8 +16,7 @@ use crate::http::response::ApiResponse;
 pub(super) async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let [app, name] = ["app", "name"].map(|param| request::text(&call, param));
     let read = AppRead::Proposals { app: app.clone(), name: name.clone() };
-    let (reply, meta) = request::read(&call, read).await?;
-    let AppReply::Proposals(changes) = reply else { return Err(unexpected_reply()) };
+    let (changes, meta) = request::read::<Vec<ProposedChange>>(&call, read).await?;
     let mut outdated = BTreeSet::new();
     if !changes.is_empty()
         && let Some(AppReply::Proposals(found)) =
@@ -81,7 +80,7 @@ async fn read_at_once(
     let options = Options { min_index: LogIndex::ZERO, ..options };
     match call.ask_servers(&options, read.into()).await {
         Err(error) if error.is_foreign() => Ok(None),
-        reply => Ok(Some(request::unpacked(reply?)?.0)),
+        reply => Ok(Some(reply?.body.try_into()?)),
     }
 }
 

@@ -71,8 +71,7 @@ async fn side(
     let version = request::text(call, param).filter(|version| !version.is_empty());
     let version = version.as_deref().unwrap_or(default);
     let read = read_of(file.clone(), param, version)?;
-    let (name, content, format) = match request::unpacked(call.ask(&options, read.into()).await?)?.0
-    {
+    let (name, content, format) = match call.ask_for(&options, read.into()).await?.body {
         AppReply::Release(Some((_, release))) => {
             let name = format!("release {}", release.info.number);
             (name, content::plain(&release.content)?.clone(), Some(release.info.format))

@@ -140,7 +140,7 @@ fn release_response(
         // Requests that get the same content share its compressed form. The hash stands for it.
         let key = Body::Keys(vec![Bytes::copy_from_slice(&content.hash)]);
         let bytes = plain(content)?;
-        call.encoded_at_once(key, |_| Ok(raw(bytes, content.secret)))?
+        call.encoded_at_once(key, |_: Body| Ok(raw(bytes, content.secret)))?
     } else {
         raw(plain(content)?, content.secret)
     };

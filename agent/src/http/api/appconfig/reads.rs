@@ -1,9 +1,14 @@
 //! Reads of lists, histories, drafts, grey rules, tags, policies, subscribers and data keys.
 
+use std::sync::Arc;
+
 use http::header::{HeaderName, HeaderValue};
 use model::Name;
-use model::appconfig::{AppOp, AppRead, AppRejectionV1, AppReply};
-use model::row::AppFileIdV1;
+use model::appconfig::{
+    AppOp, AppRead, AppRejectionV1, AppReply, AppSummary, DataKeySummary, FileSummary,
+    SubscriberList, TagSummary,
+};
+use model::row::{AppFileIdV1, AppPolicyV1};
 use model::text::duration::quote;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -45,8 +50,8 @@ fn page(json: Vec<u8>, next: Option<String>) -> ApiResponse {
 
 pub(super) async fn apps(call: Call) -> Result<ApiResponse, ApiError> {
     let (after, limit) = (request::text(&call, "after").unwrap_or_default(), limit(&call)?);
-    let (reply, meta) = request::read(&call, AppRead::Apps { after, limit }).await?;
-    let AppReply::Apps(mut apps) = reply else { return Err(unexpected_reply()) };
+    let (mut apps, meta) =
+        request::read::<Vec<AppSummary>>(&call, AppRead::Apps { after, limit }).await?;
     let next = cut(&mut apps, limit).map(|last| last.name.to_string());
     Ok(page(encode::list(&apps, encode::app), next).meta(&meta))
 }
@@ -59,8 +64,7 @@ pub(super) async fn files(call: Call) -> Result<ApiResponse, ApiError> {
     });
     let read =
         AppRead::List { app, variant, deleted: request::flag(&call, "deleted"), after, limit };
-    let (reply, meta) = request::read(&call, read).await?;
-    let AppReply::List(mut files) = reply else { return Err(unexpected_reply()) };
+    let (mut files, meta) = request::read::<Vec<FileSummary>>(&call, read).await?;
     let next = cut(&mut files, limit).map(|last| match &*last.id.variant {
         "" => last.id.name.to_string(),
         variant => [&*last.id.name, variant].join(VARIANT_MARK),
@@ -80,8 +84,7 @@ pub(super) async fn description(call: &Call, file: AppFileIdV1) -> Result<ApiRes
         after: Some(AppFileIdV1 { name: before.into(), ..file.clone() }),
         limit: 1,
     };
-    let (reply, meta) = request::read(call, read).await?;
-    let AppReply::List(files) = reply else { return Err(unexpected_reply()) };
+    let (files, meta) = request::read::<Vec<FileSummary>>(call, read).await?;
     if let Some(found) = files.iter().find(|found| found.id == file) {
         return Ok(ApiResponse::json(encode::one(found, encode::file)).meta(&meta));
     }
@@ -149,8 +152,9 @@ pub(super) async fn rules(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 pub(super) async fn tags(call: Call) -> Result<ApiResponse, ApiError> {
-    let (reply, meta) = request::read(&call, AppRead::Tags { app: request::app(&call)? }).await?;
-    let AppReply::Tags(tags) = reply else { return Err(unexpected_reply()) };
+    let (tags, meta) =
+        request::read::<Vec<TagSummary>>(&call, AppRead::Tags { app: request::app(&call)? })
+            .await?;
     Ok(ApiResponse::json(encode::list(&tags, encode::tag_summary)).meta(&meta))
 }
 
@@ -167,18 +171,20 @@ pub(super) async fn tag(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 pub(super) async fn subscribers(call: Call) -> Result<ApiResponse, ApiError> {
-    let (options, file) = (call.write_options()?, request::file(&call)?);
-    let (reply, _) = request::unpacked(call.ask(&options, AppOp::Subscribers(file).into()).await?)?;
-    let AppReply::Subscribers(list) = reply else { return Err(unexpected_reply()) };
+    let options = call.write_options()?;
+    let op = AppOp::Subscribers(request::file(&call)?);
+    let list: SubscriberList = call.ask_for(&options, op.into()).await?.body;
     let is_complete = HeaderValue::from_static(if list.complete { "true" } else { "false" });
     let response = ApiResponse::json(encode::list(&list.subscribers, encode::subscriber));
     Ok(response.header(HeaderName::from_static("x-muster-complete"), is_complete))
 }
 
 pub(super) async fn policy(call: Call) -> Result<ApiResponse, ApiError> {
-    let (reply, meta) =
-        request::read(&call, AppRead::Policy { app: request::app_or_all(&call)? }).await?;
-    let AppReply::Policy(policy) = reply else { return Err(unexpected_reply()) };
+    let (policy, meta) = request::read::<Arc<AppPolicyV1>>(
+        &call,
+        AppRead::Policy { app: request::app_or_all(&call)? },
+    )
+    .await?;
     let required = approvals::required(&call, call.options()?, Name::clone(&policy.app)).await?;
     let json = encode::object(&|fields| encode::policy(fields, &policy, required));
     Ok(ApiResponse::json(json).meta(&meta))
@@ -202,7 +208,6 @@ pub(super) async fn bound(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 pub(super) async fn data_keys(call: Call) -> Result<ApiResponse, ApiError> {
-    let (reply, meta) = request::read(&call, AppRead::DataKeys).await?;
-    let AppReply::DataKeys(keys) = reply else { return Err(unexpected_reply()) };
+    let (keys, meta) = request::read::<Vec<DataKeySummary>>(&call, AppRead::DataKeys).await?;
     Ok(ApiResponse::json(encode::list(&keys, encode::data_key)).meta(&meta))
 }

@@ -23,8 +23,8 @@ type Difference = Result<String, &'static str>;
 pub(super) async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let [app, name] = ["app", "name"].map(|param| request::text(&call, param));
     let after = request::number(&call, "after")?.map(LogIndex);
-    let (reply, meta) = request::read(&call, AppRead::NewReleases { app, name, after }).await?;
-    let AppReply::NewReleases(releases) = reply else { return Err(unexpected_reply()) };
+    let (releases, meta) =
+        request::read::<Vec<NewRelease>>(&call, AppRead::NewReleases { app, name, after }).await?;
     let (mut entries, mut compared) = (Vec::new(), 0);
     for release in releases {
         let difference = difference(&call, &release, &mut compared).await?;
@@ -68,8 +68,7 @@ async fn content(call: &Call, of: &NewRelease, number: u64) -> Result<Option<Byt
     }
     let options = Options { min_index: LogIndex::ZERO, ..call.options()? };
     let read = AppRead::Release(of.file.clone(), ReleaseSelector::Number(number));
-    let (AppReply::Release(found), _) = request::unpacked(call.ask(&options, read.into()).await?)?
-    else {
+    let AppReply::Release(found) = call.ask_for(&options, read.into()).await?.body else {
         return Err(unexpected_reply());
     };
     let content = found.map(|(_, release)| release.content).filter(|content| !content.secret);

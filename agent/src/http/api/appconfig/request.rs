@@ -1,13 +1,13 @@
 //! Reads the paths and parameters of requests, and sends operations to the servers.
 
 use model::Name;
-use model::appconfig::{AppRead, AppRejectionV1, AppReply, check_short_name, check_tag_name};
+use model::appconfig::{AppRead, AppRejectionV1, check_short_name, check_tag_name};
 use model::row::{AppFileIdV1, AppFormatV1};
-use model::rpc::{Body, Meta, Reply, RpcError};
+use model::rpc::{Body, Meta, RpcError};
 use model::text::duration::quote;
 use model::text::shortened;
 
-use crate::http::call::{Call, unexpected_reply};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::request::options::parse_u64;
 
@@ -107,14 +107,11 @@ pub(super) fn rejected(reason: AppRejectionV1) -> ApiError {
 }
 
 /// Sends a read with the options of the request.
-pub(super) async fn read(call: &Call, read: AppRead) -> Result<(AppReply, Meta), ApiError> {
+pub(super) async fn read<T: TryFrom<Body>>(
+    call: &Call,
+    read: AppRead,
+) -> Result<(T, Meta), ApiError> {
     let options = call.options()?;
-    unpacked(call.ask(&options, read.into()).await?)
-}
-
-pub(super) fn unpacked(reply: Reply) -> Result<(AppReply, Meta), ApiError> {
-    match reply.body {
-        Body::AppConfig(body) => Ok((*body, reply.meta)),
-        _ => Err(unexpected_reply()),
-    }
+    let reply = call.ask_for(&options, read.into()).await?;
+    Ok((reply.body, reply.meta))
 }

@@ -1,13 +1,16 @@
 //! Changes of files, drafts, grey rules, tags, policies and data keys.
 
+use std::sync::Arc;
+
 use http::StatusCode;
 use model::api::json::ObjectWriter;
 use model::appconfig::{
     ALL_APPS, AppAttributesV1, AppChangeV1, AppEditV1, AppOp, AppOutcomeV1, AppRead,
-    AppRejectionV1, AppReply, AppWrite, FileEditV1, FileOutcomeV1, FormatProblemV1, OldReleasesV1,
-    PlainText, PolicyUpdateV1, ReviewChangeV1, labels,
+    AppRejectionV1, AppReply, AppWrite, DataKeySummary, FileEditV1, FileOutcomeV1, FormatProblemV1,
+    OldReleasesV1, PlainText, PolicyUpdateV1, ReviewChangeV1, labels,
 };
 use model::command::Rejection;
+use model::row::AppPolicyV1;
 use model::rpc::RpcError;
 use model::text::date::parse_rfc3339;
 use model::{LogIndex, Name};
@@ -71,12 +74,11 @@ fn write_of(call: &Call, mut changes: Vec<AppChangeV1<PlainText>>) -> AppWrite {
 async fn send(call: &Call, write: AppWrite) -> Result<WriteResult, ApiError> {
     let options = call.write_options()?;
     write.validate().map_err(request::rejected)?;
-    match request::unpacked(call.write(&options, write.into()).await?)? {
-        (AppReply::Written { outcome, problems }, meta) => {
-            Ok(WriteResult { outcome, problems, index: meta.index })
-        }
-        _ => Err(unexpected_reply()),
-    }
+    let reply = call.send(&options, write.into()).await?;
+    let AppReply::Written { outcome, problems } = reply.body.try_into()? else {
+        return Err(unexpected_reply());
+    };
+    Ok(WriteResult { outcome, problems, index: reply.meta.index })
 }
 
 /// Turns conflicts and problems of contents into JSON. `names_file` adds the file that they are
@@ -350,10 +352,8 @@ pub(super) async fn set_policy(call: Call) -> Result<ApiResponse, ApiError> {
     };
     let result = send(&call, write_of(&call, changes)).await?;
     let required = approvals::required(&call, call.write_options()?, Name::clone(&app)).await?;
-    let reply = call.ask(&call.write_options()?, AppRead::Policy { app }.into()).await?;
-    let (AppReply::Policy(policy), _) = request::unpacked(reply)? else {
-        return Err(unexpected_reply());
-    };
+    let read = AppRead::Policy { app };
+    let policy: Arc<AppPolicyV1> = call.ask_for(&call.write_options()?, read.into()).await?.body;
     Ok(ApiResponse::json(encode::object(&|fields| {
         encode::policy(fields, &policy, required);
         result.warnings(fields);
@@ -371,10 +371,6 @@ pub(super) async fn change_data_keys(call: Call) -> Result<ApiResponse, ApiError
         [false, true, false] => AppOp::RewrapDataKeys,
         _ => return Err(request::bad("use either rotate or rewrap, without dry-run")),
     };
-    match request::unpacked(call.write(&call.write_options()?, op.into()).await?)? {
-        (AppReply::DataKeys(keys), _) => {
-            Ok(ApiResponse::json(encode::list(&keys, encode::data_key)))
-        }
-        _ => Err(unexpected_reply()),
-    }
+    let keys: Vec<DataKeySummary> = call.send_for(&call.write_options()?, op.into()).await?;
+    Ok(ApiResponse::json(encode::list(&keys, encode::data_key)))
 }

@@ -138,6 +138,6 @@ async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
     let config = CaConfig::parse(&config)
         .map_err(|cause| ApiError::Internal(format!("error configuring provider: {cause}")))?;
     let op = ConnectOp::Configure { config, rotates: call.params.has("rotate"), is_forced };
-    call.write(&options, op.into()).await?;
+    call.send(&options, op.into()).await?;
     Ok(ApiResponse::empty())
 }

@@ -12,7 +12,7 @@ use model::connect::{
     ConnectOp, ConnectReply, DEFAULT_POLICY_HEADER, DefaultIntentionPolicy, Intention,
     IntentionRead, IntentionWrite, ServiceIdentity, decide,
 };
-use model::rpc::{Body, Meta, Op, Reply};
+use model::rpc::{Meta, Op, Reply};
 use model::text::filter::{INTENTION, IntentionRecord};
 use model::{LogIndex, Name, SessionId};
 use serde_json::json;
@@ -122,10 +122,8 @@ async fn matching(call: Call) -> Result<ApiResponse, ApiError> {
 async fn check(call: Call) -> Result<ApiResponse, ApiError> {
     let (source, destination) = (named(&call, "source")?, named(&call, "destination")?);
     let wanted = op(IntentionRead::Check { source, destination });
-    match call.ask(&call.options()?, wanted).await?.body {
-        Body::Bool(allowed) => Ok(ApiResponse::json(json!({"Allowed": allowed}).to_string())),
-        _ => Err(unexpected_reply()),
-    }
+    let allowed: bool = call.ask_for(&call.options()?, wanted).await?.body;
+    Ok(ApiResponse::json(json!({"Allowed": allowed}).to_string()))
 }
 
 /// Decides from the agent's cache. Without the intentions, it fails instead of using the default.
@@ -233,9 +231,8 @@ fn intentions(
 /// Sends a change, and returns the id of a new intention. The primary datacenter owns all
 /// intentions, so `dc` has no effect.
 async fn write(call: &Call, change: IntentionWrite) -> Result<Name, ApiError> {
-    let reply = call
-        .write(&call.own_options()?, ConnectOp::WriteIntention(Box::new(change)).into())
-        .await?;
+    let reply =
+        call.send(&call.own_options()?, ConnectOp::WriteIntention(Box::new(change)).into()).await?;
     match reply.body.connect() {
         Some(ConnectReply::Written(id)) => Ok(Name::clone(id)),
         _ => Err(unexpected_reply()),

@@ -72,10 +72,7 @@ async fn diagnose(
     op: DiagnosisOp,
 ) -> Result<DiagnosisReply, ApiError> {
     let options = Options { namespace: DEFAULT_NAMESPACE.into(), ..options.clone() };
-    match in_time(call.write(&options, op.into())).await?.body {
-        Body::Diagnosis(reply) => Ok(*reply),
-        _ => Err(RpcError::unexpected_reply().into()),
-    }
+    Ok(in_time(call.send(&options, op.into())).await?.body.try_into()?)
 }
 
 async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse, ApiError> {
@@ -165,7 +162,7 @@ async fn gossip(call: &Call, options: &Options) -> GossipEvidence {
     let ask = async |name: Name| {
         let (dc, namespace) = (Name::clone(&name), DEFAULT_NAMESPACE.into());
         let options = Options { dc, namespace, ..options.clone() };
-        let servers = match timeout(REMOTE_MAX, call.write(&options, Op::RaftConfiguration)).await {
+        let servers = match timeout(REMOTE_MAX, call.send(&options, Op::RaftConfiguration)).await {
             Ok(Ok(reply)) => match reply.body {
                 Body::RaftServers { servers, .. } => Ok(servers.iter().map(|it| it.id).collect()),
                 _ => Err(RpcError::unexpected_reply().to_string()),

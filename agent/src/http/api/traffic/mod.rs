@@ -3,6 +3,8 @@
 mod explain;
 pub(super) mod selection;
 
+use std::sync::Arc;
+
 use cluster::traffic::{BreakerStatus, CallReport, QuotaDecision, document};
 use http::header::{HeaderValue, RETRY_AFTER};
 use http::{Method, StatusCode};
@@ -10,14 +12,14 @@ use model::LogIndex;
 use model::acl::{Access, Resource};
 use model::api::input::{self, JsonValue as _, JsonView};
 use model::api::json::Json;
-use model::rpc::Body;
+use model::row::TrafficRulesV1;
 use model::text::duration::quote;
 use model::traffic::{TrafficCommandV1, TrafficOp};
 use serde_json::{Value, json};
 
 use self::selection::{labels, scope};
 use super::kv::number;
-use crate::http::call::{Call, decode_failed, unexpected_reply};
+use crate::http::call::{Call, decode_failed};
 use crate::http::context::RoutePermission;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -44,7 +46,7 @@ async fn read(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, service) = (call.options()?, call.rest_text());
     let op = if service.is_empty() { TrafficOp::List } else { TrafficOp::Read((*service).into()) };
     let reply = call.ask(&options, op.into()).await.map_err(|it| it.or_needs_upgrade(FEATURE))?;
-    let Body::TrafficRules(rows) = &reply.body else { return Err(unexpected_reply()) };
+    let rows: Vec<Arc<TrafficRulesV1>> = reply.body.try_into()?;
     let mut documents = rows.iter().map(|row| document::to_json(row));
     let answer = if service.is_empty() {
         json_response(&documents.collect())
@@ -67,11 +69,9 @@ async fn write(call: Call) -> Result<ApiResponse, ApiError> {
             .map_err(|error| ApiError::BadRequest(format!("Invalid traffic rules: {error}")))?;
         TrafficCommandV1::Put(rules, cas)
     };
-    let reply = call.write(&options, TrafficOp::Write(command).into()).await;
-    match reply.map_err(|error| error.or_needs_upgrade(FEATURE))?.body {
-        Body::Bool(has_held) => Ok(ApiResponse::bool(has_held)),
-        _ => Err(unexpected_reply()),
-    }
+    let reply = call.send(&options, TrafficOp::Write(command).into()).await;
+    let reply = reply.map_err(|error| error.or_needs_upgrade(FEATURE))?;
+    Ok(ApiResponse::bool(reply.body.try_into()?))
 }
 
 async fn report(call: Call) -> Result<ApiResponse, ApiError> {

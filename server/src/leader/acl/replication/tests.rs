@@ -6,7 +6,7 @@ use model::AclId;
 use model::acl::AclNames;
 use model::command::{AclPutModeV1, AclRowV1, Outcome};
 use model::row::{NodeIdentityV1, SecretV1};
-use model::rpc::{Consistency, Meta, Reply, Request};
+use model::rpc::{Body, Consistency, Meta, Reply, Request};
 use rt::{Clock, Rng, Tasks};
 use tokio::time::{Instant, sleep};
 
