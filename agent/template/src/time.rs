@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::text::date::civil;
+use model::text::date::utc;
 
 /// The layout with which Go prints a time.
 pub(crate) const DEFAULT_LAYOUT: &str = "2006-01-02 15:04:05.999999999 -0700 MST";
@@ -22,9 +22,8 @@ const MONTHS: [&str; 12] = [
     "December",
 ];
 
-/// The days of the week, beginning with that of 1970-01-01.
 const WEEKDAYS: [&str; 7] =
-    ["Thursday", "Friday", "Saturday", "Sunday", "Monday", "Tuesday", "Wednesday"];
+    ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
 /// Formats the time since 1970.
 pub(crate) fn format(time: Duration, layout: &str) -> String {
@@ -55,12 +54,14 @@ pub(crate) fn format(time: Duration, layout: &str) -> String {
 
 /// Returns each element of layouts with its value. An element comes before its own prefixes.
 fn elements(seconds: u64) -> Vec<(&'static str, String)> {
-    let days = seconds / 86_400;
-    let (year, month, day) = civil(days);
-    let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
-    let (month_name, weekday) = (MONTHS[month as usize - 1], WEEKDAYS[(days % 7) as usize]);
+    let time = utc(seconds.saturating_mul(1_000));
+    let year = time.year();
+    let hour = time.hour();
     let hour_of_12 = (hour + 11) % 12 + 1;
-    let day_of_year = (0..=days).rev().take_while(|day| civil(*day).0 == year).count();
+    let day = time.day();
+    let day_of_year = time.day_of_year();
+    let month_name = MONTHS[time.month() as usize - 1];
+    let weekday = WEEKDAYS[time.weekday().to_monday_zero_offset() as usize];
     let noon = if hour < 12 { "AM" } else { "PM" };
     let mut elements = vec![
         ("January", month_name.to_owned()),
@@ -78,9 +79,13 @@ fn elements(seconds: u64) -> Vec<(&'static str, String)> {
         ("PM", noon.to_owned()),
         ("pm", noon.to_lowercase()),
     ];
-    for (padded, number) in
-        [("01", month), ("02", day), ("03", hour_of_12), ("04", minute), ("05", second)]
-    {
+    for (padded, number) in [
+        ("01", time.month()),
+        ("02", day),
+        ("03", hour_of_12),
+        ("04", time.minute()),
+        ("05", time.second()),
+    ] {
         elements.extend([(padded, format!("{number:02}")), (&padded[1..], number.to_string())]);
     }
     for zone in ["-070000", "-07:00:00", "-0700", "-07:00", "-07"] {

@@ -92,14 +92,12 @@ pub(crate) fn notification_id(files: &[FileView]) -> Option<u64> {
 pub(crate) fn release_key(layers: &[ReleasedFile<'_>]) -> String {
     let mut key = String::with_capacity(64);
     for ReleasedFile { release, .. } in layers {
-        let (days, seconds) = (release.info.time_ms / 86_400_000, release.info.time_ms / 1_000);
-        let (year, month, day) = model::text::date::civil(days);
-        let time = seconds / 3_600 % 24 * 10_000 + seconds / 60 % 60 * 100 + seconds % 60;
+        let time = model::text::date::utc(release.info.time_ms).strftime("%Y%m%d%H%M%S");
         // The releases of a batch have the same time and index.
         let hash = release.content.hash.first_chunk().copied().map_or(0, u64::from_be_bytes);
         let number = hash ^ release.info.create_index.0;
         let separator = if key.is_empty() { "" } else { "+" };
-        let _ = write!(key, "{separator}{year:04}{month:02}{day:02}{time:06}-{number:016x}");
+        let _ = write!(key, "{separator}{time}-{number:016x}");
     }
     key
 }

@@ -1,11 +1,16 @@
 //! The names of services in certificates (The SPIFFE Identity and Verifiable Identity Document, §2).
 
-use std::fmt::{self, Write as _};
+use std::fmt;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::id::Name;
 
 /// Maximum length of a URI, in bytes (The SPIFFE Identity and Verifiable Identity Document, §2.3).
 const URI_BYTES_MAX: usize = 2_048;
+
+/// All characters but the unreserved ones (RFC 3986 §2.3).
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A URI does not name a service. The texts are Consul's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -60,30 +65,17 @@ impl fmt::Display for ServiceIdentity {
 
 /// Encodes a name as a segment of a URI's path (RFC 3986 §2.1).
 pub fn path_segment(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            text.push(char::from(byte));
-        } else {
-            let _ = write!(text, "%{byte:02X}");
-        }
-    }
-    text
+    utf8_percent_encode(name, ESCAPED).to_string()
 }
 
 /// Decodes a segment of a path. Returns `None` if it is empty or malformed.
 fn decoded(segment: &str) -> Option<Name> {
-    let mut bytes = Vec::with_capacity(segment.len());
-    let mut rest = segment.bytes();
-    while let Some(byte) = rest.next() {
-        if byte == b'%' {
-            let mut digit = || char::from(rest.next()?).to_digit(16);
-            bytes.push(u8::try_from(digit()? * 16 + digit()?).ok()?);
-        } else {
-            bytes.push(byte);
-        }
+    // The decoder would keep a `%` without two digits as it is.
+    let has_digits = |after: &str| after.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if segment.is_empty() || !segment.split('%').skip(1).all(has_digits) {
+        return None;
     }
-    String::from_utf8(bytes).ok().filter(|name| !name.is_empty()).map(Name::from)
+    percent_decode_str(segment).decode_utf8().ok().map(Name::from)
 }
 
 #[cfg(test)]

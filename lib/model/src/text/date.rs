@@ -1,5 +1,11 @@
 //! Converts wall-clock time to text and back.
 
+use std::time::Duration;
+
+use jiff::civil::DateTime;
+
+const UNIX_EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+
 /// Go's zero time, the beginning of the year 1, in Unix milliseconds.
 pub const GO_ZERO_MS: i64 = -62_135_596_800_000;
 
@@ -19,44 +25,28 @@ pub fn rfc3339_millis(unix_ms: u64) -> String {
 }
 
 fn seconds(unix_ms: u64) -> String {
-    let (days, s) = (unix_ms / 86_400_000, unix_ms % 86_400_000 / 1_000);
-    let (year, month, day) = civil(days);
-    let (hour, minute, second) = (s / 3_600, s / 60 % 60, s % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}")
+    format!("{:.0}", utc(unix_ms))
 }
 
-/// Converts days since 1970-01-01 into year, month and day (Howard Hinnant, "chrono-compatible
-/// low-level date algorithms", civil_from_days).
-pub fn civil(days: u64) -> (u64, u64, u64) {
-    let z = days + 719_468;
-    let (era, of_era) = (z / 146_097, z % 146_097);
-    let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * shifted + 2) / 5 + 1;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    (year_of_era + era * 400 + u64::from(month <= 2), month, day)
+/// Converts Unix milliseconds into the date and time in UTC. Times after the year 9999 become the
+/// end of that year, because RFC 3339 cannot express them.
+pub fn utc(unix_ms: u64) -> DateTime {
+    UNIX_EPOCH.saturating_add(Duration::from_millis(unix_ms))
 }
 
 /// Parses a time in RFC 3339 into Unix milliseconds, which are negative before 1970. Ignores
-/// fractions of a millisecond.
+/// fractions of a millisecond. The syntax is Go's, which is stricter than that of jiff's parser.
 pub fn parse_rfc3339(text: &str) -> Option<i64> {
-    let number = |from: usize, length: usize| {
-        let digits = text.get(from..from + length)?;
-        digits.bytes().all(|b| b.is_ascii_digit()).then(|| digits.parse::<i64>().ok())?
-    };
     let signs = [(4, "-"), (7, "-"), (10, "T"), (13, ":"), (16, ":")];
     if signs.iter().any(|(at, sign)| text.get(*at..at + 1) != Some(sign)) {
         return None;
     }
-    let (year, month, day) = (number(0, 4)?, number(5, 2)?, number(8, 2)?);
-    let (hour, minute, second) = (number(11, 2)?, number(14, 2)?, number(17, 2)?);
-    let valid = (1..=12).contains(&month)
-        && (1..=days_in_month(year, month)).contains(&day)
-        && (hour < 24 && minute < 60 && second < 60);
-    if !valid {
-        return None;
-    }
+    let digits = |from: usize, length: usize| {
+        text.get(from..from + length).filter(|digits| digits.bytes().all(|b| b.is_ascii_digit()))
+    };
+    let year = digits(0, 4)?.parse().ok()?;
+    let part = |from| digits(from, 2)?.parse().ok();
+    let local = DateTime::new(year, part(5)?, part(8)?, part(11)?, part(14)?, part(17)?, 0).ok()?;
     let mut zone = text.get(19..)?;
     let mut fraction_ms = 0;
     if let Some(rest) = zone.strip_prefix('.') {
@@ -66,7 +56,7 @@ pub fn parse_rfc3339(text: &str) -> Option<i64> {
         fraction_ms = format!("{first:0<3}").parse().ok().filter(|_| length > 0)?;
         zone = after;
     }
-    let seconds = days(year, month, day) * 86_400 + hour * 3_600 + minute * 60 + second;
+    let seconds = local.duration_since(UNIX_EPOCH).as_secs();
     Some((seconds - offset(zone)?) * 1_000 + fraction_ms)
 }
 
@@ -89,22 +79,6 @@ fn offset(zone: &str) -> Option<i64> {
     Some(sign * (number(hours, 23)? * 3_600 + number(minutes, 59)? * 60))
 }
 
-fn days_in_month(year: i64, month: i64) -> i64 {
-    let next = if month == 12 { (year + 1, 1) } else { (year, month + 1) };
-    days(next.0, next.1, 1) - days(year, month, 1)
-}
-
-/// Returns the days from 1970-01-01 to a date (Howard Hinnant, "chrono-compatible low-level date
-/// algorithms", days_from_civil).
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year.div_euclid(400);
-    let of_era = year.rem_euclid(400);
-    let shifted = if month > 2 { month - 3 } else { month + 9 };
-    let of_year = (153 * shifted + 2) / 5 + day - 1;
-    era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -117,9 +91,12 @@ mod tests {
             (11_016, (2000, 2, 29)),
             (11_017, (2000, 3, 1)),
             (20_780, (2026, 11, 23)),
+            (100_000_000, (9999, 12, 31)),
         ] {
-            assert_eq!(civil(days), date);
+            let found = utc(days * 86_400_000);
+            assert_eq!((found.year(), found.month(), found.day()), date);
         }
+        assert_eq!(utc(u64::MAX), DateTime::MAX);
     }
 
     #[test]
@@ -145,6 +122,8 @@ mod tests {
             ("2025-01-02T11:34:20+01:00", Some(1_735_814_060_000)),
             ("2025-01-02T05:04:20-05:30", Some(1_735_814_060_000)),
             ("1969-12-31T23:59:59.5Z", Some(-500)),
+            ("9999-12-31T23:59:59Z", Some(253_402_300_799_000)),
+            ("2016-12-31T23:59:60Z", None),
             ("2001-02-29T00:00:00Z", None),
             ("2025-13-01T00:00:00Z", None),
             ("2025-01-00T00:00:00Z", None),

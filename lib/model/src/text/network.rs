@@ -3,12 +3,11 @@
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
+use ipnet::IpNet;
+
 /// A network: an address and the length of its prefix in bits, as in `10.0.0.0/8`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct IpNetwork {
-    address: IpAddr,
-    bits: u32,
-}
+pub struct IpNetwork(IpNet);
 
 /// The text is not a network in CIDR notation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -18,7 +17,7 @@ pub struct ParseNetworkError(String);
 impl IpNetwork {
     /// Creates a network. Returns `None` if the prefix is longer than the address.
     pub fn new(address: IpAddr, bits: u32) -> Option<Self> {
-        (bits <= if address.is_ipv4() { 32 } else { 128 }).then_some(Self { address, bits })
+        IpNet::new(address, bits.try_into().ok()?).ok().map(Self)
     }
 
     /// Whether a list of allowed networks contains an address. An empty list allows all.
@@ -28,23 +27,14 @@ impl IpNetwork {
 
     /// Whether the network contains an address. An IPv4-mapped IPv6 address counts as IPv4.
     pub fn contains(&self, address: IpAddr) -> bool {
-        match (self.address, address.to_canonical()) {
-            (IpAddr::V4(own), IpAddr::V4(other)) => {
-                let differ = u32::from(own) ^ u32::from(other);
-                differ.checked_shr(32 - self.bits).unwrap_or(0) == 0
-            }
-            (IpAddr::V6(own), IpAddr::V6(other)) => {
-                let differ = u128::from(own) ^ u128::from(other);
-                differ.checked_shr(128 - self.bits).unwrap_or(0) == 0
-            }
-            _ => false,
-        }
+        self.0.contains(&address.to_canonical())
     }
 }
 
 impl FromStr for IpNetwork {
     type Err = ParseNetworkError;
 
+    // The parser of ipnet accepts leading zeros in addresses, which other programs read as octal.
     fn from_str(text: &str) -> Result<Self, ParseNetworkError> {
         let bad = || ParseNetworkError(text.to_owned());
         let (address, bits) = text.split_once('/').ok_or_else(bad)?;
@@ -133,7 +123,16 @@ mod tests {
             let network: IpNetwork = network.parse().expect(network);
             assert_eq!(network.contains(address.parse().expect(address)), inside, "{address}");
         }
-        for text in ["", "10.0.0.0", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/+8", "x/8", "::/129"] {
+        for text in [
+            "",
+            "10.0.0.0",
+            "10.0.0.0/33",
+            "10.0.0.0/",
+            "10.0.0.0/+8",
+            "x/8",
+            "010.0.0.0/8",
+            "::/129",
+        ] {
             assert!(text.parse::<IpNetwork>().is_err(), "{text}");
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use base64::alphabet::{STANDARD, URL_SAFE};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use md5::Md5;
 use memchr::memmem;
 use model::text::{shortened, strconv};
@@ -203,13 +204,7 @@ fn hex(bytes: &[u8]) -> Value {
     Value::text(model::text::hex(bytes))
 }
 
-/// RFC 2104.
 fn hmac_sha256(key: &[u8], message: &[u8]) -> Value {
-    let mut block = if key.len() > 64 { Sha256::digest(key).to_vec() } else { key.to_vec() };
-    block.resize(64, 0);
-    let hash = |pad: u8, text: &[u8]| {
-        let padded: Vec<u8> = block.iter().map(|byte| byte ^ pad).collect();
-        Sha256::new_with_prefix(padded).chain_update(text).finalize()
-    };
-    hex(&hash(0x5c, &hash(0x36, message)))
+    let hmac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length");
+    hex(&hmac.chain_update(message).finalize().into_bytes())
 }
