@@ -1,5 +1,7 @@
 //! Patterns that select names.
 
+use model::text::wildcard;
+
 /// A list of patterns in which `*` stands for any text. Upper and lower case are the same.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NamePatterns(Vec<String>);
@@ -23,18 +25,8 @@ impl NamePatterns {
     /// Whether any of the patterns matches the whole name.
     pub(crate) fn matches(&self, name: &str) -> bool {
         let name = name.to_lowercase();
-        self.0.iter().any(|pattern| matches(pattern, &name).is_some())
+        self.0.iter().any(|pattern| wildcard::matches(pattern, &name))
     }
-}
-
-fn matches(pattern: &str, name: &str) -> Option<()> {
-    let mut parts = pattern.split('*');
-    let mut rest = name.strip_prefix(parts.next()?)?;
-    let Some(last) = parts.next_back() else { return rest.is_empty().then_some(()) };
-    for part in parts {
-        rest = rest.split_once(part)?.1;
-    }
-    rest.ends_with(last).then_some(())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The namespaces of systems whose clients use one without creating it first.
 
-use md5::{Digest as _, Md5};
 use model::Name;
+use model::hash::md5_text;
 use model::namespace::check_name;
 use model::rpc::RpcError;
 
@@ -17,11 +17,6 @@ pub fn namespace_for_id(id: &str) -> Name {
     let readable: String = id.chars().map(allowed).take(50).collect();
     let name = format!("{readable}-{:.8}", md5_text(id.as_bytes()));
     name.trim_start_matches('-').into()
-}
-
-/// Returns the MD5 sum of some bytes in hexadecimal.
-pub fn md5_text(bytes: &[u8]) -> String {
-    format!("{:032x}", u128::from_be_bytes(Md5::digest(bytes).into()))
 }
 
 /// Turns the error for a missing namespace into `None`.

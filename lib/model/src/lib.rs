@@ -40,6 +40,7 @@
 //! | [`backend`] | the interface of agents to the servers |
 //! | [`contact`] | decides whether an agent is in an outage |
 //! | [`text`] | parsers and formats of the text that users write |
+//! | [`hash`] | short hashes that must never change |
 //! | [`wire`] | the binary encoding of rows, commands and RPC |
 //! | [`api`] | Consul's JSON: written from rows, parsed into rows |
 
@@ -56,6 +57,7 @@ pub mod contact;
 pub mod diagnosis;
 pub mod etcd_auth;
 pub mod gossip;
+pub mod hash;
 pub mod history;
 pub mod id;
 pub mod instance;

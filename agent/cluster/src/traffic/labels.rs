@@ -1,6 +1,7 @@
 //! The labels that describe a caller (no I/O).
 
 use model::Name;
+use model::hash::short_hash;
 use model::row::{LabelConditionV1, NameMap};
 use model::traffic::LABEL_BYTES_MAX;
 use sha2::{Digest as _, Sha256};
@@ -49,5 +50,5 @@ pub(super) fn stable_hash(parts: &[&str]) -> u64 {
         hash.update((part.len() as u32).to_le_bytes());
         hash.update(part);
     }
-    hash.finalize().iter().take(8).fold(0, |number, byte| (number << 8) | u64::from(*byte))
+    short_hash(hash)
 }

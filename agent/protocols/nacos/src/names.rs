@@ -3,9 +3,9 @@
 
 use std::fmt;
 
-pub(crate) use adapter::md5_text;
 use model::Name;
 use model::command::NamespaceSettingsV1;
+pub(crate) use model::hash::md5_text;
 use model::instance::names::{DEFAULT_GROUP, grouped_name};
 use model::row::NamespaceV1;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use adapter::md5_text;
 use md5::{Digest as _, Md5};
+use model::hash::md5_text;
 use model::text::hex;
 
 /// The realm that ZooKeeper announces.

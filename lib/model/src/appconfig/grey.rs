@@ -8,6 +8,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::hash::short_hash;
 use crate::id::Name;
 use crate::row::{AppConditionV1, AppNetworkV1, AppRuleV1};
 use crate::text::network::IpNetwork;
@@ -40,8 +41,7 @@ impl AppClient {
         } else {
             hash.update(self.id.as_bytes());
         }
-        let hash: [u8; 32] = hash.finalize().into();
-        Some(u64::from_be_bytes(*hash.first_chunk()?) % u64::from(AppConditionV1::ALL_CLIENTS))
+        Some(short_hash(hash) % u64::from(AppConditionV1::ALL_CLIENTS))
     }
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 use sha2::{Digest as _, Sha256};
 
 use super::limits::{FILE_NAME_BYTES_MAX, SHORT_NAME_BYTES_MAX};
+use crate::hash::short_hash;
 use crate::id::Name;
 use crate::row::{AppFileIdV1, AppFormatV1, AppReleaseKindV1};
 
@@ -40,7 +41,7 @@ pub fn check_tag_name(name: &str) -> Result<(), String> {
 /// Returns the number that stands for the name of a file in
 /// [`AppReply::Withheld`](super::AppReply::Withheld). It must never change.
 pub fn file_name_hash(name: &str) -> u64 {
-    Sha256::digest(name).iter().take(8).fold(0, |hash, byte| (hash << 8) | u64::from(*byte))
+    short_hash(Sha256::new_with_prefix(name))
 }
 
 /// Checks the name of a file. A valid name is a relative path that stays within its folder.

@@ -2,6 +2,7 @@
 
 use sha2::{Digest as _, Sha256};
 
+use crate::hash::short_hash;
 use crate::id::Name;
 use crate::row::InstanceKeyV1;
 
@@ -59,7 +60,7 @@ pub fn lease_id(service: &str, instance: &str) -> u64 {
         hash.update((part.len() as u64).to_le_bytes());
         hash.update(part);
     }
-    hash.finalize().iter().take(8).fold(0, |id, byte| (id << 8) | u64::from(*byte))
+    short_hash(hash)
 }
 
 /// Returns the usual key of an instance of Nacos. Its id differs from those of Eureka, because a

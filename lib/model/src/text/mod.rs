@@ -11,6 +11,7 @@
 //! | [`remark`] | messages about the values in a configuration file |
 //! | [`strconv`] | parses numbers and booleans in Go's syntax |
 //! | [`suggest`] | finds the name that was meant by a mistyped one |
+//! | [`wildcard`] | patterns in which `*` stands for any text |
 //! | [`filter`] | the expression language of `filter=` |
 //! | [`hcl`] | HCL, the language of configuration files and policies |
 
@@ -25,6 +26,7 @@ pub mod regexp;
 pub mod remark;
 pub mod strconv;
 pub mod suggest;
+pub mod wildcard;
 
 /// Maximum number of characters of a user's text that a message quotes.
 const QUOTED_CHARS_MAX: usize = 200;

@@ -4,6 +4,7 @@
 //! 26 bits of the hash of the file, and the lowest 16 bits of the release's number. With 53 bits in
 //! all, JavaScript can read it.
 
+use model::hash::short_hash;
 use model::row::AppFileIdV1;
 use sha2::{Digest as _, Sha256};
 
@@ -34,8 +35,7 @@ impl ReleaseId {
 }
 
 fn hash(text: &str, bits: u32) -> u64 {
-    let hash: [u8; 32] = Sha256::digest(text).into();
-    hash.first_chunk().copied().map_or(0, u64::from_be_bytes) >> (u64::BITS - bits)
+    short_hash(Sha256::new_with_prefix(text)) >> (u64::BITS - bits)
 }
 
 #[cfg(test)]

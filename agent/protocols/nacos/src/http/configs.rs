@@ -7,6 +7,7 @@ use adapter::http::{self, HeaderValue, HttpResponse, StatusCode};
 use model::Name;
 use model::appconfig::{AppOp, AppRead, AppReply, ContentBody, FileView, ReleaseView};
 use model::row::AppFormatV1;
+use model::text::wildcard;
 use serde_json::{Map, Value, json};
 
 use super::HttpApi;
@@ -101,7 +102,9 @@ impl HttpApi {
             return Err(NacosError::invalid("a parameter of the search is longer than 1024 bytes"));
         }
         let selects = |names: &[&str], text: &str| {
-            fields.any(names).is_none_or(|it| if is_blur { matches(&it, text) } else { it == text })
+            fields
+                .any(names)
+                .is_none_or(|it| if is_blur { wildcard::matches(&it, text) } else { it == text })
         };
         let shares = |name: &str, own: &str| {
             let has = |wanted: &str| own.split(',').any(|own| own == wanted);
@@ -235,30 +238,4 @@ fn raw_response(content: &ConfigContent) -> HttpResponse {
         }
     }
     response
-}
-
-/// Whether a text matches a pattern, in which `*` stands for any characters.
-fn matches(pattern: &str, text: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else { return pattern == text };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
-    let mut parts = middle.split('*');
-    inner.is_some_and(|inner| {
-        parts.try_fold(inner, |rest, part| Some(rest.split_once(part)?.1)).is_some()
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_star_stands_for_any_characters() {
-        for pattern in ["shop.yml", "*", "**", "shop*", "*.yml", "*op*y*", "s*l", "shop.yml*"] {
-            assert!(matches(pattern, "shop.yml"), "{pattern}");
-        }
-        for pattern in ["shop", "*.json", "hop*", "*y*op*", "shop.*.yml"] {
-            assert!(!matches(pattern, "shop.yml"), "{pattern}");
-        }
-    }
 }

@@ -1,11 +1,12 @@
 //! Saves drafts, and publishes them. The content that a client of Polaris creates or updates is the
 //! draft of the file, so others can approve it before the client publishes it.
 
-use adapter::{Sender, if_namespace_exists, md5_text};
+use adapter::{Sender, if_namespace_exists};
 use model::appconfig::{
     AppAttributesV1, AppChangeV1, AppRead, AppReply, AppWrite, DraftView, FileEditV1, FileView,
     PlainText,
 };
+use model::hash::md5_text;
 use model::row::AppFileIdV1;
 use model::rpc::RpcError;
 

@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use adapter::{ErrorKind, Sender, if_namespace_exists, md5_text};
+use adapter::{ErrorKind, Sender, if_namespace_exists};
 use cluster::appconfig::{FileAnswer, FileWatch, STREAM_FILES_MAX};
 use cluster::traffic::LABELS_MAX;
 use cluster::view::{ViewAnswer, ViewQuery};
 use futures_util::future::select_all;
 use model::Name;
 use model::appconfig::{AppClient, AppRead, FileView};
+use model::hash::md5_text;
 use model::row::AppFileIdV1;
 use model::rpc::Consistency;
 use prost::Message as _;

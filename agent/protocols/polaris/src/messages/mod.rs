@@ -16,7 +16,7 @@ pub(crate) fn text(field: &Option<String>) -> &str {
 
 /// Returns a text that identifies the content of a message, and is the same on all agents.
 pub(crate) fn revision_of(message: &impl prost::Message) -> String {
-    adapter::md5_text(&message.encode_to_vec())
+    model::hash::md5_text(&message.encode_to_vec())
 }
 
 /// Formats Unix milliseconds as `2026-01-31 12:00:00`, in UTC.
