@@ -20,9 +20,9 @@ use model::acl::AgentTokens;
 use model::text::network::is_this_machine;
 use reqwest::{Client, Method};
 use rt::{Rng, Tasks};
-use rustls::ClientConfig;
 use serde_json::Value;
 use tls::ClientTls;
+use tls::http::{ResponseBodyError, client_builder, limited_body};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -123,18 +123,11 @@ impl Watches {
 
 /// Creates a client for requests to this agent.
 fn client(socket: Option<&Path>, https: Option<&HttpsTls>) -> Result<Client, String> {
-    let builder = Client::builder().no_proxy().connect_timeout(Duration::from_secs(10));
-    let builder = match https {
-        // Plain HTTP needs no certificates. Loading certificates would fail on systems that have
-        // none.
-        None => builder.tls_certs_only([]),
-        // Accept every certificate, because the port belongs to this process. The agent may require
-        // a certificate from its clients, so show the agent's own certificate.
-        Some(https) => {
-            let tls = ClientTls::new(https.credentials().clone(), None).unverified();
-            builder.tls_backend_preconfigured(ClientConfig::clone(&tls))
-        }
-    };
+    // Accept every certificate, because the port belongs to this process. The agent may require a
+    // certificate from its clients, so show the agent's own certificate.
+    let tls = https.map(|https| ClientTls::new(https.credentials().clone(), None).unverified());
+    let builder =
+        client_builder(tls.as_deref()).no_proxy().connect_timeout(Duration::from_secs(10));
     let builder = match socket {
         Some(path) => builder.unix_socket(path.to_owned()),
         None => builder,
@@ -292,14 +285,13 @@ impl WatchTask {
         let index = header.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
         let status = response.status().as_u16();
         let is_filtered = response.headers().contains_key("X-Consul-Results-Filtered-By-ACLs");
-        let mut body = Vec::new();
-        while let Some(part) = response.chunk().await.map_err(for_now)? {
-            if body.len() + part.len() > ANSWER_BYTES_MAX {
-                let why = format!("the response is over {ANSWER_BYTES_MAX} bytes");
-                return Err(WatchError::Permanent(why));
-            }
-            body.extend_from_slice(&part);
-        }
+        let body =
+            limited_body(&mut response, ANSWER_BYTES_MAX).await.map_err(|error| match error {
+                ResponseBodyError::TooLarge => {
+                    WatchError::Permanent(format!("the response is over {ANSWER_BYTES_MAX} bytes"))
+                }
+                ResponseBodyError::Broken(error) => for_now(error),
+            })?;
         Ok(WatchResponse { status, index, is_filtered, body })
     }
 }
@@ -350,8 +342,8 @@ async fn program(
 /// trusted certificates, only `https://` handlers fail.
 async fn handler_client(call: &WatchHttpCall, trust: &ClientTls) -> Result<Client, String> {
     let builder = match trust.settings(call.tls_skip_verify).await {
-        Ok(tls) => Client::builder().tls_backend_preconfigured(ClientConfig::clone(&tls)),
-        Err(_) if call.url.scheme() == "http" => Client::builder().tls_certs_only([]),
+        Ok(tls) => client_builder(Some(&tls)),
+        Err(_) if call.url.scheme() == "http" => client_builder(None),
         Err(error) => return Err(error),
     };
     let is_direct = call.url.host_str().is_some_and(is_this_machine);

@@ -49,7 +49,18 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "sync",
-        &["cli", "etcd", "eureka", "formats", "model", "nacos", "rt", "spring", "zookeeper-core"],
+        &[
+            "cli",
+            "etcd",
+            "eureka",
+            "formats",
+            "model",
+            "nacos",
+            "rt",
+            "spring",
+            "tls",
+            "zookeeper-core",
+        ],
         &["openraft", "foca"],
     ),
     (

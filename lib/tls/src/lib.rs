@@ -9,6 +9,7 @@
 //! | [`TrustedCertificates`] (`trusted`) | which certificates are accepted |
 //! | [`PeerVerifier`] (`verifier`) | applies these rules in handshakes |
 //! | [`ClientTls`] (`client`) | the settings of HTTP clients in checks, watches and commands |
+//! | [`http`] | builds HTTP clients with these settings, limits their responses and explains their errors |
 //! | [`CertificateLifetime`] (`expiry`) | when certificates expire |
 //! | [`CertificateIssuer`] (`issuer`) | signs certificates with an authority from files |
 //! | `names` | reads and checks the names in certificates |
@@ -28,6 +29,7 @@ mod error;
 mod expiry;
 mod explain;
 mod files;
+pub mod http;
 mod issuer;
 mod names;
 mod provider;

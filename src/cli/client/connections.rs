@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use reqwest::{Client, redirect};
-use rustls::ClientConfig;
+use tls::http::{client_builder, innermost_cause};
 
-use super::{ApiError, VariableLookup, address, given_address, https, root};
+use super::{ApiError, VariableLookup, address, given_address, https};
 use crate::console::flags::ParsedArgs;
 
 /// Time limit for a connection to the only agent.
@@ -67,7 +67,7 @@ impl AgentConnections {
         if error.is_builder() {
             return ApiError::Malformed(format!(
                 "cannot make a request to {address}: {}",
-                root(error)
+                innermost_cause(error)
             ));
         }
         self.leave(agent);
@@ -77,7 +77,10 @@ impl AgentConnections {
                 format!("cannot use the agent at {address}: {why}")
             }
             None if error.is_timeout() && !error.is_connect() => self.silence(agent),
-            None => format!("cannot reach the agent at {address}: {}; is it running?", root(error)),
+            None => format!(
+                "cannot reach the agent at {address}: {}; is it running?",
+                innermost_cause(error)
+            ),
         })
     }
 
@@ -103,17 +106,14 @@ async fn new_pool(
     bases: &[String],
 ) -> Result<Client, String> {
     let limit = if bases.len() > 1 { CONNECT_MAX_OF_SEVERAL } else { CONNECT_MAX };
-    let mut builder = Client::builder().connect_timeout(limit);
+    let tls = match bases.iter().any(|base| base.starts_with("https://")) {
+        true => Some(https::settings(given, environment).await?),
+        false => None,
+    };
+    let mut builder = client_builder(tls.as_deref()).connect_timeout(limit);
     if let Some(path) = given_address(given, environment).strip_prefix("unix://") {
         builder = builder.unix_socket(path);
     }
-    builder = if bases.iter().any(|base| base.starts_with("https://")) {
-        let tls = https::settings(given, environment).await?;
-        builder.tls_backend_preconfigured(ClientConfig::clone(&tls))
-    } else {
-        // Plain HTTP needs no certificates, and small containers have none to load.
-        builder.tls_certs_only([])
-    };
     builder
         .no_proxy()
         // Do not follow redirects, because a redirected request could write to a wrong key.

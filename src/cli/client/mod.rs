@@ -215,15 +215,6 @@ impl ApiClient {
     }
 }
 
-/// Returns the innermost cause of an error.
-pub fn root(error: &reqwest::Error) -> &dyn std::error::Error {
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(next) = cause.source() {
-        cause = next;
-    }
-    cause
-}
-
 /// Returns the escaped URL path of a name below a folder such as `/v1/kv`.
 ///
 /// A segment of the path that is empty, `.` or `..` needs special care: agents redirect such

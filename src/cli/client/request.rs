@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
 use reqwest::{Body, Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
+use tls::http::{ResponseBodyError, limited_body};
 use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 
@@ -227,21 +228,18 @@ impl<'a> ApiRequest<'a> {
 
     /// Reads the whole response into memory.
     async fn receive(&self, agent: usize, mut response: Response) -> ApiResult<ApiResponse> {
-        let (connections, bytes_max) = (&self.client.connections, self.bytes_max);
-        let too_large =
-            || ApiError::Malformed(format!("the agent's response is over {bytes_max} bytes"));
-        if response.content_length().is_some_and(|length| length > bytes_max as u64) {
-            return Err(too_large());
-        }
-        let mut body = Vec::new();
-        loop {
-            match response.chunk().await {
-                Ok(Some(part)) if body.len() + part.len() > bytes_max => return Err(too_large()),
-                Ok(Some(part)) => body.extend_from_slice(&part),
-                Ok(None) => break,
-                Err(error) => return Err(connections.on_failure(agent, &error).await),
+        let connections = &self.client.connections;
+        let bytes_max = self.bytes_max;
+        let body = match limited_body(&mut response, bytes_max).await {
+            Ok(body) => body,
+            Err(ResponseBodyError::TooLarge) => {
+                let why = format!("the agent's response is over {bytes_max} bytes");
+                return Err(ApiError::Malformed(why));
             }
-        }
+            Err(ResponseBodyError::Broken(error)) => {
+                return Err(connections.on_failure(agent, &error).await);
+            }
+        };
         let response = ApiResponse::new(response.status(), response.headers().clone(), body);
         if response.is_unavailable() {
             connections.leave(agent);

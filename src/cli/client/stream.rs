@@ -5,9 +5,10 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use reqwest::Response;
 use serde::de::DeserializeOwned;
+use tls::http::innermost_cause;
 use tokio::time::{Instant, timeout};
 
-use super::{ApiError, ApiResult, parse, root};
+use super::{ApiError, ApiResult, parse};
 
 /// Maximum size of a line, in bytes. One line has all changes of a transaction.
 const LINE_BYTES_MAX: usize = 256 << 20;
@@ -43,7 +44,7 @@ impl ResponseStream {
         let why = match part {
             Ok(Ok(part)) => return Ok(part),
             Ok(Err(error)) => {
-                format!("the agent's response was cut off: {}; try again", root(&error))
+                format!("the agent's response was cut off: {}; try again", innermost_cause(&error))
             }
             Err(_) => "the agent has stopped responding".to_owned(),
         };

@@ -1,17 +1,16 @@
 //! Sends requests to Vault (Vault API docs: "KV secrets engine", "/sys/leases" and "Token auth method").
 
 use std::collections::BTreeSet;
-use std::error::Error;
 use std::time::Duration;
 
 use model::row::SecretV1;
 use model::text::network::is_this_machine;
 use reqwest::header::HeaderValue;
 use reqwest::{Client, Method, StatusCode, redirect};
-use rustls::ClientConfig;
 use serde_json::{Value, json};
 use template::VaultErrorKind::{Missing, Outage, Refused};
 use template::{VaultError, VaultOperation, VaultRequest};
+use tls::http::{ResponseBodyError, client_builder, innermost_cause, limited_body};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::lease::lease_duration;
@@ -41,14 +40,13 @@ impl<'a> VaultClient<'a> {
         let _permit = CONNECTIONS.acquire().await.ok();
         let address = &settings.address;
         let is_secure = address.scheme() == "https";
-        // Plain HTTP must work on a machine without certificates. It then trusts none.
         let mut builder = match is_secure {
             true => {
                 let tls = settings.tls.settings(settings.skips_verification).await;
                 let tls = tls.map_err(|cause| Outage.because(cause))?;
-                Client::builder().tls_backend_preconfigured(ClientConfig::clone(&tls))
+                client_builder(Some(&tls))
             }
-            false => Client::builder().tls_certs_only([]),
+            false => client_builder(None),
         };
         if address.scheme() == "unix" {
             builder = builder.unix_socket(address.path());
@@ -181,15 +179,15 @@ impl<'a> VaultClient<'a> {
         if let Some(body) = body {
             request = request.body(body.to_string());
         }
-        let (mut response, mut body) = (request.send().await.map_err(unreachable)?, Vec::new());
-        while let Some(part) = response.chunk().await.map_err(unreachable)? {
-            if body.len() + part.len() > RESPONSE_BYTES_MAX {
+        let mut response = request.send().await.map_err(unreachable)?;
+        match limited_body(&mut response, RESPONSE_BYTES_MAX).await {
+            Ok(body) => Ok((response.status(), body)),
+            Err(ResponseBodyError::Broken(error)) => Err(unreachable(error)),
+            Err(ResponseBodyError::TooLarge) => {
                 let most = RESPONSE_BYTES_MAX >> 20;
-                return Err(Refused.because(format!("Vault's response has more than {most} MiB")));
+                Err(Refused.because(format!("Vault's response has more than {most} MiB")))
             }
-            body.extend_from_slice(&part);
         }
-        Ok((response.status(), body))
     }
 }
 
@@ -256,13 +254,10 @@ fn without_values(error: VaultError, request: &VaultRequest) -> VaultError {
 /// Names the innermost cause. The outer errors contain the URL, which can be made of secrets.
 fn unreachable(error: reqwest::Error) -> VaultError {
     let error = error.without_url();
-    let mut first: &(dyn Error + 'static) = &error;
-    while let Some(source) = first.source() {
-        first = source;
-    }
+
     let cause = match error.is_redirect() {
         true => "it redirects too often, or away from HTTPS".to_owned(),
-        false => tls::explain_server(&error).unwrap_or_else(|| first.to_string()),
+        false => tls::explain_server(&error).unwrap_or_else(|| innermost_cause(&error).to_string()),
     };
     Outage.because(format!("cannot reach Vault: {cause}"))
 }

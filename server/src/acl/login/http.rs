@@ -4,7 +4,6 @@
 //! The proxies in the environment apply, except to loopback addresses. Only a GET to a provider
 //! follows redirects, because the bodies of other requests contain secrets.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{CertificateError, ClientConfig};
 use serde_json::Value;
+use tls::http::{ResponseBodyError, client_builder, innermost_cause, limited_body};
 use tls::{PeerVerifier, TrustedCertificates};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -117,8 +117,7 @@ impl HttpClient {
             pem => trusted_by(pem).await?,
         };
         let tls = client_tls(trusted)?;
-        let client = Client::builder()
-            .tls_backend_preconfigured(tls)
+        let client = client_builder(Some(&tls))
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_MAX);
         let is_direct = url.host_str().is_some_and(is_this_machine);
@@ -222,14 +221,10 @@ fn error_code(body: &[u8]) -> Option<String> {
 }
 
 async fn body(mut response: Response) -> Result<Vec<u8>, String> {
-    let mut body = Vec::new();
-    while let Some(part) = response.chunk().await.map_err(cause)? {
-        if body.len() + part.len() > RESPONSE_BYTES_MAX {
-            return Err(format!("the response is over {RESPONSE_BYTES_MAX} bytes"));
-        }
-        body.extend_from_slice(&part);
-    }
-    Ok(body)
+    limited_body(&mut response, RESPONSE_BYTES_MAX).await.map_err(|error| match error {
+        ResponseBodyError::TooLarge => format!("the response is over {RESPONSE_BYTES_MAX} bytes"),
+        ResponseBodyError::Broken(error) => cause(error),
+    })
 }
 
 /// Returns the innermost cause of an error. The outer errors only say that a request failed, and
@@ -245,11 +240,7 @@ fn cause(error: reqwest::Error) -> String {
     if let Some(cause) = tls::explain_server(&error) {
         return format!("TLS with the server failed: {cause}");
     }
-    let mut first: &(dyn Error + 'static) = &error;
-    while let Some(source) = first.source() {
-        first = source;
-    }
-    first.to_string()
+    innermost_cause(&error).to_string()
 }
 
 #[cfg(test)]

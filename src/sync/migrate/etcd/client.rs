@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
-use cli::client::{ANSWER_BYTES_MAX, https, root};
+use cli::client::{ANSWER_BYTES_MAX, https};
 use cli::console::flags::ParsedArgs;
 use cli::console::progress::Progress;
 use etcd::messages::{
@@ -15,6 +15,7 @@ use percent_encoding::percent_decode;
 use prost::Message;
 use reqwest::{Body, Client, redirect};
 use rustls::ClientConfig;
+use tls::http::{client_builder, innermost_cause};
 
 use crate::address::{SourceAddress, client_flags};
 
@@ -46,21 +47,21 @@ impl EtcdClient {
         given: &ParsedArgs,
         address: &SourceAddress,
     ) -> Result<Self, String> {
-        let builder = Client::builder()
+        let tls = if address.base.starts_with("https://") {
+            let tls = https::settings(&client_flags(given, &address.base)?, |_| None).await?;
+            let mut tls = ClientConfig::clone(&tls);
+            tls.alpn_protocols = vec![b"h2".to_vec()];
+            Some(tls)
+        } else {
+            None
+        };
+        let builder = client_builder(tls.as_ref())
             .http2_prior_knowledge()
             .http2_adaptive_window(true)
             .connect_timeout(Duration::from_secs(10))
             .timeout(REQUEST_MAX)
             .redirect(redirect::Policy::none())
             .no_proxy();
-        let builder = if address.base.starts_with("https://") {
-            let tls = https::settings(&client_flags(given, &address.base)?, |_| None).await?;
-            let mut tls = ClientConfig::clone(&tls);
-            tls.alpn_protocols = vec![b"h2".to_vec()];
-            builder.tls_backend_preconfigured(tls)
-        } else {
-            builder.tls_certs_only([])
-        };
         let client = builder.build().map_err(|error| format!("cannot make a client: {error}"))?;
         let mut etcd = Self { client, base: address.base.clone(), token: None };
         if let Some((name, password)) = address.user_and_password() {
@@ -145,11 +146,11 @@ impl EtcdClient {
     fn unreachable(&self, error: &reqwest::Error) -> String {
         let why = match https::explain(error) {
             Some(why) => why.replace("an http:// address", "etcd:// without flags for TLS"),
-            None if error.is_connect() || error.is_timeout() => root(error).to_string(),
+            None if error.is_connect() || error.is_timeout() => innermost_cause(error).to_string(),
             None if self.base.starts_with("https://") => {
-                format!("{}; it may need -client-cert and -client-key", root(error))
+                format!("{}; it may need -client-cert and -client-key", innermost_cause(error))
             }
-            None => format!("{}; if it uses TLS, write etcd+https://", root(error)),
+            None => format!("{}; if it uses TLS, write etcd+https://", innermost_cause(error)),
         };
         format!("cannot reach {}: {why}", self.base)
     }
