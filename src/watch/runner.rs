@@ -1,6 +1,7 @@
 //! Runs the watches of the agent's setting `watches`. Each watch has its own task, and uses the
 //! agent's HTTP API like any other client.
 
+use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -11,8 +12,8 @@ use bytes::Bytes;
 use cli::child::{self, Child, ChildInput, ChildOutput, OrphanPolicy};
 use cli::client::escape;
 use cli::watch::{
-    ANSWER_MAX, WAIT, WatchDefinition, WatchError, WatchHandler, WatchHttpCall, WatchSpec,
-    WatchState, encode,
+    ANSWER_MAX, WAIT, WatchDefinition, WatchError, WatchHandler, WatchHttpCall, WatchSource,
+    WatchSpec, WatchState, encode, next_change,
 };
 use listener::HttpsTls;
 use model::Name;
@@ -24,7 +25,6 @@ use serde_json::Value;
 use tls::ClientTls;
 use tls::http::{ResponseBodyError, client_builder, limited_body};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
 
 /// Time between SIGTERM and SIGKILL for a handler that still runs when the agent stops.
 const GRACE: Duration = Duration::from_secs(2);
@@ -166,37 +166,13 @@ struct WatchResponse {
 
 impl WatchTask {
     async fn run(&self) {
-        let mut plan = WatchState::new(&self.definition.spec);
+        let mut state = WatchState::new(&self.definition.spec);
         let name = &self.definition.spec.path;
         loop {
-            let asked = Instant::now();
-            let found = tokio::select! {
+            let Ok((index, data)) = tokio::select! {
                 biased;
                 () = self.over.stopping() => return,
-                found = self.look(&plan) => found,
-            };
-            let (index, data) = match found {
-                Ok(found) => found,
-                Err(WatchError::Temporary(why) | WatchError::Permanent(why)) => {
-                    // After an outage, the watches of all agents fail at the same time. The random
-                    // part keeps them from reading the data again at the same time.
-                    let pause = plan.on_failure();
-                    let pause = pause + self.agent.rng.jitter(pause / 4);
-                    tracing::error!(watch = %name, error = %why, retry_in = ?pause,
-                        "watch failed; retrying");
-                    tokio::select! {
-                        biased;
-                        () = self.over.stopping() => return,
-                        () = sleep(pause) => continue,
-                    }
-                }
-            };
-            let Some(data) = plan.on_answer(index, data) else {
-                tokio::select! {
-                    biased;
-                    () = self.over.stopping() => return,
-                    () = sleep(plan.pause(asked.elapsed())) => continue,
-                }
+                change = next_change(self, &mut state) => change,
             };
             let handled = match &self.definition.handler {
                 WatchHandler::Program { words, shell } => {
@@ -224,39 +200,6 @@ impl WatchTask {
             true => (Name::clone(agent), None),
             false => (Name::clone(default), Some(Name::clone(agent))),
         }
-    }
-
-    /// Reads the data. With an index, waits until the data has another one.
-    ///
-    /// A token counts as refused after status 403, and if all of the data is hidden from it. Lists
-    /// are refused only in the second way.
-    async fn look(&self, plan: &WatchState) -> Result<(u64, Value), WatchError> {
-        let (mut spec, index) = (self.definition.spec.clone(), plan.index());
-        spec.query.extend(plan.continuation());
-        let spec = &spec;
-        let data = |found: WatchResponse| spec.answered(found.status, found.index, &found.body);
-        let (token, fallback) = self.tokens();
-        let Some(fallback) = fallback else {
-            return data(self.get(spec, &token, index, WAIT).await?);
-        };
-        let wait = if spec.is_of_events() { EVENT_WAIT } else { WAIT };
-        let response = self.get(spec, &token, index, wait).await?;
-        if response.status == 403 {
-            return data(self.get(spec, &fallback, index, WAIT).await?);
-        }
-        let is_filtered = response.is_filtered;
-        let (first_index, first) = data(response)?;
-        if !is_filtered || !is_empty(&first) {
-            return Ok((first_index, first));
-        }
-        let response = self.get(spec, &fallback, None, WAIT).await?;
-        if response.status == 403 {
-            return Ok((first_index, first));
-        }
-        let (second_index, second) = data(response)?;
-        // Continue at the older index, so that a change between both requests is not missed. The
-        // indexes of events have no order.
-        Ok((if spec.is_of_events() { second_index } else { first_index }, second))
     }
 
     async fn get(
@@ -293,6 +236,52 @@ impl WatchTask {
                 ResponseBodyError::Broken(error) => for_now(error),
             })?;
         Ok(WatchResponse { status, index, is_filtered, body })
+    }
+}
+
+impl WatchSource for WatchTask {
+    type Error = Infallible;
+
+    /// A token counts as refused after status 403, and if all of the data is hidden from it. Lists
+    /// are refused only in the second way.
+    async fn look(&self, state: &WatchState) -> Result<(u64, Value), WatchError> {
+        let index = state.index();
+        let mut spec = self.definition.spec.clone();
+        spec.query.extend(state.continuation());
+        let spec = &spec;
+        let data = |found: WatchResponse| spec.answered(found.status, found.index, &found.body);
+        let (token, fallback) = self.tokens();
+        let Some(fallback) = fallback else {
+            return data(self.get(spec, &token, index, WAIT).await?);
+        };
+        let wait = if spec.is_of_events() { EVENT_WAIT } else { WAIT };
+        let response = self.get(spec, &token, index, wait).await?;
+        if response.status == 403 {
+            return data(self.get(spec, &fallback, index, WAIT).await?);
+        }
+        let is_filtered = response.is_filtered;
+        let (first_index, first) = data(response)?;
+        if !is_filtered || !is_empty(&first) {
+            return Ok((first_index, first));
+        }
+        let response = self.get(spec, &fallback, None, WAIT).await?;
+        if response.status == 403 {
+            return Ok((first_index, first));
+        }
+        let (second_index, second) = data(response)?;
+        // Continue at the older index, so that a change between both requests is not missed. The
+        // indexes of events have no order.
+        Ok((if spec.is_of_events() { second_index } else { first_index }, second))
+    }
+
+    fn on_failure(&self, error: WatchError, pause: Duration) -> Result<Duration, Infallible> {
+        let (WatchError::Temporary(why) | WatchError::Permanent(why)) = error;
+        // After an outage, the watches of all agents fail at the same time. The random part keeps
+        // them from reading the data again at the same time.
+        let pause = pause + self.agent.rng.jitter(pause / 4);
+        tracing::error!(watch = %self.definition.spec.path, error = %why, retry_in = ?pause,
+            "watch failed; retrying");
+        Ok(pause)
     }
 }
 

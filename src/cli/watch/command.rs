@@ -6,7 +6,6 @@ use bytes::Bytes;
 use model::api::json::indented;
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use crate::child::{self, Child, ChildInput, OrphanPolicy};
 use crate::client::identity::greet;
@@ -14,7 +13,10 @@ use crate::client::{ApiClient, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use crate::console::out;
 use crate::console::signals::{SignalMeaning, Signals};
-use crate::watch::{ANSWER_MAX, WAIT, WatchError, WatchParameters, WatchSpec, WatchState, encode};
+use crate::watch::{
+    ANSWER_MAX, WAIT, WatchError, WatchParameters, WatchSource, WatchSpec, WatchState, encode,
+    next_change,
+};
 use crate::{Command, CommandResult, Failure};
 
 static FLAGS: &[Flag] = &[
@@ -111,40 +113,17 @@ struct Watch {
 impl Watch {
     async fn run(&self, agent: &ApiClient, signals: &mut Signals) -> CommandResult {
         // Without a program, the first response is printed as it is.
-        let mut plan = if self.program.is_empty() {
+        let mut state = if self.program.is_empty() {
             WatchState::default()
         } else {
             WatchState::new(&self.spec)
         };
+        let source = AgentSource { agent, spec: &self.spec };
         loop {
-            let asked = Instant::now();
-            let found = tokio::select! {
+            let (index, data) = tokio::select! {
                 biased;
                 () = signals.stop() => return Ok(()),
-                found = self.look(agent, &plan) => found,
-            };
-            let (index, data) = match found {
-                Ok(found) => found,
-                Err(WatchError::Permanent(why)) => {
-                    let text = format!("Error querying Consul agent: {why}");
-                    return Err(Failure::Verbatim(text));
-                }
-                Err(WatchError::Temporary(why)) => {
-                    let pause = plan.on_failure();
-                    out::error(format!("Watch errored: {why}; next try in {pause:?}"));
-                    tokio::select! {
-                        biased;
-                        () = signals.stop() => return Ok(()),
-                        () = sleep(pause) => continue,
-                    }
-                }
-            };
-            let Some(data) = plan.on_answer(index, data) else {
-                tokio::select! {
-                    biased;
-                    () = signals.stop() => return Ok(()),
-                    () = sleep(plan.pause(asked.elapsed())) => continue,
-                }
+                change = next_change(&source, &mut state) => change?,
             };
             let text = encode(&data);
             if self.program.is_empty() {
@@ -157,21 +136,6 @@ impl Watch {
                 return Ok(());
             }
         }
-    }
-
-    async fn look(&self, agent: &ApiClient, plan: &WatchState) -> Result<(u64, Value), WatchError> {
-        let continuation = plan.continuation();
-        let query: Vec<(&str, &str)> = self
-            .spec
-            .query
-            .iter()
-            .chain(&continuation)
-            .map(|(name, value)| (*name, value.as_str()))
-            .collect();
-        let request = agent.request(Method::GET, &self.spec.path).query(&query);
-        let answer = request.after(plan.index().unwrap_or(0), WAIT).within(ANSWER_MAX - WAIT).await;
-        let answer = answer.map_err(|error| WatchError::Temporary(error.into()))?;
-        self.spec.answered(answer.status.as_u16(), answer.index, &answer.body)
     }
 
     /// Runs the program with this data as its input.
@@ -209,6 +173,44 @@ impl Watch {
         }
         child.end(GRACE).await?;
         Ok(HandlerOutcome::Stop)
+    }
+}
+
+/// Reads the watched data from an agent.
+struct AgentSource<'a> {
+    agent: &'a ApiClient,
+    spec: &'a WatchSpec,
+}
+
+impl WatchSource for AgentSource<'_> {
+    type Error = Failure;
+
+    async fn look(&self, state: &WatchState) -> Result<(u64, Value), WatchError> {
+        let continuation = state.continuation();
+        let query: Vec<(&str, &str)> = self
+            .spec
+            .query
+            .iter()
+            .chain(&continuation)
+            .map(|(name, value)| (*name, value.as_str()))
+            .collect();
+        let request = self.agent.request(Method::GET, &self.spec.path).query(&query);
+        let answer =
+            request.after(state.index().unwrap_or(0), WAIT).within(ANSWER_MAX - WAIT).await;
+        let answer = answer.map_err(|error| WatchError::Temporary(error.into()))?;
+        self.spec.answered(answer.status.as_u16(), answer.index, &answer.body)
+    }
+
+    fn on_failure(&self, error: WatchError, pause: Duration) -> Result<Duration, Failure> {
+        match error {
+            WatchError::Permanent(why) => {
+                Err(Failure::Verbatim(format!("Error querying Consul agent: {why}")))
+            }
+            WatchError::Temporary(why) => {
+                out::error(format!("Watch errored: {why}; next try in {pause:?}"));
+                Ok(pause)
+            }
+        }
     }
 }
 

@@ -1,13 +1,15 @@
 //! The logic of watches: which request to send, which responses count as changes, and when to send
 //! the next request. The command `watch` and the agent's setting `watches` both use it. Only
-//! `command` does I/O.
+//! `command` does I/O, and only `follow` waits.
 
 pub(crate) mod command;
 mod definition;
+mod follow;
 mod plan;
 mod spec;
 
 pub use definition::{WatchDefinition, WatchHandler, WatchHttpCall};
+pub use follow::{WatchSource, next_change};
 pub use plan::WatchState;
 pub use spec::{WatchError, WatchParameters, WatchSpec};
 
