@@ -94,6 +94,8 @@ fn stamp(about: &fs::Metadata) -> FileStamp {
 pub(crate) fn certificates(tree: &SettingsTree) -> Vec<PathBuf> {
     let keys = ["cert_file", "key_file", "ca_file", "ca_path"];
     let paths = BLOCKS.iter().flat_map(|block| keys.map(|key| format!("tls.{block}.{key}")));
+    // `tls.dns` has no authorities.
+    let paths = paths.filter(|path| super::keys::find(path).is_some());
     let mut files: Vec<PathBuf> =
         paths.filter_map(|path| tree.filled(&path).map(PathBuf::from)).collect();
     files.sort();

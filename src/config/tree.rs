@@ -240,6 +240,8 @@ impl SettingsTree {
 
     /// Returns the value of any setting.
     pub(super) fn value(&self, path: &str) -> Option<&Value> {
+        // A mistyped path would silently give the default.
+        debug_assert!(keys::find(path).is_some(), "{path} is not a setting");
         self.values.get(path)
     }
 
@@ -260,7 +262,7 @@ impl SettingsTree {
     }
 
     pub(crate) fn text(&self, path: &str) -> Option<&str> {
-        self.values.get(path)?.as_str()
+        self.value(path)?.as_str()
     }
 
     /// Returns a text, or `None` if it is not set or empty.
@@ -269,7 +271,7 @@ impl SettingsTree {
     }
 
     pub(crate) fn bool(&self, path: &str) -> Option<bool> {
-        self.values.get(path)?.as_bool()
+        self.value(path)?.as_bool()
     }
 
     /// Returns whether a setting is `true`. If it is not set, it is `false`.
@@ -278,12 +280,12 @@ impl SettingsTree {
     }
 
     pub(crate) fn int(&self, path: &str) -> Option<i64> {
-        self.values.get(path)?.as_i64()
+        self.value(path)?.as_i64()
     }
 
     /// Returns a number that may have a fraction.
     pub(crate) fn number(&self, path: &str) -> Option<f64> {
-        self.values.get(path)?.as_f64()
+        self.value(path)?.as_f64()
     }
 
     /// Returns a number that must be at least 1.
@@ -315,7 +317,7 @@ impl SettingsTree {
 
     /// Returns a list of texts, empty if it is not set.
     pub(crate) fn texts(&self, path: &str) -> Vec<String> {
-        let list = self.values.get(path).and_then(Value::as_array).into_iter().flatten();
+        let list = self.value(path).and_then(Value::as_array).into_iter().flatten();
         list.filter_map(Value::as_str).map(str::to_owned).collect()
     }
 
@@ -339,7 +341,7 @@ impl SettingsTree {
 
     /// Returns an object whose inner keys have not been checked yet.
     pub(crate) fn object(&self, path: &str) -> Option<&serde_json::Map<String, Value>> {
-        self.values.get(path)?.as_object()
+        self.value(path)?.as_object()
     }
 
     /// Returns the blocks of `services`, `checks`, `watches`, `template` or

@@ -40,7 +40,8 @@ pub(super) fn read(
         let listeners = listeners(tree, name)?;
         if listeners.is_empty() {
             let is_set = |key| tree.value(&format!("{name}.{key}")).is_some();
-            let has_block = !settings.0.is_empty() || LISTENER_KEYS.iter().any(|key| is_set(key.0));
+            let has_block =
+                !settings.0.is_empty() || ["namespace", "token", "tls"].into_iter().any(is_set);
             if has_block && tree.int(&format!("ports.{name}")).is_none() {
                 warnings.push(format!("the block {name} has no effect without ports.{name}"));
             }

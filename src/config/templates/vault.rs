@@ -65,15 +65,21 @@ impl VaultSources<'_> {
     }
 
     fn switch(&self, key: &str) -> Result<Option<bool>, String> {
-        let set = self.tree.bool(&format!("vault.{key}")).map(Ok);
-        let value = set.or_else(|| self.variable(key).map(parse_bool)).transpose();
+        match self.tree.bool(&format!("vault.{key}")) {
+            Some(is_on) => Ok(Some(is_on)),
+            None => self.variable_switch(key),
+        }
+    }
+
+    fn variable_switch(&self, key: &str) -> Result<Option<bool>, String> {
+        let value = self.variable(key).map(parse_bool).transpose();
         value.map_err(|_| format!("VAULT_{} must be true or false", key.to_uppercase()))
     }
 
     fn settings(&self, address: &str) -> Result<VaultClientSettings, String> {
         let skips_verification = match self.tree.bool("vault.ssl.verify") {
             Some(verifies) => !verifies,
-            None => self.switch("skip_verify")?.unwrap_or(false),
+            None => self.variable_switch("skip_verify")?.unwrap_or(false),
         };
         let variable = |(key, name)| Some((name, self.text(key)?.to_owned()));
         let mut variables: Vec<_> = OF_SERVER.into_iter().filter_map(variable).collect();
