@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use model::api::namespace::settings;
 use model::command::NamespaceCommandV1;
+use model::namespace::nacos;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};

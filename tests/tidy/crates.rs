@@ -42,11 +42,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         ],
         &["openraft", "foca"],
     ),
-    (
-        "cli",
-        &["cluster", "formats", "model", "nacos", "polaris", "rt", "tls"],
-        &["openraft", "foca"],
-    ),
+    ("cli", &["formats", "model", "rt", "tls"], &["openraft", "foca"]),
     (
         "sync",
         &[

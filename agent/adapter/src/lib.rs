@@ -38,7 +38,7 @@ pub use self::connection::{ClientConnection, ClientStream, ConnectionHandler};
 pub use self::context::{AdapterContext, AgentServices, HeartbeatResult, Sender, TEAM_NAMESPACES};
 pub use self::error::{ErrorKind, error_text};
 pub use self::memory::MemoryBudget;
-pub use self::namespaces::{if_namespace_exists, namespace_for_id};
+pub use self::namespaces::if_namespace_exists;
 pub use self::protocol::Adapter;
 pub use self::settings::{AdapterSettings, ListenerSettings, Setting, SettingKind};
 pub use self::start::{BoundListener, EnabledAdapter};

@@ -1,7 +1,11 @@
 //! Namespaces: their names and limits, and the errors of requests that name one.
 
+pub mod nacos;
+
 use crate::api::metadata::{self, ReservedKeys};
 use crate::command::{NamespaceCommandV1, NamespaceSettingsV1, Rejection};
+use crate::hash::md5_text;
+use crate::id::Name;
 use crate::row::NamespaceLimitsV1;
 use crate::rpc::RpcError;
 
@@ -19,6 +23,20 @@ const DESCRIPTION_BYTES_MAX: usize = 4 << 10;
 
 /// Highest value of [`NamespaceLimitsV1::appconfig_bytes_max`]. A larger state cannot be restored.
 const APPCONFIG_BYTES_CEILING: u64 = 16 << 30;
+
+/// Returns the name of the namespace that has this id in another system. The rule decides which rows
+/// a client finds, so it must never change.
+///
+/// An id that is not a valid name gets a checksum, so that `dev_1`, `DEV-1` and `dev-1` stay apart.
+pub fn namespace_for_id(id: &str) -> Name {
+    if check_name(id).is_ok() {
+        return id.into();
+    }
+    let allowed = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+    let readable: String = id.chars().map(allowed).take(50).collect();
+    let name = format!("{readable}-{:.8}", md5_text(id.as_bytes()));
+    name.trim_start_matches('-').into()
+}
 
 /// Fails unless a namespace can have this name. It must be a DNS label in lower case.
 pub fn check_name(name: &str) -> Result<(), String> {

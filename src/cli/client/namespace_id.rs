@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::namespace::check_name;
+use model::namespace::{check_name, nacos};
 use reqwest::Method;
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 mod preview;
 
-use cluster::traffic::document;
+use model::traffic::{document, polaris};
 use reqwest::Method;
 use serde_json::Value;
 

@@ -124,7 +124,7 @@ impl<'a> RulesPreview<'a> {
 }
 
 impl PreviewInstance {
-    /// Looks up a key in the same order as [`cluster::traffic::property`].
+    /// Looks up a key in the same order as `cluster::traffic::property`.
     fn property(&self, key: &str) -> Option<&str> {
         let field = match key {
             "zone" => "Zone",

@@ -3,7 +3,6 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`document`] | the rules as JSON (no I/O) |
 //! | `labels` | describes a caller (no I/O) |
 //! | `routing` | turns instances into a weighted list (no I/O) |
 //! | `report`, `breaker` | results of calls, and the breaker of one instance (no I/O) |
@@ -15,7 +14,6 @@
 mod borrowed;
 mod breaker;
 mod breakers;
-pub mod document;
 mod labels;
 mod limiter;
 mod quota;

@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use model::row::{CheckV1, NodeV1, ServiceV1, Status, TrafficRulesV1};
 use model::rpc::{Body, Consistency, Instance, Meta, Op, Reply, Request, RpcError, RpcResult};
-use model::traffic::{QuotaBucket, QuotaRate, QuotaRequest, TrafficOp};
+use model::traffic::{QuotaBucket, QuotaRate, QuotaRequest, TrafficOp, document};
 use model::{LogIndex, Name};
 use rt::{Clock, Rng, Tasks};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{Traffic, TrafficScope, document};
+use super::{Traffic, TrafficScope};
 use crate::fake::{FakeServers, settings};
 use crate::view::{IDLE_MAX, View};
 

@@ -15,12 +15,13 @@ use cluster::view::{ASK_HOLD, ViewAnswer, ViewQuery, ViewSubscription};
 use model::acl::Access;
 use model::backend::BoxFuture;
 use model::command::NamespaceCommandV1;
+use model::namespace::nacos::{namespace_name, namespace_settings};
 use model::rpc::{Body, Consistency, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::{Instant, sleep};
 
 use crate::error::{NacosError, NacosResult};
-use crate::names::{SHORT_NAME_BYTES_MAX, is_word, namespace_name, namespace_settings};
+use crate::names::{SHORT_NAME_BYTES_MAX, is_word};
 
 /// Time after a write in which reads of the same service go to the leader, in milliseconds. The
 /// view needs some milliseconds to learn of a change, and clients expect to read what they have

@@ -40,7 +40,6 @@ use self::fields::RequestFields;
 use self::grpc::GrpcApi;
 use self::http::HttpApi;
 use self::names::ServiceName;
-pub use self::names::{namespace_name, namespace_settings};
 use self::naming::NamingService;
 pub use self::naming::mirror::read_mirrored;
 

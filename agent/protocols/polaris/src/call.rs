@@ -7,8 +7,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use adapter::http::HttpRequest;
-use adapter::{AdapterContext, ClientConnection, Sender, if_namespace_exists, namespace_for_id};
+use adapter::{AdapterContext, ClientConnection, Sender, if_namespace_exists};
 use model::command::{NamespaceCommandV1, NamespaceSettingsV1};
+use model::namespace::namespace_for_id;
 use model::rpc::{Body, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 

@@ -28,7 +28,6 @@ use prost::Message as _;
 
 use self::naming::registration::{self, InstanceName};
 use self::rules::RuleTarget;
-pub use self::rules::warnings::warnings;
 use self::server::PolarisServer;
 
 /// The adapter for the clients of Polaris.
@@ -78,11 +77,15 @@ pub fn fuzz(bytes: &[u8]) {
         let _ = files::file_id(&query.group, &query.name);
     }
     if let Ok(document) = serde_json::from_slice(bytes)
-        && let Ok(rules) = cluster::traffic::document::parse("web", &document)
+        && let Ok(rules) = model::traffic::document::parse("web", &document)
     {
         let (node, usable) = (&NameMap::new(), &[][..]);
         let target = RuleTarget { namespace: "default", service: "web", node, usable };
         let _ = (target.routes(&rules), target.limits(&rules));
-        let _ = (rules::breaker(&rules), rules::nearby(&rules), warnings(&rules));
+        let _ = (
+            rules::breaker(&rules),
+            rules::nearby(&rules),
+            model::traffic::polaris::warnings(&rules),
+        );
     }
 }

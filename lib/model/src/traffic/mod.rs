@@ -5,10 +5,14 @@
 //! |---|---|
 //! | `request` | the command and the operations |
 //! | `check` | which rules are valid |
+//! | [`document`] | the rules as JSON |
+//! | [`polaris`] | the parts of rules that the libraries of Polaris cannot follow |
 //! | `bucket` | token buckets, and how the leader lends from them |
 
 mod bucket;
 mod check;
+pub mod document;
+pub mod polaris;
 mod request;
 
 pub use bucket::{QuotaBucket, QuotaRate, RecentBuckets};

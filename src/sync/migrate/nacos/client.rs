@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cli::console::flags::ParsedArgs;
 use model::Name;
 use model::instance::names::grouped_name;
+use model::namespace::nacos::namespace_name;
 use model::row::{AppFileIdV1, ServiceSettingsV1};
 use serde_json::{Value, json};
 
@@ -84,8 +85,8 @@ impl NacosClient {
             }
         };
         // In this search, an underscore in the id matches any character.
-        let wanted = ::nacos::namespace_name(id);
-        let is_own = |tenant: &str| ::nacos::namespace_name(tenant) == wanted;
+        let wanted = namespace_name(id);
+        let is_own = |tenant: &str| namespace_name(tenant) == wanted;
         files.retain(|file| file["tenant"].as_str().is_none_or(is_own));
         let lacks_content =
             |file: &&mut Value| !file["content"].is_string() && !file["md5"].is_string();

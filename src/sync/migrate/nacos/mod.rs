@@ -18,6 +18,7 @@ use cli::console::flags::ParsedArgs;
 use cli::console::out;
 use cli::{CommandResult, Failure};
 use futures_util::future::try_join_all;
+use model::namespace::nacos::namespace_name;
 use model::{DEFAULT_NAMESPACE, Name};
 
 use self::client::{NAME, NacosClient, SourceNamespace};
@@ -96,7 +97,7 @@ async fn namespaces(
     };
     let mut pairs: Vec<NamespacePair> = Vec::new();
     for mut source in sources {
-        let own = ::nacos::namespace_name(&source.id);
+        let own = namespace_name(&source.id);
         // Before version 3, Nacos finds the files of `public` only under the empty id.
         if own.is_none() && id.is_some() {
             source.id.clear();

@@ -3,6 +3,7 @@
 use cli::client::{ApiError, path};
 use cli::console::out;
 use cli::{CommandResult, Failure};
+use model::namespace::nacos::namespace_settings;
 use model::{DEFAULT_NAMESPACE, Name};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
@@ -67,7 +68,7 @@ async fn create_namespace(
     source: &SourceNamespace,
     name: &str,
 ) -> CommandResult {
-    let settings = ::nacos::namespace_settings(&source.id, &source.title, &source.description);
+    let settings = namespace_settings(&source.id, &source.title, &source.description);
     let settings = settings.unwrap_or_default();
     let meta = settings.meta.iter().map(|(key, value)| (key.to_string(), Value::from(&**value)));
     let body = json!({"Name": name, "Description": &*settings.description,

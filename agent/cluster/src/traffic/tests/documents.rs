@@ -1,10 +1,10 @@
 //! The documents that users may write, and the errors for other ones.
 
 use model::text::hcl;
+use model::traffic::document::{parse, to_json};
 use serde_json::{Value, json};
 
 use super::rules;
-use crate::traffic::document::{parse, to_json};
 
 fn from_hcl(text: &str) -> Value {
     hcl::parse(text).expect("HCL").root.to_json()

@@ -8,6 +8,7 @@ use model::Name;
 use model::acl::Resource;
 use model::appconfig::{AppRead, AppReply};
 use model::command::{NamespaceCommandV1, NamespaceSettingsV1};
+use model::namespace::nacos::{TITLE_KEY, namespace_id, namespace_name, namespace_settings};
 use model::row::NamespaceV1;
 use model::rpc::{Body, Op, RpcError};
 use serde_json::{Value, json};
@@ -15,7 +16,6 @@ use serde_json::{Value, json};
 use super::call::{ApiVersion, HttpAnswer, HttpCall};
 use super::{HttpApi, no_route};
 use crate::error::{NacosError, NacosResult};
-use crate::names::{TITLE_KEY, namespace_id, namespace_name, namespace_settings};
 
 impl HttpApi {
     pub(super) async fn namespaces(

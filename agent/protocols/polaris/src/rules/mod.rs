@@ -1,9 +1,8 @@
 //! Translates traffic rules into the messages of Polaris (no I/O). Its libraries apply them in the
-//! process of the application. [`warnings`] names what gets lost.
+//! process of the application. [`model::traffic::polaris`] names what gets lost.
 
 #[cfg(test)]
 mod tests;
-pub(crate) mod warnings;
 
 use std::collections::BTreeMap;
 use std::slice::from_ref;

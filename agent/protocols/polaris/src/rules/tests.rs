@@ -1,12 +1,12 @@
+use model::traffic::polaris::warnings;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::warnings::warnings;
 use super::*;
 use crate::messages::text;
 
 fn parsed(document: &Value) -> TrafficRulesV1 {
-    cluster::traffic::document::parse("web", document).expect("valid rules")
+    model::traffic::document::parse("web", document).expect("valid rules")
 }
 
 /// Translates for a node in the zone `a`, and for one instance of each of these versions.

@@ -1,14 +1,17 @@
 //! Names the parts of traffic rules that the libraries of Polaris cannot follow.
 
-use model::row::TrafficRulesV1;
+use crate::row::TrafficRulesV1;
 
-use super::level;
+/// The levels of nearby routing that Polaris knows, from the smallest place to the largest.
+const LEVELS: [&str; 3] = ["campus", "zone", "region"];
 
 /// Returns one sentence for each such part. It begins with the path of the field.
 pub fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
     let mut found = Vec::new();
     let mut warn = |applies: bool, field: &str, text: &str| {
-        found.extend(applies.then(|| format!("{field}: {text}")));
+        if applies {
+            found.push(format!("{field}: {text}"));
+        }
     };
     for (at, route) in rules.routes.iter().enumerate() {
         warn(
@@ -19,7 +22,8 @@ pub fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
         );
     }
     if let Some(nearby) = &rules.nearby {
-        let levels: Option<Vec<_>> = nearby.levels.iter().map(|key| level(key)).collect();
+        let position = |key: &str| LEVELS.iter().position(|level| *level == key);
+        let levels: Option<Vec<_>> = nearby.levels.iter().map(|key| position(key)).collect();
         warn(
             levels.is_none_or(|levels| !levels.is_sorted()),
             "Nearby.Levels",

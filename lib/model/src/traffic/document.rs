@@ -3,17 +3,18 @@
 //! Case and underscores in the names of fields make no difference. As HCL requires, a single object
 //! can stand for a list, and a list with one element for an object.
 
-use model::api::input;
-use model::row::{
+use serde_json::{Map, Value, json};
+
+use crate::api::input;
+use crate::row::{
     CircuitBreakerV1, InstanceGroupV1, LabelConditionV1, NameMap, NearbyRoutingV1, TrafficLimitV1,
     TrafficRouteV1, TrafficRulesV1,
 };
-use model::text::duration::{GoDuration, quote};
-use model::text::suggest::nearest_key;
-use model::text::{case, shortened};
-use model::traffic::{self, InvalidRule};
-use model::{LogIndex, Name};
-use serde_json::{Map, Value, json};
+use crate::text::duration::{GoDuration, quote};
+use crate::text::suggest::nearest_key;
+use crate::text::{case, shortened};
+use crate::traffic::{self, InvalidRule};
+use crate::{LogIndex, Name};
 
 type ParseResult<T> = Result<T, InvalidRule>;
 
