@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::Name;
 use model::backend::BoxFuture;
-use model::instance::checker::{HealthChecker, InstanceProber};
+use model::instance::checker::{InstanceCheckKind, InstanceProber};
 use model::row::Status;
 use tokio::sync::Semaphore;
 
@@ -46,7 +46,7 @@ impl Default for InstanceProbes {
 impl InstanceProber for InstanceProbes {
     fn probe<'a>(
         &'a self,
-        checker: &'a HealthChecker,
+        checker: &'a InstanceCheckKind,
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, Result<(), String>> {
@@ -57,15 +57,15 @@ impl InstanceProber for InstanceProbes {
         Box::pin(async move {
             let (_permit, tls) = (self.running.acquire().await, self.http.tls());
             let result = match checker {
-                HealthChecker::None => return Ok(()),
-                HealthChecker::Tcp => {
+                InstanceCheckKind::None => return Ok(()),
+                InstanceCheckKind::Tcp => {
                     tcp::probe(&self.dialer, tls, &address, None, TIMEOUT, OUTPUT_BYTES).await
                 }
-                HealthChecker::Mysql => {
+                InstanceCheckKind::Mysql => {
                     let (id, kind) = (Name::default(), DatabaseKind::MySql);
                     self.databases.probe(&id, kind, &address, tls, TIMEOUT, OUTPUT_BYTES).await
                 }
-                HealthChecker::Http { path, headers } => {
+                InstanceCheckKind::Http { path, headers } => {
                     let template = http::RequestTemplate {
                         url: &format!("http://{address}/{}", path.trim_start_matches('/')),
                         method: "GET",

@@ -16,7 +16,7 @@ impl ServiceDefinition {
         Value::Object(self.fields().0)
     }
 
-    fn fields(&self) -> Body {
+    fn fields(&self) -> DefinitionJson {
         let service = &self.service;
         let tagged = service.addresses().map(|(key, address)| {
             (key.to_string(), json!({"Address": &*address.address, "Port": address.port}))
@@ -24,7 +24,7 @@ impl ServiceDefinition {
         let meta =
             service.meta.iter().flatten().map(|(key, value)| (key.to_string(), json!(&**value)));
         let proxy = service.proxy_json.as_deref().and_then(|text| serde_json::from_str(text).ok());
-        let mut body = Body::default();
+        let mut body = DefinitionJson::default();
         body.text("ID", &service.id);
         body.text("Name", &service.name);
         body.text("Kind", &service.kind);
@@ -41,7 +41,7 @@ impl ServiceDefinition {
         let weights = &service.weights;
         body.put("Weights", json!({"Passing": weights.passing, "Warning": weights.warning}));
         body.flag("EnableTagOverride", service.enable_tag_override);
-        let mut connect = Body::default();
+        let mut connect = DefinitionJson::default();
         connect.flag("Native", service.connect_native);
         if let Some(sidecar) = &self.sidecar {
             let mut nested = sidecar.fields();
@@ -66,7 +66,7 @@ impl CheckDefinition {
     /// Returns the check as an element of its service's `Checks`.
     fn to_api_body(&self) -> Value {
         let row = &self.check;
-        let mut body = Body::default();
+        let mut body = DefinitionJson::default();
         body.text("CheckID", &row.id);
         body.text("Name", &row.name);
         body.text("Notes", &row.notes);
@@ -104,9 +104,9 @@ fn lists(headers: &[(String, String)]) -> Map<String, Value> {
 
 /// A JSON object that leaves out empty fields.
 #[derive(Default)]
-struct Body(Map<String, Value>);
+struct DefinitionJson(Map<String, Value>);
 
-impl Body {
+impl DefinitionJson {
     /// Adds the fields that choose a probe.
     fn probe(&mut self, probe: &Probe) {
         match probe {

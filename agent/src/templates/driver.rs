@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::follow::ReadFollower;
-use super::install::{self, AddressVariables, CommandRun, InstallOptions};
+use super::install::{self, AddressVariables, CommandRun, FileInstallOptions};
 use super::schedule::RenderSchedule;
 use super::status::{LastCommand, TemplateState, TemplateStatus, TemplateStatuses};
 use super::vault::VaultSession;
@@ -363,7 +363,7 @@ impl Driver {
         let is_secret = *is_secret;
         status.renderings += 1;
         status.rendered_ms = Some(self.sources.clock.wall_ms());
-        let options = InstallOptions {
+        let options = FileInstallOptions {
             runs_commands: true,
             keeps_rejected: false,
             staged_suffix: "new".into(),

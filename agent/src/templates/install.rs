@@ -26,7 +26,7 @@ pub type AddressVariables = Vec<(&'static str, String)>;
 
 /// How a file is installed.
 #[derive(Debug, Clone)]
-pub struct InstallOptions {
+pub struct FileInstallOptions {
     /// Whether the check command runs, and the reload command is expected to follow.
     pub runs_commands: bool,
     /// Whether a file that fails its check stays for inspection.
@@ -75,9 +75,9 @@ pub async fn install(
     definition: &Arc<TemplateDefinition>,
     host: &HostFacts,
     content: Vec<u8>,
-    options: InstallOptions,
+    options: FileInstallOptions,
 ) -> Result<InstallResult, String> {
-    let InstallOptions { runs_commands, keeps_rejected, staged_suffix, addresses } = options;
+    let FileInstallOptions { runs_commands, keeps_rejected, staged_suffix, addresses } = options;
     let staged = with_files(definition, move |it| {
         destination::stage(&it.destination, &content, &staged_suffix)
     });

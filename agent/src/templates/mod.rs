@@ -32,7 +32,8 @@ mod vault;
 pub use self::driver::{PASSES_MAX, RENDER_TIME_MAX};
 pub(crate) use self::driver::{TemplateDependencies, start};
 pub use self::install::{
-    AddressVariables, CommandRun, InstallOptions, InstallResult, finish_reload, install, run_reload,
+    AddressVariables, CommandRun, FileInstallOptions, InstallResult, finish_reload, install,
+    run_reload,
 };
 pub use self::local_reads::read_locally;
 pub(crate) use self::status::TemplateStatuses;

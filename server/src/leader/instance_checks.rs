@@ -11,7 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use model::command::Command;
 use model::instance::checker::{
-    CLUSTER_TAG, DEFAULT_CLUSTER, HealthChecker, InstanceProber, NacosServiceSettings,
+    CLUSTER_TAG, DEFAULT_CLUSTER, InstanceCheckKind, InstanceProber, NacosServiceSettings,
 };
 use model::instance::{InstanceChangeV1, InstanceCommandV1, InstanceEditV1};
 use model::row::{ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceStatusV1};
@@ -41,7 +41,7 @@ const COMMAND_ROWS_MAX: usize = 256;
 struct CheckTarget {
     namespace: Name,
     row: Arc<InstanceDetailsV1>,
-    checker: HealthChecker,
+    checker: InstanceCheckKind,
     host: Name,
     port: u16,
 }

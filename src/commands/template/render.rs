@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use agent::config::TemplateDefinition;
 use agent::templates::{
-    self, CommandRun, InstallOptions, PASSES_MAX, RENDER_TIME_MAX, VaultSession,
+    self, CommandRun, FileInstallOptions, PASSES_MAX, RENDER_TIME_MAX, VaultSession,
 };
 use cli::client::{self, ApiResult, BlockingClient, Credential};
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag, parse};
@@ -102,7 +102,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     }
     let mut addresses = vec![("CONSUL_HTTP_ADDR", address)];
     addresses.extend(vault.iter().flat_map(|vault| vault.variables.clone()));
-    let options = InstallOptions {
+    let options = FileInstallOptions {
         runs_commands: !given.is("sync-only"),
         keeps_rejected: given.is("keep-stage-file"),
         staged_suffix: std::process::id().to_string(),
@@ -226,7 +226,7 @@ async fn install(
     definition: &Arc<TemplateDefinition>,
     host: &HostFacts,
     content: Vec<u8>,
-    options: InstallOptions,
+    options: FileInstallOptions,
 ) -> Result<(), String> {
     let installation = templates::install(definition, host, content, options.clone()).await?;
     if let Some(run) = installation.check {

@@ -35,7 +35,7 @@ pub struct NacosServiceSettings {
 #[serde(default, rename_all = "camelCase")]
 pub struct NacosClusterSettings {
     /// The check of its persistent instances.
-    pub health_checker: HealthChecker,
+    pub health_checker: InstanceCheckKind,
     /// The port to check, unless it is that of the instance.
     pub healthy_check_port: u16,
     /// Whether the port of the instance is checked.
@@ -47,7 +47,7 @@ pub struct NacosClusterSettings {
 /// A kind of check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "UPPERCASE")]
-pub enum HealthChecker {
+pub enum InstanceCheckKind {
     /// No check. Operators set the health.
     None,
     /// Opens a connection.
@@ -70,7 +70,7 @@ pub trait InstanceProber: Debug + Send + Sync {
     /// Checks a port once, within a few seconds. The error says why it is not healthy.
     fn probe<'a>(
         &'a self,
-        checker: &'a HealthChecker,
+        checker: &'a InstanceCheckKind,
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, Result<(), String>>;
@@ -79,7 +79,7 @@ pub trait InstanceProber: Debug + Send + Sync {
 impl Default for NacosClusterSettings {
     fn default() -> Self {
         Self {
-            health_checker: HealthChecker::Tcp,
+            health_checker: InstanceCheckKind::Tcp,
             healthy_check_port: 80,
             use_instance_port_for_check: true,
             metadata: BTreeMap::new(),
@@ -104,11 +104,11 @@ impl NacosServiceSettings {
         &self,
         cluster: &str,
         instance: &InstanceDetailsV1,
-    ) -> Option<(&HealthChecker, Option<u16>)> {
+    ) -> Option<(&InstanceCheckKind, Option<u16>)> {
         let Some(set) = self.clusters.get(cluster) else {
-            return (!instance.record.is_empty()).then_some((&HealthChecker::Tcp, None));
+            return (!instance.record.is_empty()).then_some((&InstanceCheckKind::Tcp, None));
         };
         let port = (!set.use_instance_port_for_check).then_some(set.healthy_check_port);
-        (set.health_checker != HealthChecker::None).then_some((&set.health_checker, port))
+        (set.health_checker != InstanceCheckKind::None).then_some((&set.health_checker, port))
     }
 }

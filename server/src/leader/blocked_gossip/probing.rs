@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use model::backend::BoxFuture;
-use model::instance::checker::{HealthChecker, InstanceProber};
+use model::instance::checker::{InstanceCheckKind, InstanceProber};
 use rt::Clock;
 
 use super::nodes::{BlockedNodes, PortProbe};
@@ -44,6 +44,7 @@ impl RunningProbes {
 }
 
 async fn connect(prober: Arc<dyn InstanceProber>, probe: PortProbe) -> (PortProbe, bool) {
-    let result = prober.probe(&HealthChecker::Tcp, &probe.address.host, probe.address.port).await;
+    let result =
+        prober.probe(&InstanceCheckKind::Tcp, &probe.address.host, probe.address.port).await;
     (probe, result.is_ok())
 }

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use model::gossip::members::FailureKind;
-use model::instance::checker::HealthChecker;
+use model::instance::checker::InstanceCheckKind;
 use model::row::ServiceV1;
 
 use super::*;
@@ -22,7 +22,7 @@ struct FakePorts {
 impl InstanceProber for FakePorts {
     fn probe<'a>(
         &'a self,
-        _: &'a HealthChecker,
+        _: &'a InstanceCheckKind,
         _: &'a str,
         port: u16,
     ) -> BoxFuture<'a, Result<(), String>> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::Name;
 use model::catalog::protection::HealthyThreshold;
-use model::instance::checker::{HealthChecker, NacosClusterSettings, NacosServiceSettings};
+use model::instance::checker::{InstanceCheckKind, NacosClusterSettings, NacosServiceSettings};
 use model::instance::names::{DEFAULT_GROUP, group_and_name};
 use model::instance::{InstanceChangeV1, InstanceReply};
 use model::row::{ClientKindV1, ServiceSettingsV1};
@@ -141,7 +141,8 @@ impl HttpApi {
                 row.is_some_and(|row| row.lease.is_some() || record.checker(name, row).is_some());
         }
         for (name, is_checked) in unset {
-            let health_checker = if is_checked { HealthChecker::Tcp } else { HealthChecker::None };
+            let health_checker =
+                if is_checked { InstanceCheckKind::Tcp } else { InstanceCheckKind::None };
             record.clusters.entry(name.to_owned()).or_insert(NacosClusterSettings {
                 health_checker,
                 ..NacosClusterSettings::default()
@@ -201,20 +202,20 @@ fn metadata(fields: RequestFields<'_>) -> NacosResult<BTreeMap<String, String>> 
 }
 
 /// Reads a health checker. The user and password for MySQL are not needed, and so are not stored.
-fn health_checker(text: &str) -> NacosResult<HealthChecker> {
+fn health_checker(text: &str) -> NacosResult<InstanceCheckKind> {
     if text.len() > CHECKER_BYTES_MAX {
         return Err(NacosError::illegal("healthChecker", "at most 4096 bytes long"));
     }
     let given = parse_json(text.as_bytes())?;
     let field = |name: &str| given[name].as_str().unwrap_or_default().to_owned();
     match field("type").to_ascii_uppercase().as_str() {
-        "NONE" | "" => Ok(HealthChecker::None),
-        "TCP" => Ok(HealthChecker::Tcp),
-        "HTTP" => Ok(HealthChecker::Http { path: field("path"), headers: field("headers") }),
+        "NONE" | "" => Ok(InstanceCheckKind::None),
+        "TCP" => Ok(InstanceCheckKind::Tcp),
+        "HTTP" => Ok(InstanceCheckKind::Http { path: field("path"), headers: field("headers") }),
         "MYSQL" if field("cmd").contains("read_only") => Err(NacosError::invalid(
             "Muster's check of MySQL runs no SQL, so it cannot tell a primary from a replica",
         )),
-        "MYSQL" => Ok(HealthChecker::Mysql),
+        "MYSQL" => Ok(InstanceCheckKind::Mysql),
         _ => Err(NacosError::illegal("healthChecker", "of the type TCP, HTTP, MYSQL or NONE")),
     }
 }
