@@ -1,4 +1,4 @@
-//! Tests the parts of a migration that need no Consul. `scripts/test-migration` moves a real
+//! Tests the parts of a migration that need no Consul. `scripts/test migration` moves a real
 //! cluster.
 
 use support::Network;

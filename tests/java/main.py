@@ -1,4 +1,4 @@
-"""Runs the scenarios with Java applications. `scripts/test-java` starts this with the names of groups."""
+"""Runs the scenarios with Java applications. `scripts/test java` starts this with the names of groups."""
 
 import sys
 

@@ -1,4 +1,4 @@
-<!-- Each profile is the class path of one client. scripts/test-java resolves them separately. -->
+<!-- Each profile is the class path of one client. scripts/test java resolves them separately. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>muster</groupId>

@@ -1,4 +1,4 @@
-"""Builds and runs the container image. `scripts/test-image` starts this with the folder that has `base.tar`."""
+"""Builds and runs the container image. `scripts/test image` starts this with the folder that has `base.tar`."""
 
 import json
 import os

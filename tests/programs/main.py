@@ -1,4 +1,4 @@
-"""Runs the scenarios with real programs. `scripts/test-programs` starts this with a folder for logs."""
+"""Runs the scenarios with real programs. `scripts/test programs` starts this with a folder for logs."""
 
 import os
 import sys

@@ -1,6 +1,6 @@
 """Moves a real Consul cluster to Muster, as docs/migrating-from-consul.md describes it.
 
-`scripts/test-migration` starts this with a folder for logs. The steps run in the order of their
+`scripts/test migration` starts this with a folder for logs. The steps run in the order of their
 source, and each relies on those before it.
 """
 

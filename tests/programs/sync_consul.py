@@ -1,4 +1,4 @@
-"""`muster sync services` with a real Consul that uses ACLs. `scripts/test-migration` starts this."""
+"""`muster sync services` with a real Consul that uses ACLs. `scripts/test migration` starts this."""
 
 import os
 import sys

@@ -1,4 +1,4 @@
-//! The protocol adapters of a real process. Stock clients run from `scripts/test-protocols`.
+//! The protocol adapters of a real process. Stock clients run from `scripts/test protocols`.
 
 mod allocations;
 mod apollo;

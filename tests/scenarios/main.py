@@ -99,7 +99,7 @@ def run_isolated(scenario: Scenario | str, folder: Path) -> bool:
 
 
 def main() -> bool:
-    parser = argparse.ArgumentParser(prog="scripts/faults scenarios", description=__doc__)
+    parser = argparse.ArgumentParser(prog="scripts/test scenarios", description=__doc__)
     parser.add_argument("seeds", nargs="*", type=seed_range, help="seeds or ranges, such as 7 20-30")
     parser.add_argument("--pairs", action="store_true", help="add seeds that cover all pairs")
     parser.add_argument("--short", action="store_true", help="add three seeds that take about a minute together")

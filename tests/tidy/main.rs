@@ -2,8 +2,6 @@
 //! not contain unfinished parts, debug output or ignored tests. Dependencies must point in the
 //! allowed direction, and the released binary must not contain the simulator.
 //!
-//! One test only prints a table of file sizes.
-//!
 //! | module | purpose |
 //! |---|---|
 //! | `crates` | which crate may use which |
@@ -16,7 +14,7 @@ mod crates;
 mod imports;
 mod links;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -297,28 +295,4 @@ fn the_chart_shows_the_results_of_the_benchmark() {
     let drawn = Command::new(root().join("scripts/draw-benchmarks")).output().expect("it runs");
     let committed = read(&root().join("docs/reference/benchmarks.svg"));
     assert!(drawn.stdout == committed.as_bytes(), "run scripts/draw-benchmarks as its head says");
-}
-
-#[test]
-#[expect(clippy::print_stdout, reason = "the table is for people")]
-fn sizes() {
-    let mut folders: BTreeMap<String, (usize, usize, usize)> = BTreeMap::new();
-    let mut large = Vec::new();
-    for path in sources() {
-        let lines = read(&path).lines().count();
-        let relative = path.strip_prefix(root()).expect("below the root");
-        let folder: PathBuf = relative.parent().expect("a folder").to_path_buf();
-        let entry = folders.entry(folder.display().to_string()).or_default();
-        entry.0 += 1;
-        entry.1 += lines;
-        entry.2 = entry.2.max(lines);
-        if lines > 500 {
-            large.push(format!("{lines} {}", relative.display()));
-        }
-    }
-    println!("{:<28} {:>5} {:>7} {:>7}", "folder", "files", "lines", "largest");
-    for (folder, (files, lines, largest)) in &folders {
-        println!("{folder:<28} {files:>5} {lines:>7} {largest:>7}");
-    }
-    println!("past 500 lines: {large:#?}");
 }

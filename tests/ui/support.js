@@ -1,4 +1,4 @@
-/** Starts agents and a browser for the tests of the web UI. `scripts/test-ui` sets the variables. */
+/** Starts agents and a browser for the tests of the web UI. `scripts/test ui` sets the variables. */
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';

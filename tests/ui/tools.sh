@@ -1,5 +1,5 @@
-# Prepares what `support.js` needs, and exports its variables. Scripts source this in the root of the
-# repository. Installs what is missing: Chromium, Node.js and slapd from the system's packages, the rest under
+# Prepares what `support.js` needs, and exports its variables. Scripts source this after
+# tests/suite.sh. Installs what is missing: Chromium, Node.js and slapd from the system's packages, the rest under
 # target/. Builds the program unless MUSTER_BINARY names one.
 
 missing=()
@@ -8,8 +8,6 @@ command -v chromium >/dev/null || missing+=(chromium)
 command -v npm >/dev/null || missing+=(nodejs npm)
 scripts/install-packages "${missing[@]}"
 
-target="${CARGO_TARGET_DIR:-$PWD/target}"
-case "$target" in /*) ;; *) target="$PWD/$target" ;; esac
 tools="$target/ui-tools"
 if ! cmp -s tests/ui/package-lock.json "$tools/installed.json"; then
     mkdir -p "$tools"
@@ -18,10 +16,6 @@ if ! cmp -s tests/ui/package-lock.json "$tools/installed.json"; then
     cp tests/ui/package-lock.json "$tools/installed.json"
 fi
 
-if [ -z "${MUSTER_BINARY:-}" ]; then
-    # Use the same build as the other tests of the real binary, so that nothing is compiled twice.
-    cargo test --quiet --test api --no-run
-    MUSTER_BINARY="$target/debug/muster"
-fi
+build_program api
 CHROMIUM="$(command -v chromium)"
-export MUSTER_BINARY CHROMIUM MUSTER_UI_TOOLS="$tools"
+export CHROMIUM MUSTER_UI_TOOLS="$tools"

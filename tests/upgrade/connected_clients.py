@@ -1,4 +1,4 @@
-"""Applications with clients of Nacos and Eureka, which run throughout an upgrade in upgrade-test.
+"""Applications with clients of Nacos and Eureka, which run throughout an upgrade in main.py.
 
 Each registers one instance of its protocol's service, and follows that service. An answer is wrong
 if it lacks an instance that this application has seen running, or has one that it has seen stop.
@@ -18,7 +18,7 @@ from urllib.parse import quote
 
 from support import NETWORK, eventually
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 # Seconds between two reads, and number of reads for each heartbeat.
 PAUSE, READS_PER_HEARTBEAT = 0.5, 6
 # Time limit of a request, in seconds.
@@ -195,7 +195,7 @@ class NacosOverGrpc(Application):
 
     @staticmethod
     def install() -> None:
-        subprocess.run([ROOT / "scripts/test-protocols", "--install", "nacos"], check=True)
+        subprocess.run([ROOT / "tests/protocols/clients/run", "--install", "nacos"], check=True)
 
     def start(self, folder: Path) -> None:
         python = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "test-protocols/nacos/venv/bin/python"

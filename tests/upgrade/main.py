@@ -1,17 +1,12 @@
 #!/usr/bin/env python3
 """Upgrades clusters from an earlier release, one agent at a time, while clients use them.
 
-    scripts/upgrade-test OLD_PROGRAM [NEW_PROGRAM [SCENARIO...]]
+`scripts/test upgrade [SCENARIO...]` starts this as: main.py OLD_PROGRAM NEW_PROGRAM [SCENARIO...]
 
 The real programs of both releases run together: three servers and two client agents on loopback
 addresses. No request may fail, and no acknowledged write or healthy service may be missing from an
 answer. If the old release is at least 0.3.0, the scenario `outages` also keeps clients of Nacos and
 Eureka connected, and kills servers in the middle of the upgrade. It installs Nacos's client for Python.
-
-NEW_PROGRAM defaults to target/debug/muster. To build the program of an earlier commit:
-
-    git worktree add --detach /tmp/old COMMIT
-    cargo build --manifest-path /tmp/old/Cargo.toml    # makes /tmp/old/target/debug/muster
 
 MUSTER_PROGRAMS_NETWORK sets the first three numbers of the addresses.
 
@@ -35,7 +30,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/programs"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "programs"))
 from connected_clients import ConnectedClients, NacosOverGrpc  # noqa: E402
 from support import NETWORK, AgentProgram, Machine, ask_dns, eventually  # noqa: E402
 from zookeeper_session import EPHEMERAL, SEQUENTIAL, Session  # noqa: E402

@@ -1,4 +1,4 @@
-"""The little of ZooKeeper's protocol that make-test-data and upgrade-test need."""
+"""The little of ZooKeeper's protocol that scripts/make-test-data and main.py need."""
 
 import socket
 import struct

@@ -1,7 +1,7 @@
-"""Measures the import from Kubernetes: large_sync.py [SERVICES]
+"""Measures the import from Kubernetes: scripts/test measure large_sync [SERVICES]
 
 The default is 5,000 Services, each with 10 endpoints. `MUSTER_BINARY` names the program. kube-apiserver and etcd come
-from PATH, or from where `scripts/test-programs` has put them. The exit code is 1 if a goal is missed.
+from PATH, or from where `scripts/test programs` has put them. The exit code is 1 if a goal is missed.
 """
 
 import os
@@ -129,7 +129,7 @@ def main(services: int, home: Path) -> list[str]:
 
 
 if __name__ == "__main__":
-    target = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).parents[2] / "target"))
+    target = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).parents[3] / "target"))
     os.environ["PATH"] += f":{target / 'test-programs/conda/bin'}"
     with tempfile.TemporaryDirectory() as folder:
         missed = main(max(FEW_SERVICES, int(sys.argv[1])) if sys.argv[1:] else 5000, Path(folder))

@@ -15,7 +15,7 @@ import time
 from collections import Counter, deque
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "scenarios"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "scenarios"))
 
 import grpc_wire
 import polaris

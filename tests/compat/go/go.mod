@@ -1,4 +1,4 @@
-// The version of Consul's Go client whose tests scripts/compat-go runs. After a change, update go.sum with
+// The version of Consul's Go client whose tests scripts/test go-client runs. After a change, update go.sum with
 //     go list -mod=mod -test -deps github.com/hashicorp/consul/api/...
 module muster/compat
 

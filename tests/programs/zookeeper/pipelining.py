@@ -1,4 +1,4 @@
-"""Times one session at a follower that does not wait for replies. `scripts/compare-pipelining` starts this."""
+"""Times one session at a follower that does not wait for replies. `scripts/test measure pipelining` starts this."""
 
 import os
 import sys

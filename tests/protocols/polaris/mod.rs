@@ -1,5 +1,5 @@
-//! The adapter for Polaris. Its stock libraries run from `scripts/test-protocols` and
-//! `scripts/test-java`.
+//! The adapter for Polaris. Its stock libraries run from `scripts/test protocols` and
+//! `scripts/test java`.
 
 mod access;
 mod client;

@@ -19,7 +19,9 @@
 //! | `trace` | log of a run, identical for identical seeds |
 
 #[cfg(not(any(tokio_unstable, clippy)))]
-compile_error!("build crate sim in its own folder: scripts/sim, or (cd tests/sim && cargo test)");
+compile_error!(
+    "build crate sim in its own folder: scripts/test sim, or (cd tests/sim && cargo test)"
+);
 
 mod client;
 mod disk;

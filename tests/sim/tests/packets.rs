@@ -1,7 +1,7 @@
 //! Sends millions of invalid packets to gossip members. No packet may cause a panic, or make a
 //! member allocate more than 1 MiB.
 //!
-//! `scripts/sim packets NUMBER` sets the number of packets. The packets are sent to a member with
+//! `scripts/test sim packets NUMBER` sets the number of packets. The packets are sent to a member with
 //! encryption keys and to a member without.
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -137,7 +137,7 @@ fn no_packet_panics_or_takes_much_memory() {
     for (pool, keys) in [("plain", &[][..]), ("sealed", &[1])] {
         let pristine = FuzzTarget::with_keys(keys);
         // Print the command that repeats this run now, because a panic would end the test.
-        println!("{pool}, replay: scripts/sim packets {packets} {seed}");
+        println!("{pool}, replay: scripts/test sim packets {packets} {seed}");
         let largest = largest(&pristine, seed, packets);
         println!("one packet allocated at most {largest} bytes");
     }

@@ -1,4 +1,4 @@
-"""A provider and subscriber with nacos-sdk-python 3.2, for `scripts/upgrade-test`.
+"""A provider and subscriber with nacos-sdk-python 3.2, for `scripts/test upgrade`.
 
 The arguments are the addresses of its agents, the service and its own address. It prints the healthy addresses of each push.
 """

@@ -34,7 +34,7 @@ fn variable(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
 }
 
-/// Prints a line in the output of `scripts/sim gossip`.
+/// Prints a line in the output of `scripts/test sim gossip`.
 #[expect(clippy::print_stdout, reason = "prints measurements for people")]
 fn say(line: &str) {
     println!("{line}");
@@ -42,7 +42,7 @@ fn say(line: &str) {
 
 /// Runs a scenario with the seeds 1 to `fixed`, and also with a random seed if `NEW_SEED=1` is set.
 /// If the variable `SEED` is set, runs only that seed. `test` is the scenario's name for
-/// `scripts/sim gossip`.
+/// `scripts/test sim gossip`.
 fn seeds<T>(test: &str, fixed: u64, run: impl Fn(u64) -> T) -> Vec<T> {
     let seeds = match variable("SEED") {
         Some(seed) => vec![seed],
@@ -57,7 +57,7 @@ fn seeds<T>(test: &str, fixed: u64, run: impl Fn(u64) -> T) -> Vec<T> {
             // runs.
             let size = variable("MEMBERS").map(|members| format!("MEMBERS={members} "));
             let size = size.unwrap_or_default();
-            say(&format!("replay: {size}scripts/sim gossip {test} {seed}"));
+            say(&format!("replay: {size}scripts/test sim gossip {test} {seed}"));
             resume_unwind(panic)
         })
     };

@@ -57,5 +57,5 @@ fn drawn_scenarios_break_no_rule() {
     });
     let mut failed = rt::lock(&failed);
     failed.sort_unstable();
-    assert!(failed.is_empty(), "seeds {failed:?} fail; see `scripts/sim outage SEED`");
+    assert!(failed.is_empty(), "seeds {failed:?} fail; see `scripts/test sim outage SEED`");
 }

@@ -1,0 +1,28 @@
+# shellcheck shell=bash disable=SC2034 # The scripts that include this file use its variables.
+#
+# The common beginning of the scripts of suites. It changes to the root of the repository, so a script
+# must resolve the paths in its arguments first.
+#
+#   target     the absolute path of cargo's target folder
+#   program    the absolute path of the program in MUSTER_BINARY; otherwise empty until build_program
+#   isolated   an array with a command that runs its arguments in a network namespace without a route to
+#              the outside. Its process namespace ends all programs that they leave behind
+
+program=${MUSTER_BINARY:+$(realpath "$MUSTER_BINARY")}
+cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+export PATH="$PATH:/usr/sbin"
+
+isolated=(unshare --net --pid --kill-child)
+[ "$(id -u)" = 0 ] || isolated+=(--map-root-user)
+
+# build_program TESTS: builds the debug program unless there is a program already, and exports MUSTER_BINARY.
+# It is built together with these tests of the real binary, because `cargo build` would choose other
+# features and compile the libraries again.
+build_program() {
+    if [ -z "$program" ]; then
+        cargo test --quiet --test "$1" --no-run || exit
+        program="$target/debug/muster"
+    fi
+    export MUSTER_BINARY="$program"
+}
