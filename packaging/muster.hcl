@@ -20,6 +20,7 @@ skip_leave_on_interrupt = true
 #   spring_config = 8888
 #   etcd          = 2379
 #   zookeeper     = 2181
+#   xds           = 8502
 # }
 # addresses { nacos = "10.0.0.1" }
 

@@ -11,4 +11,5 @@ pub(crate) static ADAPTERS: &[&dyn Adapter] = &[
     &spring::SpringAdapter,
     &zookeeper::ZookeeperAdapter,
     &polaris::PolarisAdapter,
+    &xds::XdsAdapter,
 ];

@@ -272,6 +272,7 @@ pub async fn start(
         feed: ChangeFeed::new(Arc::clone(&for_clients), rng.clone(), tasks),
         recent_writes: servers.recent_writes(),
         pacer: ListPacer::new(clock.clone()),
+        protection_threshold: protection_threshold.subscribe(),
         traffic: Arc::clone(&traffic),
         instances: InstanceRegistrar::start(
             config.node_name.as_str().into(),

@@ -33,6 +33,7 @@ mod top;
 mod traffic;
 mod unmatched;
 pub mod watch;
+mod xds;
 
 pub use self::appconfig::arguments::arguments;
 use self::console::flags::{Flag, ParsedArgs};
@@ -119,6 +120,7 @@ pub fn commands() -> Vec<Command> {
     commands.push(control::containers::COMMAND);
     commands.extend([top::COMMAND, doctor::COMMAND]);
     commands.extend(transfer::COMMANDS);
+    commands.push(xds::COMMAND);
     commands
 }
 

@@ -218,7 +218,8 @@ fn the_page_on_production_leads_to_an_application_and_a_second_datacenter() {
 fn init_checks_its_options_and_writes_valid_settings_for_all_adapters() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();
-    let all = "-adapter=Nacos,eureka,polaris -adapter=apollo,spring-config,etcd,zookeeper,nacos";
+    let all =
+        "-adapter=Nacos,eureka,polaris -adapter=apollo,spring-config,etcd,zookeeper,nacos,xds";
     shell(dir, &format!("muster init {all} -ui -master-key -backups 127.0.0.2")).expect("written");
     // The directory is from release 0.3.0, and an editor on Windows has saved the file with its gossip key.
     let key = shell(dir, "cd muster-cluster/admin && cat gossip.key && rm gossip.key cluster.json")

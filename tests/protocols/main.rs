@@ -14,4 +14,5 @@ mod routing;
 mod service_permissions;
 mod shared_files;
 mod spring;
+mod xds;
 mod zookeeper;

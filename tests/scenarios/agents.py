@@ -16,7 +16,7 @@ from drawing import MOVING, Scenario
 from history import Fault
 from network import Host
 from recording import Recorder
-from wire import EUREKA, NACOS, POLARIS, Client
+from wire import EUREKA, NACOS, POLARIS, XDS, Client
 
 DISK_RESERVE = 24 << 20
 # Seconds for which agents use the permissions of a token without asking again.
@@ -160,10 +160,11 @@ class Cluster:
             "leave_on_terminate": role == "client" and self.scenario.has("leaving"),
             "connect": {"enabled": True},
             "dns_config": {"udp_answer_limit": 8},
-            "ports": {"nacos": NACOS, "eureka": EUREKA, "polaris": POLARIS},
+            "ports": {"nacos": NACOS, "eureka": EUREKA, "polaris": POLARIS, "xds": XDS},
             "nacos": {"namespace": self.namespace},
             "eureka": {"namespace": self.namespace},
             "polaris": {"namespace": self.namespace},
+            "xds": {"namespace": self.namespace},
         }
         if role == "server":
             config |= {"server": True, "bootstrap_expect": 3 if datacenter == "dc1" else 1}

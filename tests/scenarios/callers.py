@@ -4,16 +4,19 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from agents import Cluster
-from drawing import MOVING
+from drawing import MOVING_CALLERS
 from history import Answer
 from nacos_grpc import Session
 from polaris import healthy_hosts
 from rotation import Rotation
 from wire import Client
+from xds import XdsSession
 
 FILE = "/nacos/v1/cs/configs?dataId=release.txt&group=shop"
 # Resolvers repeat a question after two seconds, and Nacos's clients give up after three.
 DNS_PATIENCE, HTTP_PATIENCE = 2, 3
+# The callers to which an agent pushes changes.
+SESSIONS = {"nacos-grpc": Session, "xds": XdsSession}
 
 
 def questions(cluster: Cluster) -> Iterator[tuple[str, str]]:
@@ -25,7 +28,7 @@ def questions(cluster: Cluster) -> Iterator[tuple[str, str]]:
     subjects = {
         **dict.fromkeys(("health", "dns"), [*scenario.providers, *remote]),
         **dict.fromkeys(("query", "query-dns"), in_default + remote),
-        **dict.fromkeys(MOVING, at_ports),
+        **dict.fromkeys(MOVING_CALLERS, at_ports),
         "template": in_default,
         "file": ["file"],
         "certificate": ["certificate"],
@@ -44,7 +47,7 @@ class Caller:
         self.agents = Rotation(cluster, cluster.caller, protocol, role, address, timeout=10)
         patience = DNS_PATIENCE if kind.endswith("dns") else HTTP_PATIENCE
         cluster.recorder.history.clients[self.name] = self.agents.describe(patience=patience)
-        self.session: Session | None = None
+        self.session: Session | XdsSession | None = None
 
     def call(self) -> None:
         """Asks one agent after the other until one answers."""
@@ -68,10 +71,10 @@ class Caller:
                 return
 
     def ask(self, client: Client) -> tuple[list[str], int | None]:
-        if self.kind != "nacos-grpc":
+        if self.kind not in SESSIONS:
             return ask(self.cluster, client, self.kind, self.subject)
         if not self.session:
-            session = Session(client)
+            session = SESSIONS[self.kind](client)
             session.subscribe(self.subject)
             self.session = session
         return self.session.healthy_hosts, None

@@ -9,6 +9,7 @@ from random import Random
 SETTINGS = {"acl": 0.5, "namespace": 0.5, "tls": 0.5, "clients": 2 / 3, "leaving": 0.4, "dc2": 0.3, "long": 0.15}
 # The protocols whose clients take a list of servers.
 MOVING = ("nacos", "nacos-grpc", "eureka", "polaris")
+MOVING_CALLERS = (*MOVING, "xds")
 PROVIDERS = ("ttl", "page", "external", "persistent", *MOVING)
 CALLERS = ("health", "dns", "query", "query-dns", "template", "file", "certificate", *MOVING)
 # A scenario has at most one of these, as its first fault.
@@ -102,6 +103,8 @@ def draw(seed: int) -> Scenario:
         # Only these two can ask for each service.
         callers = ("health", *callers)
     balanced = tuple(name for name in MOVING if random() < 0.3 and name != "nacos-grpc" and "clients" not in settings)
+    # This is drawn last, so that the rest of a seed is the same with and without it.
+    callers += ("xds",) if random() < 0.7 else ()
     return Scenario(seed, possible(settings), providers, callers, balanced, events)
 
 

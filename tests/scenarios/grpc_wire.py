@@ -1,4 +1,4 @@
-"""As much of gRPC, HTTP/2 and Protocol Buffers as the clients of Nacos and Polaris need."""
+"""As much of gRPC, HTTP/2 and Protocol Buffers as the clients of Nacos, Polaris and xDS need."""
 
 import socket
 import struct

@@ -5,19 +5,19 @@ from random import Random
 
 import history
 from agents import Agent, Cluster
-from drawing import MOVING
+from drawing import MOVING_CALLERS
 from wire import Client
 
 
 class Rotation:
-    """Clients of Nacos, Eureka and Polaris have the list of servers, unless their machine has a client agent."""
+    """Clients of Nacos, Eureka, Polaris and xDS have the list of servers, unless their machine has a client agent."""
 
     def __init__(self, cluster: Cluster, home: Agent, protocol: str, role: str, address: str, timeout: float) -> None:
-        has_list = protocol in MOVING and home in cluster.servers
+        has_list = protocol in MOVING_CALLERS and home in cluster.servers
         agents = cluster.servers if has_list else [home]
         self.clients = [(agent.name, cluster.client(agent, role, timeout, address)) for agent in agents]
         self.position, self.random = agents.index(home), Random(f"{cluster.scenario.seed} {address}")
-        self.moves = "on-error" if protocol in MOVING else "never"
+        self.moves = "on-error" if protocol in MOVING_CALLERS else "never"
         if protocol in cluster.scenario.balanced:
             self.moves = "each-request"
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
 from typing import Any
 
-HTTP, DNS, NACOS, EUREKA, POLARIS = 8500, 8600, 8848, 8761, 8091
+HTTP, DNS, NACOS, EUREKA, POLARIS, XDS = 8500, 8600, 8848, 8761, 8091, 8502
 NACOS_GRPC = NACOS + 1000
 # Seconds between the heartbeats of a program, and after which an instance without them expires.
 INTERVAL, LEASE = 2, 12

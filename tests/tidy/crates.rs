@@ -32,6 +32,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("nacos", OF_ADAPTERS, &[]),
     ("polaris", OF_ADAPTERS, &[]),
     ("spring", OF_ADAPTERS, &[]),
+    ("xds", OF_ADAPTERS, &[]),
     ("zookeeper-core", &["model", "rt"], &["axum", "hyper"]),
     ("zookeeper", &["model", "rt", "cluster", "adapter", "zookeeper-core"], &[]),
     (
@@ -92,6 +93,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "nacos",
             "polaris",
             "spring",
+            "xds",
             "zookeeper",
             "zookeeper-core",
         ],
@@ -138,6 +140,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "nacos",
             "polaris",
             "spring",
+            "xds",
             "zookeeper-core",
         ],
         &[],

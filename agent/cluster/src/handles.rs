@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::Backend;
+use model::catalog::protection::HealthyThreshold;
 use model::instance::InstanceRead;
 use model::rpc::{Consistency, Request, RpcError};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::acl::Authorizer;
@@ -53,6 +55,8 @@ pub struct Cluster {
     pub leases: Arc<LeaseKeeper>,
     /// Applies traffic rules.
     pub traffic: Arc<Traffic>,
+    /// The protection threshold of services without one of their own.
+    pub protection_threshold: watch::Receiver<HealthyThreshold>,
     /// Registers, changes and removes instances.
     pub instances: Arc<InstanceRegistrar>,
 }

@@ -422,6 +422,18 @@ pub(super) static NOT_NEARBY: FindingKind = problem(
     "{instance} on {node} is too far from the caller.",
     "It gets calls from its own zone, or when too few nearer instances are healthy.",
 );
+pub(super) static XDS_REJECTED: FindingKind = problem(
+    ("xds-rejected", Failure, "xds"),
+    "The client {client} has rejected an update of {service}: {reason}",
+    "It keeps what it had before. Change the rule or the instance that the reason names, or upgrade \
+     the client.",
+);
+pub(super) static XDS_UNREACHABLE: FindingKind = problem(
+    ("xds-unreachable", Warning, "xds"),
+    "Clients of xDS do not get {instance} on {node}, which has no IP address or no port. All such \
+     instances: {count}.",
+    "Register them with both. gRPC and Envoy accept no host names here.",
+);
 pub(super) static MORE_INSTANCES: FindingKind = problem(
     ("more-instances", Warning, "instances"),
     "Further instances have such problems: {count}.",

@@ -1,9 +1,10 @@
 //! Judges why a service gets no calls.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use cluster::traffic::ExclusionReason;
+use cluster::traffic::{ClientRejection, ExclusionReason};
 use model::Name;
 use model::catalog::protection::is_maintenance_check;
 use model::connect::{Intention, WILDCARD, decide};
@@ -40,6 +41,10 @@ pub(crate) struct ServiceEvidence {
     pub(crate) namesakes: Result<Vec<(Name, Name)>, String>,
     /// Whether callers find the service through the DNS of this agent.
     pub(crate) trials: AgentTrials,
+    /// Whether this agent has a port for xDS.
+    pub(crate) serves_xds: bool,
+    /// An update that a client of that port has rejected.
+    pub(crate) rejection: Option<Arc<ClientRejection>>,
 }
 
 /// An instance, with what routing has decided about it.
@@ -66,6 +71,9 @@ pub(crate) fn judge_service(evidence: &ServiceEvidence) -> Vec<Finding> {
         None => {}
     }
     judge_trials(&evidence.trials, &mut found);
+    if evidence.serves_xds {
+        xds(evidence, &mut found);
+    }
     match &evidence.namesakes {
         Ok(all) => {
             let is_missing = evidence.instances.as_ref().is_ok_and(Vec::is_empty);
@@ -94,6 +102,23 @@ fn instances(evidence: &ServiceEvidence, all: &[InstanceEvidence], found: &mut V
     found.extend(problems.by_ref().take(NAMED_MAX));
     if let count @ 1.. = problems.count() {
         found.push(MORE_INSTANCES.with("count", count));
+    }
+}
+
+fn xds(evidence: &ServiceEvidence, found: &mut Vec<Finding>) {
+    if let Some(rejection) = &evidence.rejection {
+        found
+            .push(XDS_REJECTED.with("client", &rejection.client).with("reason", &rejection.reason));
+    }
+    let is_unreachable = |Instance { node, service, .. }: &&Instance| {
+        let address = if service.address.is_empty() { &node.address } else { &service.address };
+        service.port == 0 || address.parse::<IpAddr>().is_err()
+    };
+    let all = evidence.instances.iter().flatten().map(|instance| &instance.rows);
+    let unreachable: Vec<&Instance> = all.filter(is_unreachable).collect();
+    if let Some(Instance { node, service, .. }) = unreachable.first() {
+        let finding = XDS_UNREACHABLE.with("instance", &service.id).with("node", &node.name);
+        found.push(finding.with("count", unreachable.len()));
     }
 }
 

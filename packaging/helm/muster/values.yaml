@@ -22,6 +22,7 @@ adapters: {}
 #  spring_config: 8888
 #  etcd: 2379
 #  zookeeper: 2181
+#  xds: 8502
 
 server:
   # Number of servers: three or five. A majority of them must run. With 0, the release has only the sync.

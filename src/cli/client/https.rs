@@ -16,7 +16,8 @@ pub fn is_wanted(environment: VariableLookup) -> bool {
     environment("HTTP_SSL").is_some_and(|on| parse_bool(&on) == Some(true))
 }
 
-fn files(given: &ParsedArgs, environment: VariableLookup) -> Settings {
+/// Returns the files that the flags and the environment name.
+pub(crate) fn files(given: &ParsedArgs, environment: VariableLookup) -> Settings {
     let file = |flag: &str, variable: &str| {
         given.get(flag).map(PathBuf::from).or_else(|| environment(variable).map(PathBuf::from))
     };

@@ -2,7 +2,7 @@
 
 mod preview;
 
-use model::traffic::{document, polaris};
+use model::traffic::{document, polaris, xds};
 use reqwest::Method;
 use serde_json::Value;
 
@@ -137,6 +137,10 @@ fn write(given: &ParsedArgs) -> CommandResult {
     if !warnings.is_empty() && uses_polaris(&agent, service) {
         out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
     }
+    let warnings = xds::warnings(&rules);
+    if !warnings.is_empty() && serves_xds(&agent) {
+        out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
+    }
     if let Some(preview) = preview {
         let placed = |(field, text): (String, String)| {
             format!("{}: {field}: {text}", block.place_of(&field))
@@ -158,6 +162,12 @@ fn uses_polaris(agent: &BlockingClient, service: &str) -> bool {
         .contains(&"polaris".into())
         || items(&instances()).iter().any(|instance| instance["Protocol"] == "polaris")
         || !items(&get("/v1/client-leases", &[("protocol", "polaris"), ("limit", "1")])).is_empty()
+}
+
+/// Whether this agent has a port for xDS. Its clients leave no trace in the catalog.
+fn serves_xds(agent: &BlockingClient) -> bool {
+    let ports: Vec<Value> = agent.get("/v1/internal/ui/ports", &[]).unwrap_or_default();
+    ports.iter().any(|port| port["Protocol"] == "xds")
 }
 
 fn delete(given: &ParsedArgs) -> CommandResult {

@@ -99,6 +99,7 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
         leases,
         instances,
         recent_writes: Arc::default(),
+        protection_threshold: tokio::sync::watch::channel(Default::default()).1,
         pacer: crate::pacing::ListPacer::new(Clock::system()),
     }
 }

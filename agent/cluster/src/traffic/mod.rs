@@ -10,6 +10,7 @@
 //! | `rule_feeds` | follows all rules of a namespace with one read |
 //! | `routing_watch` | follows what the routed answers about one service depend on |
 //! | `breakers`, `limiter` | the breakers and the limits of the agent, with their tasks |
+//! | `rejections` | the updates that clients of xDS have rejected |
 
 mod borrowed;
 mod breaker;
@@ -17,6 +18,7 @@ mod breakers;
 mod labels;
 mod limiter;
 mod quota;
+mod rejections;
 mod report;
 mod routing;
 mod routing_watch;
@@ -40,6 +42,7 @@ use self::breakers::Breakers;
 pub use self::labels::{CallerLabels, LABELS_MAX, parse_label};
 use self::limiter::QuotaLimiter;
 pub use self::quota::QuotaDecision;
+pub use self::rejections::{ClientRejection, ClientRejections};
 pub use self::report::CallReport;
 pub use self::routing::{
     EvenSequence, ExclusionReason, RouteChoice, RoutedList, RoutingCandidate, RoutingDecision,
@@ -59,6 +62,7 @@ pub struct Traffic {
     local: watch::Sender<LocalRoutingInputs>,
     breakers: Arc<Breakers>,
     limiter: Arc<QuotaLimiter>,
+    rejections: ClientRejections,
 }
 
 impl Traffic {
@@ -78,6 +82,7 @@ impl Traffic {
             feeds: RuleFeeds::new(view, config.acl.enabled, rng, tasks),
             breakers: Breakers::new(local.clone(), clock, tasks),
             limiter: QuotaLimiter::new(backend, clock, rng, tasks),
+            rejections: ClientRejections::default(),
             local,
         })
     }
@@ -147,6 +152,11 @@ impl Traffic {
     /// Lists the breakers of the instances in a datacenter and namespace that had reports lately.
     pub fn breakers(&self, dc: &str, namespace: &str) -> Vec<BreakerStatus> {
         self.breakers.list(dc, namespace)
+    }
+
+    /// Returns the updates that clients of this agent have rejected.
+    pub fn rejections(&self) -> &ClientRejections {
+        &self.rejections
     }
 
     /// Decides whether `count` calls may be made, and counts them if so. Never waits.

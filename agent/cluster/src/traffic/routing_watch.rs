@@ -67,6 +67,14 @@ pub struct ServiceRouter {
 }
 
 impl ServiceRouter {
+    /// Creates the router of a node without labels and breakers, for the tests of other crates.
+    #[cfg(any(test, feature = "fake"))]
+    pub fn fake(rules: TrafficRulesV1) -> Self {
+        let version = RoutingVersion([rules.modify_index.0, 0, 0]);
+        let rules = Arc::new(ServiceRules { row: Arc::new(rules), ..ServiceRules::default() });
+        Self { rules, version, ..Self::default() }
+    }
+
     /// Returns the rules.
     pub fn rules(&self) -> &TrafficRulesV1 {
         &self.rules.row
@@ -82,9 +90,14 @@ impl ServiceRouter {
         &self.rules.rotation
     }
 
+    /// Returns all labels of a caller on this node whose request has these labels.
+    pub fn caller<'a>(&'a self, given: &'a [(Name, Name)]) -> CallerLabels<'a> {
+        CallerLabels { given, node: &self.node_labels }
+    }
+
     /// Finds the route and the place of a caller on this node whose request has these labels.
     pub fn choose(&self, given: &[(Name, Name)]) -> RouteChoice {
-        RouteChoice::new(self.rules(), CallerLabels { given, node: &self.node_labels })
+        RouteChoice::new(self.rules(), self.caller(given))
     }
 
     /// Returns the name of the chosen route.

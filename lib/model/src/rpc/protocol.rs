@@ -24,6 +24,8 @@ impl ClientProtocol {
     pub const ZOOKEEPER: Self = Self(7);
     /// The protocol of Polaris.
     pub const POLARIS: Self = Self(8);
+    /// The protocol xDS of gRPC and Envoy.
+    pub const XDS: Self = Self(9);
 
     /// Whether the clients of this protocol register instances and keep them with leases.
     pub fn has_instances(self) -> bool {
@@ -42,6 +44,7 @@ impl ClientProtocol {
             Self::SPRING_CONFIG => "spring_config",
             Self::ZOOKEEPER => "zookeeper",
             Self::POLARIS => "polaris",
+            Self::XDS => "xds",
             _ => "unknown",
         }
     }

@@ -8,12 +8,14 @@
 //! | [`document`] | the rules as JSON |
 //! | [`polaris`] | the parts of rules that the libraries of Polaris cannot follow |
 //! | `bucket` | token buckets, and how the leader lends from them |
+//! | [`xds`] | how the rules apply to clients of xDS |
 
 mod bucket;
 mod check;
 pub mod document;
 pub mod polaris;
 mod request;
+pub mod xds;
 
 pub use bucket::{QuotaBucket, QuotaRate, RecentBuckets};
 pub use check::{InvalidRule, LABEL_BYTES_MAX, check};

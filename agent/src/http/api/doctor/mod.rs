@@ -11,7 +11,7 @@ use model::acl::{Access, Resource};
 use model::diagnosis::{AgentFactsSource, DiagnosisOp, DiagnosisReply, INDIRECT_SERVERS};
 use model::gossip::members::MemberState;
 use model::row::NameMap;
-use model::rpc::{Body, Consistency, Instance, Op, RpcError};
+use model::rpc::{Body, ClientProtocol, Consistency, Instance, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::timeout;
 
@@ -19,6 +19,7 @@ use self::trials::{try_agent, try_dns_token};
 use super::connect::intentions_for;
 use super::discovery::{instances, shown_dc};
 use super::traffic::selection::InstanceSelection;
+use crate::config::AdapterPort;
 use crate::doctor::{
     AgentTrials, ClusterEvidence, GossipEvidence, InstanceEvidence, IntentionsWithDefault,
     LocalEvidence, ServiceEvidence, judge_cluster, judge_service, report,
@@ -231,6 +232,7 @@ async fn service(call: Call) -> Result<ApiResponse, ApiError> {
         diagnose(&call, &options, DiagnosisOp::Namesakes(Name::clone(service))),
     );
     let from = call.params.text("from");
+    let is_xds = |port: &AdapterPort| port.protocol == ClientProtocol::XDS.name();
     let mut evidence = ServiceEvidence {
         service: Name::clone(service),
         namespace: Name::clone(&options.namespace),
@@ -242,6 +244,8 @@ async fn service(call: Call) -> Result<ApiResponse, ApiError> {
         proxies: Arc::default(),
         intentions: None,
         trials,
+        serves_xds: options.dc.is_empty() && call.context.config.adapter_ports.iter().any(is_xds),
+        rejection: call.context.traffic.rejections().find(&options.namespace, service),
         namesakes: match namesakes {
             Ok(DiagnosisReply::Namesakes(all)) => Ok(all),
             Ok(_) => Err(RpcError::unexpected_reply().to_string()),

@@ -1,0 +1,229 @@
+//! Follows each service once for all clients with the same namespace and token.
+//!
+//! Clients have no queue. One that reads slowly skips states, and gets the newest one. If the agent
+//! loses its data, a feed keeps its last state.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use adapter::grpc::{GrpcCode, GrpcStatus};
+use adapter::{AdapterContext, ErrorKind, Sender};
+use cluster::acl::AclError;
+use cluster::traffic::{ServiceRouter, TrafficScope};
+use cluster::view::{ASK_HOLD, ViewError, ViewSubscription};
+use model::Name;
+use model::acl::Access;
+use model::catalog::protection::HealthyThreshold;
+use model::instance::{InstanceRead, InstanceReply};
+use model::rpc::{Meta, RpcError};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::resources::ServiceSnapshot;
+
+/// Pause after a failed read.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// What a feed follows.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FeedSubject {
+    /// The instances and the rules of a service.
+    Service(Name),
+    /// The names of all services that the token may read.
+    Names,
+}
+
+/// What the agent knows about a subject.
+#[derive(Clone, Default)]
+pub(crate) enum FeedState {
+    /// The first read has not ended.
+    #[default]
+    Pending,
+    /// No read has succeeded yet.
+    Unknown,
+    /// The token does not exist or may not read the subject, or the agent has reached its limit.
+    Refused(GrpcStatus),
+    Service(Arc<ServiceSnapshot>),
+    Names(Arc<[Name]>),
+}
+
+impl FeedState {
+    /// Returns the state of a subject in an empty catalog.
+    pub(crate) fn without_instances(subject: &FeedSubject) -> Self {
+        match subject {
+            FeedSubject::Names => Self::Names(Arc::default()),
+            FeedSubject::Service(_) => {
+                let router = ServiceRouter::default();
+                Self::Service(Arc::new(ServiceSnapshot::new(&[], router, HealthyThreshold::OFF)))
+            }
+        }
+    }
+}
+
+/// A namespace, a token and a subject.
+type FeedKey = (Name, Name, FeedSubject);
+
+/// The feeds of a listener that have clients. Each has a task.
+pub(crate) struct Feeds {
+    pub(crate) context: Arc<AdapterContext>,
+    running: Mutex<BTreeMap<FeedKey, watch::Sender<FeedState>>>,
+}
+
+impl Feeds {
+    pub(crate) fn new(context: &Arc<AdapterContext>) -> Arc<Self> {
+        Arc::new(Self { context: Arc::clone(context), running: Mutex::default() })
+    }
+
+    /// Returns a receiver that has not seen the current state yet.
+    pub(crate) fn subscribe(
+        self: &Arc<Self>,
+        sender: &Sender,
+        subject: FeedSubject,
+    ) -> watch::Receiver<FeedState> {
+        let key = (Name::clone(&sender.namespace), Name::clone(&sender.token), subject);
+        let mut running = rt::lock(&self.running);
+        if let Some(feed) = running.get(&key) {
+            let mut receiver = feed.subscribe();
+            receiver.mark_changed();
+            return receiver;
+        }
+        let (feed, receiver) = watch::channel(FeedState::Pending);
+        running.insert(key.clone(), feed.clone());
+        drop(running);
+        self.context.tasks.spawn_until_stop("xds.feed", Arc::clone(self).run(key, feed));
+        receiver
+    }
+
+    /// Follows a subject until it has no clients.
+    async fn run(self: Arc<Self>, key: FeedKey, feed: watch::Sender<FeedState>) {
+        let (namespace, token, subject) = key.clone();
+        let sender = Sender { token, namespace, address: None };
+        let follower = FeedFollower { context: &self.context, sender, feed: &feed };
+        let mut following = pin!(follower.follow(&subject));
+        loop {
+            tokio::select! {
+                biased;
+                () = feed.closed() => {}
+                never = &mut following => match never {},
+            }
+            let mut running = rt::lock(&self.running);
+            if feed.is_closed() {
+                running.remove(&key);
+                return;
+            }
+        }
+    }
+}
+
+/// Keeps one feed current.
+struct FeedFollower<'a> {
+    context: &'a AdapterContext,
+    sender: Sender,
+    feed: &'a watch::Sender<FeedState>,
+}
+
+impl FeedFollower<'_> {
+    async fn follow(&self, subject: &FeedSubject) -> Infallible {
+        loop {
+            let Err(error) = match subject {
+                FeedSubject::Service(service) => self.publish_service(service).await,
+                FeedSubject::Names => self.publish_names().await,
+            };
+            let text = adapter::error_text(&error);
+            match ErrorKind::of(&error) {
+                _ if error.is_missing_namespace() => {
+                    self.feed.send_replace(FeedState::without_instances(subject));
+                }
+                ErrorKind::UnknownToken => self.refuse(GrpcCode::Unauthenticated, text),
+                ErrorKind::Denied => self.refuse(GrpcCode::PermissionDenied, text),
+                _ if matches!(*self.feed.borrow(), FeedState::Pending) => {
+                    tracing::debug!(%error, "clients of xDS wait for data");
+                    self.feed.send_replace(FeedState::Unknown);
+                }
+                _ => {}
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn publish_names(&self) -> Result<Infallible, RpcError> {
+        let mut subscription = self.read(InstanceRead::ServiceNames)?;
+        loop {
+            let answer = subscription.answer().await?;
+            let all = &InstanceReply::of(&answer.reply.body)?.names;
+            let names: Arc<[Name]> = all.iter().filter(|it| &***it != "consul").cloned().collect();
+            if !matches!(&*self.feed.borrow(), FeedState::Names(old) if *old == names) {
+                self.feed.send_replace(FeedState::Names(names));
+            }
+        }
+    }
+
+    async fn publish_service(&self, service: &Name) -> Result<Infallible, RpcError> {
+        let cluster = &self.context.agent.cluster;
+        let Sender { namespace, token, .. } = self.sender.clone();
+        let scope = TrafficScope { dc: Name::default(), namespace, token };
+        let mut subscription = self.read(InstanceRead::Service(Name::clone(service)))?;
+        let (answer, mut routing) =
+            tokio::join!(subscription.answer(), cluster.traffic.watch(&scope, service));
+        let mut answer = answer?;
+        let mut threshold = cluster.protection_threshold.clone();
+        loop {
+            let instances = &InstanceReply::of(&answer.reply.body)?.instances;
+            // Servers leave out what a token may not read, which must not look like an empty service.
+            if !instances.is_empty() || self.may_see_empty(service, &answer.reply.meta).await? {
+                let router = routing.routing().cloned().unwrap_or_default();
+                let snapshot =
+                    ServiceSnapshot::new(instances, router, *threshold.borrow_and_update());
+                self.publish_paced(service, snapshot).await;
+            }
+            tokio::select! {
+                biased;
+                next = subscription.answer() => answer = next?,
+                () = routing.changed() => {}
+                Ok(()) = threshold.changed() => {}
+            }
+        }
+    }
+
+    /// Wakes the clients if the snapshot differs, and returns when they may get the next one.
+    async fn publish_paced(&self, service: &str, snapshot: ServiceSnapshot) {
+        if matches!(&*self.feed.borrow(), FeedState::Service(old) if old.is_same(&snapshot)) {
+            return;
+        }
+        let bytes = snapshot.estimated_bytes() * self.feed.receiver_count();
+        self.feed.send_replace(FeedState::Service(Arc::new(snapshot)));
+        let pacer = &self.context.agent.cluster.pacer;
+        pacer.until_end(&pacer.on_sent(&self.sender.namespace, service, bytes)).await;
+    }
+
+    /// Publishes a refusal if an answer is empty only because the token lacks a permission.
+    async fn may_see_empty(&self, service: &str, meta: &Meta) -> Result<bool, RpcError> {
+        let text = match self.context.require_service(&self.sender, Access::Read, service).await {
+            Ok(()) if !meta.filtered => return Ok(true),
+            Ok(()) => format!("Permission denied: the instances of {service} need node:read"),
+            Err(AclError::Rpc(error)) => return Err(error),
+            Err(AclError::Forbidden(text) | AclError::Internal(text)) => text,
+        };
+        self.refuse(GrpcCode::PermissionDenied, text);
+        Ok(false)
+    }
+
+    fn refuse(&self, code: GrpcCode, text: String) {
+        if !matches!(&*self.feed.borrow(), FeedState::Refused(old) if old.code == code) {
+            self.feed.send_replace(FeedState::Refused(GrpcStatus::new(code, text)));
+        }
+    }
+
+    fn read(&self, read: InstanceRead) -> Result<ViewSubscription, RpcError> {
+        let question = self.context.question(&self.sender, read.into());
+        let followed = self.context.agent.cluster.files.follow(question, ASK_HOLD);
+        if matches!(followed, Err(ViewError::Rpc(RpcError::Busy))) {
+            let text = "the agent follows as many services and files as it can";
+            self.refuse(GrpcCode::ResourceExhausted, text.to_owned());
+        }
+        Ok(followed?)
+    }
+}

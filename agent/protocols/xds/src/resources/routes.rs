@@ -1,0 +1,158 @@
+//! Creates listeners and routes.
+
+use std::collections::BTreeSet;
+
+use cluster::traffic::{CallerLabels, ServiceRouter};
+use model::Name;
+use model::row::LabelConditionV1;
+use model::text::case::fold_str;
+use model::traffic::xds::{ALL_ROUTES, OVERRIDDEN_LABELS_MAX, header_name};
+
+use super::{Resource, ResourceName};
+use crate::messages::{
+    ClientListener, ConnectionManager, Expression, HeaderCondition, HttpFilter, Listener, Marker,
+    Period, ResourceSource, RetryPolicy, Route, RouteAction, RouteCondition, RouteTable,
+    RoutesReference, TextCondition, TypedMessage, VirtualHost, header_condition, text_condition,
+};
+
+const MANAGER: &str =
+    "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager";
+const ROUTER: &str = "envoy.extensions.filters.http.router.v3.Router";
+
+/// The failures after which no instance can have seen a call, so that Envoy may repeat any call.
+const RETRY_CONDITIONS: &str = "connect-failure,refused-stream";
+
+/// Returns the listener that gRPC asks for when it dials a service.
+pub(crate) fn listener(service: &str) -> Resource {
+    let name = ResourceName::of_service(service).to_name().to_string();
+    let settings = Some(TypedMessage::pack(ROUTER, &Marker {}));
+    let manager = ConnectionManager {
+        routes: Some(RoutesReference { source: Some(ResourceSource::SAME_STREAM), name }),
+        filters: vec![HttpFilter { name: "router".to_owned(), settings }],
+    };
+    let for_clients = ClientListener { manager: Some(TypedMessage::pack(MANAGER, &manager)) };
+    Resource::encode(&Listener { name: service.to_owned(), for_clients: Some(for_clients) })
+}
+
+/// Returns the routes of Envoy's listener. They have each service whose name can be that of a host.
+pub(crate) fn routes_by_host<'a>(
+    plans: impl Iterator<Item = (&'a Name, &'a RoutePlan)>,
+) -> Resource {
+    let is_host_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    let mut taken = BTreeSet::new();
+    let mut hosts = Vec::new();
+    for (service, plan) in plans {
+        let domain = fold_str(service);
+        if domain.bytes().all(is_host_byte) && taken.insert(Name::clone(&domain)) {
+            let retries = RetryPolicy { conditions: RETRY_CONDITIONS.to_owned(), count: Some(2) };
+            hosts.push(VirtualHost { retries: Some(retries), ..plan.host(service, &domain) });
+        }
+    }
+    Resource::encode(&RouteTable { name: ALL_ROUTES.to_owned(), hosts })
+}
+
+/// Says which headers send the calls of one caller to which cluster of a service.
+#[derive(Debug, PartialEq)]
+pub(crate) struct RoutePlan {
+    /// The first one whose conditions are met applies. The last one has no conditions.
+    steps: Vec<(Vec<HeaderCondition>, Name)>,
+}
+
+impl RoutePlan {
+    pub(crate) fn new(service: &str, router: &ServiceRouter, labels: &[(Name, Name)]) -> Self {
+        let routes = &router.rules().routes;
+        let by_labels = router.choose(labels).route;
+        let cluster = |position: Option<usize>| {
+            let route = match position.and_then(|at| routes.get(at)) {
+                _ if position == by_labels => "",
+                Some(route) => &route.name,
+                None => ResourceName::NO_ROUTE,
+            };
+            ResourceName { service, route }.to_name()
+        };
+        let mut steps = Vec::new();
+        for (position, route) in routes.iter().enumerate() {
+            for headers in alternatives(&route.when, router.caller(labels)) {
+                let takes_all = headers.is_empty();
+                steps.push((headers, cluster(Some(position))));
+                if takes_all {
+                    return Self { steps };
+                }
+            }
+        }
+        steps.push((Vec::new(), cluster(None)));
+        Self { steps }
+    }
+
+    /// Returns the clusters that get calls, some of them several times.
+    pub(crate) fn clusters(&self) -> impl Iterator<Item = &Name> {
+        self.steps.iter().map(|(_, cluster)| cluster)
+    }
+
+    /// Returns the routes for gRPC, which has a listener for each service.
+    pub(crate) fn routes(&self, name: &str) -> Resource {
+        Resource::encode(&RouteTable { name: name.to_owned(), hosts: vec![self.host(name, "*")] })
+    }
+
+    fn host(&self, name: &str, domain: &str) -> VirtualHost {
+        let route = |(headers, cluster): &(Vec<HeaderCondition>, Name)| Route {
+            condition: Some(RouteCondition {
+                path_prefix: "/".to_owned(),
+                headers: headers.clone(),
+            }),
+            action: Some(RouteAction {
+                cluster: cluster.to_string(),
+                timeout: Some(Period::default()),
+            }),
+        };
+        VirtualHost {
+            name: name.to_owned(),
+            domains: vec![domain.to_owned()],
+            routes: self.steps.iter().map(route).collect(),
+            retries: None,
+        }
+    }
+}
+
+/// Returns the sets of headers with which a caller meets a condition.
+///
+/// A header takes precedence over a label. So a label that meets its key allows two cases: the header is
+/// missing, or it meets the key too. gRPC has no single test for that.
+fn alternatives(when: &LabelConditionV1, caller: CallerLabels<'_>) -> Vec<Vec<HeaderCondition>> {
+    let mut alternatives = vec![Vec::new()];
+    let mut overridden = 0;
+    for (key, values) in when.iter() {
+        let is_met = caller.get(key).is_some_and(|own| values.contains(own));
+        let tests = match header_name(key) {
+            Some(name) if !is_met => vec![is_one_of(name, values)],
+            Some(name) if overridden < OVERRIDDEN_LABELS_MAX => {
+                overridden += 1;
+                vec![is_missing(name.clone()), is_one_of(name, values)]
+            }
+            _ if is_met => continue,
+            _ => return Vec::new(),
+        };
+        let extend = |earlier: &Vec<HeaderCondition>, test: &HeaderCondition| {
+            earlier.iter().chain([test]).cloned().collect()
+        };
+        let extended = alternatives.iter().flat_map(|it| tests.iter().map(|test| extend(it, test)));
+        alternatives = extended.collect();
+    }
+    alternatives
+}
+
+fn is_missing(name: String) -> HeaderCondition {
+    HeaderCondition { name, is_inverted: true, test: Some(header_condition::Test::IsPresent(true)) }
+}
+
+fn is_one_of(name: String, values: &[Name]) -> HeaderCondition {
+    let test = match values {
+        [only] => text_condition::Test::Exact(only.to_string()),
+        _ => {
+            let escaped: Vec<String> = values.iter().map(|value| regex::escape(value)).collect();
+            text_condition::Test::Expression(Expression { text: escaped.join("|") })
+        }
+    };
+    let test = Some(header_condition::Test::Text(TextCondition { test: Some(test) }));
+    HeaderCondition { name, is_inverted: false, test }
+}

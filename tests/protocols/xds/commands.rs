@@ -1,0 +1,64 @@
+//! `muster xds bootstrap`, and the warnings of `muster traffic write`.
+
+use serde_json::{Value, json};
+use support::process::cli;
+
+use super::client::PORT;
+use crate::harness::DevAgent;
+
+fn bootstrap(flags: &str) -> Result<Value, String> {
+    let args: Vec<&str> = ["xds", "bootstrap"].into_iter().chain(flags.split(' ')).collect();
+    match cli(&args) {
+        (0, out, _) => Ok(serde_json::from_str(&out).expect("JSON")),
+        (_, _, error) => Err(error),
+    }
+}
+
+#[test]
+fn bootstrap_files_name_the_port_of_the_agent_and_the_caller() {
+    let agent = DevAgent::start(PORT);
+    let caller = format!("-http-addr={} -token=secret -label=zone=a", agent.address());
+    let grpc = bootstrap(&format!("-client=grpc {caller}")).expect("a file");
+    assert_eq!(grpc["xds_servers"][0]["server_uri"], format!("{}:8502", agent.ip));
+    assert_eq!(grpc["node"]["metadata"], json!({"token": "secret", "labels": {"zone": "a"}}));
+    let envoy = bootstrap(&format!("-client=envoy {caller}")).expect("a file");
+    assert_eq!(envoy["node"]["metadata"], json!({"labels": {"zone": "a"}}));
+    let service = &envoy["dynamic_resources"]["ads_config"]["grpc_services"][0];
+    assert_eq!(service["initial_metadata"][0]["value"], "secret");
+    assert_eq!(envoy.get("admin"), None);
+    // Nomad takes the port that this field names for that of Consul's sidecars.
+    assert_eq!(agent.json("/v1/agent/self")["DebugConfig"]["GRPCPort"], -1);
+}
+
+#[test]
+fn bootstrap_needs_no_agent_with_an_address_and_explains_mistakes() {
+    let file =
+        bootstrap("-client=grpc -xds-addr=https://[::1]:8502 -namespace=dev").expect("a file");
+    assert_eq!(file["xds_servers"][0]["server_uri"], "[::1]:8502");
+    assert_eq!(file["xds_servers"][0]["channel_creds"][0]["type"], "tls");
+    assert_eq!(file["node"]["metadata"]["namespace"], "dev");
+    let agent = DevAgent::start("");
+    for (flags, part) in [
+        ("-client=java", "-client=grpc or -client=envoy"),
+        ("-client=grpc -xds-addr=8502", "must have the form host:port"),
+        ("-client=grpc -listen=127.0.0.1:80", "only to -client=envoy"),
+        ("-client=envoy -listen=:80", "must be an IP address with a port"),
+        ("-client=envoy -xds-addr=https://muster:8502", "name one with -ca-file"),
+        (&format!("-client=grpc -http-addr={}", agent.address()), "start it with -xds-port=8502"),
+    ] {
+        let error = bootstrap(flags).expect_err(flags);
+        assert!(error.contains(part), "{error}");
+    }
+}
+
+#[test]
+fn traffic_write_says_that_limits_are_not_offered() {
+    for (settings, warns) in [(PORT, true), ("", false)] {
+        let agent = DevAgent::start(settings);
+        let file = agent.dir.path().join("rules.hcl");
+        std::fs::write(&file, r#"Limits = [{ Name = "all", Rate = 9 }]"#).expect("written");
+        let address = format!("-http-addr={}", agent.address());
+        let (code, _, said) = cli(&["traffic", "write", &address, "web", &file.to_string_lossy()]);
+        assert_eq!((code, said.contains("Limits: clients of xDS do not")), (0, warns), "{said}");
+    }
+}
