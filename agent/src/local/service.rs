@@ -481,8 +481,22 @@ impl LocalRegistry {
         &self,
         change: impl FnOnce(&mut LocalState) -> Result<Vec<RowEdit>, LocalError>,
     ) -> Result<(), LocalError> {
-        let ticket = self.change(change)?;
+        let ticket = self.change(|state| {
+            let mut edits = change(state)?;
+            edits.extend(self.initial_statuses(state, &edits));
+            Ok(edits)
+        })?;
         self.saved(ticket).await
+    }
+
+    /// Returns the edits that store the statuses with which checks were registered. Without them, such
+    /// a check would be critical after a crash of the agent, until its first result.
+    fn initial_statuses(&self, state: &LocalState, edits: &[RowEdit]) -> Vec<RowEdit> {
+        let healthy = edits.iter().filter_map(|edit| match edit {
+            RowEdit::PutCheck(it) if it.check.status != Status::Critical => Some(&it.check.id),
+            _ => None,
+        });
+        healthy.filter_map(|id| self.status_record(state, id)).collect()
     }
 
     /// Changes the state and notifies the tasks that depend on it. Returns a ticket, with which the

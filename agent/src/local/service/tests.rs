@@ -692,6 +692,20 @@ async fn expired_status_is_not_restored_after_a_restart() {
 }
 
 #[tokio::test]
+async fn status_of_a_registration_survives_a_restart_that_was_not_planned() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = Config { data_dir: Some(folder.path().to_owned()), ..fake::config() };
+    let fixture = LocalFixture::new(&config, true).await;
+    fixture.service(&json!({"Name": "web", "Check": {"TTL": "1h", "Status": "passing"}})).await;
+    fixture.check(&json!({"Name": "mem", "TTL": "1h"})).await;
+    fixture.stop().await;
+    let fixture = LocalFixture::new(&config, true).await;
+    let statuses = ["service:web", "mem"].map(|id| fixture.local.check(id).expect("stored").status);
+    assert_eq!(statuses, [Status::Passing, Status::Critical]);
+    fixture.stop().await;
+}
+
+#[tokio::test]
 async fn planned_restart_extends_the_status_of_a_ttl_check_once() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = Config { data_dir: Some(folder.path().to_owned()), ..fake::config() };
