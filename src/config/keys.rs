@@ -534,7 +534,7 @@ static KEYS: &[SettingKey] = &[
     key("primary_gateways_interval", Duration, Later),
     key("use_streaming_backend", Bool, Moot),
     key("rpc.enable_streaming", Bool, Moot),
-    key("xds", Object, Later),
+    key("xds.update_max_per_second", Number, Later),
     // Consul's test kit for Go sets this to the version that the program has printed.
     key("version", Text, Moot),
 ];

@@ -63,6 +63,18 @@ fn tokens_and_namespaces_decide_what_a_client_gets() {
 }
 
 #[test]
+fn the_block_xds_has_the_settings_of_the_port_and_accepts_that_of_consul() {
+    let agent = DevAgent::start(&format!(
+        r#"{PORT} xds {{ namespace = "dev", update_max_per_second = 9 }}"#
+    ));
+    agent.put("/v1/namespace/dev", "{}");
+    let instance =
+        json!({"Node": "x", "Address": "10.0.0.1", "Service": {"Service": "web", "Port": 3}});
+    agent.put("/v1/catalog/register?ns=dev", instance.to_string());
+    XdsClient::following(&agent, "web", &[]).expect(ports, "3");
+}
+
+#[test]
 fn an_agent_without_servers_sends_what_it_knows_and_nothing_else() {
     let mut pair = ServerAndClient::start(PORT);
     let external =
