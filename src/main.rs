@@ -6,14 +6,18 @@ mod config;
 mod log;
 mod process;
 mod protocols;
-#[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+#[cfg(all(target_os = "linux", target_env = "gnu", target_feature = "crt-static"))]
 mod static_glibc;
 mod watch;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+    rt::os::run_main(run)
+}
+
+fn run() -> ExitCode {
+    #[cfg(all(target_os = "linux", target_env = "gnu", target_feature = "crt-static"))]
     static_glibc::use_own_sources();
     // Ignore the result. The call fails only if another cryptography provider is already installed,
     // which is not possible at this point.

@@ -12,7 +12,6 @@ use model::config_entry::ConfigEntryRead;
 use model::diagnosis::{BackupFacts, BackupPause};
 use model::rpc::{Body, Op};
 use rt::Clock;
-use rustix::fs::Access;
 use state::{State, Table};
 
 use crate::config::SnapshotSchedule;
@@ -95,7 +94,7 @@ pub fn check_snapshot_folder(folder: &Path) -> io::Result<()> {
     if !existing.is_dir() {
         return Err(io::ErrorKind::NotADirectory.into());
     }
-    Ok(rustix::fs::access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
+    rt::os::check_folder_is_writable(existing)
 }
 
 /// Looks at the folder of this server. Blocks the thread.

@@ -7,6 +7,7 @@ use cli::console::flags::{ParsedArgs, parse_bool};
 use cli::console::out;
 use cli::{Command, CommandResult, Failure, no_arguments};
 use model::NodeId;
+use rt::os::SystemService;
 use rt::{Rng, disk};
 
 use crate::config::reloader::{Reloader, StartupConfig};
@@ -25,7 +26,15 @@ pub(super) const COMMAND: Command = Command {
 
 fn run(given: &ParsedArgs) -> CommandResult {
     let mut json = given.is("log-json");
-    serve(given, &mut json).map_err(|failure| match failure {
+    let service = SystemService::attach();
+    let ended = serve(given, &mut json, service.as_ref());
+    if let Some(service) = service {
+        service.report_end(ended.as_ref().err().map(|failure| match failure {
+            Failure::Message(text) | Failure::Verbatim(text) => text.as_str(),
+            Failure::Code(_) => "the agent has failed; its log_file has the reason",
+        }));
+    }
+    ended.map_err(|failure| match failure {
         Failure::Message(text) if json => {
             out::error(log::json_error(&text));
             Failure::Code(1)
@@ -36,7 +45,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
 
 /// Runs the agent. Sets `json` to true if the agent logs JSON, so that a fatal error is printed in
 /// the same format.
-fn serve(given: &ParsedArgs, json: &mut bool) -> CommandResult {
+fn serve(given: &ParsedArgs, json: &mut bool, service: Option<&SystemService>) -> CommandResult {
     no_arguments(given)?;
     let rng = Rng::from_os();
     // Keep the lock of the data directory until the process ends.
@@ -57,6 +66,9 @@ fn serve(given: &ParsedArgs, json: &mut bool) -> CommandResult {
     let reloader = Reloader::new(started, &settings);
     #[expect(clippy::disallowed_methods, reason = "the environment of the command line")]
     let manager = ServiceManager::new(std::env::var_os("NOTIFY_SOCKET"));
+    if let Some(service) = service {
+        service.report_running();
+    }
     let ended = process::run(settings, rng, &log, &reloader, manager);
     if let Some(path) = &pid_file {
         remove_pid(path);

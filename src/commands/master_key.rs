@@ -2,11 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 
 use cli::console::flags::ParsedArgs;
 use cli::console::{input, out};
 use cli::{Command, CommandResult, arguments, new_key};
+use rt::os;
 use server::MasterKeys;
 
 pub(super) const COMMAND: Command = Command {
@@ -23,8 +23,11 @@ fn create_master_key(given: &ParsedArgs) -> CommandResult {
     let [path] = arguments(given, ["<path>"])?;
     let line = format!("{}\n", new_key()?);
     let append = || {
-        let mut file =
-            File::options().read(true).append(true).create(true).mode(0o600).open(path)?;
+        let mut file = os::open_or_create(
+            File::options().read(true).append(true),
+            path.as_ref(),
+            os::PRIVATE,
+        )?;
         let old = input::read(&file, input::BYTES_MAX)?;
         let separator = if old.is_empty() || old.ends_with(b"\n") { "" } else { "\n" };
         let added = format!("{separator}{line}");

@@ -2,11 +2,11 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use model::NodeId;
 use model::text::encoding::decode;
+use rt::os;
 
 /// Name of the file that holds the node's id.
 const NODE_ID: &str = "node-id";
@@ -84,18 +84,10 @@ pub(crate) fn lock(dir: &Path) -> Result<File, String> {
         return Err(format!("data_dir {shown} is not a directory"));
     }
     refuse_consuls(dir)?;
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)
+    os::create_private_folders(dir)
         .map_err(|error| format!("cannot create data_dir {shown}: {error}"))?;
     let path = dir.join("lock");
-    let file = OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .mode(0o600)
-        .open(&path)
+    let file = os::open_or_create(OpenOptions::new().write(true), &path, os::PRIVATE)
         .map_err(|error| format!("cannot open {}: {error}", path.display()))?;
     match file.try_lock() {
         Ok(()) => Ok(file),

@@ -6,26 +6,16 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use cli::console::flags::ParsedArgs;
+use rt::os::FileStamp;
 
 use super::sources;
 use super::tree::SettingsTree;
 
 /// Blocks below `tls` in which settings name certificates.
 const BLOCKS: [&str; 4] = ["defaults", "internal_rpc", "https", "dns"];
-
-/// Properties of a file that change whenever its content does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct FileStamp {
-    device: u64,
-    inode: u64,
-    size: u64,
-    /// Time of the last change, in seconds and nanoseconds.
-    changed: (i64, i64),
-}
 
 /// State of the files that the settings come from, at one time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,7 +41,7 @@ impl FileStamps {
     fn add(&mut self, path: &Path, counts: impl Fn(&Path) -> bool) {
         let Ok(about) = fs::metadata(path) else { return };
         if !about.is_dir() {
-            self.0.insert(path.to_owned(), stamp(&about));
+            self.0.insert(path.to_owned(), FileStamp::of(&about));
             return;
         }
         let Ok(entries) = fs::read_dir(path) else { return };
@@ -62,7 +52,7 @@ impl FileStamps {
                 && about.is_file()
                 && counts(&file)
             {
-                self.0.insert(file, stamp(&about));
+                self.0.insert(file, FileStamp::of(&about));
             }
         }
     }
@@ -78,15 +68,6 @@ impl FileStamps {
             !old.is_empty() && old != of(self, path)
         };
         paths.iter().map(PathBuf::as_path).filter(changed).collect()
-    }
-}
-
-fn stamp(about: &fs::Metadata) -> FileStamp {
-    FileStamp {
-        device: about.dev(),
-        inode: about.ino(),
-        size: about.size(),
-        changed: (about.ctime(), about.ctime_nsec()),
     }
 }
 

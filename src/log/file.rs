@@ -3,11 +3,10 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-use rt::Clock;
+use rt::{Clock, os};
 use tracing::Level;
 
 use super::outputs::LogOutput;
@@ -37,7 +36,7 @@ impl FileSettings {
     /// Returns the directory, and the name of the file in two parts: without the extension, and the
     /// extension with its dot.
     fn parts(&self) -> (PathBuf, String, String) {
-        let (directory, name) = match self.path.rsplit_once('/') {
+        let (directory, name) = match self.path.rsplit_once(std::path::is_separator) {
             Some((directory, name)) => (format!("{directory}/"), name),
             None => ("./".to_owned(), self.path.as_str()),
         };
@@ -81,7 +80,7 @@ impl LogFile {
 
     fn open(&self) -> io::Result<OpenFile> {
         let (path, mode) = (self.settings.file(), self.settings.mode);
-        let file = OpenOptions::new().create(true).append(true).mode(mode).open(path)?;
+        let file = os::open_or_create(OpenOptions::new().append(true), &path, mode)?;
         let about = file.metadata()?;
         // Some file systems do not know when a file was created.
         let created = about.created().or_else(|_| about.modified());
@@ -101,7 +100,7 @@ impl LogFile {
     fn rename(&self, now: Duration) -> io::Result<()> {
         let (directory, stem, extension) = self.settings.parts();
         let renamed = directory.join(format!("{stem}-{}{extension}", now.as_nanos()));
-        fs::rename(self.settings.file(), renamed)
+        os::rename(&self.settings.file(), &renamed)
     }
 
     /// Deletes the oldest renamed files if there are too many. If some cannot be deleted, deletes

@@ -1,18 +1,15 @@
 //! `enable_syslog`: sends the log to the syslog daemon of this machine (RFC 3164, syslog(3)).
 
-use std::io::{self, Write as _};
-use std::os::unix::net::{UnixDatagram, UnixStream};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rt::Clock;
+use rt::os::{SYSLOG_SOCKETS, SyslogSocket};
 use tokio::time::Instant;
 use tracing::Level;
 
 use super::outputs::LogOutput;
-
-/// Sockets on which syslog daemons listen.
-const SOCKETS: [&str; 3] = ["/dev/log", "/var/run/syslog", "/var/run/log"];
 
 /// Maximum length of a message in bytes. Most daemons cut off the rest of longer ones.
 const MESSAGE_MAX: usize = 8 << 10;
@@ -48,60 +45,33 @@ impl SyslogFacility {
 pub(super) struct Syslog {
     facility: SyslogFacility,
     sockets: Vec<PathBuf>,
-    open: Option<DaemonSocket>,
+    open: Option<SyslogSocket>,
     retry_at: Option<Instant>,
 }
 
 impl Syslog {
     pub(super) fn new(facility: SyslogFacility) -> Self {
-        Self::at(facility, SOCKETS.map(PathBuf::from).to_vec())
+        Self::at(facility, SYSLOG_SOCKETS.iter().map(PathBuf::from).collect())
     }
 
     fn at(facility: SyslogFacility, sockets: Vec<PathBuf>) -> Self {
         Self { facility, sockets, open: None, retry_at: None }
     }
 
-    fn connect(&mut self) -> io::Result<DaemonSocket> {
+    fn connect(&mut self) -> io::Result<SyslogSocket> {
         let now = Clock::system().now();
         if self.retry_at.is_some_and(|at| now < at) {
             return Err(io::ErrorKind::NotConnected.into());
         }
         let mut found = Err(io::ErrorKind::NotFound.into());
         for path in &self.sockets {
-            found = DaemonSocket::connect(path);
+            found = SyslogSocket::connect(path, SEND_MAX);
             if found.is_ok() {
                 break;
             }
         }
         self.retry_at = found.is_err().then(|| now + RETRY_AFTER);
         found
-    }
-}
-
-/// A connected socket, of the type that the daemon has chosen.
-enum DaemonSocket {
-    Datagram(UnixDatagram),
-    Stream(UnixStream),
-}
-
-impl DaemonSocket {
-    fn connect(path: &Path) -> io::Result<Self> {
-        let socket = UnixDatagram::unbound()?;
-        if socket.connect(path).is_ok() {
-            socket.set_write_timeout(Some(SEND_MAX))?;
-            return Ok(Self::Datagram(socket));
-        }
-        let socket = UnixStream::connect(path)?;
-        socket.set_write_timeout(Some(SEND_MAX))?;
-        Ok(Self::Stream(socket))
-    }
-
-    /// Sends a message. In a stream, a line break ends it (RFC 6587 §3.4.2).
-    fn send(&mut self, message: &str) -> io::Result<()> {
-        match self {
-            Self::Datagram(socket) => socket.send(message.as_bytes()).map(drop),
-            Self::Stream(socket) => socket.write_all(format!("{message}\n").as_bytes()),
-        }
     }
 }
 
@@ -147,6 +117,8 @@ fn message(facility: SyslogFacility, level: Level, pid: u32, line: &str) -> Stri
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::net::UnixDatagram;
+
     use super::*;
 
     #[test]

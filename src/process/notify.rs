@@ -1,11 +1,6 @@
 //! Reports the agent's state to systemd (sd_notify(3)), for units of `Type=notify`.
 
-use std::ffi::{OsStr, OsString};
-use std::io;
-#[cfg(target_os = "linux")]
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::ffi::OsString;
 
 /// The service manager that started this process, if it expects notifications.
 pub(crate) struct ServiceManager {
@@ -27,7 +22,7 @@ impl ServiceManager {
     /// Sends lines such as `READY=1`. A failure is only logged: the agent works without systemd.
     pub(crate) fn notify(&self, state: &str) {
         let Some(socket) = &self.socket else { return };
-        if let Err(error) = send(socket, state) {
+        if let Err(error) = rt::os::notify_systemd(socket, state) {
             let socket = socket.display();
             tracing::warn!(%socket, %error,
                 "cannot report the agent's state to systemd; if systemd receives no report during \
@@ -36,21 +31,11 @@ impl ServiceManager {
     }
 }
 
-fn send(socket: &OsStr, state: &str) -> io::Result<()> {
-    let address = match socket.as_bytes() {
-        #[cfg(target_os = "linux")]
-        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
-        _ => SocketAddr::from_pathname(socket)?,
-    };
-    let sender = UnixDatagram::unbound()?;
-    // Do not wait for a service manager that does not read, because this would block the agent.
-    sender.set_nonblocking(true)?;
-    sender.send_to_addr(state.as_bytes(), &address)?;
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::os::linux::net::SocketAddrExt as _;
+    use std::os::unix::net::{SocketAddr, UnixDatagram};
+
     use super::*;
 
     #[test]

@@ -1,6 +1,6 @@
 //! Signals to the agent: reload and stop.
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use rt::os::{Signal, SignalListener};
 
 /// A signal that the agent handles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,21 +11,12 @@ pub(super) enum AgentSignal {
 }
 
 /// Receives the signals that the agent handles.
-pub(super) struct AgentSignals {
-    hangup: Signal,
-    interrupt: Signal,
-    terminate: Signal,
-}
+pub(super) struct AgentSignals(SignalListener);
 
 impl AgentSignals {
     pub(super) fn listen() -> Result<Self, String> {
-        let listen =
-            |kind| signal(kind).map_err(|error| format!("cannot listen for signals: {error}"));
-        Ok(Self {
-            hangup: listen(SignalKind::hangup())?,
-            interrupt: listen(SignalKind::interrupt())?,
-            terminate: listen(SignalKind::terminate())?,
-        })
+        let listener = SignalListener::new(&[Signal::Interrupt, Signal::Terminate, Signal::Hangup]);
+        listener.map(Self).map_err(|error| format!("cannot listen for signals: {error}"))
     }
 
     /// Waits for a signal that stops the process. For use while the process is still starting.
@@ -38,11 +29,10 @@ impl AgentSignals {
     }
 
     pub(super) async fn next(&mut self) -> AgentSignal {
-        tokio::select! {
-            biased;
-            _ = self.interrupt.recv() => AgentSignal::Interrupt,
-            _ = self.terminate.recv() => AgentSignal::Terminate,
-            _ = self.hangup.recv() => AgentSignal::Hangup,
+        match self.0.next().await {
+            Signal::Interrupt => AgentSignal::Interrupt,
+            Signal::Hangup => AgentSignal::Hangup,
+            _ => AgentSignal::Terminate,
         }
     }
 }

@@ -129,7 +129,8 @@ fn client(socket: Option<&Path>, https: Option<&HttpsTls>) -> Result<Client, Str
     let builder =
         client_builder(tls.as_deref()).no_proxy().connect_timeout(Duration::from_secs(10));
     let builder = match socket {
-        Some(path) => builder.unix_socket(path.to_owned()),
+        Some(path) => rt::with_unix_socket!(builder, path.to_owned())
+            .map_err(|error| format!("cannot watch: {error}"))?,
         None => builder,
     };
     builder.build().map_err(|error| format!("cannot watch: {error}"))

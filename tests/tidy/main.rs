@@ -8,11 +8,13 @@
 //! | `circles` | the modules of a crate import each other in no circle |
 //! | `imports` | finds the imports between the modules of a crate |
 //! | `links` | the links in Markdown files lead to files and headings that exist |
+//! | `systems` | only `rt::os` calls the interface of one operating system |
 
 mod circles;
 mod crates;
 mod imports;
 mod links;
+mod systems;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -115,10 +117,11 @@ fn nothing_is_left_over() {
 fn small_mechanisms_are_not_written_again() {
     for (pattern, home) in [
         (r"(pause|retry) \* 2\)\.(min\([A-Z]|clamp)|saturating_mul\(1 <<", "lib/rt/src/backoff.rs"),
-        (r"fadvise|fs::rename\(&(draft|temporary)", "lib/rt/src/disk.rs"),
+        (r"fs::rename\(&(draft|temporary)", "lib/rt/src/disk.rs"),
         (r"Cell<Option<Bug>>", "lib/rt/src/planted.rs"),
         (r#""1" \| "t" \| "T""#, "lib/model/src/text/strconv.rs"),
-        (r#""/etc/resolv.conf""#, "agent/gossip/src/discovery/srv.rs"),
+        (r"fadvise", "lib/rt/src/os/unix/files.rs"),
+        (r#""/etc/resolv.conf""#, "lib/rt/src/os/unix/machine.rs"),
         (r"_MAX \{\s+(cache|kept|known)\.(clear|pop_first)", "lib/rt/src/cache.rs"),
     ] {
         let pattern = Regex::new(pattern).expect("a pattern");

@@ -137,7 +137,7 @@ fn spawn<F: Future<Output = ()> + 'static>(
             let _ending = ending;
             // Raise the thread's priority if the system allows it. A machine whose processors are
             // all busy has not failed, and this thread needs very little time.
-            let _ = rustix::process::nice(-10);
+            rt::os::raise_thread_priority();
             rt::fatal_on_panic(pool.thread_name(), || with_pool_label(pool, || run(driver())));
         })
         .map_err(GossipError::Thread)?;

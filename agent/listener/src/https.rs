@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rt::net::TcpStream;
+use rt::os::UnixStream;
 use rustls::ServerConfig;
 use tls::{Credentials, TlsError};
-use tokio::net::UnixStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;

@@ -2,11 +2,11 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rt::net::{KeepAlive, TcpListener, TcpStream};
-use tokio::net::{UnixListener, UnixStream};
+use rt::os::{self, UnixListener, UnixStream};
 
 /// Idle time after which the operating system sends TCP keepalive probes.
 ///
@@ -138,7 +138,7 @@ impl ListeningSocket {
                 .await
                 .map(ListeningSocket::Tcp)
                 .map_err(|cause| BindError::Tcp { protocol, address: *address, cause }),
-            HttpListen::Unix(path) => bind_unix(path, file)
+            HttpListen::Unix(path) => os::listen_unix(path, file.user, file.group, file.mode)
                 .await
                 .map(ListeningSocket::Unix)
                 .map_err(|cause| BindError::Unix { protocol, path: path.clone(), cause }),
@@ -155,37 +155,6 @@ async fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
         silence_max: None,
     };
     rt::net::listen(address, BACKLOG, Some(keepalive)).await
-}
-
-async fn bind_unix(path: &Path, file: SocketFile) -> io::Result<UnixListener> {
-    let listener = bind_path(path).await?;
-    let (path, SocketFile { user, group, mode }) = (path.to_owned(), file);
-    let own = move || {
-        use std::os::unix::fs::PermissionsExt as _;
-        if user.is_some() || group.is_some() {
-            std::os::unix::fs::chown(&path, user, group)?;
-        }
-        mode.map_or(Ok(()), |mode| {
-            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode))
-        })
-    };
-    tokio::task::spawn_blocking(own).await.map_err(io::Error::other)??;
-    Ok(listener)
-}
-
-async fn bind_path(path: &Path) -> io::Result<UnixListener> {
-    match UnixListener::bind(path) {
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-            use std::os::unix::fs::FileTypeExt as _;
-            let is_socket = tokio::fs::symlink_metadata(path).await?.file_type().is_socket();
-            if !is_socket || UnixStream::connect(path).await.is_ok() {
-                return Err(error);
-            }
-            tokio::fs::remove_file(path).await?;
-            UnixListener::bind(path)
-        }
-        bound => bound,
-    }
 }
 
 /// A connection that a client has opened.

@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use listener::{AcceptedConnection, BindError, HttpListen, Listener, SocketFile};
+use rt::os::UnixStream;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream, lookup_host};
+use tokio::net::{TcpStream, lookup_host};
 
 /// A connection without TLS, to or from a program on this machine.
 pub(crate) type PlainStream = Box<dyn ByteStream>;

@@ -1,16 +1,14 @@
 //! Runs a program as a check: without a shell, and in its own process group.
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use model::row::Status;
 use model::text::duration::GoDuration;
 use rt::ProcessGroup;
+use rt::os::{self, OutputPipe};
 use tokio::io::AsyncReadExt as _;
-use tokio::net::unix::pipe;
-use tokio::process::Command;
 
 use super::ProbeResult;
 use crate::local::status::output::OutputTail;
@@ -71,7 +69,7 @@ pub(super) fn timed_out(timeout: Duration, output: OutputTail) -> ProbeResult {
 /// stops when [`DRAIN`] has passed since the end of the program.
 pub(crate) async fn wait_for_exit(
     group: &mut ProcessGroup,
-    output: &mut pipe::Receiver,
+    output: &mut OutputPipe,
     tail: &mut OutputTail,
 ) -> io::Result<ExitStatus> {
     let mut open = true;
@@ -107,7 +105,7 @@ pub(crate) async fn wait_for_exit(
 pub(crate) async fn start_aside(
     argv: &[String],
     variables: Vec<(String, Option<String>)>,
-) -> io::Result<(ProcessGroup, pipe::Receiver)> {
+) -> io::Result<(ProcessGroup, OutputPipe)> {
     let (argv, runtime) = (argv.to_vec(), tokio::runtime::Handle::current());
     let started = rt::on_thread("check", move || {
         let _runtime = runtime.enter();
@@ -119,23 +117,17 @@ pub(crate) async fn start_aside(
 fn start(
     argv: &[String],
     variables: Vec<(String, Option<String>)>,
-) -> io::Result<(ProcessGroup, pipe::Receiver)> {
-    let (program, arguments) = argv
-        .split_first()
+) -> io::Result<(ProcessGroup, OutputPipe)> {
+    let mut command = os::command(argv)
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no program is given"))?;
-    let (reader, writer) = io::pipe()?;
-    let errors = writer.try_clone()?;
-    // `command` holds write ends of the output pipe. The reader sees the end of the output only
-    // after all write ends are closed, so `command` is dropped before the first read.
-    let mut command = Command::new(program);
     for (name, value) in variables {
         match value {
             Some(value) => command.env(name, value),
             None => command.env_remove(name),
         };
     }
-    command.args(arguments).stdin(Stdio::null()).stdout(writer).stderr(errors);
-    Ok((ProcessGroup::start(command)?, pipe::Receiver::from_owned_fd(OwnedFd::from(reader))?))
+    let output = OutputPipe::attach(command.stdin(Stdio::null()))?;
+    Ok((ProcessGroup::start(command)?, output))
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
-//! Runs checks of systemd units.
+//! Runs checks of systemd units, and of services of Windows.
 
+use std::io;
 use std::time::Duration;
 
 use model::row::Status;
+use rt::os::{self, ServiceState};
 
 use super::{ProbeResult, command};
 
@@ -13,11 +15,28 @@ const PROPERTIES: &str = "--property=LoadState,ActiveState,SubState,NRestarts";
 /// Maximum size of the program's output, in bytes. Four short lines are expected.
 const OUTPUT_BYTES_MAX: usize = 4_096;
 
-/// Asks systemd for the state of a unit. The result is passing if the unit is active, a warning
+/// Asks the system for the state of a unit. The result is passing if the unit is active, a warning
 /// while it starts or stops, and else critical. A unit that systemd restarts by itself is critical
 /// until it is active, because it may be crashing in a loop.
 pub(super) async fn probe(unit: &str, timeout: Duration, limit: usize) -> ProbeResult {
-    ask(PROGRAM, unit, timeout, limit).await
+    let state = tokio::time::timeout(timeout, os::service_state(unit)).await;
+    match state.unwrap_or_else(|_| Some(Err(io::ErrorKind::TimedOut.into()))) {
+        Some(state) => {
+            let (status, text) = judge_windows_service(unit, state);
+            ProbeResult::cut(status, &text, limit)
+        }
+        None => ask(PROGRAM, unit, timeout, limit).await,
+    }
+}
+
+fn judge_windows_service(name: &str, state: io::Result<ServiceState>) -> (Status, String) {
+    let unhealthy = |why: &str| format!("OS Service unhealthy: {name} {why}");
+    match state {
+        Ok(ServiceState::Running) => (Status::Passing, format!("Service \"{name}\" is healthy")),
+        Ok(ServiceState::Between(word)) => (Status::Warning, unhealthy(&format!("is {word}"))),
+        Ok(ServiceState::Stopped) => (Status::Critical, unhealthy("is stopped")),
+        Err(error) => (Status::Critical, unhealthy(&format!("cannot be queried: {error}"))),
+    }
 }
 
 async fn ask(program: &[&str], unit: &str, timeout: Duration, limit: usize) -> ProbeResult {

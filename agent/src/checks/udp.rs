@@ -68,11 +68,11 @@ async fn ask(address: SocketAddr) -> io::Result<()> {
     socket.send(&[]).await?;
     // The content does not matter, and the kernel drops what does not fit.
     let mut content = [0];
-    let answer = socket.recv(&mut content);
+    let answer = async { rt::os::answer_or_refusal(socket.recv(&mut content).await) };
     if address.ip().is_loopback() || address.ip() == own.ip() {
-        return timeout(LOCAL_WAIT, answer).await.unwrap_or(Ok(0)).map(|_| ());
+        return timeout(LOCAL_WAIT, answer).await.unwrap_or(Ok(()));
     }
-    answer.await.map(|_| ())
+    answer.await
 }
 
 #[cfg(test)]

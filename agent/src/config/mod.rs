@@ -30,7 +30,7 @@ pub use self::containers::ContainerSettings;
 pub use self::http_access::HttpAccess;
 pub use self::templates::{
     CommandEnvironment, ReloadCommand, TemplateDefinition, TemplateDestination, TemplateSettings,
-    TemplateWait, shell_words,
+    TemplateWait,
 };
 pub use self::vault::{VaultClientSettings, VaultCredential, VaultLogin, VaultTiming};
 use crate::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};

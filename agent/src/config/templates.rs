@@ -94,8 +94,3 @@ impl Default for TemplateWait {
         Self { min: Duration::from_millis(200), max: Duration::from_secs(2) }
     }
 }
-
-/// Returns the words that run a command line in a shell.
-pub fn shell_words(line: &str) -> Vec<String> {
-    ["/bin/sh", "-c", line].map(str::to_owned).into()
-}

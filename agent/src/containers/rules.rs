@@ -280,9 +280,9 @@ fn check(id: ContainerId, address: SocketAddr, variables: PortVariables<'_>) -> 
     let url = |scheme: &str, path: &str| {
         format!("{scheme}://{address}/{}", path.strip_prefix('/').unwrap_or(path))
     };
-    let shell = |line: &str| {
+    let filled = |line: &str| {
         let line = line.replace("$SERVICE_IP", &address.ip().to_string());
-        json!(["/bin/sh", "-c", line.replace("$SERVICE_PORT", &address.port().to_string())])
+        line.replace("$SERVICE_PORT", &address.port().to_string())
     };
     let mut check = if let Some(path) = get("check_http") {
         json!({"http": url("http", path), "method": get("check_http_method")})
@@ -290,9 +290,9 @@ fn check(id: ContainerId, address: SocketAddr, variables: PortVariables<'_>) -> 
         let method = get("check_https_method").or(get("check_http_method"));
         json!({"http": url("https", path), "method": method})
     } else if let Some(line) = get("check_cmd") {
-        json!({"args": shell(line), "docker_container_id": id.to_string()})
+        json!({"args": ["/bin/sh", "-c", filled(line)], "docker_container_id": id.to_string()})
     } else if let Some(line) = get("check_script") {
-        json!({"args": shell(line)})
+        json!({"args": rt::os::shell_words(&filled(line))})
     } else if let Some(ttl) = get("check_ttl") {
         json!({"ttl": ttl})
     } else if get("check_tcp").is_some() {

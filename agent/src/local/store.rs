@@ -433,7 +433,7 @@ fn builder() -> redb::Builder {
 /// still cache pages that never reached the disk. redb would read these pages and treat them as
 /// stored.
 fn open_database(path: &Path) -> Result<Database, redb::DatabaseError> {
-    disk::forget_cached(path).map_err(redb::StorageError::Io)?;
+    rt::os::forget_cached(path).map_err(redb::StorageError::Io)?;
     builder().open(path)
 }
 
@@ -522,12 +522,7 @@ fn create(path: &Path) -> Result<(), redb::Error> {
     }
     write.commit()?;
     drop(database);
-    std::fs::rename(&fresh, path).map_err(redb::Error::Io)?;
-    if let Some(folder) = path.parent() {
-        let folder = std::fs::File::open(folder).map_err(redb::Error::Io)?;
-        folder.sync_all().map_err(redb::Error::Io)?;
-    }
-    Ok(())
+    rt::os::rename_durably(&fresh, path).map_err(redb::Error::Io)
 }
 
 #[cfg(test)]

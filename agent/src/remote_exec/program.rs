@@ -1,15 +1,14 @@
 //! Runs the program of a remote execution, and uploads its output.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use model::EventId;
 use rt::ProcessGroup;
+use rt::os::{self, OutputPipe};
 use tokio::io::AsyncReadExt as _;
-use tokio::net::unix::pipe;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::NOT_RUN;
@@ -35,7 +34,7 @@ const DRAIN: Duration = Duration::from_millis(200);
 
 pub(super) struct RunningProgram {
     group: ProcessGroup,
-    output: pipe::Receiver,
+    output: OutputPipe,
     /// File that the program was started from.
     _script: Option<Script>,
 }
@@ -46,8 +45,8 @@ struct Script(PathBuf);
 impl Script {
     /// Writes the script to a new file, which only this user can read and run.
     fn write(content: &[u8], id: EventId) -> io::Result<Self> {
-        let path = std::env::temp_dir().join(format!("muster-exec-{id}"));
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o700).open(&path)?;
+        let path = std::env::temp_dir().join(format!("muster-exec-{id}{}", os::SCRIPT_SUFFIX));
+        let mut file = os::create_new(&path, 0o700)?;
         let script = Self(path);
         file.write_all(content)?;
         // The kernel does not run a file that is open for writing. If another thread is starting a
@@ -69,9 +68,8 @@ impl Drop for Script {
 
 /// Starts a program. `id` is the id of the event, and becomes part of the name of a temporary file.
 pub(super) async fn start(program: &ExecProgram, id: EventId) -> Result<RunningProgram, String> {
-    let in_shell = |line: String| vec!["/bin/sh".to_owned(), "-c".to_owned(), line];
     let (arguments, script) = match program {
-        ExecProgram::Line(line) => (in_shell(line.clone()), None),
+        ExecProgram::Line(line) => (os::shell_words(line), None),
         ExecProgram::Arguments(arguments) => (arguments.clone(), None),
         ExecProgram::Script(content) => {
             let content = content.clone();
@@ -79,7 +77,7 @@ pub(super) async fn start(program: &ExecProgram, id: EventId) -> Result<RunningP
             let script = written
                 .map_err(|error| error.to_string())?
                 .map_err(|error| format!("cannot write the script: {error}"))?;
-            (in_shell(script.0.display().to_string()), Some(script))
+            (os::shell_words(&script.0.display().to_string()), Some(script))
         }
     };
     let (group, output) =

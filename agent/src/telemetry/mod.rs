@@ -26,7 +26,6 @@ pub mod push;
 mod store;
 
 pub use filter::PrefixFilter;
-pub(crate) use machine::kib;
 pub use naming::MetricNaming;
 pub(crate) use profile::RunningProfile;
 pub use store::{Telemetry, TelemetryRecorder};

@@ -2,24 +2,21 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::fs;
 use std::time::Duration;
 
 use model::api::json::{Json, indented};
 use model::text::duration::GoDuration;
+use rt::os::{self, ThreadTimes};
 use rt::{TaskProfile, TaskTime};
 use tokio::time::{Instant, sleep_until};
 
 /// Time that each result covers.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Name and processor time of each thread, by its id.
-type Threads = BTreeMap<String, (String, Duration)>;
-
 /// Measures tasks and threads until it is dropped.
 pub(crate) struct RunningProfile {
     tasks: TaskProfile,
-    threads: Threads,
+    threads: ThreadTimes,
     since: Instant,
 }
 
@@ -42,25 +39,14 @@ impl RunningProfile {
     }
 }
 
-/// Reads the processor times of all threads from `/proc` (proc(5)). Threads that end meanwhile are
-/// left out.
-async fn threads() -> Threads {
-    let read = || {
-        let thread = |entry: fs::DirEntry| {
-            let text = |name| fs::read_to_string(entry.path().join(name)).ok();
-            let time = text("schedstat")?.split(' ').next()?.parse().ok()?;
-            let id = entry.file_name().to_string_lossy().into_owned();
-            Some((id, (text("comm")?.trim_end().to_owned(), Duration::from_nanos(time))))
-        };
-        let entries = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-        entries.filter_map(thread).collect()
-    };
-    tokio::task::spawn_blocking(read).await.unwrap_or_default()
+/// Reads the processor times of all threads.
+async fn threads() -> ThreadTimes {
+    tokio::task::spawn_blocking(os::thread_times).await.unwrap_or_default()
 }
 
 /// Returns the number of threads with each name, and the processor time that they have used between
 /// two calls of [`threads`].
-fn used(before: &Threads, after: &Threads) -> Vec<(String, (u64, Duration))> {
+fn used(before: &ThreadTimes, after: &ThreadTimes) -> Vec<(String, (u64, Duration))> {
     let mut used: BTreeMap<&String, (u64, Duration)> = BTreeMap::new();
     for (id, (name, time)) in after {
         let earlier = before.get(id).map_or(Duration::ZERO, |(_, time)| *time);

@@ -4,10 +4,11 @@
 //! it is renamed. `.NAME.muster-reload` is created before that, and removed after the reload command
 //! has succeeded. So a reload that a crash has prevented is still known at the next start.
 
-use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind, Seek as _, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
+
+use rt::os::{self, AccountKind};
 
 use crate::config::TemplateDestination;
 
@@ -34,26 +35,6 @@ impl Drop for StagedFile {
     }
 }
 
-/// Attributes of a file that differ after any change of its content, mode or owner.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct FileStamp {
-    inode: u64,
-    length: u64,
-    /// Seconds and nanoseconds of the last change.
-    changed: (i64, i64),
-}
-
-impl FileStamp {
-    pub(super) fn of(path: &Path) -> io::Result<Self> {
-        let file = fs::metadata(path)?;
-        Ok(Self {
-            inode: file.ino(),
-            length: file.len(),
-            changed: (file.ctime(), file.ctime_nsec()),
-        })
-    }
-}
-
 /// Returns `Ok(None)` if an operation has failed because its file does not exist.
 fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
@@ -69,7 +50,8 @@ fn resolve(path: &Path) -> io::Result<(PathBuf, Option<Metadata>)> {
         match if_exists(fs::symlink_metadata(&path))? {
             Some(link) if link.is_symlink() => {
                 // Otherwise, a user who may write to the folder could choose which file is replaced.
-                if link.uid() != 0 && link.uid() != rustix::process::geteuid().as_raw() {
+                let owner = os::access_of(&link).map(|link| link.user);
+                if owner != Some(0) && owner != os::own_account(AccountKind::User) {
                     return Err(io::Error::other(
                         "it is a symbolic link that belongs to another user",
                     ));
@@ -99,7 +81,7 @@ fn hidden_sibling(path: &Path, purpose: &str) -> PathBuf {
 /// Creates a file that only we can read, in place of one that an earlier run has left.
 fn create(path: &Path) -> io::Result<File> {
     if_exists(fs::remove_file(path))?;
-    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
+    os::create_new(path, os::PRIVATE)
 }
 
 /// Writes the content to a new file next to the destination, whose name ends with `purpose`.
@@ -110,12 +92,17 @@ pub(super) fn stage(
     purpose: &str,
 ) -> io::Result<Option<StagedFile>> {
     let (target, old) = resolve(&destination.path)?;
+    let access = old.as_ref().and_then(os::access_of);
+    // The mode stays unknown only for an old file on Windows, which has other permissions.
     let mode =
-        destination.mode.or(old.as_ref().map(|old| old.mode() & 0o7777)).unwrap_or(DEFAULT_MODE);
-    if let Some(old) = &old
-        && (old.len(), old.mode() & 0o7777) == (content.len() as u64, mode)
-        && destination.user.is_none_or(|user| user == old.uid())
-        && destination.group.is_none_or(|group| group == old.gid())
+        destination.mode.or(access.map(|it| it.mode)).or(old.is_none().then_some(DEFAULT_MODE));
+    let has_attributes = access.is_none_or(|old| {
+        mode == Some(old.mode)
+            && destination.user.is_none_or(|user| user == old.user)
+            && destination.group.is_none_or(|group| group == old.group)
+    });
+    if has_attributes
+        && old.is_some_and(|old| old.len() == content.len() as u64)
         && fs::read(&target)? == content
     {
         return Ok(None);
@@ -124,14 +111,18 @@ pub(super) fn stage(
         fs::create_dir_all(folder(&target))?;
     }
     let staged = StagedFile { path: hidden_sibling(&target, purpose), is_kept: false, target };
-    let mut file = create(&staged.path)?;
+    if_exists(fs::remove_file(&staged.path))?;
+    let mut file = os::create_draft(&staged.path, mode.unwrap_or(os::PRIVATE))?;
     file.write_all(content)?;
-    if let Some(old) = &old {
+    if let Some(old) = access {
         // An agent that is not root may be able to keep the group, or neither id.
-        let _ = fchown(&file, Some(old.uid()), None);
-        let _ = fchown(&file, None, Some(old.gid()));
+        let _ = os::set_owner(&file, Some(old.user), None);
+        let _ = os::set_owner(&file, None, Some(old.group));
     }
-    set_attributes(&file, destination, Some(mode))?;
+    if mode.is_none() {
+        os::copy_permissions(&File::open(&staged.target)?, &file)?;
+    }
+    set_attributes(&file, destination, mode)?;
     file.sync_all()?;
     Ok(Some(staged))
 }
@@ -142,11 +133,11 @@ fn set_attributes(
     mode: Option<u32>,
 ) -> io::Result<()> {
     if destination.user.is_some() || destination.group.is_some() {
-        fchown(file, destination.user, destination.group).map_err(|error| {
+        os::set_owner(file, destination.user, destination.group).map_err(|error| {
             io::Error::new(error.kind(), format!("cannot set the owner: {error}"))
         })?;
     }
-    mode.map_or(Ok(()), |mode| file.set_permissions(Permissions::from_mode(mode)))
+    mode.map_or(Ok(()), |mode| os::set_mode(file, mode))
 }
 
 impl StagedFile {
@@ -162,10 +153,10 @@ impl StagedFile {
         if needs_reload {
             create(&hidden_sibling(&self.target, "reload"))?;
         }
-        match fs::rename(&self.path, &self.target) {
+        match os::rename_durably(&self.path, &self.target) {
             // The file is a mount point, as in a container into which one file is mounted.
             Err(error) if error.kind() == ErrorKind::ResourceBusy => self.overwrite(destination),
-            renamed => renamed.and_then(|()| File::open(folder(&self.target))?.sync_all()),
+            renamed => renamed,
         }
     }
 
@@ -173,7 +164,7 @@ impl StagedFile {
         let Some(mut old) = if_exists(File::open(&self.target))? else { return Ok(()) };
         let mut backup = create(&self.target.with_added_extension("bak"))?;
         io::copy(&mut old, &mut backup)?;
-        backup.set_permissions(old.metadata()?.permissions())
+        os::copy_permissions(&old, &backup)
     }
 
     fn overwrite(&self, destination: &TemplateDestination) -> io::Result<()> {
@@ -199,7 +190,7 @@ pub(super) fn finish_reload(destination: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::symlink;
+    use std::os::unix::fs::{MetadataExt as _, symlink};
 
     use super::*;
 

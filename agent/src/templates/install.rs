@@ -1,18 +1,16 @@
 //! Checks a rendered file and puts it in place, and runs the commands of templates.
 
 use std::io;
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::text::duration::GoDuration;
+use rt::os::{FileStamp, shell_words};
 use template::HostFacts;
-use tokio::net::unix::pipe;
-use tokio::process::Command;
 
-use super::destination::{self, FileStamp};
+use super::destination;
 use crate::checks;
-use crate::config::{CommandEnvironment, ReloadCommand, TemplateDefinition, shell_words};
+use crate::config::{CommandEnvironment, ReloadCommand, TemplateDefinition};
 use crate::local::status::output::OutputTail;
 
 /// Time after which a check command is killed.
@@ -111,7 +109,11 @@ pub(super) async fn needs_reload(definition: &Arc<TemplateDefinition>) -> bool {
 
 /// Returns the stamp of a template's file, or `None` if there is no file.
 pub(super) async fn stamp(definition: &Arc<TemplateDefinition>) -> Option<FileStamp> {
-    with_files(definition, |it| FileStamp::of(&it.destination.path)).await.ok()
+    with_files(definition, |it| std::fs::metadata(&it.destination.path))
+        .await
+        .ok()
+        .as_ref()
+        .map(FileStamp::of)
 }
 
 /// Runs a reload command. After a success, call [`finish_reload`] for each of its templates.
@@ -140,7 +142,7 @@ async fn run(
         Ok((mut group, mut output)) => {
             let exit = checks::wait_for_exit(&mut group, &mut output, &mut tail);
             let ended = tokio::time::timeout(timeout, exit).await;
-            if let Err(error) = discard_rest(output) {
+            if let Err(error) = output.discard_rest() {
                 tracing::warn!(%error, "cannot run cat; programs that a template's command has left running lose their output");
             }
             ended
@@ -156,15 +158,4 @@ async fn run(
         ),
     };
     CommandRun { exit_code, failure, output: tail.into_text() }
-}
-
-/// Keeps the output open for programs that a command has left running, which SIGPIPE would end. The
-/// reader is a process, because they may outlive us. It ends with the last of them.
-fn discard_rest(output: pipe::Receiver) -> io::Result<()> {
-    if matches!(output.try_read(&mut [0]), Ok(0)) {
-        return Ok(());
-    }
-    let mut reader = Command::new("cat");
-    reader.stdin(output.into_blocking_fd()?).stdout(Stdio::null()).stderr(Stdio::null());
-    reader.process_group(0).spawn().map(drop)
 }

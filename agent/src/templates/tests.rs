@@ -14,6 +14,7 @@ use model::LogIndex;
 use model::acl::AgentTokens;
 use model::row::{KvV1, SecretV1};
 use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult};
+use rt::os::shell_words;
 use rt::{Clock, Rng, Tasks};
 use serde_json::Value;
 use template::{Dialect, Options, Template};
@@ -22,7 +23,7 @@ use tokio::sync::watch;
 use super::{TemplateDependencies, TemplateStatuses, start};
 use crate::config::{
     ReloadCommand, ReloadableSettings, TemplateDefinition, TemplateDestination, TemplateSettings,
-    TemplateWait, shell_words,
+    TemplateWait,
 };
 use crate::fake;
 

@@ -5,6 +5,7 @@
 //! - work that blocks ([`spawn_blocking`]) and sockets ([`net`]), both of which a simulation replaces,
 //! - work on many rows ([`large_work()`]),
 //! - time ([`Clock`]) and seeded random numbers ([`Rng`]),
+//! - everything that differs between operating systems ([`os`]),
 //! - external programs with all their children ([`ProcessGroup`]),
 //! - disks that are full ([`disk`]), and outputs that lose data ([`OutputLossCounter`]),
 //! - limits for open connections ([`ConnectionLimit`]), rates of requests ([`RateLimit`]) and open
@@ -30,14 +31,13 @@ mod clock;
 mod connection_limit;
 pub mod disk;
 mod fatal;
-mod files;
-mod group;
 #[cfg(feature = "sim")]
 pub mod host;
 mod large_work;
 mod mutex;
 pub mod net;
 mod only_when_woken;
+pub mod os;
 mod outage;
 mod planted;
 mod profile;
@@ -58,11 +58,10 @@ pub use cache::{BoundedCache, CACHE_MEMORY_DEFAULT, MemoryShare, set_cache_memor
 pub use clock::{Clock, millis};
 pub use connection_limit::{ConnectionLimit, ConnectionPermit, TooManyConnections};
 pub use fatal::{fatal, fatal_on_panic, panic_as_error};
-pub use files::{open_files, raise_open_files, with_given_open_files};
-pub use group::ProcessGroup;
 pub use large_work::{large_work, large_work_in_place};
 pub use mutex::lock;
 pub use only_when_woken::only_when_woken;
+pub use os::{ProcessGroup, open_files, raise_open_files};
 pub use outage::OutputLossCounter;
 pub use profile::{TaskProfile, TaskTime, TaskTimes};
 pub use rate_limit::{Rate, RateLimit, TokenBucket};

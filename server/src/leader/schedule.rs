@@ -4,7 +4,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use futures_util::StreamExt as _;
 use model::backend::ByteStream;
 use model::diagnosis::BackupPause;
 use model::rpc::ARCHIVE_TIME_MAX;
+use rt::os;
 use tokio::time::{sleep, timeout};
 
 use super::{LeaderContext, LeaderState};
@@ -159,8 +159,8 @@ async fn write(path: &Path, mut archive: ByteStream) -> Result<u64, String> {
     let path = path.to_owned();
     on_disk(move || {
         file.sync_all()?;
-        fs::rename(&partial, &path)?;
-        sync_parent(&path)
+        drop(file);
+        os::rename_durably(&partial, &path)
     })
     .await?;
     Ok(bytes)
@@ -168,18 +168,14 @@ async fn write(path: &Path, mut archive: ByteStream) -> Result<u64, String> {
 
 fn open(path: &Path) -> io::Result<File> {
     // Readable only by the owner: an archive contains all data of the cluster.
-    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+    os::open_or_create(File::options().write(true).truncate(true), path, os::PRIVATE)
 }
 
 fn prune(directory: &Path, retain: usize) -> io::Result<()> {
     for name in surplus(prepare(directory)?, retain) {
         fs::remove_file(directory.join(name.text()))?;
     }
-    File::open(directory)?.sync_all()
-}
-
-fn sync_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    os::sync_folder(directory)
 }
 
 #[cfg(test)]

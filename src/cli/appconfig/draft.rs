@@ -1,16 +1,14 @@
 //! `appconfig edit` and `appconfig draft save|drop`.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use reqwest::{Method, StatusCode};
-use rustix::process::{Pid, Signal, kill_process};
+use rt::os::{self, Signal, SignalListener};
 use serde::Deserialize;
 use serde_json::Value;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::api::{self, AppConfigApi};
 use super::arguments::{ContentArgument, FILE, FileName};
@@ -20,9 +18,6 @@ use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::{input, out};
 use crate::escape::quoted;
 use crate::{Command, CommandResult, Failure};
-
-/// A folder in memory, so that the text of a secret file reaches no disk.
-const MEMORY_FOLDER: &str = "/dev/shm";
 
 const SECRET: Flag = flag("secret", Kind::Bool, "Encrypt the draft, and the releases from it on.");
 const REASON: Flag = flag("comment", Kind::Value, "Reason for the change, for its approvers.");
@@ -224,7 +219,7 @@ fn editor() -> Result<OsString, Failure> {
     let mut set = ["VISUAL", "EDITOR"].into_iter().filter_map(std::env::var_os);
     match set.find(|editor| !editor.is_empty()) {
         Some(editor) => Ok(editor),
-        None if input::is_interactive() => Ok("vi".into()),
+        None if input::is_interactive() => Ok(os::DEFAULT_EDITOR.into()),
         None => Err("there is no terminal; set EDITOR, or use muster appconfig draft save".into()),
     }
 }
@@ -234,27 +229,27 @@ fn editor() -> Result<OsString, Failure> {
 #[expect(clippy::disallowed_methods, reason = "the environment of the command line is read here")]
 fn private_folder() -> io::Result<tempfile::TempDir> {
     let mut builder = tempfile::Builder::new();
-    builder.prefix("muster-edit-").permissions(Permissions::from_mode(0o700));
-    let parent = std::env::var_os("TMPDIR").map_or(MEMORY_FOLDER.into(), PathBuf::from);
-    builder.tempdir_in(parent).or_else(|_| builder.tempdir())
+    builder.prefix("muster-edit-");
+    if let Some(permissions) = os::private_folder_permissions() {
+        builder.permissions(permissions);
+    }
+    let parent = std::env::var_os("TMPDIR").or(os::MEMORY_FOLDER.map(OsString::from));
+    parent.and_then(|parent| builder.tempdir_in(parent).ok()).map_or_else(|| builder.tempdir(), Ok)
 }
 
 /// Runs the editor. No signal ends this command from now on, so it always removes its copy.
 async fn run_editor(editor: &OsStr, path: &Path) -> CommandResult {
-    let listen = |kind| signal(kind).map_err(|error| format!("cannot listen for signals: {error}"));
-    // The terminal sends these two to the editor as well, which decides what they mean.
-    let _ignored = (listen(SignalKind::interrupt())?, listen(SignalKind::quit())?);
-    let (mut hangup, mut terminate) =
-        (listen(SignalKind::hangup())?, listen(SignalKind::terminate())?);
-    let mut script = OsString::from("exec ");
-    script.extend([editor, OsStr::new(" \"$1\"")]);
-    let mut command = tokio::process::Command::new("/bin/sh");
-    let child = command.arg("-c").arg(script).arg("editor").arg(path).spawn();
+    // The terminal sends the last two to the editor as well, which decides what they mean.
+    let listened = [Signal::Hangup, Signal::Terminate, Signal::Interrupt, Signal::Quit];
+    let mut signals = SignalListener::new(&listened)
+        .map_err(|error| format!("cannot listen for signals: {error}"))?;
+    let end =
+        async { while !matches!(signals.next().await, Signal::Hangup | Signal::Terminate) {} };
+    let child = os::editor_command(editor, path).spawn();
     let mut child = child.map_err(|error| format!("cannot start the editor: {error}"))?;
     tokio::select! {
         biased;
-        _ = hangup.recv() => {}
-        _ = terminate.recv() => {}
+        () = end => {}
         status = child.wait() => {
             let status = status.map_err(|error| format!("cannot wait for the editor: {error}"))?;
             return match status.success() {
@@ -264,9 +259,7 @@ async fn run_editor(editor: &OsStr, path: &Path) -> CommandResult {
         }
     }
     // The session is ending, so the text that the editor has written becomes the draft.
-    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
-        let _ = kill_process(pid, Signal::TERM);
-    }
+    os::ask_to_end(&mut child);
     let _ = child.wait().await;
     Ok(())
 }

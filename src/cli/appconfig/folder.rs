@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
 use model::text::encoding::decode;
+use rt::os;
 use serde::{Deserialize, Serialize};
 
 use super::arguments::FileName;
@@ -51,7 +51,8 @@ pub(super) fn plain_name(name: &str) -> String {
     let plain: String = last.chars().map(harmless).collect();
     match &plain[plain.len().saturating_sub(PLAIN_NAME_MAX)..] {
         "" | "." | ".." => "file".to_owned(),
-        plain => plain.to_owned(),
+        plain if os::is_literal_name(plain) => plain.to_owned(),
+        plain => format!("_{}", plain.trim_end_matches('.')),
     }
 }
 
@@ -63,7 +64,7 @@ fn natural_path(file: &FileName) -> Option<String> {
     let (folders, last) = path.rsplit_once('/')?;
     let is_safe = folders.split('/').all(|folder| !folder.is_empty() && !folder.starts_with('.'))
         && !matches!(&*last.to_ascii_lowercase(), "" | "." | ".." | ".git");
-    is_safe.then_some(path)
+    (is_safe && os::is_literal_path(&path)).then_some(path)
 }
 
 /// A folder that is being exported.
@@ -89,8 +90,8 @@ impl<'a> FolderWriter<'a> {
         let create = |path: String| {
             let whole = self.root.join(&path);
             fs::create_dir_all(whole.parent().unwrap_or(self.root))?;
-            let mode = if entry.secret { 0o600 } else { 0o666 };
-            let file = File::options().write(true).create_new(true).mode(mode).open(whole)?;
+            let mode = if entry.secret { os::PRIVATE } else { 0o666 };
+            let file = os::create_new(&whole, mode)?;
             io::Result::Ok((path, file))
         };
         // Only the file system knows all names that it refuses, or takes for the same.
@@ -140,6 +141,7 @@ pub(super) fn read(
             let Some(relative) = path.strip_prefix(root).ok().and_then(Path::to_str) else {
                 return Err(format!("the name of {} is not UTF-8", path.display()));
             };
+            let relative = &*relative.replace(MAIN_SEPARATOR, "/");
             let name = relative.rsplit('/').next().unwrap_or_default();
             let is_hidden =
                 (name.starts_with('.') || name.ends_with('~')) && !listed.contains(relative);

@@ -5,16 +5,13 @@
 mod output;
 
 pub use output::ChildOutput;
+pub use rt::os::OrphanPolicy;
 
-use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rustix::io::Errno;
-use rustix::process::{
-    Pid, Signal, getpid, getppid, kill_process, kill_process_group, test_kill_process_group,
-};
+use rt::os::{self, GroupHandle, Signal};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{ChildStdin, Command};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -32,23 +29,10 @@ pub enum ChildInput {
     Bytes(Bytes),
 }
 
-/// The effect of this process's death on a started program.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OrphanPolicy {
-    /// The kernel kills the program, so that it does not keep running without supervision.
-    /// Processes that the program has started are not killed.
-    ///
-    /// The kernel acts when the thread that started the program ends. So start the program from a
-    /// thread that lives as long as this process.
-    Close,
-    /// The program keeps running.
-    Loose,
-}
-
 /// A running program.
 pub struct Child {
     process: tokio::process::Child,
-    group: Pid,
+    group: GroupHandle,
     /// Input that the program has not read yet, with the pipe to write it to.
     input: Option<(ChildStdin, Bytes)>,
 }
@@ -59,21 +43,8 @@ pub type ChildExit = Result<(), String>;
 /// Builds a command from a program and its arguments. With `shell`, joins the words to one line
 /// that the shell runs.
 pub fn command(words: &[String], shell: bool) -> Result<Command, String> {
-    if shell {
-        let mut command = Command::new(shell_path());
-        command.arg("-c").arg(words.join(" "));
-        return Ok(command);
-    }
-    let (program, arguments) = words.split_first().ok_or("name a program to run")?;
-    let mut command = Command::new(program);
-    command.args(arguments);
-    Ok(command)
-}
-
-#[expect(clippy::disallowed_methods, reason = "the environment of the command line is read here")]
-fn shell_path() -> String {
-    let own = std::env::var("SHELL").ok().filter(|path| !path.is_empty());
-    own.unwrap_or_else(|| "/bin/sh".to_owned())
+    let words = if shell { &os::user_shell_words(&words.join(" ")) } else { words };
+    os::command(words).ok_or_else(|| "name a program to run".to_owned())
 }
 
 impl Child {
@@ -88,16 +59,8 @@ impl Child {
             ChildInput::Ours => Stdio::inherit(),
             ChildInput::Bytes(_) => Stdio::piped(),
         };
-        command.stdin(stdin).process_group(0).kill_on_drop(true);
-        rt::with_given_open_files(command.as_std_mut());
-        if tie == OrphanPolicy::Close {
-            die_with_parent(&mut command);
-        }
-        let mut process = command
-            .spawn()
+        let (mut process, group) = GroupHandle::spawn(command.stdin(stdin), tie)
             .map_err(|error| format!("{}: {error}", command.as_std().get_program().display()))?;
-        let id = process.id().and_then(|id| i32::try_from(id).ok());
-        let group = id.and_then(Pid::from_raw).ok_or("the program has no process id")?;
         let input = match (input, process.stdin.take()) {
             (ChildInput::Bytes(bytes), Some(pipe)) => Some((pipe, bytes)),
             _ => None,
@@ -106,8 +69,8 @@ impl Child {
     }
 
     /// Returns the program's process id, which is also the id of its process group.
-    pub fn id(&self) -> i32 {
-        self.group.as_raw_nonzero().get()
+    pub fn id(&self) -> u32 {
+        self.group.id()
     }
 
     /// Waits until the program has ended. The caller may drop the returned future and call this
@@ -127,16 +90,17 @@ impl Child {
 
     /// Forwards a signal to the program, but not to the rest of its group.
     pub(crate) fn forward(&self, signal: Signal) -> Result<(), String> {
-        kill_process(self.group, signal).map_err(|error| error.to_string())
+        self.group.signal_leader(signal).map_err(|error| error.to_string())
     }
 
-    /// Sends SIGTERM to the process group, and waits until all its processes have ended.
+    /// Asks the process group to end, on Unix with SIGTERM, and waits until all its processes have
+    /// ended.
     pub async fn terminate(&mut self) -> Result<(), String> {
-        self.signal(Signal::TERM)?;
+        self.group.terminate().map_err(|error| format!("cannot end {}: {error}", self.id()))?;
         let _ = self.wait().await;
         // A shell ends immediately, but processes that it has started may still run. Wait for them
         // too.
-        while test_kill_process_group(self.group).is_ok() {
+        while self.group.is_alive() {
             sleep(LOOK).await;
         }
         Ok(())
@@ -144,7 +108,7 @@ impl Child {
 
     /// Kills the process group, and waits until the program has ended.
     pub(crate) async fn kill(&mut self) -> Result<(), String> {
-        self.signal(Signal::KILL)?;
+        self.group.kill().map_err(|error| format!("cannot kill {}: {error}", self.id()))?;
         let _ = self.wait().await;
         Ok(())
     }
@@ -156,58 +120,14 @@ impl Child {
             Err(_) => self.kill().await,
         }
     }
-
-    fn signal(&self, signal: Signal) -> Result<(), String> {
-        match kill_process_group(self.group, signal) {
-            Ok(()) | Err(Errno::SRCH) => Ok(()),
-            Err(error) => Err(format!("cannot send {signal:?} to {}: {error}", self.id())),
-        }
-    }
-}
-
-fn die_with_parent(command: &mut Command) {
-    let parent = getpid();
-    // SAFETY: the hook runs between fork and exec. It only makes two system calls, allocates no
-    // memory and takes no lock.
-    #[expect(unsafe_code, reason = "the standard library cannot tie a child to its parent")]
-    unsafe {
-        command.pre_exec(move || {
-            #[cfg(target_os = "linux")]
-            rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
-            // The parent may have died before the signal was set up.
-            if getppid() == Some(parent) { Ok(()) } else { Err(Errno::SRCH.into()) }
-        });
-    }
 }
 
 fn outcome(ended: std::io::Result<ExitStatus>) -> ChildExit {
     let status = ended.map_err(|error| error.to_string())?;
-    match (status.code(), status.signal()) {
+    match (status.code(), os::ending_signal(status)) {
         (Some(0), _) => Ok(()),
         (Some(code), _) => Err(format!("exit status {code}")),
-        (None, Some(signal)) => Err(format!("signal: {}", signal_words(signal))),
+        (None, Some(signal)) => Err(format!("signal: {signal}")),
         (None, None) => Err(status.to_string()),
     }
-}
-
-/// Returns the name of a signal. Common signals have the names that Go's standard library uses.
-fn signal_words(number: i32) -> String {
-    for (signal, words) in [
-        (Signal::HUP, "hangup"),
-        (Signal::INT, "interrupt"),
-        (Signal::QUIT, "quit"),
-        (Signal::ABORT, "aborted"),
-        (Signal::KILL, "killed"),
-        (Signal::USR1, "user defined signal 1"),
-        (Signal::SEGV, "segmentation fault"),
-        (Signal::USR2, "user defined signal 2"),
-        (Signal::PIPE, "broken pipe"),
-        (Signal::ALARM, "alarm clock"),
-        (Signal::TERM, "terminated"),
-    ] {
-        if signal.as_raw() == number {
-            return words.to_owned();
-        }
-    }
-    format!("signal {number}")
 }

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use rt::os::OutputPipe;
 use tokio::io::AsyncReadExt as _;
-use tokio::net::unix::pipe;
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -14,7 +14,7 @@ const DRAIN: Duration = Duration::from_millis(200);
 
 /// Standard output and standard error of a program, in the order in which they were written.
 pub struct ChildOutput {
-    pipe: pipe::Receiver,
+    pipe: OutputPipe,
     end: VecDeque<u8>,
     bytes_max: usize,
 }
@@ -22,10 +22,8 @@ pub struct ChildOutput {
 impl ChildOutput {
     /// Redirects the output of this command, and keeps its last `bytes_max` bytes.
     pub fn of(command: &mut Command, bytes_max: usize) -> Result<Self, String> {
-        let failed = |error: std::io::Error| format!("cannot make a pipe: {error}");
-        let (reader, writer) = std::io::pipe().map_err(failed)?;
-        command.stdout(writer.try_clone().map_err(failed)?).stderr(writer);
-        let pipe = pipe::Receiver::from_owned_fd(reader.into()).map_err(failed)?;
+        let pipe =
+            OutputPipe::attach(command).map_err(|error| format!("cannot make a pipe: {error}"))?;
         Ok(Self { pipe, end: VecDeque::new(), bytes_max })
     }
 

@@ -112,7 +112,8 @@ async fn new_pool(
     };
     let mut builder = client_builder(tls.as_deref()).connect_timeout(limit);
     if let Some(path) = given_address(given, environment).strip_prefix("unix://") {
-        builder = builder.unix_socket(path);
+        builder = rt::with_unix_socket!(builder, path)
+            .map_err(|error| format!("unix://{path}: {error}"))?;
     }
     builder
         .no_proxy()

@@ -59,7 +59,7 @@ pub(crate) fn user_declines(question: &str) -> bool {
 /// Like [`user_declines`], for a command that has read its data from the standard input.
 pub(crate) fn user_declines_after_input(question: &str) -> bool {
     io::stderr().is_terminal()
-        && File::open("/dev/tty").is_ok_and(|keys| is_declined(question, BufReader::new(keys)))
+        && rt::os::open_keyboard().is_ok_and(|keys| is_declined(question, BufReader::new(keys)))
 }
 
 fn is_declined(question: &str, keys: impl BufRead) -> bool {

@@ -1,36 +1,30 @@
 //! Receives the signals that end a command. For a command that runs a program, also receives those
 //! that are forwarded to the program.
 
-use std::future::poll_fn;
 use std::pin::pin;
-use std::task::Poll;
 
-use rustix::process::Signal;
-use tokio::signal::unix::{self, SignalKind};
+use rt::os::{Signal, SignalListener};
+
+/// Signals that stop a command.
+const STOPPING: [Signal; 2] = [Signal::Interrupt, Signal::Terminate];
 
 /// Signals that are forwarded to the program, as in Consul. All other signals have their usual
 /// effect on the command.
 const FORWARDED: [Signal; 8] = [
-    Signal::HUP,
-    Signal::QUIT,
-    Signal::USR1,
-    Signal::USR2,
-    Signal::ALARM,
-    Signal::WINCH,
-    Signal::CONT,
-    Signal::TSTP,
+    Signal::Hangup,
+    Signal::Quit,
+    Signal::User1,
+    Signal::User2,
+    Signal::Alarm,
+    Signal::Resize,
+    Signal::Continue,
+    Signal::Suspend,
 ];
 
 /// Waits for SIGINT or SIGTERM, so that a command can finish its work before it ends. All other
 /// signals keep their usual effect.
 pub async fn interrupted() -> Result<(), String> {
-    let listen = |kind| unix::signal(kind).map_err(|error| format!("cannot listen: {error}"));
-    let (mut interrupt, mut terminate) =
-        (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-    tokio::select! {
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
-    }
+    SignalListener::new(&STOPPING).map_err(|error| format!("cannot listen: {error}"))?.next().await;
     Ok(())
 }
 
@@ -44,35 +38,21 @@ pub(crate) enum SignalMeaning {
 }
 
 /// Receives the signals that arrive after this object was created.
-pub struct Signals {
-    streams: Vec<(SignalMeaning, unix::Signal)>,
-}
+pub struct Signals(SignalListener);
 
 impl Signals {
     /// Installs the handlers of the signals.
     pub fn listen() -> Result<Self, String> {
-        let stop = [Signal::INT, Signal::TERM].map(|signal| (signal, SignalMeaning::Stop));
-        let forward = FORWARDED.map(|signal| (signal, SignalMeaning::Forward(signal)));
-        let mut streams = Vec::new();
-        for (signal, meaning) in stop.into_iter().chain(forward) {
-            let stream = unix::signal(SignalKind::from_raw(signal.as_raw()))
-                .map_err(|error| format!("cannot listen for {signal:?}: {error}"))?;
-            streams.push((meaning, stream));
-        }
-        Ok(Self { streams })
+        let listener = SignalListener::new(&[&STOPPING[..], &FORWARDED].concat());
+        listener.map(Self).map_err(|error| format!("cannot listen for signals: {error}"))
     }
 
     /// Returns the next signal. SIGINT and SIGTERM take precedence.
     pub(crate) async fn next(&mut self) -> SignalMeaning {
-        poll_fn(|context| {
-            for (meaning, stream) in &mut self.streams {
-                if let Poll::Ready(Some(())) = stream.poll_recv(context) {
-                    return Poll::Ready(*meaning);
-                }
-            }
-            Poll::Pending
-        })
-        .await
+        match self.0.next().await {
+            Signal::Interrupt | Signal::Terminate => SignalMeaning::Stop,
+            signal => SignalMeaning::Forward(signal),
+        }
     }
 
     /// Waits for a signal that stops the command. For use while no program is running. During that
@@ -81,7 +61,9 @@ impl Signals {
     pub async fn stop(&mut self) {
         loop {
             match self.next().await {
-                SignalMeaning::Stop | SignalMeaning::Forward(Signal::HUP | Signal::QUIT) => return,
+                SignalMeaning::Stop | SignalMeaning::Forward(Signal::Hangup | Signal::Quit) => {
+                    return;
+                }
                 SignalMeaning::Forward(_) => {}
             }
         }

@@ -1,12 +1,12 @@
 //! Writes the files of `debug`, and packs them into an archive.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use rt::os;
 
 /// Files of one run, in a directory of their own. Only the user who runs the command can read them.
 pub(super) struct DebugBundle {
@@ -26,7 +26,7 @@ impl DebugBundle {
         if let Some(archive) = archive.as_ref().filter(|archive| archive.exists()) {
             return Err(format!("output already exists: {}", archive.display()));
         }
-        DirBuilder::new().mode(0o700).create(dir).map_err(|error| match error.kind() {
+        os::create_private_folder(dir).map_err(|error| match error.kind() {
             io::ErrorKind::AlreadyExists => {
                 format!("output directory already exists: {}", dir.display())
             }
@@ -65,7 +65,7 @@ impl DebugBundle {
 }
 
 fn new_file(path: &Path) -> io::Result<File> {
-    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
+    os::create_new(path, os::PRIVATE)
 }
 
 fn pack(dir: &Path, archive: &Path) -> io::Result<()> {

@@ -241,6 +241,9 @@ impl PlannedServer {
             Some((name, text)) => (label("server name", name)?, text),
             None => (format!("server-{number}"), argument),
         };
+        if !rt::os::is_literal_name(&name) {
+            return Err(format!("a server cannot be named {name}: Windows allows no such folder"));
+        }
         if [CLIENTS, ADMIN].contains(&name.as_str()) {
             return Err(format!("a server cannot be named {name}: another folder has this name"));
         }

@@ -1,11 +1,11 @@
 //! Writes the folders of a cluster. Only their owner can read them.
 
-use std::fs::{self, DirBuilder};
+use std::fs;
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use rt::disk::FileReplacement;
+use rt::os;
 use tls::CertificateIssuer;
 
 use super::cluster::{ADMIN, CLIENTS, ClusterPlan};
@@ -31,7 +31,7 @@ pub(super) const ENV_FILE: &str = "env";
 /// Creates `dir` with all folders. Fails if `dir` exists, and leaves nothing behind after a failure.
 pub(super) fn create(dir: &Path, cluster: &ClusterPlan) -> Result<(), String> {
     let shown = dir.display();
-    DirBuilder::new().mode(0o700).create(dir).map_err(|error| match error.kind() {
+    os::create_private_folder(dir).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
             format!("{shown} already exists; change that cluster with -update, or name a new directory with -dir")
         }
@@ -99,7 +99,7 @@ fn json(value: &impl serde::Serialize) -> Result<String, String> {
 
 /// Writes files, each given by its name and its text. A crash leaves the old file or the new one.
 fn write_folder(folder: &Path, files: &[(&str, &String)]) -> Result<(), String> {
-    let created = DirBuilder::new().mode(0o700).recursive(true).create(folder);
+    let created = os::create_private_folders(folder);
     created.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
     let write = |path: &Path, bytes: &[u8]| {
         let written = FileReplacement::begin(path, "new").and_then(|file| file.finish(bytes));

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
-use std::os::fd::AsFd as _;
 
 use model::api::input::{InputError, ObjectReader};
 use serde::de::{Deserializer as _, SeqAccess, Visitor};
@@ -167,10 +166,7 @@ impl ImportText {
     fn open(argument: &str) -> Result<Self, Failure> {
         let (opened, what) = match argument.strip_prefix('@') {
             Some(file) => (File::open(file), format!("file: {file}")),
-            None if argument == "-" => {
-                let stdin = io::stdin().as_fd().try_clone_to_owned();
-                (stdin.map(File::from), "stdin".to_owned())
-            }
+            None if argument == "-" => (rt::os::stdin_file(), "stdin".to_owned()),
             None if std::path::Path::new(argument).is_file() => {
                 return Err(format!("write @{argument} to read this file").into());
             }
@@ -178,7 +174,7 @@ impl ImportText {
         };
         let failed = |error| consul_error(format!("Failed to read {what}: {error}"));
         let mut file = opened.map_err(failed)?;
-        let start = file.stream_position();
+        let start = rt::os::position(&mut file);
         let beginning = input::beginning(&file, PORTION_BYTES).map_err(failed)?;
         if let Ok(start) = start
             && is_utf8(&beginning)

@@ -29,7 +29,11 @@ pub(super) static FLAGS: &[Flag] = &[
     flag("name", Kind::Value, "Name of the session. Default: program and prefix."),
     flag("pass-stdin", Kind::Bool, "Pass stdin to the program. Default: it gets no input."),
     flag("queue", Kind::Bool, "Wait in a queue, so that commands get the lock in their order."),
-    flag("shell", Kind::Bool, "Run the program with $SHELL, else /bin/sh. Default true."),
+    flag(
+        "shell",
+        Kind::Bool,
+        "Run the program with $SHELL, else /bin/sh; on Windows with cmd. Default true.",
+    ),
     flag(
         "timeout",
         Kind::Value,

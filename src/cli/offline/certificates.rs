@@ -1,9 +1,8 @@
 //! Creates certificates and their keys, and writes them to new files.
 
-use std::fs::{File, OpenOptions, Permissions};
+use std::fs::File;
 use std::io::{self, Write as _};
 use std::net::IpAddr;
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType, SerialNumber,
 };
+use rt::os;
 use rt::{Clock, Rng};
 use rustls::pki_types::{ServerName, UnixTime};
 use tls::CertificateIssuer;
@@ -124,7 +124,7 @@ fn positive(mut bytes: [u8; 16]) -> [u8; 16] {
 /// Creates a file with these permissions. Fails if the file exists.
 pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), String> {
     let failed = |error: io::Error| format!("cannot write {}: {error}", path.display());
-    let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
+    let opened = os::create_new(path, mode);
     let mut file = opened.map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => format!("{} already exists.", path.display()),
         _ => failed(error),
@@ -137,7 +137,7 @@ pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), String
 
 fn fill(file: &mut File, text: &str, mode: u32) -> io::Result<()> {
     // Set the permissions again, because the umask may have removed some of them.
-    file.set_permissions(Permissions::from_mode(mode))?;
+    os::set_mode(file, mode)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()
 }

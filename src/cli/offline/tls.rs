@@ -158,6 +158,9 @@ fn label(given: &ParsedArgs, flag: &str, default: &str) -> Result<String, String
     let valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     match text.is_empty() || !text.chars().all(valid) {
         true => Err(format!("-{flag} \"{text}\" can only hold letters, digits, -, _ and dots")),
+        false if !rt::os::is_literal_name(&format!("{text}-")) => {
+            Err(format!("-{flag} \"{text}\" cannot begin the name of a file on Windows"))
+        }
         false => Ok(text),
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use reqwest::Method;
-use rustix::process::Signal;
+use rt::os::Signal;
 use tokio::time::{Instant, interval, sleep};
 
 use super::super::client::{ApiClient, ApiResponse};
@@ -142,8 +142,8 @@ async fn interact(
         tokio::select! {
             biased;
             signal = signals.next() => match signal {
-                SignalMeaning::Stop | SignalMeaning::Forward(Signal::HUP | Signal::QUIT) => return Ok(()),
-                SignalMeaning::Forward(Signal::TSTP) => terminal.suspend()?,
+                SignalMeaning::Stop | SignalMeaning::Forward(Signal::Hangup | Signal::Quit) => return Ok(()),
+                SignalMeaning::Forward(Signal::Suspend) => terminal.suspend()?,
                 // The size of the terminal has changed.
                 SignalMeaning::Forward(_) => {}
             },

@@ -31,7 +31,11 @@ static FLAGS: &[Flag] = &[
     flag("passingonly", Kind::Value, "true: only healthy instances, for the type service."),
     flag("prefix", Kind::Value, "Key prefix, for the type keyprefix."),
     flag("service", Kind::Value, "Name of a service, for the types service and checks."),
-    flag("shell", Kind::Bool, "Run the program with $SHELL, else /bin/sh. Default true."),
+    flag(
+        "shell",
+        Kind::Bool,
+        "Run the program with $SHELL, else /bin/sh; on Windows with cmd. Default true.",
+    ),
     flag(
         "state",
         Kind::Value,

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cli::CommandResult;
 use cli::console::{input, out};
+use rt::os::HOME_VARIABLE;
 
 /// Files that bash reads at its start. Only the first one that exists is changed.
 const BASH: [&str; 4] = [".bashrc", ".bash_profile", ".bash_login", ".profile"];
@@ -54,7 +55,8 @@ impl Directories {
     #[expect(clippy::disallowed_methods, reason = "the environment says where the files are")]
     fn from_environment() -> Result<Self, String> {
         let path = |name| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
-        let home = path("HOME").ok_or("the environment variable HOME is not set")?;
+        let home = path(HOME_VARIABLE)
+            .ok_or_else(|| format!("the environment variable {HOME_VARIABLE} is not set"))?;
         let config = path("XDG_CONFIG_HOME").unwrap_or_else(|| home.join(".config"));
         let zsh = path("ZDOTDIR").unwrap_or_else(|| home.clone());
         Ok(Self { home, zsh, fish: config.join("fish") })

@@ -142,8 +142,8 @@ fn node_with_service(agent: &BlockingClient, id: &str) -> Option<String> {
 fn refuse_names(arguments: &[String], flag: &str) -> Result<(), String> {
     arguments.iter().try_for_each(|argument| {
         input::refuse_at_sign(argument)?;
-        let is_path =
-            argument.contains('/') || [".json", ".hcl"].iter().any(|end| argument.ends_with(end));
+        let is_path = argument.contains(std::path::is_separator)
+            || [".json", ".hcl"].iter().any(|end| argument.ends_with(end));
         match is_path || Path::new(argument).exists() {
             true => Ok(()),
             false => Err(format!("there is no file {argument}; did you mean -{flag}={argument}?")),

@@ -6,7 +6,6 @@ mod inspect;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufRead as _, Read, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use cli::client::BlockingClient;
@@ -15,6 +14,7 @@ use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use cli::console::{input, out};
 use cli::{Command, CommandResult, Failure};
 use reqwest::Method;
+use rt::os;
 use server::raft::archive::{self, ArchiveContents, ArchiveError};
 
 static SAVE: &[Flag] = &[flag(
@@ -82,15 +82,16 @@ fn file(given: &ParsedArgs) -> Result<PathBuf, Failure> {
 fn source(given: &ParsedArgs) -> Result<PathBuf, Failure> {
     let path = file(given)?;
     input::refuse_at_sign(&path.to_string_lossy())?;
-    Ok(if path == Path::new(STDIO) { PathBuf::from("/dev/stdin") } else { path })
+    Ok(if path == Path::new(STDIO) { PathBuf::from(os::STDIN_PATH) } else { path })
 }
 
 /// Reads and verifies a snapshot. The file can also be a `state.bin` that was unpacked from a
 /// snapshot.
 fn contents(path: &Path) -> Result<ArchiveContents, Failure> {
     let failed = |error| format!("cannot open snapshot {}: {error}", path.display());
-    let file = File::open(path).map_err(failed)?;
-    let size = file.metadata().map_err(failed)?.len();
+    let file = os::open_input(path).map_err(failed)?;
+    // A pipe has no size, and on Windows no metadata either.
+    let size = file.metadata().map_or(0, |found| found.len());
     let mut bytes = io::BufReader::new(file);
     let read = if archive::is_state(bytes.fill_buf().map_err(failed)?) {
         let description = description(&path.with_file_name("meta.json"))?;
@@ -171,7 +172,7 @@ fn save_file(agent: &BlockingClient, path: &Path) -> Result<ArchiveContents, Fai
     let unverified = PathBuf::from(unverified);
     let saved = download(agent, &unverified).and_then(|()| {
         let contents = contents(&unverified)?;
-        keep(&unverified, path)
+        os::rename_durably(&unverified, path)
             .map_err(|error| format!("cannot move the snapshot to {}: {error}", path.display()))?;
         Ok(contents)
     });
@@ -182,11 +183,10 @@ fn save_file(agent: &BlockingClient, path: &Path) -> Result<ArchiveContents, Fai
 }
 
 fn download(agent: &BlockingClient, path: &Path) -> CommandResult {
-    let mut options = File::options();
-    // The snapshot contains all data of the cluster, so only its owner may read it.
-    options.write(true).create(true).truncate(true).mode(0o600);
     let failed = |error: io::Error| format!("cannot write {}: {error}", path.display());
-    let file = options.open(path).map_err(failed)?;
+    // The snapshot contains all data of the cluster, so only its owner may read it.
+    let file = os::open_or_create(File::options().write(true).truncate(true), path, os::PRIVATE)
+        .map_err(failed)?;
     let mut tee = TeeReader::new(agent.open(ARCHIVE)?, &file);
     tee.finish(path)?;
     file.sync_all().map_err(failed)?;
@@ -256,13 +256,6 @@ impl<R: Read, W: Write> Read for TeeReader<R, W> {
     }
 }
 
-/// Renames a file and syncs the directory, so that the new name survives a crash.
-fn keep(from: &Path, to: &Path) -> io::Result<()> {
-    std::fs::rename(from, to)?;
-    let directory = to.parent().filter(|directory| !directory.as_os_str().is_empty());
-    File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
-}
-
 /// Adds the version, the datacenter or both to the file name, always the version first.
 fn appended(path: &Path, additions: &str, agent: &BlockingClient) -> Result<PathBuf, Failure> {
     let additions: Vec<&str> = additions.split(',').map(str::trim).collect();
@@ -296,7 +289,7 @@ fn renamed(path: &Path, parts: &[String]) -> PathBuf {
 fn restore(given: &ParsedArgs) -> CommandResult {
     let path = source(given)?;
     let failed = |error: io::Error| format!("cannot open snapshot {}: {error}", path.display());
-    let file = File::open(&path).map_err(failed)?;
+    let file = os::open_input(&path).map_err(failed)?;
     let beginning = input::beginning(&file, archive::BEGINNING_BYTES).map_err(failed)?;
     archive::check_beginning(&beginning).map_err(|error| unusable(&path, &error))?;
     let agent = BlockingClient::new(given)?;

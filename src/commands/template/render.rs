@@ -140,7 +140,7 @@ fn definition(
             Some(_) => Err("a resource of confd names its own destination".into()),
         };
     }
-    let path = destination.map_or("/dev/stdout", String::as_str);
+    let path = destination.map_or(rt::os::STDOUT_PATH, String::as_str);
     let block = json!({"source": source, "destination": path, "namespace": namespace});
     let definition = config::read_block(&block)
         .map_err(|error| error.trim_start_matches("source: ").to_owned())?;

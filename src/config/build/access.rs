@@ -4,6 +4,7 @@
 use agent::OpenFileLimits;
 use agent::config::HttpAccess;
 use listener::SocketFile;
+use rt::os::{self, AccountKind};
 
 use crate::config::tree::SettingsTree;
 
@@ -14,8 +15,8 @@ pub(super) fn read(tree: &SettingsTree, open_files: usize) -> Result<HttpAccess,
         allow_write_from: tree.networks("http_config.allow_write_http_from")?,
         trusted_proxies: tree.networks("http_config.trusted_proxies")?,
         socket: SocketFile {
-            user: id(tree, "unix_sockets.user", "/etc/passwd")?,
-            group: id(tree, "unix_sockets.group", "/etc/group")?,
+            user: id(tree, "unix_sockets.user", AccountKind::User)?,
+            group: id(tree, "unix_sockets.group", AccountKind::Group)?,
             mode: mode(tree)?,
         },
         connections_max: OpenFileLimits::of(open_files).http,
@@ -23,8 +24,10 @@ pub(super) fn read(tree: &SettingsTree, open_files: usize) -> Result<HttpAccess,
 }
 
 /// Returns the id of a user or group, given by name or number.
-fn id(tree: &SettingsTree, setting: &str, names: &str) -> Result<Option<u32>, String> {
+fn id(tree: &SettingsTree, setting: &str, kind: AccountKind) -> Result<Option<u32>, String> {
     let Some(text) = tree.filled(setting) else { return Ok(None) };
+    let names = os::check_unix_sockets().and_then(|()| os::account_table(kind));
+    let names = names.map_err(|error| format!("{setting}: {error}"))?;
     if let Ok(id) = text.parse() {
         return Ok(Some(id));
     }

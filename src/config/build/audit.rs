@@ -71,7 +71,11 @@ fn file(sink: Map<String, Value>) -> Result<FileSettings, String> {
     let mode = text("mode").unwrap_or("0600");
     let age_max = text("rotate_duration").and_then(|text| GoDuration::parse(text.trim()).ok());
     Ok(FileSettings {
-        path: if path.ends_with('/') { format!("{path}{NAME}") } else { path.to_owned() },
+        path: if path.ends_with(std::path::is_separator) {
+            format!("{path}{NAME}")
+        } else {
+            path.to_owned()
+        },
         mode: u32::from_str_radix(mode, 8)
             .ok()
             .filter(|mode| *mode <= 0o777)

@@ -2,6 +2,7 @@
 
 use agent::config::ContainerSettings;
 use model::row::SecretV1;
+use rt::os::DOCKER_SCHEME;
 
 use crate::config::shortened;
 use crate::config::tree::SettingsTree;
@@ -21,9 +22,15 @@ pub(super) fn read(tree: &SettingsTree) -> Result<Option<ContainerSettings>, Str
         ip.ok_or_else(|| wrong("ip", text, "an IP address of this machine"))
     });
     if let Some(text) = tree.filled("containers.socket")
-        && !["/", "unix:///", "tcp://", "http://"].iter().any(|start| text.starts_with(start))
+        && !["/", &format!("{DOCKER_SCHEME}/"), "tcp://", "http://"]
+            .iter()
+            .any(|start| text.starts_with(start))
     {
-        return Err(wrong("socket", text, "an absolute path, or begin with unix:/// or tcp://"));
+        return Err(wrong(
+            "socket",
+            text,
+            &format!("an absolute path, or begin with {DOCKER_SCHEME}/ or tcp://"),
+        ));
     }
     let settings = ContainerSettings {
         internal: tree.is_on("containers.internal"),

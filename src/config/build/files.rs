@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use agent::config::HttpListen;
-use rustix::fs::{Access, access};
+use rt::os;
 
 use crate::config::tree::SettingsTree;
 
@@ -36,6 +36,7 @@ pub(super) fn check<'a>(
             settings.retain(|setting| tree.text(setting).is_some_and(|text| text.contains(&shown)));
             tree.locate_at(&settings, error)
         };
+        os::check_unix_sockets().map_err(|why| located(format!("unix://{shown}: {why}")))?;
         if path.as_os_str().len() > SOCKET_PATH_MAX {
             return Err(located(format!(
                 "the path of the socket unix://{shown} has more than {SOCKET_PATH_MAX} bytes"
@@ -92,11 +93,9 @@ fn writable(path: &Path) -> Result<(), std::io::Error> {
 
 /// Returns an error if no file can be created in the directory of this path.
 fn in_directory(path: &Path) -> Result<(), std::io::Error> {
-    let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
-    let directory = directory.unwrap_or(Path::new("."));
-    match access(directory, Access::WRITE_OK | Access::EXEC_OK) {
-        Err(rustix::io::Errno::ROFS) | Ok(()) => Ok(()),
-        Err(error) => Err(error.into()),
+    match os::check_folder_is_writable(os::folder_of(path)) {
+        Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => Ok(()),
+        checked => checked,
     }
 }
 

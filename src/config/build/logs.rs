@@ -23,7 +23,12 @@ pub(super) fn outputs(tree: &SettingsTree) -> Result<OutputSettings, String> {
     let facility = SyslogFacility::by_name(name).ok_or_else(|| {
         tree.locate_at(&["syslog_facility"], format!("invalid syslog facility: {name}"))
     })?;
-    Ok(OutputSettings { file, syslog: tree.is_on("enable_syslog").then_some(facility) })
+    let syslog = tree.is_on("enable_syslog").then_some(facility);
+    if syslog.is_some() && rt::os::SYSLOG_SOCKETS.is_empty() {
+        let text = "enable_syslog: syslog is not supported on Windows; use log_file".to_owned();
+        return Err(tree.locate_at(&["enable_syslog"], text));
+    }
+    Ok(OutputSettings { file, syslog })
 }
 
 /// Returns how many replaced files are kept. As in Consul, 0 keeps all, and a negative number none.

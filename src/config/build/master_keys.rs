@@ -1,8 +1,7 @@
 //! `appconfig.master_key_file`: the keys with which servers encrypt secret files.
 
-use std::os::unix::fs::MetadataExt as _;
-
 use model::text::encoding;
+use rt::os::{self, AccountKind};
 use server::MasterKeys;
 
 use crate::config::tree::SettingsTree;
@@ -33,11 +32,13 @@ fn read_file(path: &str) -> Result<MasterKeys, String> {
     if !about.is_file() || about.len() > FILE_BYTES_MAX {
         return Err(format!("must be a file of at most {} KiB", FILE_BYTES_MAX >> 10));
     }
-    let mode = about.mode() & 0o777;
-    // Kubernetes mounts a secret for root, and lets the group of the pod read it.
-    let is_own_group = about.gid() == rustix::process::getegid().as_raw();
-    if mode & if is_own_group { 0o037 } else { 0o077 } != 0 {
-        return Err(format!("other users have access (mode {mode:04o}); run chmod 600 on it"));
+    if let Some(access) = os::access_of(&about) {
+        let mode = access.mode & 0o777;
+        // Kubernetes mounts a secret for root, and lets the group of the pod read it.
+        let is_own_group = Some(access.group) == os::own_account(AccountKind::Group);
+        if mode & if is_own_group { 0o037 } else { 0o077 } != 0 {
+            return Err(format!("other users have access (mode {mode:04o}); run chmod 600 on it"));
+        }
     }
     MasterKeys::parse(&encoding::decode(&std::fs::read(path).map_err(unreadable)?)?)
 }

@@ -84,6 +84,7 @@ use self::reloadable::watches;
 pub(crate) use self::tls::listener_lifetimes;
 pub(crate) use self::tunables::Tunables;
 use cli::watch::WatchDefinition;
+pub(crate) use rt::os::host_name;
 
 use super::interface::{self, InterfaceAddress};
 use super::tree::SettingsTree;
@@ -113,11 +114,6 @@ impl MachineFacts {
             open_files: rt::raise_open_files(),
         })
     }
-}
-
-/// Returns the name of this machine.
-pub(crate) fn host_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// Everything that the process needs to start.

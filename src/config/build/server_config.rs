@@ -155,8 +155,8 @@ fn file_system_bytes(dir: &Path) -> Option<u64> {
     let found = dir
         .ancestors()
         .map(|dir| if here(dir) { Path::new(".") } else { dir })
-        .find_map(|dir| rustix::fs::statvfs(dir).ok())?;
-    Some(found.f_blocks.saturating_mul(found.f_frsize))
+        .find_map(|dir| rt::os::disk_space(dir).ok())?;
+    Some(found.total)
 }
 
 #[cfg(test)]

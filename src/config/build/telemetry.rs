@@ -34,6 +34,9 @@ pub(super) fn destinations(tree: &SettingsTree) -> Result<Vec<Destination>, Stri
         if let Some(text) = tree.filled(key) {
             let is_socket = matches!(protocol, Protocol::Dogstatsd(_))
                 && text.strip_prefix("unix://").is_some_and(|path| !path.is_empty());
+            if is_socket {
+                rt::os::check_unix_sockets().map_err(|why| format!("{key} \"{text}\": {why}"))?;
+            }
             let address = if is_socket { Some(text.to_owned()) } else { address(text) };
             let address = address.ok_or_else(|| {
                 format!("{key} \"{text}\" is not an address such as 127.0.0.1:{PORT}")

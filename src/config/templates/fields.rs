@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use agent::config::{CommandEnvironment, ReloadCommand, TemplateWait, shell_words};
+use agent::config::{CommandEnvironment, ReloadCommand, TemplateWait};
 use agent::definition::{expected, whole_number};
 use cli::console::input;
 use model::row::SecretV1;
 use model::text::duration::GoDuration;
 use model::text::suggest::nearest_key;
 use model::text::{encoding, shortened};
+use rt::os::{self, AccountKind, shell_words};
 use serde_json::{Map, Value};
 use template::{Dialect, Options, SOURCE_BYTES_MAX, Template};
 
@@ -117,12 +118,12 @@ impl BlockFields {
 
     /// Returns the id of a user.
     pub(super) fn user(&mut self, name: &'static str) -> Result<Option<u32>, String> {
-        Ok(self.take(name, |value| account(value, "/etc/passwd"))?.flatten())
+        Ok(self.take(name, |value| account(value, AccountKind::User))?.flatten())
     }
 
     /// Returns the id of a group.
     pub(super) fn group(&mut self, name: &'static str) -> Result<Option<u32>, String> {
-        Ok(self.take(name, |value| account(value, "/etc/group"))?.flatten())
+        Ok(self.take(name, |value| account(value, AccountKind::Group))?.flatten())
     }
 
     /// Returns the absolute path of the file to write.
@@ -195,11 +196,12 @@ fn duration(text: &str) -> Result<Duration, String> {
 
 /// Returns the id of a user or group. Names are looked up in `database`. An empty name and -1 mean
 /// none.
-fn account(value: Value, database: &str) -> Result<Option<u32>, String> {
+fn account(value: Value, kind: AccountKind) -> Result<Option<u32>, String> {
     let name = whole_number(&value).map_or_else(|| text(value), |id| Ok(id.to_string()))?;
     if matches!(name.as_str(), "" | "-1") {
         return Ok(None);
     }
+    let database = os::account_table(kind).map_err(|error| error.to_string())?;
     let listed = || {
         let accounts = std::fs::read_to_string(database).ok()?;
         let entry = accounts.lines().find(|line| line.split(':').next() == Some(name.as_str()))?;

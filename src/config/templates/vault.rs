@@ -148,7 +148,7 @@ impl VaultSources<'_> {
             ));
         }
         let saved = || {
-            let path = format!("{}/.vault-token", self.environment.get("HOME")?);
+            let path = format!("{}/.vault-token", self.environment.get(rt::os::HOME_VARIABLE)?);
             Path::new(&path).exists().then(|| file(&path))
         };
         let is_wrapped = self.switch("unwrap_token")?.unwrap_or(false);

@@ -1,6 +1,5 @@
 //! The facts that this process reports to `muster doctor`.
 
-use std::fs;
 use std::sync::Arc;
 
 use agent::Config;
@@ -9,7 +8,6 @@ use listener::HttpListen;
 use model::MUSTER_VERSION;
 use model::diagnosis::{AgentFacts, AgentFactsSource, ExpiringCertificate, LimitUsage};
 use rt::Clock;
-use rustix::process::{Resource, getrlimit};
 use tls::{CertificateLifetime, RpcTlsSource};
 use tokio::sync::watch;
 
@@ -79,12 +77,7 @@ fn fixed_facts(config: &Config) -> AgentFacts {
 
 /// Compares the open files with the number at which the agent refuses new HTTP connections.
 fn open_files() -> Option<LimitUsage> {
-    const FOLDER: &str = "/proc/self/fd";
-    // Since Linux 6.2, the size of the folder is the number of open files.
-    let used = match fs::metadata(FOLDER).ok()?.len() {
-        0 => fs::read_dir(FOLDER).ok()?.count() as u64,
-        size => size,
-    };
-    let max = getrlimit(Resource::Nofile).current? / 8 * 5;
+    let (used, limit) = rt::os::open_file_usage()?;
+    let max = limit / 8 * 5;
     Some(LimitUsage { limit: "open-files".into(), namespace: "".into(), used, max })
 }

@@ -1,7 +1,6 @@
 //! The file with the stored answers, `last-known.redb`. The README describes its format.
 
 use std::io::ErrorKind;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
@@ -109,7 +108,7 @@ impl AnswerFile {
         builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
         let database = builder.create(&self.path)?;
         // Some file systems have no permissions.
-        _ = std::fs::set_permissions(&self.path, std::fs::Permissions::from_mode(0o600));
+        _ = rt::os::make_private(&self.path);
         Ok(Arc::new(database))
     }
 

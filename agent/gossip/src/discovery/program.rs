@@ -4,7 +4,6 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use tokio::io::AsyncReadExt as _;
-use tokio::process::Command;
 
 use rt::ProcessGroup;
 
@@ -29,10 +28,9 @@ async fn words_within(limit: Duration, argv: &[String]) -> Result<Vec<String>, S
 }
 
 async fn output(argv: &[String]) -> Result<String, String> {
-    let (program, arguments) = argv.split_first().ok_or("no program is given")?;
-    let mut command = Command::new(program);
+    let mut command = rt::os::command(argv).ok_or("no program is given")?;
     // The program's error messages go to the agent's own stderr.
-    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
     let mut group = ProcessGroup::start(command).map_err(|cause| cause.to_string())?;
     let stdout = group.0.stdout.take().ok_or("its output cannot be read")?;
     let mut output = String::new();

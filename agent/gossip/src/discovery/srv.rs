@@ -6,6 +6,7 @@ use std::time::Duration;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::rdata::SRV;
 use hickory_proto::rr::{Name, RData, RecordType};
+use rt::os::{self, RESOLVER_SOURCE};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
@@ -18,7 +19,6 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const ROUNDS: usize = 2;
 /// Maximum number of DNS servers that are queried, as in the C library.
 const SERVERS_MAX: usize = 3;
-const RESOLV_CONF: &str = "/etc/resolv.conf";
 const RESOLV_CONF_MAX: usize = 64 * 1_024;
 
 /// An SRV name to look up.
@@ -50,10 +50,10 @@ pub(crate) async fn lookup(question: &SrvQuery) -> Result<Vec<(String, u16)>, St
 }
 
 /// Returns the records of a name, from the DNS servers and with the search domains of
-/// `/etc/resolv.conf`. A name that does not exist has none.
+/// the system. A name that does not exist has none.
 pub async fn srv_records(name: &str) -> Result<Vec<SRV>, String> {
-    let text = tokio::fs::read(RESOLV_CONF).await;
-    let mut text = text.map_err(|cause| format!("cannot read {RESOLV_CONF}: {cause}"))?;
+    let text = os::resolver_settings().await;
+    let mut text = text.map_err(|cause| format!("cannot read {RESOLVER_SOURCE}: {cause}"))?;
     text.truncate(RESOLV_CONF_MAX);
     let text = String::from_utf8_lossy(&text);
     let lines = text.lines().filter_map(|line| line.strip_prefix("search"));
@@ -75,7 +75,7 @@ async fn search(servers: &[SocketAddr], name: &str, domains: &[&str]) -> Result<
 /// Queries the servers in turn, and returns the first conclusive answer. After a timeout or a
 /// failure (SERVFAIL, REFUSED), the next server is queried, as in the C library.
 async fn ask_in_turn(servers: &[SocketAddr], name: &str) -> Result<Vec<SRV>, String> {
-    let mut last = format!("{RESOLV_CONF} lists no DNS server");
+    let mut last = format!("{RESOLVER_SOURCE} lists no DNS server");
     for server in servers.iter().cycle().take(servers.len() * ROUNDS) {
         last = match timeout(TIMEOUT, ask(*server, name)).await {
             Ok(Ok(message)) => match message.metadata.response_code {

@@ -1,13 +1,12 @@
 //! `serf/local.keyring`: the gossip keys of this node, in Consul's format.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read as _};
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use model::gossip::keyring::GossipKey;
 use model::text::encoding::decode;
-use rt::disk;
+use rt::{disk, os};
 use serde_json::Value;
 
 use crate::config::{GossipError, PoolSecurity};
@@ -69,7 +68,7 @@ fn load(path: &Path) -> Result<Option<Vec<GossipKey>>, GossipError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(fail(error)),
     };
-    let mode = file.metadata().map_err(fail)?.permissions().mode();
+    let mode = os::access_of(&file.metadata().map_err(fail)?).map_or(os::PRIVATE, |it| it.mode);
     if mode & 0o077 != 0 {
         tracing::warn!(path = %path.display(), mode = %format!("{:o}", mode & 0o777),
             "other users can read the gossip keys; run chmod 600 on this file");
@@ -109,12 +108,15 @@ fn parse(bytes: &[u8]) -> Result<Vec<GossipKey>, String> {
 pub(crate) fn store(path: &Path, keys: &[GossipKey]) -> io::Result<()> {
     let texts: Vec<String> = keys.iter().map(GossipKey::to_base64).collect();
     let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    os::create_private_folders(folder)?;
     rt::disk::replace(path, &serde_json::to_vec_pretty(&texts)?)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     fn security(n: u8) -> PoolSecurity {

@@ -3,7 +3,6 @@
 use std::fs::{self};
 use std::io::{self};
 use std::net::SocketAddr;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use model::row::CoordinateV1;
@@ -73,7 +72,7 @@ pub(crate) fn store(path: &Path, peers: &PeersFile) -> Result<(), GossipError> {
 fn write(path: &Path, peers: &PeersFile) -> io::Result<()> {
     let peers = PeersFile { version: VERSION, ..peers.clone() };
     let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    rt::os::create_private_folders(folder)?;
     rt::disk::replace(path, &serde_json::to_vec(&peers)?)
 }
 

@@ -40,7 +40,7 @@ async fn knocked(to: SocketAddr) -> io::Result<()> {
     let socket = UdpSocket::bind(any).await?;
     socket.connect(to).await?;
     socket.send(&[]).await?;
-    socket.recv(&mut [0; 1]).await.map(drop)
+    rt::os::answer_or_refusal(socket.recv(&mut [0; 1]).await)
 }
 
 /// Sends a ping to a member over TCP, and reads the answer.

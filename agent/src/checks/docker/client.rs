@@ -3,17 +3,15 @@
 
 use std::sync::Arc;
 
+use rt::os::{self, DOCKER_SCHEME, DOCKER_SOCKET};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::io::{AsyncWriteExt as _, BufReader};
-use tokio::net::UnixStream;
 
 use crate::checks::dial::{self, Dialer};
 use crate::checks::http::response::{BodyLines, ResponseHead, read_body, read_head};
 use crate::checks::stream::ProbeConnection;
 
-/// Socket of Docker, if no address is set.
-const SOCKET: &str = "/var/run/docker.sock";
 /// Maximum size of the body of an error response, in bytes.
 const ERROR_BYTES_MAX: usize = 64 << 10;
 
@@ -53,8 +51,8 @@ impl DockerClient {
 
     pub(super) fn with_dialer(dialer: Arc<Dialer>, host: &str) -> Self {
         let host = match host {
-            "" => SOCKET,
-            host => host.strip_prefix("unix://").unwrap_or(host),
+            "" => DOCKER_SOCKET,
+            host => host.strip_prefix(DOCKER_SCHEME).unwrap_or(host),
         };
         Self { dialer, host: host.to_owned() }
     }
@@ -118,12 +116,12 @@ impl DockerClient {
         let host = self.address();
         let failed = |text: String| format!("cannot connect to Docker at {host}: {text}");
         if host.starts_with('/') {
-            let connected = UnixStream::connect(host).await;
+            let connected = os::connect_docker(host).await;
             return Ok(Box::new(connected.map_err(|cause| failed(dial::text_of(&cause)))?));
         }
         let address = ["tcp://", "http://"].iter().find_map(|scheme| host.strip_prefix(scheme));
         let address = address.ok_or_else(|| {
-            failed("DOCKER_HOST must begin with unix:///, tcp:// or http://".to_owned())
+            failed(format!("DOCKER_HOST must begin with {DOCKER_SCHEME}/, tcp:// or http://"))
         })?;
         let (name, port) = dial::split(address.trim_end_matches('/')).map_err(failed)?;
         Ok(Box::new(self.dialer.connect(name, port).await.map_err(failed)?))

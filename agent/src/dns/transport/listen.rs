@@ -4,11 +4,11 @@
 use std::io;
 use std::net::SocketAddr;
 
-use socket2::{Domain, Protocol, Socket, Type};
+use rt::os::DatagramSocket;
+use socket2::SockRef;
 use tokio::net::TcpListener;
 
 use super::encrypted::EncryptedProtocol;
-use super::socket::DatagramSocket;
 
 /// Maximum number of UDP sockets per address. The kernel distributes clients over them
 /// (`SO_REUSEPORT`).
@@ -111,29 +111,13 @@ fn bind_both(address: SocketAddr) -> Result<BoundSocket, BindError> {
     let tcp = listen_tcp(address).and_then(|(bound, tcp)| Ok((bound, TcpListener::from_std(tcp)?)));
     let (bound, tcp) = tcp.map_err(|cause| BindError { address, transport: "TCP", cause })?;
     let workers = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let workers = workers.min(UDP_SOCKETS_MAX);
-    let udp = (0..workers).map(|_| bind_udp(bound, workers > 1)).collect::<io::Result<Vec<_>>>();
+    let udp = DatagramSocket::bind(bound, workers.min(UDP_SOCKETS_MAX));
     let udp = udp.map_err(|cause| BindError { address: bound, transport: "UDP", cause })?;
     Ok((bound, udp, tcp))
 }
 
 fn listen_tcp(address: SocketAddr) -> io::Result<(SocketAddr, std::net::TcpListener)> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    // Bind even if connections of the previous process are still in TIME_WAIT.
-    socket.set_reuse_address(true)?;
-    socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
-    socket.listen(BACKLOG)?;
-    let listener = std::net::TcpListener::from(socket);
+    let listener = rt::net::system::listen_detached(address)?;
+    SockRef::from(&listener).listen(BACKLOG)?;
     Ok((listener.local_addr()?, listener))
-}
-
-fn bind_udp(address: SocketAddr, shared: bool) -> io::Result<DatagramSocket> {
-    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
-    if shared {
-        socket.set_reuse_port(true)?;
-    }
-    socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
-    DatagramSocket::new(socket.into())
 }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rt::Tasks;
+use rt::os::{DatagramAddresses, DatagramBuffers, DatagramSocket};
 use tokio::sync::Semaphore;
 
-use super::socket::{DatagramAddresses, DatagramBuffers, DatagramSocket};
 use crate::dns::message::query::{DnsClient, DnsTransport};
 use crate::dns::responder::{AnswerOutcome, DnsResponder};
 
@@ -40,7 +40,7 @@ pub(crate) fn in_flight() -> Arc<Semaphore> {
 
 /// Receives and answers queries until the task is cancelled.
 pub(crate) async fn serve(server: UdpServer) {
-    let mut receiver = DatagramBuffers::new();
+    let mut receiver = DatagramBuffers::default();
     let mut out = Vec::with_capacity(1_024);
     let received = metrics::counter!("muster.dns.questions", "network" => "udp");
     let mut handled = 0;

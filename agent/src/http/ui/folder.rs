@@ -11,6 +11,9 @@ const FILE_BYTES_MAX: u64 = 32 << 20;
 /// Reads a file of the folder. Returns `None` if there is no such file, if it is too large, or if
 /// it is outside the folder.
 pub(super) async fn read(dir: &Path, name: &str) -> Option<Bytes> {
+    if !rt::os::is_literal_path(name) {
+        return None;
+    }
     match read_below(dir, Path::new(name)).await {
         Ok(file) => file,
         Err(error) => {

@@ -5,8 +5,9 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use rt::Clock;
+use rt::os::{self, UnixDatagram};
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::{TcpStream, UdpSocket, UnixDatagram};
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{Instant, timeout};
 
 use super::{Destination, Protocol, line};
@@ -86,9 +87,7 @@ impl PushConnection {
 
     async fn try_connect(&self) -> io::Result<Socket> {
         if let Some(path) = self.destination.address.strip_prefix("unix://") {
-            let socket = UnixDatagram::unbound()?;
-            socket.connect(path)?;
-            return Ok(Socket::Unix(socket));
+            return os::connect_unix_datagram(path).map(Socket::Unix);
         }
         let name = self.destination.address.clone();
         // Wait for the lookup without a time limit. Otherwise, the next attempt would start another

@@ -49,7 +49,8 @@ impl<'a> VaultClient<'a> {
             false => client_builder(None),
         };
         if address.scheme() == "unix" {
-            builder = builder.unix_socket(address.path());
+            builder = rt::with_unix_socket!(builder, address.path())
+                .map_err(|cause| Outage.because(cause.to_string()))?;
         }
         if address.host_str().is_none_or(is_this_machine) {
             builder = builder.no_proxy();

@@ -3,7 +3,6 @@
 //! They are those of the operating system ([`system`]). Only a build of the simulators, in the folder
 //! `tests/sim`, gets types with the same names and methods that use a simulated network.
 
-mod arrival;
 #[cfg(feature = "sim")]
 pub mod simulated;
 pub mod system;

@@ -207,10 +207,8 @@ pub(in crate::raft) async fn write_info(
 }
 
 fn move_away(directory: &Path, from: &Path, to: &Path) -> Result<(), StartError> {
-    fs::rename(from, to).map_err(|cause| StartError::io("move", from, cause))?;
-    fs::File::open(directory)
-        .and_then(|directory| directory.sync_all())
-        .map_err(|cause| StartError::io("sync", directory, cause))
+    rt::os::rename(from, to).map_err(|cause| StartError::io("move", from, cause))?;
+    rt::os::sync_folder(directory).map_err(|cause| StartError::io("sync", directory, cause))
 }
 
 async fn on_thread<T: Send + 'static>(

@@ -8,12 +8,13 @@
 //! becomes a voter when it has caught up. Until the leader has removed the old id, the old id
 //! counts as a voter that is down.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use model::NodeId;
 use model::text::encoding::decode;
+use rt::os;
 
 use crate::raft::fault::StartError;
 use crate::raft::storage::log::{self, OWNER};
@@ -113,7 +114,7 @@ pub fn reset(data_dir: &Path, force: bool) -> Result<ResetReport, ResetError> {
     sync(data_dir)?;
     let aside = free_name(data_dir)?;
     if raft.exists() {
-        fs::rename(&raft, &aside).map_err(failed("move", &raft))?;
+        os::rename(&raft, &aside).map_err(failed("move", &raft))?;
         sync(data_dir)?;
     }
     Ok(ResetReport { aside, damage, retired: owner.or(ours) })
@@ -155,13 +156,10 @@ fn examine(data_dir: &Path, owner: NodeId) -> Result<(), StartError> {
 fn is_damage(error: &StartError) -> bool {
     match error {
         StartError::Damaged { .. } => true,
-        StartError::Io { cause, .. } => cause.raw_os_error() == Some(EIO),
+        StartError::Io { cause, .. } => os::is_device_error(cause),
         _ => false,
     }
 }
-
-/// Error number of an input/output error (`EIO`), which is the same on every Unix.
-const EIO: i32 = 5;
 
 fn remove(path: &Path) -> Result<(), ResetError> {
     match fs::remove_file(path) {
@@ -203,8 +201,7 @@ fn free_name(data_dir: &Path) -> Result<PathBuf, ResetError> {
 }
 
 fn sync(directory: &Path) -> Result<(), ResetError> {
-    let synced = File::open(directory).and_then(|directory| directory.sync_all());
-    synced.map_err(failed("sync", directory))
+    os::sync_folder(directory).map_err(failed("sync", directory))
 }
 
 fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ResetError {

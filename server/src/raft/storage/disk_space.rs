@@ -195,8 +195,7 @@ fn refuses(level: SpaceLevel, growth: DataGrowth) -> bool {
 
 /// Returns the number of bytes that this process can still write to the file system.
 pub(crate) fn free_bytes(directory: &Path) -> std::io::Result<u64> {
-    let found = rustix::fs::statvfs(directory)?;
-    Ok(found.f_bavail.saturating_mul(found.f_frsize))
+    Ok(rt::os::disk_space(directory)?.free)
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! Unpacks a ZIP archive within limits.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File};
 use std::io::{self, BufReader};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use rt::os;
 use tempfile::TempDir;
 use zip::ZipArchive;
 
@@ -19,7 +19,11 @@ const DEPTH_MAX: usize = 32;
 
 /// Returns a private folder with the files of an archive, or with a copy of any other file.
 pub(super) fn unpack(path: &Path) -> io::Result<TempDir> {
-    let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir()?;
+    let mut builder = tempfile::Builder::new();
+    if let Some(permissions) = os::private_folder_permissions() {
+        builder.permissions(permissions);
+    }
+    let folder = builder.tempdir()?;
     let file = File::open(path)?;
     if !matches!(input::beginning(&file, 4)?[..], [b'P', b'K', 3 | 5, 4 | 6]) {
         let name = path.file_name().unwrap_or_default();
@@ -61,6 +65,11 @@ fn unpack_entry(
     }
     if entry.is_symlink() || name.starts_with('/') || name.split('/').any(|part| part == "..") {
         return Err(failed(&"it is a link, or its path leaves the archive"));
+    }
+    if !os::is_literal_path(&name) {
+        return Err(failed(
+            &"Windows cannot store a file with this path; import it on Linux or macOS",
+        ));
     }
     if name.contains('\u{fffd}') || name.split('/').count() > DEPTH_MAX {
         return Err(failed(&format!("its path is not UTF-8, or has more than {DEPTH_MAX} parts")));

@@ -7,6 +7,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use rt::os;
 use tempfile::TempDir;
 
 use super::program::{GitError, GitProgram};
@@ -50,7 +51,7 @@ impl<'a> GitClone<'a> {
     pub(super) fn open(git: &'a GitProgram, sync: &str) -> Result<Self, String> {
         if let Some((folder, lock)) = cache_folder(git, sync).and_then(|folder| {
             fs::create_dir_all(&folder).ok()?;
-            let lock = File::open(&folder).ok().filter(|lock| lock.try_lock().is_ok())?;
+            let lock = os::lock_folder(&folder).ok()?;
             Some((folder, lock))
         }) {
             let folder = folder.join("clone.git");
@@ -252,8 +253,10 @@ fn parse_entry(entry: &str, folder: &str) -> Option<TreeEntry> {
 #[expect(clippy::disallowed_methods, reason = "the environment of the command line is read here")]
 fn cache_folder(git: &GitProgram, sync: &str) -> Option<PathBuf> {
     let folder = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
-    let cache = folder("XDG_CACHE_HOME").or_else(|| Some(folder("HOME")?.join(".cache")))?;
-    Some(cache.join("muster/sync").join(format!("{sync}-{:.12}", hash_of(git.url.as_bytes()))))
+    let cache =
+        folder("XDG_CACHE_HOME").or_else(|| Some(folder(os::HOME_VARIABLE)?.join(".cache")))?;
+    let name = format!("{sync}-{:.12}", hash_of(git.url.as_bytes()));
+    os::is_literal_name(&name).then(|| cache.join("muster/sync").join(name))
 }
 
 #[cfg(test)]

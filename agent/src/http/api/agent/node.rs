@@ -6,6 +6,7 @@ use std::sync::Arc;
 use http::header::{HeaderName, HeaderValue};
 use model::api::json::{Json, ObjectWriter};
 use model::api::{self};
+use rt::os;
 
 use super::{enable, json, members, with};
 use crate::config::HttpListen;
@@ -15,7 +16,6 @@ use crate::http::context::{AgentCommand, RoutePermission};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::local::LocalRegistry;
-use crate::telemetry::kib;
 
 /// Placeholder for the build date that Consul reports. Clients only need a valid time.
 const BUILD_DATE: &str = "1970-01-01T00:00:01Z";
@@ -167,22 +167,23 @@ async fn version(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn host(call: Call) -> Result<ApiResponse, ApiError> {
     call.check_namespace()?;
-    let info = tokio::task::spawn_blocking(HostInfo::read)
+    let read = || (os::host_name(), os::machine_description());
+    let (hostname, info) = tokio::task::spawn_blocking(read)
         .await
         .map_err(|error| ApiError::Internal(error.to_string()))?;
     let body = Json::build_object(|top| {
         top.name("Memory").object(|fields| {
-            let (total, available) = (info.memory("MemTotal"), info.memory("MemAvailable"));
+            let os::MachineMemory { total, available, free, buffers, cached } = info.memory;
             let used = total.saturating_sub(available);
             fields.number("total", total);
             fields.number("available", available);
             fields.number("used", used);
             fields.number("usedPercent", (used * 100).checked_div(total).unwrap_or(0));
-            fields.number("free", info.memory("MemFree"));
-            fields.number("buffers", info.memory("Buffers"));
-            fields.number("cached", info.memory("Cached"));
+            fields.number("free", free);
+            fields.number("buffers", buffers);
+            fields.number("cached", cached);
         });
-        top.name("CPU").array(info.models.iter().enumerate(), |out, (number, name)| {
+        top.name("CPU").array(info.processors.iter().enumerate(), |out, (number, name)| {
             out.object(|fields| {
                 fields.number("cpu", number as u64);
                 fields.text("modelName", name);
@@ -190,7 +191,7 @@ async fn host(call: Call) -> Result<ApiResponse, ApiError> {
             });
         });
         top.name("Host").object(|fields| {
-            fields.text("hostname", &info.hostname);
+            fields.text("hostname", &hostname);
             fields.number("uptime", info.uptime_s);
             fields.number(
                 "bootTime",
@@ -207,41 +208,6 @@ async fn host(call: Call) -> Result<ApiResponse, ApiError> {
         top.name("Errors").null();
     });
     Ok(ApiResponse::json(body))
-}
-
-/// Information about the machine, read from `/proc`. Values that cannot be read are empty or 0.
-struct HostInfo {
-    meminfo: String,
-    models: Vec<String>,
-    hostname: String,
-    uptime_s: u64,
-    kernel: String,
-}
-
-impl HostInfo {
-    /// Reads small files in `/proc`; without them, their fields stay empty. Blocks the thread.
-    fn read() -> Self {
-        let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-        let system = rustix::system::uname();
-        let cpus = read("/proc/cpuinfo");
-        let models = cpus
-            .lines()
-            .filter_map(|line| line.strip_prefix("model name"))
-            .map(|rest| rest.trim_start_matches([' ', '\t', ':']).to_owned())
-            .collect();
-        let uptime = read("/proc/uptime");
-        Self {
-            meminfo: read("/proc/meminfo"),
-            models,
-            hostname: system.nodename().to_string_lossy().into_owned(),
-            uptime_s: uptime.split('.').next().and_then(|text| text.parse().ok()).unwrap_or(0),
-            kernel: system.release().to_string_lossy().into_owned(),
-        }
-    }
-
-    fn memory(&self, name: &str) -> u64 {
-        kib(&self.meminfo, name).unwrap_or(0) * 1024
-    }
 }
 
 async fn reload(call: Call) -> Result<ApiResponse, ApiError> {

@@ -10,7 +10,7 @@ use redb::backends::{FileBackend, InMemoryBackend};
 use redb::{
     Builder, Database, DatabaseError, ReadableDatabase as _, ReadableTable, TableDefinition,
 };
-use rt::disk::forget_cached;
+use rt::os::{self, forget_cached};
 use serde::{Deserialize, Serialize};
 
 use super::changes::LogChangesV1;
@@ -232,15 +232,13 @@ fn create(data_dir: &Path, owner: NodeId) -> Result<(), StartError> {
     WitnessFile::create(&witness, 1).map_err(|e| StartError::io("make", &witness, e))?;
     sync_directory(&unfinished)?;
     let directory = raft_directory(data_dir);
-    fs::rename(&unfinished, &directory).map_err(|e| StartError::io("make", &directory, e))?;
+    os::rename(&unfinished, &directory).map_err(|e| StartError::io("make", &directory, e))?;
     sync_directory(data_dir)
 }
 
 /// Syncs a directory, so that the names of its files survive a power failure.
 pub(super) fn sync_directory(directory: &Path) -> Result<(), StartError> {
-    fs::File::open(directory)
-        .and_then(|directory| directory.sync_all())
-        .map_err(|cause| StartError::io("sync", directory, cause))
+    os::sync_folder(directory).map_err(|cause| StartError::io("sync", directory, cause))
 }
 
 fn open_directory(directory: &Path, owner: NodeId) -> Result<OpenedLog, StartError> {

@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use redb::{BackendError, StorageBackend};
-use rt::disk::{forget_cached, is_full};
+use rt::disk::is_full;
+use rt::os::forget_cached;
 
 /// A file of the log. A sync has made data durable only once [`QueuedFile::is_behind`] is false.
 /// Callers wait for that after each commit, which also limits the queue.

@@ -2,8 +2,7 @@
 //! damaged, redb may silently roll it back. A higher number in the witness then reveals the loss.
 
 use std::fs::{File, OpenOptions};
-use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::io::{self, Read as _, Write as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
@@ -87,26 +86,26 @@ pub(super) struct WitnessFile(File);
 impl WitnessFile {
     /// Opens the file and reads its content. Fails if its length is wrong.
     pub(super) fn open(path: &Path) -> io::Result<(Self, [u8; WITNESS_BYTES])> {
-        let file = OpenOptions::new().read(true).write(true).open(path)?;
+        let mut file = OpenOptions::new().read(true).write(true).open(path)?;
         let mut bytes = [0; WITNESS_BYTES];
         if file.metadata()?.len() != WITNESS_BYTES as u64 {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not 32 bytes long"));
         }
-        file.read_exact_at(&mut bytes, 0)?;
+        file.read_exact(&mut bytes)?;
         Ok((Self(file), bytes))
     }
 
     /// Creates the file and syncs it to disk.
     pub(super) fn create(path: &Path, sequence: u64) -> io::Result<()> {
-        let file = OpenOptions::new().write(true).create_new(true).open(path)?;
-        file.write_all_at(&encode(sequence), 0)?;
+        let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
+        file.write_all(&encode(sequence))?;
         file.sync_all()
     }
 }
 
 impl Witness for WitnessFile {
     fn write(&mut self, bytes: &[u8; WITNESS_BYTES]) -> io::Result<()> {
-        self.0.write_all_at(bytes, 0)
+        rt::os::write_all_at(&self.0, bytes, 0)
     }
 }
 

@@ -9,6 +9,8 @@ use std::fs;
 use std::io::{self, Read, Seek, Write};
 use std::path::Path;
 
+use rt::os;
+
 /// Content of a snapshot that can be read from any position.
 pub trait ReadableFile: Read + Seek + Send {}
 
@@ -37,7 +39,7 @@ impl WritableFile for fs::File {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.sync_all()
+        os::sync_file(self)
     }
 }
 
@@ -108,11 +110,11 @@ impl FileSystem for SystemFiles {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        os::rename(from, to)
     }
 
     fn sync_names(&self, directory: &Path) -> io::Result<()> {
-        fs::File::open(directory)?.sync_all()
+        os::sync_folder(directory)
     }
 
     fn remove(&self, directory: &Path) -> io::Result<()> {

@@ -436,6 +436,8 @@ fn publish(
     if !planted(Bug::SnapshotNotSynced) {
         file.sync().map_err(io_error("sync", &path))?;
     }
+    // Windows does not rename a directory with an open file.
+    drop(file);
     sync_names(files, directory)?;
     let snapshots = target.parent().unwrap_or(target);
     let names = files.list(snapshots).map_err(io_error("read", snapshots))?;

@@ -1,6 +1,7 @@
 //! Changes the limit of open files. The limit is raised for this process, and reset for the
 //! programs that this process starts.
 
+use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::sync::OnceLock;
@@ -11,14 +12,23 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// limit.
 static GIVEN: OnceLock<Rlimit> = OnceLock::new();
 
+/// The limit that every release of macOS accepts (`OPEN_MAX`). It reports no maximum, but refuses to
+/// remove the limit.
+const MACOS_MAX: u64 = 10_240;
+
 /// Raises this process's limit of open files as far as the system allows. Returns the new limit.
 pub fn raise_open_files() -> usize {
     let given = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: given.maximum, maximum: given.maximum };
+    let highest = if cfg!(target_os = "macos") {
+        given.current.map(|now| given.maximum.unwrap_or(u64::MAX).min(MACOS_MAX).max(now))
+    } else {
+        given.maximum
+    };
+    let raised = Rlimit { current: highest, maximum: given.maximum };
     let mut now = given.current;
-    if given.current != given.maximum && setrlimit(Resource::Nofile, raised).is_ok() {
+    if given.current != highest && setrlimit(Resource::Nofile, raised).is_ok() {
         GIVEN.get_or_init(|| given);
-        now = given.maximum;
+        now = highest;
     }
     count(now)
 }
@@ -34,6 +44,17 @@ pub fn open_files() -> usize {
     count(getrlimit(Resource::Nofile).current)
 }
 
+/// Returns the number of open files and their limit, if the system reports both.
+pub fn open_file_usage() -> Option<(u64, u64)> {
+    const FOLDER: &str = "/proc/self/fd";
+    // Since Linux 6.2, the size of the folder is the number of open files.
+    let used = match fs::metadata(FOLDER).ok()?.len() {
+        0 => fs::read_dir(FOLDER).ok()?.count() as u64,
+        size => size,
+    };
+    Some((used, getrlimit(Resource::Nofile).current?))
+}
+
 /// Sets the limit of open files for a program that will be started. The program gets the limit with
 /// which this process started.
 ///
@@ -42,7 +63,7 @@ pub fn open_files() -> usize {
 ///
 /// If this process has not raised its limit, the command is left unchanged. A hook before exec
 /// would make the standard library use fork(2) instead of the cheaper posix_spawn(3).
-pub fn with_given_open_files(command: &mut Command) {
+pub(super) fn with_given_open_files(command: &mut Command) {
     let Some(given) = GIVEN.get() else { return };
     // SAFETY: the hook runs between fork and exec. It makes one system call, allocates no memory
     // and takes no lock.

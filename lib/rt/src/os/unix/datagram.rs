@@ -16,6 +16,7 @@ use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt,
     sockopt,
 };
+use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -24,7 +25,7 @@ const PACKET_MAX: usize = 65_535;
 
 /// A bound UDP socket.
 #[derive(Debug)]
-pub(crate) struct DatagramSocket {
+pub struct DatagramSocket {
     /// Only reports when a datagram has arrived. After each response, the system would also report
     /// that the socket can be written. Tokio's own type for UDP sockets asks for these reports, so
     /// each response would wake a thread that finds nothing to do.
@@ -35,8 +36,9 @@ pub(crate) struct DatagramSocket {
 
 /// Address of a client, and our own address that the response must come from.
 #[derive(Clone, Copy)]
-pub(crate) struct DatagramAddresses {
-    pub(crate) address: SocketAddr,
+pub struct DatagramAddresses {
+    /// Address of the client.
+    pub address: SocketAddr,
     local: LocalAddress,
 }
 
@@ -50,27 +52,46 @@ enum LocalAddress {
 }
 
 /// Buffers for one datagram and its control messages.
-pub(crate) struct DatagramBuffers {
+pub struct DatagramBuffers {
     datagram: Vec<u8>,
     control: Vec<u8>,
 }
 
-impl DatagramBuffers {
-    pub(crate) fn new() -> Self {
+impl Default for DatagramBuffers {
+    fn default() -> Self {
         // `in6_pktinfo` is the larger of the two structures; a socket receives only one of them.
         Self { datagram: vec![0; PACKET_MAX], control: nix::cmsg_space!(libc::in6_pktinfo) }
     }
+}
 
+impl DatagramBuffers {
     /// Returns the datagram received last, given its length.
-    pub(crate) fn datagram(&self, length: usize) -> &[u8] {
+    pub fn datagram(&self, length: usize) -> &[u8] {
         self.datagram.get(..length).unwrap_or_default()
     }
 }
 
 impl DatagramSocket {
+    /// Binds up to `count` sockets to one address. Linux distributes clients over them
+    /// (`SO_REUSEPORT`); other systems get one socket. Must be called within a Tokio runtime.
+    pub fn bind(address: SocketAddr, count: usize) -> io::Result<Vec<Self>> {
+        let count = if cfg!(target_os = "linux") { count } else { 1 };
+        let bind = |_| {
+            let socket =
+                Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
+            if count > 1 {
+                socket.set_reuse_port(true)?;
+            }
+            socket.set_nonblocking(true)?;
+            socket.bind(&address.into())?;
+            Self::new(socket.into())
+        };
+        (0..count).map(bind).collect()
+    }
+
     /// Wraps a bound socket, which must be in non-blocking mode. Enables packet information if it is
     /// bound to the wildcard address. Must be called within a Tokio runtime.
-    pub(crate) fn new(udp: UdpSocket) -> io::Result<Self> {
+    fn new(udp: UdpSocket) -> io::Result<Self> {
         let address = udp.local_addr()?;
         let any_address = address.ip().is_unspecified();
         match address {
@@ -83,7 +104,7 @@ impl DatagramSocket {
     }
 
     /// Waits for a datagram. Returns its length and its sender.
-    pub(crate) async fn receive(
+    pub async fn receive(
         &self,
         receiver: &mut DatagramBuffers,
     ) -> io::Result<(usize, DatagramAddresses)> {
@@ -92,7 +113,7 @@ impl DatagramSocket {
 
     /// Receives a datagram without waiting. Fails with [`io::ErrorKind::WouldBlock`] if there is
     /// none.
-    pub(crate) fn try_receive(
+    pub fn try_receive(
         &self,
         receiver: &mut DatagramBuffers,
     ) -> io::Result<(usize, DatagramAddresses)> {
@@ -111,7 +132,7 @@ impl DatagramSocket {
     }
 
     /// Sends a response.
-    pub(crate) async fn send(&self, answer: &[u8], to: DatagramAddresses) -> io::Result<()> {
+    pub async fn send(&self, answer: &[u8], to: DatagramAddresses) -> io::Result<()> {
         match send(self.udp.get_ref(), answer, &to) {
             // The send buffer is full, which is rare.
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -173,7 +194,9 @@ fn send(socket: &UdpSocket, answer: &[u8], to: &DatagramAddresses) -> io::Result
 /// interface. The response may leave through another interface than the one that received the
 /// query.
 fn answering_v4(info: libc::in_pktinfo) -> libc::in_pktinfo {
-    libc::in_pktinfo { ipi_ifindex: 0, ..info }
+    // macOS reports the address only in the other field.
+    let ipi_spec_dst = if cfg!(target_os = "macos") { info.ipi_addr } else { info.ipi_spec_dst };
+    libc::in_pktinfo { ipi_ifindex: 0, ipi_spec_dst, ..info }
 }
 
 /// Like [`answering_v4`], but keeps the interface of a link-local address, because such an address
@@ -202,7 +225,7 @@ mod tests {
         let (server, client) = (bind(), bind());
         let address = client.udp.get_ref().local_addr().expect("bound");
         let to = DatagramAddresses { address, local: LocalAddress::Bound };
-        let mut receiver = DatagramBuffers::new();
+        let mut receiver = DatagramBuffers::default();
         server.send(b"one", to).await.expect("sent");
         let (length, _) = client.receive(&mut receiver).await.expect("received");
         assert_eq!(receiver.datagram(length), b"one");

@@ -8,7 +8,7 @@ use std::{io, mem};
 
 use socket2::{SockAddr, SockAddrStorage};
 
-use super::ReceivedDatagram;
+use crate::net::ReceivedDatagram;
 
 /// Size of the buffer for control messages, in bytes. The kernel passes the timestamp in such a
 /// message.
