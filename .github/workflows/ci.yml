@@ -1,4 +1,5 @@
-# Runs .ci/run for each change. For a tag, also makes a draft release with the packages and the image.
+# Runs .ci/run for each change, and builds and tests on Windows and macOS. For a tag, also makes a draft
+# release with the packages and the images.
 # This file passes actionlint, but has not run on GitHub.
 name: CI
 
@@ -33,9 +34,47 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run ${{ github.ref_type == 'tag' && '--release' || '' }}
 
+  # The tests of the real binary need Linux. These systems get the tests of rt::os, and tests/foreign
+  # with their own program in every role.
+  native:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: windows-2025, program: muster.exe }
+          - { os: macos-15, program: muster }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    defaults:
+      run:
+        shell: bash
+    env:
+      # aws-lc then needs no assembler on Windows.
+      AWS_LC_SYS_PREBUILT_NASM: "1"
+      PYTHONUTF8: "1"
+    steps:
+      - run: git config --global core.autocrlf false
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: rustup toolchain install
+      - run: cargo build --locked --bins
+      - run: cargo test --locked -p rt --lib -- os::tests os::names os::windows
+      - name: Install the client of Nacos
+        run: |
+          python -m pip install --requirement tests/protocols/clients/nacos/requirements.txt
+          python -m pip install --no-deps nacos-sdk-python==3.2.0 a2a-sdk==0.3.26
+      - run: python -B tests/foreign/main.py --verbose
+        env:
+          MUSTER_BINARY: target/debug/${{ matrix.program }}
+          MUSTER_FOREIGN_WORK: target/test-foreign
+
   packages:
     if: github.ref_type == 'tag'
-    needs: test
+    needs: [test, native]
     # The .deb needs at least the C library of the system that builds it.
     runs-on: ubuntu-22.04
     strategy:
@@ -53,21 +92,46 @@ jobs:
           scripts/install-packages crossbuild-essential-arm64 qemu-user
           rustup target add aarch64-unknown-linux-gnu
       - run: scripts/package --arch ${{ matrix.arch }}
-      - name: Build the image
-        if: matrix.arch == 'amd64'
-        shell: bash
+      - if: matrix.arch == 'amd64'
         run: |
-          version=${GITHUB_REF_NAME#v}
-          docker build -f packaging/Containerfile -t "muster:$version" .
-          docker save "muster:$version" | gzip >"target/packages/muster-$version-image-amd64.tar.gz"
+          scripts/install-packages gcc-mingw-w64-x86-64-win32 nasm zip
+          rustup target add x86_64-pc-windows-gnu
+          scripts/package zip
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.arch }}
           path: target/packages/
           if-no-files-found: error
 
+  # Each image is built on a machine of its architecture, because a build under emulation takes hours.
+  images:
+    if: github.ref_type == 'tag'
+    needs: test
+    strategy:
+      matrix:
+        include:
+          - { arch: amd64, os: ubuntu-24.04 }
+          - { arch: arm64, os: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.os }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Build the image
+        shell: bash
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          docker build -f packaging/Containerfile -t "muster:$version" .
+          docker run --rm "muster:$version" version
+          docker save "muster:$version" | gzip >"muster-$version-image-${{ matrix.arch }}.tar.gz"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.arch }}
+          path: muster-*-image-*.tar.gz
+          if-no-files-found: error
+
   release:
-    needs: packages
+    needs: [packages, images]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
