@@ -15,7 +15,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: ${{ github.ref_type == 'tag' && 360 || 120 }}
     # The tests install Debian's packages, mount file systems and create network namespaces.
     container:
       image: rust:1.95.0-bookworm
@@ -24,6 +24,11 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The test of upgrades builds the previous release.
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - uses: actions/setup-go@v6
         with:
           go-version-file: tests/compat/go/go.mod
