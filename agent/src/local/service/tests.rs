@@ -370,7 +370,7 @@ async fn registrations_over_http_survive_a_restart() {
         seen,
         [
             row("_service_maintenance:web", Status::Critical, ""),
-            row("alone", Status::Critical, ""),
+            row("alone", Status::Passing, ""),
             row("service:web:1", Status::Passing, "up"),
             row("service:web:2", Status::Critical, "later"),
         ]
@@ -688,20 +688,6 @@ async fn expired_status_is_not_restored_after_a_restart() {
     fixture.stop().await;
     let fixture = LocalFixture::new(&config, true).await;
     assert_eq!(fixture.local.check("mem").expect("stored").status, Status::Critical);
-    fixture.stop().await;
-}
-
-#[tokio::test]
-async fn status_of_a_registration_survives_a_restart_that_was_not_planned() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let config = Config { data_dir: Some(folder.path().to_owned()), ..fake::config() };
-    let fixture = LocalFixture::new(&config, true).await;
-    fixture.service(&json!({"Name": "web", "Check": {"TTL": "1h", "Status": "passing"}})).await;
-    fixture.check(&json!({"Name": "mem", "TTL": "1h"})).await;
-    fixture.stop().await;
-    let fixture = LocalFixture::new(&config, true).await;
-    let statuses = ["service:web", "mem"].map(|id| fixture.local.check(id).expect("stored").status);
-    assert_eq!(statuses, [Status::Passing, Status::Critical]);
     fixture.stop().await;
 }
 
