@@ -63,7 +63,7 @@ mod tests {
             "LPT².x",
             "conout$",
             "GIT~1",
-            "progra~12.yml",
+            "progr~12.yml",
         ] {
             assert!(!is_literal_on_windows(name), "{name}");
             assert_eq!(is_literal_path(&format!("app/{name}/x")), !cfg!(windows), "{name}");
