@@ -27,7 +27,7 @@ from support import PATIENCE, ask_dns, call, eventually
 
 ADAPTERS = {
     "nacos": 8848, "etcd": 2379, "zookeeper": 2181, "eureka": 8761, "apollo": 8080, "spring_config": 8888,
-    "polaris": 8091,
+    "polaris": 8091, "xds": 8502,
 }
 CLOSED = "127.0.0.1:9"
 
@@ -182,10 +182,11 @@ class Cluster(ForeignTest):
         with socket.create_connection(("127.0.0.1", 2181), PATIENCE) as client:
             client.sendall(b"ruok")
             self.assertEqual(client.recv(4), b"imok")
-        with socket.create_connection(("127.0.0.1", 8091), PATIENCE) as client:
-            # Polaris has only gRPC. Its server answers the preface of HTTP/2 with a frame of settings.
-            client.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
-            self.assertEqual(client.recv(9)[3], 4)
+        # These have only gRPC. A server answers the preface of HTTP/2 with a frame of settings.
+        for adapter in ("polaris", "xds"):
+            with socket.create_connection(("127.0.0.1", ADAPTERS[adapter]), PATIENCE) as client:
+                client.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
+                self.assertEqual(client.recv(9)[3], 4)
 
     def test_template_is_rendered_and_runs_its_command(self):
         rendered, reloaded = self.home / "rendered" / "a file.txt", self.home / "reloaded file.txt"

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import unittest
@@ -44,6 +45,18 @@ def start_wine():
     # Start Wine's own processes now and keep them. Otherwise they would inherit the pipes of a test.
     for command in (["wineserver", "--persistent"], ["wineboot"]):
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+
+def free_port_of_wine(port):
+    """Restarts Wine if it still has the UDP port of a killed process, which happens now and then."""
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        try:
+            return probe.bind(("127.0.0.1", port))
+        except OSError:
+            pass
+    for option in ("--kill", "--wait"):
+        subprocess.run(["wineserver", option], check=False)
+    start_wine()
 
 
 if IS_WINE:
@@ -87,10 +100,17 @@ class Agent(Process):
         usual = {"server": 8300, "serf_lan": 8301, "http": 8500, "dns": 8600}
         ports = {name: port + 1000 * number for name, port in usual.items()} | {"serf_wan": -1}
         self.address = f"127.0.0.1:{ports['http']}"
+        self.gossip_port = ports["serf_lan"]
         own = {"node_name": self.name, "bind_addr": "127.0.0.1", "data_dir": path(folder / self.name)}
         file = folder / f"{self.name}.json"
         file.write_text(json.dumps(own | settings | {"ports": ports | settings.get("ports", {})}))
         super().__init__([*program, "agent", f"-config-file={path(file)}"], folder / f"{self.name}.log")
+
+    def kill(self):
+        runs_in_wine = self.command[0] == "wine" and self.process.poll() is None
+        super().kill()
+        if runs_in_wine:
+            free_port_of_wine(self.gossip_port)
 
     def get(self, path):
         return call(self.address, "GET", path)
