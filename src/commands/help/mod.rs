@@ -40,7 +40,7 @@ const TOPICS: [(&str, &[&str]); 6] = [
     ("Setting up", &["init", "migrate", "sync", "namespace", "team", "validate"]),
     (
         "Applications",
-        &["template", "session", "query", "traffic", "event", "exec", "config", "search"],
+        &["template", "session", "query", "traffic", "xds", "event", "exec", "config", "search"],
     ),
     ("Operations", &["join", "leave", "force-leave", "maint", "reload", "snapshot", "operator"]),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring", "connect", "intention"]),
