@@ -57,7 +57,7 @@ class Caller:
         kind = ["-client=envoy", f"-listen=127.0.0.1:{port}"] if client == "envoy" else ["-client=grpc"]
         file = machine.folder / f"{name}.json"
         file.write_bytes(subprocess.check_output([os.environ["MUSTER_BINARY"], "xds", "bootstrap", *kind, *flags]))
-        command = [*command_of(client), f"xds:///{service}"]
+        command = [*command_of(client, machine.folder), f"xds:///{service}"]
         if client == "envoy":
             envoy = [os.environ["MUSTER_TEST_ENVOY"], "-c", file, "--disable-hot-restart", "--concurrency", "1"]
             self.envoy = Program(machine, f"{name}-envoy", envoy)
@@ -123,11 +123,12 @@ class Caller:
         assert self.failures == failures, f"{self.failures - failures} calls failed:\n{self.log.read_text()[-2000:]}"
 
 
-def command_of(client):
+def command_of(client, folder):
     if client in ("python", "envoy"):
         return [sys.executable, HERE / "caller.py"]
     built = Path(os.environ["MUSTER_XDS_BUILT"])
     if client == "go":
         return [built / "go-caller"]
     classes = f"{built / 'classes'}:{(built / 'classpath').read_text()}"
-    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classes, "Caller"]
+    options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", f"-Djavax.net.ssl.trustStore={folder / 'trusted.jks'}"]
+    return ["java", *options, "-cp", classes, "Caller"]
