@@ -37,10 +37,10 @@ const EVERYDAY: [(&str, &str); 9] = [
 
 /// All other commands and groups, by topic.
 const TOPICS: [(&str, &[&str]); 6] = [
-    ("Setting up", &["init", "migrate", "sync", "namespace", "team", "validate"]),
+    ("Setting up", &["init", "migrate", "sync", "namespace", "team", "validate", "xds"]),
     (
         "Applications",
-        &["template", "session", "query", "traffic", "xds", "event", "exec", "config", "search"],
+        &["template", "session", "query", "traffic", "event", "exec", "config", "search"],
     ),
     ("Operations", &["join", "leave", "force-leave", "maint", "reload", "snapshot", "operator"]),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring", "connect", "intention"]),
