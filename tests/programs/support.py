@@ -8,6 +8,7 @@ import subprocess
 import time
 from contextlib import contextmanager
 from http.client import HTTPConnection, HTTPException
+from pathlib import Path
 
 NETWORK = os.environ.get("MUSTER_PROGRAMS_NETWORK", f"127.253.{os.getpid() % 250}")
 # Maximum time to wait for a condition, in seconds.
@@ -87,6 +88,12 @@ class Program:
     def kill(self):
         self.process.kill()
         self.process.wait()
+
+
+def processor_seconds(program: Program) -> float:
+    """Returns the processor time that a running program has used, in user and kernel mode."""
+    fields = Path(f"/proc/{program.process.pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 class AgentProgram(Program):

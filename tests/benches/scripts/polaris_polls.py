@@ -6,7 +6,6 @@ MUSTER_BINARY names the program. The arguments set another number of clients, an
 The default for that is 1, which costs the agent most.
 """
 
-import os
 import resource
 import selectors
 import sys
@@ -19,7 +18,7 @@ sys.path.append(str(Path(__file__).resolve().parents[2] / "scenarios"))
 
 import grpc_wire
 import polaris
-from support import NETWORK, AgentProgram, Machine, call, eventually
+from support import NETWORK, AgentProgram, Machine, call, eventually, processor_seconds
 from wire import POLARIS, Client
 
 CLIENTS = int(sys.argv[1]) if sys.argv[1:] else 2000
@@ -65,11 +64,6 @@ class PollingClient:
         kind, service = response[3][0], grpc_wire.decode(response[4][0])
         name, revision = (polaris.unwrapped(service, number).decode() for number in (1, 15))
         self.questions[kind, name] = polaris.question(kind, name, revision)
-
-
-def processor_seconds(agent: AgentProgram) -> float:
-    fields = Path(f"/proc/{agent.process.pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def run(clients: list[PollingClient], seconds: int) -> Counter[str]:

@@ -5,7 +5,6 @@ for listeners, routes, clusters and endpoints as gRPC does, and accepts each res
 MUSTER_BINARY names the program.
 """
 
-import os
 import resource
 import selectors
 import sys
@@ -17,7 +16,7 @@ sys.path.append(str(Path(__file__).resolve().parents[2] / "scenarios"))
 
 import xds
 from grpc_wire import data
-from support import NETWORK, AgentProgram, Machine, call, eventually
+from support import NETWORK, AgentProgram, Machine, call, eventually, processor_seconds
 from wire import XDS, Client
 
 CLIENTS, SERVICES, FOLLOWED, INSTANCES = 5000, 100, 20, 10
@@ -61,11 +60,6 @@ def receive(selector: selectors.BaseSelector, count: int, seconds: float) -> lis
     for client, response in received:
         client.accept(response)
     return times
-
-
-def processor_seconds(agent: AgentProgram) -> float:
-    fields = Path(f"/proc/{agent.process.pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def resident_mib(agent: AgentProgram) -> int:
