@@ -10,8 +10,10 @@ use model::backend::BoxFuture;
 use rt::Rng;
 use rt::net::TcpStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
+use crate::outbound::OutboundConnection;
 use crate::{Limits, socket};
 
 /// Time for which only the direct connection is tried.
@@ -26,6 +28,13 @@ const REFUSED_TIME: Duration = Duration::from_millis(100);
 
 /// The direct connection is tried again after one to two times this.
 const RETURN_PAUSE: Duration = Duration::from_secs(15);
+
+/// Time without an answer after which the way to a server is tested. TCP gives up only after
+/// [`Limits::silence_max`], and clients do not wait that long.
+const UNANSWERED_TIME: Duration = Duration::from_millis(500);
+
+/// Shortest time between two such tests.
+const TEST_PAUSE: Duration = Duration::from_secs(3);
 
 /// The byte with which the other agent says that it has reached the server.
 const CONNECTED: u8 = 1;
@@ -66,6 +75,27 @@ pub(crate) async fn connect(
 async fn confirmed(attempt: BoxFuture<'static, io::Result<TcpStream>>) -> Option<TcpStream> {
     let mut socket = attempt.await.ok()?;
     (socket.read_u8().await.ok()? == CONNECTED).then_some(socket)
+}
+
+/// Returns when a direct connection needs a detour instead. A server that is only slow still accepts
+/// connections. A firewall usually blocks several servers, so `any_blocked` has the others tested too.
+pub(crate) async fn until_blocked(
+    connection: &OutboundConnection,
+    address: SocketAddr,
+    detours: &FindDetours,
+    any_blocked: &Notify,
+) {
+    loop {
+        tokio::select! {
+            biased;
+            () = connection.until_unanswered(UNANSWERED_TIME) => {}
+            () = any_blocked.notified() => {}
+        }
+        if matches!(timeout(TEST_PAUSE, connect(address, Some(detours))).await, Ok(Ok((_, true)))) {
+            return any_blocked.notify_waiters();
+        }
+        sleep(TEST_PAUSE).await;
+    }
 }
 
 /// Returns when a detour is no longer needed.

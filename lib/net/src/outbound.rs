@@ -15,8 +15,8 @@ use model::rpc::RpcError;
 use rt::Tasks;
 use tls::RpcTls;
 use tokio::io::{AsyncRead, AsyncWrite, split};
-use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::codec::FramedRead;
 
 use crate::connection::Connection;
@@ -32,6 +32,9 @@ use crate::{Channel, Identity, Limits, NetError, secure, socket};
 /// write.
 const MANY_CALLS: usize = 8;
 
+/// A call with a longer time limit waits for a change, so the lack of its answer means nothing.
+const PROMPT_CALL_MAX: Duration = Duration::from_secs(10);
+
 /// An open connection.
 pub(crate) struct OutboundConnection {
     address: SocketAddr,
@@ -42,6 +45,8 @@ pub(crate) struct OutboundConnection {
     pub(crate) is_detour: bool,
     outbox: Arc<Outbox>,
     pending: Mutex<PendingCalls>,
+    /// Notified when `pending` gets a time for `unanswered_since`.
+    asked: Notify,
     channel: Channel,
     read_bytes: usize,
     limits: Limits,
@@ -60,6 +65,8 @@ pub(crate) enum CleanClose {
 struct PendingCalls {
     last_id: u32,
     closed: bool,
+    /// When the first call since the latest frame of the peer was made that expects a prompt answer.
+    unanswered_since: Option<Instant>,
     by_id: HashMap<u32, Waiter>,
 }
 
@@ -130,6 +137,7 @@ pub(crate) async fn connect(
         is_detour,
         outbox: Arc::new(Outbox::new(limits.unwritten_bytes_max)),
         pending: Mutex::default(),
+        asked: Notify::new(),
         channel,
         read_bytes: read_bytes(us.role),
         limits: limits.clone(),
@@ -172,6 +180,7 @@ impl OutboundConnection {
         let mut reader = FramedRead::with_capacity(reader, decoder, self.read_bytes);
         let read = async {
             while let Some(frame) = reader.next().await {
+                self.with(|pending| pending.unanswered_since = None);
                 self.handle(frame?)?;
             }
             Ok(CleanClose::Closed)
@@ -202,6 +211,24 @@ impl OutboundConnection {
                 return;
             }
         }
+    }
+
+    /// Returns once the peer has sent nothing for this time after a call that expects a prompt answer.
+    pub(crate) async fn until_unanswered(&self, time: Duration) {
+        loop {
+            let Some(since) = self.with(|pending| pending.unanswered_since) else {
+                self.asked.notified().await;
+                continue;
+            };
+            sleep_until(since + time).await;
+            if self.with(|pending| pending.unanswered_since.take_if(|it| *it == since).is_some()) {
+                return;
+            }
+        }
+    }
+
+    pub(crate) fn has_open_calls(&self) -> bool {
+        self.with(|pending| !pending.by_id.is_empty())
     }
 
     /// Returns whether the connection refuses new calls.
@@ -324,6 +351,10 @@ impl OutboundConnection {
         self.fits(&body)?;
         let (sender, answer) = oneshot::channel();
         let cancel = self.enter(Waiter::Call(sender))?;
+        if self.channel == Channel::Rpc && deadline - now <= PROMPT_CALL_MAX {
+            self.with(|pending| _ = pending.unanswered_since.get_or_insert(now));
+            self.asked.notify_one();
+        }
         let timeout_ms = millis(deadline - now);
         self.send(Frame::Call { id: cancel.id, method, timeout_ms, body }, deadline).await?;
         match timeout_at(deadline, answer).await {

@@ -13,7 +13,7 @@ use rt::net::TcpStream;
 use rt::{Backoff, Clock, Rng, Tasks};
 use tls::RpcTlsSource;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, broadcast, watch};
+use tokio::sync::{Notify, Semaphore, broadcast, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::detour::{self, DetourAttempts, FindDetours};
@@ -77,6 +77,8 @@ struct PoolInner {
     find_detours: OnceLock<Box<FindDetours>>,
     /// A permit for each connection that is passed on.
     carried: Semaphore,
+    /// Notified when the direct way to a server turns out to be blocked.
+    any_blocked: Notify,
 }
 
 /// Returns the datacenter of the server at an address, or `None` for our own datacenter.
@@ -134,6 +136,7 @@ impl Pool {
             find_datacenter: OnceLock::new(),
             find_detours: OnceLock::new(),
             carried: Semaphore::new(CARRIED_MAX),
+            any_blocked: Notify::new(),
         }))
     }
 
@@ -254,6 +257,14 @@ impl Pool {
     /// by the peer. The peer may be down. A slow receiver misses some addresses.
     pub fn broken(&self) -> broadcast::Receiver<SocketAddr> {
         self.0.broken.subscribe()
+    }
+
+    /// Returns whether any call or stream waits for its peer.
+    pub(crate) fn has_open_calls(&self) -> bool {
+        let slots = rt::lock(&self.0.slots);
+        slots
+            .values()
+            .any(|slot| matches!(&*slot.borrow(), State::Ready(it) if it.has_open_calls()))
     }
 
     /// Returns whether this process is stopping.
@@ -398,13 +409,13 @@ impl PoolInner {
             State::Connecting { failures } => *failures,
             _ => 0,
         };
+        let datacenter = self.datacenter(address, channel);
+        // Raft's log must not pass through other agents, and these reach no other datacenter.
+        let may_detour = self.identity.role == NodeRole::Client
+            || channel == Channel::Rpc && datacenter == self.identity.datacenter;
+        let detours = self.find_detours.get().filter(|_| may_detour).map(|find| &**find);
         let connected = {
             let tls = Arc::clone(&self.tls.borrow());
-            let datacenter = self.datacenter(address, channel);
-            // Raft's log must not pass through other agents, and these reach no other datacenter.
-            let may_detour = self.identity.role == NodeRole::Client
-                || channel == Channel::Rpc && datacenter == self.identity.datacenter;
-            let detours = self.find_detours.get().filter(|_| may_detour).map(|find| &**find);
             connect(address, channel, &datacenter, &self.identity, &self.limits, &tls, detours)
                 .await
         };
@@ -432,10 +443,7 @@ impl PoolInner {
                 let end = tokio::select! {
                     biased;
                     end = outbound.run(connection) => end,
-                    () = detour::until_reachable(address, &self.rng), if outbound.is_detour => {
-                        tracing::info!(%address, "a server can be reached directly again");
-                        Ok(CleanClose::Closed)
-                    }
+                    () = self.until_better_way(&outbound, address, detours) => Ok(CleanClose::Closed),
                 };
                 let reason = match &end {
                     Ok(CleanClose::Closed) => "closed by the server".to_owned(),
@@ -452,6 +460,25 @@ impl PoolInner {
             }
         }
         unless.armed = false;
+    }
+
+    /// Returns when a connection should be replaced: a direct one by a detour, or the other way round.
+    async fn until_better_way(
+        &self,
+        outbound: &OutboundConnection,
+        address: SocketAddr,
+        detours: Option<&FindDetours>,
+    ) {
+        match detours {
+            None => std::future::pending().await,
+            Some(_) if outbound.is_detour => {
+                detour::until_reachable(address, &self.rng).await;
+                tracing::info!(%address, "a server can be reached directly again");
+            }
+            Some(detours) => {
+                detour::until_blocked(outbound, address, detours, &self.any_blocked).await
+            }
+        }
     }
 
     /// Records a failure. `failures` is the number of failed attempts in a row. It is 0 if an

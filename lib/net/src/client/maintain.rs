@@ -21,6 +21,9 @@ const QUESTION_TIME: Duration = Duration::from_secs(3);
 /// a round, the agent asks a few servers who the leader is. The actual pause is random, and at
 /// least half of this time.
 const ROUND_QUIET: Duration = Duration::from_secs(30);
+/// The same while reads wait for changes. Without a round, they would not notice that their server is
+/// out of reach.
+const ROUND_WATCHING: Duration = Duration::from_secs(7);
 /// Longest pause between rounds if a server did not answer in the last round, or if there is no
 /// leader.
 const ROUND_TROUBLED: Duration = Duration::from_secs(2);
@@ -43,7 +46,7 @@ pub(super) async fn run(client: Arc<ClientInner>, mut sequence: u64) {
     let mut cluster_size = client.gossip.members().list.len();
     let mut broken = client.pool.broken();
     let mut next = client.clock.now();
-    let mut earliest = next;
+    let (mut earliest, mut look) = (next, next);
     let mut rebalance = next + REBALANCE + client.rng.jitter(REBALANCE / 2);
     let mut round: Option<BoxFuture<'static, bool>> = None;
     loop {
@@ -77,7 +80,14 @@ pub(super) async fn run(client: Arc<ClientInner>, mut sequence: u64) {
                 round = None;
                 let pause = spread(if well { ROUND_QUIET } else { ROUND_TROUBLED }, cluster_size);
                 earliest = client.clock.now() + ROUND_GAP;
+                look = client.clock.now() + spread(ROUND_WATCHING, cluster_size);
                 next = client.clock.now() + pause / 2 + client.rng.jitter(pause / 2);
+            }
+            () = sleep_until(look), if round.is_none() && look < next => {
+                look += spread(ROUND_WATCHING, cluster_size);
+                if client.pool.has_open_calls() {
+                    next = client.clock.now();
+                }
             }
             () = client.refresh.notified(), if round.is_none() => next = soon(next, ROUND_SOON),
             () = sleep_until(next), if round.is_none() => {
