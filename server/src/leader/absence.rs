@@ -66,11 +66,13 @@ pub(super) struct FailedMemberTimers {
     /// How long sessions last after the last sign of life of their member.
     session_grace: Duration,
     members: BTreeMap<NodeId, Absence>,
+    /// When this leader first looked at the members.
+    started: Option<Instant>,
 }
 
 impl FailedMemberTimers {
     pub(super) fn new(session_grace: Duration) -> Self {
-        Self { session_grace, members: BTreeMap::new() }
+        Self { session_grace, members: BTreeMap::new(), started: None }
     }
 
     /// Whether there are failed members about which [`FailedMemberTimers::update`] needs to know more.
@@ -88,6 +90,7 @@ impl FailedMemberTimers {
         now: Instant,
     ) {
         let before = std::mem::take(&mut self.members);
+        let started = *self.started.get_or_insert(now);
         let is_alone = members.alive().nth(1).is_none();
         let new = Absence {
             noticed: now,
@@ -107,6 +110,8 @@ impl FailedMemberTimers {
                     Some(FailureKind::Isolation) => RETURN_MAX,
                     Some(FailureKind::Process) | None if member.is_restarting() => RESTART_MAX,
                     Some(FailureKind::Process) => CRASH_MAX,
+                    // A server that has just started learns of earlier failures without their reasons.
+                    None if absence.noticed == started => CRASH_MAX,
                     None => KIND_MAX,
                 };
                 if let Some(FailureKind::Silence(silence)) = kind {
@@ -178,6 +183,7 @@ mod tests {
         ] {
             let (start, members) = (Instant::now(), members(MemberState::Failed, tags));
             let mut absences = FailedMemberTimers::new(Duration::ZERO);
+            absences.update(&Members::default(), &BTreeMap::new(), start - KIND_MAX);
             let mut waited_ms = 0;
             loop {
                 let now = start + Duration::from_millis(waited_ms);

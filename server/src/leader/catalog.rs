@@ -34,9 +34,9 @@ const UNKNOWN_GONE_AFTER: Duration = Duration::from_secs(600);
 /// whose registration was rejected retries within 30 s.
 const REPLACE_MAX: Duration = Duration::from_secs(60);
 
-/// Time for which a failed node with services stays failed after its agent has restarted. Its programs may
-/// not have started again, and the agent needs a moment to say so.
-const RESTART_TIME: Duration = Duration::from_secs(2);
+/// Time for which a failed node with services stays failed after its agent has returned. Its programs may
+/// have ended meanwhile, and the agent needs a moment to find the leader and to say so.
+const RETURN_TIME: Duration = Duration::from_secs(2);
 
 /// Compares gossip's members with the catalog's nodes.
 #[derive(Debug)]
@@ -59,8 +59,8 @@ pub(super) struct CatalogReconcile {
     /// names, and when this was first seen. If the member has another address, the health check of
     /// such a node stays critical until the member's agent has registered itself.
     replaced: BTreeMap<String, Instant>,
-    /// The generations in which members have failed. Once one has restarted, the end of its [`RESTART_TIME`].
-    failed_runs: BTreeMap<NodeId, (u64, Option<Instant>)>,
+    /// The live members whose services are still out of use, each with the end of its [`RETURN_TIME`].
+    returning: BTreeMap<NodeId, Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -90,7 +90,7 @@ impl CatalogReconcile {
             unknown: BTreeMap::new(),
             known: BTreeMap::new(),
             replaced: BTreeMap::new(),
-            failed_runs: BTreeMap::new(),
+            returning: BTreeMap::new(),
         }
     }
 
@@ -101,13 +101,13 @@ impl CatalogReconcile {
     }
 
     /// Returns the next time after `now` at which a node that gossip does not know may become critical, or
-    /// one that has restarted healthy.
+    /// one that has returned healthy.
     pub(super) fn next_end(&self, now: Instant) -> Option<Instant> {
         let ends = |it: &UnknownNode| {
             [SILENT_CRITICAL_AFTER, UNKNOWN_CRITICAL_AFTER].map(|time| it.since + time)
         };
-        let restarts = self.failed_runs.values().filter_map(|(_, end)| *end);
-        self.unknown.values().flat_map(ends).chain(restarts).filter(|end| *end > now).min()
+        let returns = self.returning.values().copied();
+        self.unknown.values().flat_map(ends).chain(returns).filter(|end| *end > now).min()
     }
 
     /// Returns the commands that make the catalog match gossip.
@@ -130,7 +130,7 @@ impl CatalogReconcile {
             .filter(|member| member.tag("dc") == self.datacenter)
             .collect();
         self.blocked.expire(now);
-        self.follow_restarts(&ours, now);
+        self.follow_returns(&ours, state, now);
         let blind = self.is_blind(&ours, voters);
         let before = std::mem::take(&mut self.replaced);
         let mut plan = Vec::new();
@@ -166,32 +166,16 @@ impl CatalogReconcile {
         plan
     }
 
-    fn follow_restarts(&mut self, ours: &[&Member], now: Instant) {
-        let before = std::mem::take(&mut self.failed_runs);
-        for member in ours {
-            let run = match (member.state, before.get(&member.id)) {
-                (MemberState::Failed, _) => Some((member.generation, None)),
-                (MemberState::Alive, Some(&(failed, end))) if failed != member.generation => {
-                    let end = end.unwrap_or(now + RESTART_TIME);
-                    (now < end).then_some((failed, Some(end)))
-                }
-                _ => None,
-            };
-            self.failed_runs.extend(run.map(|run| (member.id, run)));
-        }
-    }
-
-    /// Whether a node that is out of use must stay so, because its agent has only just restarted.
-    fn is_restarting(&self, member: &Member, state: &State) -> bool {
-        let is_critical = |id| {
-            state.check(NAMESPACE, &member.name, id).is_some_and(|it| it.status == Status::Critical)
+    fn follow_returns(&mut self, ours: &[&Member], state: &State, now: Instant) {
+        let is_out_of_use = |name: &str| {
+            let health = state.check(NAMESPACE, name, SERF_HEALTH);
+            health.is_some_and(|it| it.status == Status::Critical)
+                && state.services_of_node(NAMESPACE, name).iter().any(|it| &*it.id != "consul")
         };
-        self.failed_runs.contains_key(&member.id)
-            && is_critical(SERF_HEALTH)
-            && state
-                .checks_of_node(NAMESPACE, &member.name)
-                .iter()
-                .any(|it| !it.service_id.is_empty())
+        let back =
+            ours.iter().filter(|it| it.state == MemberState::Alive && is_out_of_use(&it.name));
+        let end = |id| self.returning.get(id).copied().unwrap_or(now + RETURN_TIME);
+        self.returning = back.map(|member| (member.id, end(&member.id))).collect();
     }
 
     fn is_blind(&self, ours: &[&Member], voters: &[NodeId]) -> bool {
@@ -227,7 +211,9 @@ impl CatalogReconcile {
             return plan;
         }
         match member.state {
-            MemberState::Alive if self.is_restarting(member, state) => Vec::new(),
+            MemberState::Alive if self.returning.get(&member.id).is_some_and(|end| now < *end) => {
+                Vec::new()
+            }
             MemberState::Alive => {
                 let mut plan = alive(member, node.as_deref(), state);
                 if let Some(node) = own.filter(|_| !plan.is_empty()) {

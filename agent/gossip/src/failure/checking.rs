@@ -258,8 +258,16 @@ impl FailureDetector {
             if silence >= timeout.after(confirmed) {
                 let count = |count: usize| u8::try_from(count).unwrap_or(u8::MAX);
                 let (confirmed, asked) = (count(confirmed), count(check.findings.len()));
-                let why = found(ctx, FailureEvidence::Silent { silence, confirmed, asked });
-                return self.mark_failed(ctx, node, why);
+                // Too few refusals to hasten the decision still show that the machine runs.
+                let refused =
+                    check.findings.values().filter(|it| **it == Some(LivenessResult::Refused));
+                let evidence = match count(refused.count()) {
+                    0 if !check.refusals.any() => {
+                        FailureEvidence::Silent { silence, confirmed, asked }
+                    }
+                    witnesses => FailureEvidence::Refused { witnesses },
+                };
+                return self.mark_failed(ctx, node, found(ctx, evidence));
             }
         } else if check.asked >= if check.refusals.any() { QUESTIONS * 2 } else { QUESTIONS } {
             let own = check.own;

@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::backend::Backend;
+use model::backend::{Backend, ServerLinkState};
 use model::gossip::members::{Members, Membership};
 use model::row::CheckV1;
 use model::rpc::{Body, NodeWithServices, Op, Reply, Request, RpcError};
@@ -110,7 +110,7 @@ impl CatalogSyncer {
         let mut waiting = Vec::new();
         loop {
             local.resumed().await;
-            self.look_at_link();
+            let link = self.look_at_link();
             self.round().await;
             waiting.clear();
             let members = gossip.changed(self.members.sequence);
@@ -127,6 +127,7 @@ impl CatalogSyncer {
                 () = local.leader_changed.notified() => self.compare_soon(),
                 () = local.push_wanted.notified() => {}
                 members = members => self.see_members(members),
+                () = self.backend.link_changed(link) => {}
                 () = tokio::time::sleep_until(next_look) => {}
             }
         }
@@ -391,7 +392,7 @@ impl CatalogSyncer {
         self.backend.ask(request).await
     }
 
-    fn look_at_link(&mut self) {
+    fn look_at_link(&mut self) -> ServerLinkState {
         let link = self.backend.link();
         let up = link.connected && link.leader_known;
         if up && !self.link_up {
@@ -402,6 +403,7 @@ impl CatalogSyncer {
             self.local.state().unsynced.set_offline(!up);
         }
         self.link_up = up;
+        link
     }
 
     fn see_members(&mut self, members: Arc<Members>) {

@@ -237,7 +237,7 @@ async fn unknown_server_that_does_not_answer_raft_fails_sooner() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn failed_node_with_services_stays_critical_for_a_moment_after_a_restart() {
+async fn failed_node_with_services_stays_critical_for_a_moment_after_its_return() {
     let (now, before) = (Instant::now(), member(2, Alive, false, &[]));
     let mut state = caught_up(std::slice::from_ref(&before));
     let (node, web) = (rows::node("n2", 2), Name::from("web"));
@@ -247,14 +247,14 @@ async fn failed_node_with_services_stays_critical_for_a_moment_after_a_restart()
     let (services, checks) = (vec![service], vec![check]);
     let register = RegisterV1 { node, skip_node_update: true, services, checks };
     apply(&mut state, vec![Command::RegisterV1(register)]);
-    // A member that was only cut off keeps its generation.
-    for (restarts, at_once) in [(0, &["n2 passing"][..]), (1, &[])] {
+    // The same holds for a member that was only cut off, and so keeps its generation.
+    for restarts in [0, 1] {
         let (mut state, mut reconcile) = (state.clone(), reconcile());
         let plan = reconcile.plan(&members(vec![member(2, Failed, false, &[])]), &[], &state, now);
         apply(&mut state, plan);
         let generation = before.generation + restarts;
         let back = members(vec![Arc::new(Member { generation, ..(*before).clone() })]);
-        assert_eq!(said(&reconcile.plan(&back, &[], &state, now)), at_once);
+        assert_eq!(reconcile.plan(&back, &[], &state, now), []);
         let later = reconcile.next_end(now).unwrap_or(now);
         assert_eq!(said(&reconcile.plan(&back, &[], &state, later)), ["n2 passing"]);
     }
