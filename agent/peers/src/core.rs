@@ -29,6 +29,10 @@ const TURN_GAP: Duration = Duration::from_millis(20);
 /// messages, and for peers that still had a leader at the first.
 const ALARM_TIMES: [Duration; 2] = [Duration::ZERO, Duration::from_millis(1_100)];
 
+/// Time in which an agent that was cut off finds the other members after the first one, and gets their
+/// statements.
+const REUNION_TIME: Duration = Duration::from_secs(4);
+
 /// The settings of the protocol on one agent.
 #[derive(Debug, Clone, Copy)]
 pub struct PeerSettings {
@@ -81,6 +85,7 @@ impl PeerCore {
             wall_ms: 0,
             mode: DiscoveryMode::Normal,
             may_be_cut_off: false,
+            doubt_end: None,
             roster: Arc::default(),
             live_server_since: None,
             awaited: BTreeMap::new(),
@@ -122,6 +127,7 @@ impl PeerCore {
     /// Passes on the agent's contact with the servers, which decides about the mode.
     pub fn set_contact(&mut self, contact: &ContactStatus) {
         let (now, mode) = (self.ctx.now, DiscoveryMode::from(contact.phase));
+        self.prolong_doubt();
         let before = std::mem::replace(&mut self.ctx.mode, mode);
         let was_cut_off = std::mem::replace(&mut self.ctx.may_be_cut_off, contact.may_be_cut_off());
         if was_cut_off != self.ctx.may_be_cut_off || before != mode {
@@ -141,6 +147,13 @@ impl PeerCore {
         }
         self.directory.review(now);
         self.reader.review(now);
+    }
+
+    /// Must precede each change that can end this agent's isolation.
+    fn prolong_doubt(&mut self) {
+        if self.ctx.may_miss_clients() && self.ctx.roster.by_id(self.ctx.own).is_some() {
+            self.ctx.doubt_end = Some(self.ctx.now + REUNION_TIME);
+        }
     }
 
     /// Whether this agent follows any subject.
@@ -168,6 +181,7 @@ impl PeerCore {
         if roster.may_be_cut_off() != self.ctx.roster.may_be_cut_off() {
             self.reader.change_all();
         }
+        self.prolong_doubt();
         self.ctx.roster = roster;
         self.owner.review(now);
         self.directory.review(now);
@@ -251,6 +265,9 @@ impl PeerCore {
         if std::mem::take(&mut self.is_outage_new) {
             self.owner.publish_all(&self.ctx);
         }
+        if self.ctx.doubt_end.take_if(|end| *end <= self.ctx.now).is_some() {
+            self.reader.change_all();
+        }
         self.send_alarms();
         self.ctx.outbox.renew_budget();
         self.directory.on_time(&mut self.ctx);
@@ -304,6 +321,7 @@ impl PeerCore {
         let times = [
             if has_work { Duration::ZERO } else { NEVER },
             self.alarms.last().copied().unwrap_or(NEVER),
+            self.ctx.doubt_end.unwrap_or(NEVER),
             self.owner.deadline(),
             self.directory.deadline(),
             self.reader.deadline(self.ctx.mode),

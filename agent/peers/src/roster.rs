@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use model::NodeId;
 use model::gossip::members::{FailureKind, Member, MemberState, Members};
-use model::text::case;
 
 use crate::planted::{Bug, planted};
 use crate::topic::{SubjectKind, Topic, hash};
@@ -48,7 +47,7 @@ impl MemberRing {
         let (mut rings, mut awaited) = ([Vec::new(), Vec::new()], Vec::new());
         let (mut alive, mut failed) = (0, 0);
         for (at, member) in members.list.iter().enumerate() {
-            alive += usize::from(member.state == MemberState::Alive);
+            alive += usize::from(matches!(member.state, MemberState::Alive | MemberState::Leaving));
             failed += usize::from(member.state == MemberState::Failed);
             if member.state == MemberState::Alive && is_peer(member) {
                 rings[usize::from(member.is_server())].push((position(member.id), at));
@@ -75,8 +74,7 @@ impl MemberRing {
 
     /// Returns the member with this name, ignoring case.
     pub fn by_name(&self, name: &str) -> Option<&Arc<Member>> {
-        let list = &self.members.list;
-        list.get(list.binary_search_by(|member| case::compare(&member.name, name)).ok()?)
+        self.members.binary_search(name)
     }
 
     /// Whether this agent is alone or hears from very few members. It then draws no conclusions from

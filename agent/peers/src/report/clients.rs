@@ -31,7 +31,7 @@ pub(crate) enum OwnerState {
     Settled,
     /// It has been gone for so long that its clients have moved, or have ended.
     Lost,
-    /// It was lost, and has just returned.
+    /// It was lost, and has just returned. Its statement may still be the old one.
     Back,
 }
 
@@ -52,7 +52,7 @@ struct Hearing<'a> {
     heard: BTreeSet<InstanceId>,
     /// With the nodes that say so.
     silent: BTreeMap<InstanceId, Vec<&'a Name>>,
-    /// Those that an agent which may just have started is not sure of.
+    /// Those that an agent has heard, but may no longer hear. They are neither removed nor brought back.
     remembered: BTreeSet<InstanceId>,
     /// The known rows that provisional ones replace.
     replaced: BTreeMap<InstanceId, CatalogInstance>,
@@ -72,11 +72,20 @@ enum ChangeKind {
     Removal,
 }
 
-/// The instances that a reader has removed for silence, each with the index of its rows. They return only
+/// The instances that a reader has removed, each with the index of its rows. They return only
 /// if an agent hears them or the rows change, and not because an owner is in doubt again. All reports of
 /// a subscription share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct GivenUpInstances(Arc<Mutex<BTreeMap<InstanceId, LogIndex>>>);
+pub(crate) struct GivenUpInstances(Arc<Mutex<GivenUpIndexes>>);
+
+#[derive(Debug, Default)]
+struct GivenUpIndexes {
+    /// Those that no agent hears any longer.
+    unheard: BTreeMap<InstanceId, LogIndex>,
+    /// Those that their clients have removed. An agent forgets a removal once the catalog has it, but the
+    /// known rows may not follow.
+    removed: BTreeMap<InstanceId, LogIndex>,
+}
 
 /// The time of a change, its instance, and the new rows unless it is a removal.
 type ClientChange<'a> = (u64, InstanceId, Option<&'a CatalogInstance>);
@@ -100,6 +109,22 @@ impl SeenChanges {
     }
 }
 
+impl Hearing<'_> {
+    /// Returns the owners of an instance: those of its rows, and those of the rows that these replace.
+    fn owners<'a>(
+        &'a self,
+        id: &InstanceId,
+        instance: &'a CatalogInstance,
+    ) -> impl Iterator<Item = &'a str> + use<'a> {
+        self.replaced.get(id).into_iter().chain([instance]).flat_map(|it| owners::of(&it.rows))
+    }
+
+    /// Returns the index that the catalog has for an instance.
+    fn index(&self, id: &InstanceId, instance: &CatalogInstance) -> LogIndex {
+        latest_index(self.replaced.get(id).unwrap_or(instance))
+    }
+}
+
 impl PeerReport {
     /// Applies the changes of clients in the order of their times, and removes the instances that no
     /// agent hears any longer.
@@ -109,7 +134,10 @@ impl PeerReport {
             self.collect(name, report, merged, &mut hearing, &mut changes);
         }
         changes.retain(|change| !self.seen.is_overtaken(change));
-        // A provisional row names no owners, so those of the row that it replaces still count.
+        let GivenUpIndexes { unheard, removed } = &mut *rt::lock(&self.given_up.0);
+        unheard.retain(|id, _| !hearing.heard.contains(id));
+        removed.retain(|id, _| !hearing.heard.contains(id));
+        merged.retain(|id, known| is_newer(known, removed.get(id)));
         let replaced = changes.iter().filter(|(.., new)| new.is_some_and(|it| it.is_provisional()));
         hearing.replaced =
             replaced.filter_map(|(_, id, _)| Some((id.clone(), merged.get(id)?.clone()))).collect();
@@ -117,18 +145,32 @@ impl PeerReport {
         for (time, id, new) in changes {
             let is_later = merged.get(&id).is_some_and(|old| outlasts(old, time, new));
             if !is_later && !self.nodes.contains_key(&id.0) {
-                _ = match new {
-                    Some(new) => merged.insert(id, new.clone()),
-                    None => merged.remove(&id),
-                };
+                if let Some(new) = new {
+                    merged.insert(id, new.clone());
+                } else if let Some(old) =
+                    merged.remove(&id).filter(|it| hearing.owners(&id, it).next().is_some())
+                {
+                    let index = hearing.index(&id, &old);
+                    raise(removed, id, index);
+                }
             }
         }
-        self.remove_unheard(&hearing, merged);
+        self.remove_unheard(&hearing, unheard, merged);
+    }
+
+    /// Continues to leave out instances that an earlier run of this agent has removed from the `known` rows.
+    pub fn give_up(&self, keys: &BTreeSet<InstanceKeyV1>, known: &[CatalogInstance]) {
+        let leased = known.iter().filter(|it| owners::of(&it.rows).next().is_some());
+        let unheard = &mut rt::lock(&self.given_up.0).unheard;
+        for instance in leased.filter(|it| keys.contains(&it.key())) {
+            raise(unheard, instance_id(&instance.rows.service), latest_index(instance));
+        }
     }
 
     fn remove_unheard(
         &self,
         hearing: &Hearing<'_>,
+        given_up: &mut BTreeMap<InstanceId, LogIndex>,
         merged: &mut BTreeMap<InstanceId, CatalogInstance>,
     ) {
         // Without a second witness, the silence of owners counts only if the service has had a client
@@ -141,16 +183,13 @@ impl PeerReport {
         };
         let is_left = || merged.iter().any(|(id, it)| !self.is_unheard(hearing, id, it));
         let is_certain = !self.may_miss_clients || self.is_outage && has_evidence() && is_left();
-        let mut given_up = rt::lock(&self.given_up.0);
-        given_up.retain(|id, _| !hearing.heard.contains(id));
         merged.retain(|id, instance| {
-            let index = latest_index(instance);
             if (is_certain || hearing.ended.contains(id)) && self.is_unheard(hearing, id, instance)
             {
-                raise(&mut given_up, id.clone(), index);
+                raise(given_up, id.clone(), hearing.index(id, instance));
                 return false;
             }
-            given_up.get(id).is_none_or(|old| *old < index)
+            is_newer(hearing.replaced.get(id).unwrap_or(instance), given_up.get(id))
         });
     }
 
@@ -180,28 +219,30 @@ impl PeerReport {
         for new in &claims.content.clients.instances {
             let id = instance_id(&new.rows.service);
             let is_unconfirmed = unconfirmed.contains(&id);
-            if has_lease(new)
-                && (state == OwnerState::Lost || state == OwnerState::Back && is_unconfirmed)
-            {
+            if has_lease(new) && state == OwnerState::Lost {
                 hearing.silent.entry(id).or_default().push(name);
             } else if new.is_provisional()
                 && hearing.silent.get(&id).is_some_and(|nodes| nodes.contains(&name))
             {
                 // The catalog has never had this row, which is needed if the instance stays.
-                let is_needed = self.may_miss_clients || !known.contains_key(&id);
+                let is_needed = self.is_outage && self.may_miss_clients || !known.contains_key(&id);
                 changes.extend(is_needed.then(|| (updated_ms(new), id, Some(new))));
             } else if state != OwnerState::Lost || self.is_outage {
-                match is_unconfirmed && state == OwnerState::Waiting {
+                let is_current =
+                    report.presence == NodeLiveness::Alive && state != OwnerState::Back;
+                match !is_current || is_unconfirmed && state == OwnerState::Waiting {
                     true => hearing.remembered.insert(id.clone()),
                     false => hearing.heard.insert(id.clone()),
                 };
                 // Only an agent that hears the client now may know better than a catalog that has
                 // removed the instance.
-                let is_removed = !new.is_provisional()
-                    && known.get(&id).map_or(latest_index(new) <= self.known_index, |old| {
-                        owners::is_overdue(&old.rows)
-                    });
-                if !is_removed || !is_unconfirmed && report.presence == NodeLiveness::Alive {
+                let is_removed = match known.get(&id) {
+                    Some(old) => {
+                        owners::is_overdue(&old.rows) && !(new.is_provisional() && self.is_outage)
+                    }
+                    None => !new.is_provisional() && latest_index(new) <= self.known_index,
+                };
+                if !is_removed || is_current && !is_unconfirmed {
                     changes.push((updated_ms(new), id, Some(new)));
                 }
             }
@@ -221,7 +262,7 @@ impl PeerReport {
             return false;
         }
         let silent_at = hearing.silent.get(id).map_or(&[][..], Vec::as_slice);
-        let owners = owners::of(&hearing.replaced.get(id).unwrap_or(instance).rows).map(fold_str);
+        let owners = hearing.owners(id, instance).map(fold_str);
         let verdicts: Vec<_> = owners.map(|owner| self.verdict(&owner, silent_at)).collect();
         if verdicts.is_empty() {
             // Any agent that still reaches the leader may hear an instance without owners.
@@ -235,13 +276,19 @@ impl PeerReport {
         let claims = self.nodes.get(owner).and_then(NodeReport::spoken).map(|(claims, _)| claims);
         match (self.owners.get(owner).copied().unwrap_or_default(), claims) {
             _ if silent_at.contains(&owner) => OwnerVerdict::Gone,
-            (OwnerState::Lost, _) | (OwnerState::Back, None) => OwnerVerdict::Gone,
+            (OwnerState::Lost, _) => OwnerVerdict::Gone,
             (_, Some(claims)) if claims.has_unproven_clients => OwnerVerdict::Undecided,
-            (OwnerState::Settled | OwnerState::Back, Some(_)) => OwnerVerdict::Gone,
+            (OwnerState::Settled, Some(_)) => OwnerVerdict::Gone,
             (OwnerState::Waiting, Some(_)) => OwnerVerdict::NotYet,
-            (OwnerState::Unknown, _) | (_, None) => OwnerVerdict::Undecided,
+            (OwnerState::Unknown | OwnerState::Back, _) | (_, None) => OwnerVerdict::Undecided,
         }
     }
+}
+
+/// Whether the catalog has had news of an instance since it was given up at this index, if it was.
+fn is_newer(instance: &CatalogInstance, given_up: Option<&LogIndex>) -> bool {
+    given_up
+        .is_none_or(|index| *index < latest_index(instance) && !owners::is_overdue(&instance.rows))
 }
 
 /// Whether a row stays in place of a change at this time. `new` is `None` for a removal.

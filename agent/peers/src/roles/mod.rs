@@ -57,6 +57,8 @@ pub(crate) struct RoleContext {
     pub(crate) mode: DiscoveryMode,
     /// Whether this is a server in an outage, and the other servers may have a leader.
     pub(crate) may_be_cut_off: bool,
+    /// Until when the silence of owners proves nothing, although this agent has found other members again.
+    pub(crate) doubt_end: Option<Duration>,
     pub(crate) roster: Arc<MemberRing>,
     /// Since when some server is alive, so that the clients of dead ones have somewhere to go.
     pub(crate) live_server_since: Option<Duration>,
@@ -86,7 +88,7 @@ impl RoleContext {
     }
 
     /// Whether clients may be talking to agents that this one cannot hear.
-    fn may_miss_clients(&self) -> bool {
+    pub(crate) fn may_miss_clients(&self) -> bool {
         match self.mode {
             // A server that has restarted alone knows nothing of the client agents.
             DiscoveryMode::Outage if self.is_server() => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use model::gossip::members::{Member, MemberState};
 use model::instance::names::NODE_PREFIX;
+use model::instance::owners::CLIENTS_MOVE_TIME;
 
 use super::{NEVER, RoleContext, SETTLE_MAX};
 use crate::planted::{Bug, planted};
@@ -14,11 +15,6 @@ use crate::roster::is_peer;
 /// A failure that has lasted this long is still believed after this agent has become isolated.
 /// Later failures may have been the first signs of the isolation.
 const CERTAIN_AFTER: Duration = Duration::from_secs(15);
-
-/// Time in which the clients of an agent that has gone turn to another one, and in which those of an
-/// agent that has restarted return. Eureka's clients send a heartbeat every 30 s, and gossip needs
-/// at least five more to notice a failure.
-const CLIENTS_MOVE_TIME: Duration = Duration::from_secs(40);
 
 /// A node that has instances of a topic, or had some.
 #[derive(Debug, Clone, Default)]
@@ -94,15 +90,18 @@ impl NodeEntry {
             false => Some(since),
         };
         let due = start.map_or(NEVER, |start| start + CLIENTS_MOVE_TIME);
-        let was_lost = matches!(self.clients, OwnerState::Lost | OwnerState::Back);
-        self.clients = match (is_absent, due <= ctx.now) {
-            (true, true) => OwnerState::Lost,
-            (true, false) if was_lost => OwnerState::Lost,
-            (true, false) => OwnerState::Unknown,
-            (false, true) => OwnerState::Settled,
-            (false, false) if was_lost => OwnerState::Back,
-            (false, false) => OwnerState::Waiting,
+        let back_end = since + SETTLE_MAX;
+        let is_back =
+            matches!(self.clients, OwnerState::Lost | OwnerState::Back) && ctx.now < back_end;
+        let next;
+        (self.clients, next) = match (is_absent, due <= ctx.now) {
+            (true, true) => (OwnerState::Lost, NEVER),
+            (true, false) if self.clients == OwnerState::Lost => (OwnerState::Lost, NEVER),
+            (true, false) => (OwnerState::Unknown, due),
+            (false, true) => (OwnerState::Settled, NEVER),
+            (false, false) if is_back => (OwnerState::Back, back_end),
+            (false, false) => (OwnerState::Waiting, due),
         };
-        if due <= ctx.now { NEVER } else { due }
+        next
     }
 }

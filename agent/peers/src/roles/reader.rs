@@ -221,7 +221,7 @@ impl SubscriberRole {
         }
         (report.is_complete, report.is_settled) = (true, true);
         report.is_outage = ctx.mode == DiscoveryMode::Outage;
-        report.may_miss_clients = ctx.may_miss_clients();
+        report.may_miss_clients = ctx.may_miss_clients() || ctx.doubt_end.is_some();
         report.is_cut_off_server = ctx.may_be_cut_off;
         for topic in subject.topics() {
             let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };

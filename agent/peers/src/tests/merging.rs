@@ -268,3 +268,16 @@ fn only_an_agent_that_hears_a_client_overrules_a_catalog_that_has_removed_it() {
         assert_eq!(report.merge(&[]).len(), count, "{marks:?} at {known_index}");
     }
 }
+
+#[test]
+fn a_removed_instance_stays_out_after_its_agent_has_forgotten_the_removal() {
+    let mut network = clients(6, false);
+    let known = [owned_instance("running", &[1]), owned_instance("stopped", &[1])];
+    begin_outage(&mut network);
+    offer(&mut network, 1, &known[..1], &[("stopped", 20)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "running");
+    offer(&mut network, 1, &known[..1], &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "running");
+    offer(&mut network, 1, &known, &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "running stopped");
+}

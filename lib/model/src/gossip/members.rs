@@ -14,6 +14,7 @@ use crate::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
 use crate::gossip::tags::Tags;
 use crate::id::{Name, NodeId};
 use crate::row::CoordinateV1;
+use crate::text::case;
 
 /// Name of the tag that a node has while its agent is restarting. The services on the node continue
 /// to run.
@@ -174,6 +175,13 @@ impl Members {
     /// Returns the member with this name, ignoring ASCII case.
     pub fn by_name(&self, name: &str) -> Option<&Arc<Member>> {
         self.list.iter().find(|member| member.name.eq_ignore_ascii_case(name))
+    }
+
+    /// Like [`Members::by_name`], for callers that look up many names. If several members have the name,
+    /// returns any of them.
+    pub fn binary_search(&self, name: &str) -> Option<&Arc<Member>> {
+        let found = self.list.binary_search_by(|member| case::compare(&member.name, name));
+        self.list.get(found.ok()?)
     }
 
     /// Members whose state is alive.

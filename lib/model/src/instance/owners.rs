@@ -4,12 +4,19 @@
 //! Consul's API and in last known answers, and a reader knows whom to ask during an outage. The text is
 //! part of rows, so it must never change.
 
+use std::time::Duration;
+
 use crate::id::Name;
 use crate::row::CheckV1;
 use crate::rpc::Instance;
 
 /// Maximum number of owners of a registration. A further one replaces the earliest.
 pub const OWNERS_MAX: usize = 8;
+
+/// Time in which the clients of an owner that has gone turn to another agent, and in which those of an
+/// owner that has restarted return. Eureka's clients send a heartbeat every 30 s, and gossip needs
+/// at least five more to notice a failure.
+pub const CLIENTS_MOVE_TIME: Duration = Duration::from_secs(40);
 
 /// Maximum size of the name of an owner, in bytes.
 const NAME_BYTES_MAX: usize = 256;
