@@ -32,8 +32,9 @@ pub struct Contact(Arc<SharedContact>);
 struct SharedContact {
     tracker: Mutex<ContactTracker>,
     status: watch::Sender<ContactStatus>,
-    /// Repeats a part of `status` that nearly each request reads, without a lock.
+    /// This and the next field repeat the parts of `status` that nearly each request reads, without a lock.
     has_leader: AtomicBool,
+    is_behind: AtomicBool,
     /// The peers change their mode together with the status, so that the two never disagree.
     peers: OnceLock<Arc<PeerHandle>>,
     new_deadline: Notify,
@@ -50,6 +51,7 @@ impl Contact {
             status: watch::Sender::new(tracker.status()),
             tracker: Mutex::new(tracker),
             has_leader: AtomicBool::new(false),
+            is_behind: AtomicBool::new(false),
             peers: OnceLock::new(),
             new_deadline: Notify::new(),
             wants_probe: Notify::new(),
@@ -83,6 +85,12 @@ impl Contact {
     #[inline]
     pub fn has_leader(&self) -> bool {
         self.0.has_leader.load(Ordering::Relaxed)
+    }
+
+    /// Whether this is a server whose own data may be older than its earlier answers. This costs one atomic load.
+    #[inline]
+    pub(crate) fn is_behind(&self) -> bool {
+        self.0.is_behind.load(Ordering::Relaxed)
     }
 
     /// Whether a server can be reached now, with or without a leader.
@@ -193,6 +201,7 @@ impl Contact {
         let after = tracker.status();
         if after != before {
             has_leader.store(after.link.leader_known, Ordering::Relaxed);
+            self.0.is_behind.store(after.link.is_behind, Ordering::Relaxed);
             if let Some(peers) = peers.get() {
                 peers.set_contact(&after);
             }

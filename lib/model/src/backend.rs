@@ -64,11 +64,13 @@ pub struct ServerLinkState {
     pub leader_known: bool,
     /// Whether this is a server, and the other servers may have a leader that it cannot reach.
     pub may_be_cut_off: bool,
+    /// Whether this is a server whose own data may be older than what it has read through another server.
+    pub is_behind: bool,
 }
 
 impl ServerLinkState {
     /// Creates the state of a client agent.
     pub fn new(connected: bool, leader_known: bool) -> Self {
-        Self { connected, leader_known, may_be_cut_off: false }
+        Self { connected, leader_known, ..Self::default() }
     }
 }

@@ -254,6 +254,7 @@ impl ContactTracker {
     fn patience(&self) -> Duration {
         match (self.status.has_had_leader, self.status.link.connected) {
             (false, _) => START_MAX,
+            _ if self.status.link.is_behind => Duration::ZERO,
             (true, false) => DISCONNECTED_MAX,
             (true, true) => LEADERLESS_MAX,
         }

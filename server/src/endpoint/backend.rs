@@ -111,7 +111,12 @@ impl Inner {
         let search = self.endpoint.parts.search.result();
         let leader_known =
             self.endpoint.leadership.get().leader.is_some() || search.relay.is_some();
-        ServerLinkState { connected: true, leader_known, may_be_cut_off: search.may_be_cut_off }
+        ServerLinkState {
+            connected: true,
+            leader_known,
+            may_be_cut_off: search.may_be_cut_off,
+            is_behind: search.has_relayed || search.is_last_resort,
+        }
     }
 }
 

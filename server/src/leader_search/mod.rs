@@ -103,9 +103,9 @@ impl SearchContext {
                 sleep(ROUND_PAUSE).await;
                 false
             };
-            // A relay stays in use until this server has all that the agent has read there.
+            // The search goes on until this server has all that the agent has read at a relay.
             let is_elected = |now: &Leadership| {
-                now.leader.is_some() && *now != before && self.search.result().relay.is_none()
+                now.leader.is_some() && *now != before && !self.search.result().has_relayed
             };
             tokio::select! {
                 biased;
@@ -145,7 +145,8 @@ impl SearchContext {
                 return SearchResult::through(candidate);
             }
         }
-        answers.without_relay(self.clock.now() - began)
+        let has_relayed = self.search.result().has_relayed;
+        SearchResult { has_relayed, ..answers.without_relay(self.clock.now() - began) }
     }
 
     /// Sends a read that needs the leader but no token. A server may name a leader that has just

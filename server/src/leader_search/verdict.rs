@@ -10,8 +10,10 @@ use model::rpc::RaftServer;
 use crate::config::Config;
 use crate::peers::{ServerInfo, ServerStatus};
 
-/// Time for which a server waits for a leader although one could be elected or exists. It covers
-/// several elections.
+/// Time for which a server waits for a leader while a majority answers. It covers several elections.
+const ELECTION_PATIENCE: Duration = Duration::from_secs(3);
+
+/// The same if another server names a leader, whose data is newer.
 const LEADER_PATIENCE: Duration = Duration::from_secs(10);
 
 /// What a server without contact to a leader has learnt from the other servers.
@@ -23,6 +25,8 @@ pub(crate) struct SearchResult {
     pub(crate) is_last_resort: bool,
     /// Whether the other servers may have a leader that this server cannot use.
     pub(crate) may_be_cut_off: bool,
+    /// Whether a relay has been used since this server last had all that was committed.
+    pub(crate) has_relayed: bool,
 }
 
 /// The answers of the other servers in one round.
@@ -46,7 +50,7 @@ impl SearchResult {
     }
 
     pub(super) fn through(relay: SocketAddr) -> Self {
-        Self { relay: Some(relay), ..Self::default() }
+        Self { relay: Some(relay), has_relayed: true, ..Self::default() }
     }
 }
 
@@ -98,10 +102,15 @@ impl ServerAnswers {
         };
         let answers = |id: &NodeId| *id == self.own_id || self.infos.contains_key(id);
         let has_leader = !self.with_leader.is_empty();
-        let expects_leader = has_leader || is_majority(&answers);
+        let patience = match (has_leader, is_majority(&answers)) {
+            (true, _) => LEADER_PATIENCE,
+            (false, true) => ELECTION_PATIENCE,
+            (false, false) => Duration::ZERO,
+        };
         SearchResult {
             relay: None,
-            is_last_resort: !expects_leader || searched >= LEADER_PATIENCE,
+            has_relayed: false,
+            is_last_resort: searched >= patience,
             may_be_cut_off: has_leader
                 || is_majority(&|id| !answers(id) && !self.stopped.contains(id)),
         }
@@ -166,7 +175,7 @@ mod tests {
             ("NXSS", true, false),
             ("", false, false),
         ] {
-            let wanted = SearchResult { relay: None, is_last_resort, may_be_cut_off };
+            let wanted = SearchResult { is_last_resort, may_be_cut_off, ..SearchResult::default() };
             assert_eq!(answers(others).without_relay(Duration::ZERO), wanted, "{others}");
             assert!(answers(others).without_relay(LEADER_PATIENCE).is_last_resort, "{others}");
         }

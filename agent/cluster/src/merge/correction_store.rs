@@ -98,6 +98,18 @@ impl CorrectionStore {
         tables.inherited.get(subject).map_or(Cow::Borrowed(known), |it| it.apply(known).into())
     }
 
+    /// Tells a report which instances the last run has removed, so that they stay out after the outage too.
+    pub(super) fn pass_removals(
+        &self,
+        subject: &DiscoverySubject,
+        report: &PeerReport,
+        known: &[CatalogInstance],
+    ) {
+        if let Some(inherited) = rt::lock(&self.tables).inherited.get(subject) {
+            report.give_up(&inherited.removed, known);
+        }
+    }
+
     /// Records that a report has turned the `known` rows into the `merged` ones.
     pub(super) fn on_merge(
         &self,
@@ -131,10 +143,6 @@ impl CorrectionStore {
     async fn resume(self: Arc<Self>, peers: Arc<PeerHandle>) {
         sleep(RESUME_TIME).await;
         self.is_resuming.store(false, Ordering::Relaxed);
-        // An instance of Nacos or Eureka lasts only while some agent offers it.
-        for corrections in rt::lock(&self.tables).inherited.values_mut() {
-            corrections.stated.retain(|instance| instance.details.is_none());
-        }
         peers.wake_subscriptions();
         _ = peers.modes().wait_for(|mode| *mode != DiscoveryMode::Outage).await;
         rt::lock(&self.tables).inherited.clear();

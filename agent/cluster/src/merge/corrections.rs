@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub(super) struct RowCorrections {
     /// The instances that peers have described.
     pub(super) stated: Vec<CatalogInstance>,
-    removed: BTreeSet<InstanceKeyV1>,
+    pub(super) removed: BTreeSet<InstanceKeyV1>,
     failed_nodes: BTreeSet<Name>,
 }
 

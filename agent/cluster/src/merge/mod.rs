@@ -30,7 +30,7 @@ use tokio::sync::watch;
 pub use peers::DiscoveryMode;
 
 use self::correction_store::CorrectionStore;
-pub(crate) use self::query::{QueryRerun, definition_for};
+pub(crate) use self::query::{QueryRerun, definition_for, keep_listed};
 pub(crate) use self::rows::{MergedBody, is_empty, is_mergeable, subject};
 use crate::acl::{AclError, Authorizer, Caller};
 use crate::contact::Contact;
@@ -215,14 +215,18 @@ impl PeerReader {
     ) -> (PeerReport, Vec<CatalogInstance>) {
         let base = self.inherit(known);
         let nodes = base.iter().map(|instance| &instance.rows.node.name);
-        let owners: BTreeSet<&str> = base.iter().flat_map(|it| owners::of(&it.rows)).collect();
+        let owners: BTreeSet<&str> =
+            base.iter().chain(known).flat_map(|it| owners::of(&it.rows)).collect();
         let owners: Vec<Name> = owners.into_iter().map(Name::from).collect();
         let mut report = self.subscription.report(nodes.chain(&owners));
         report.known_index = known_index;
+        let store =
+            self.corrections.as_ref().filter(|_| self.peers.mode() != DiscoveryMode::Normal);
+        if let Some(store) = store {
+            store.pass_removals(&self.subject, &report, known);
+        }
         let merged = report.merge(&base);
-        if let Some(store) =
-            self.corrections.as_ref().filter(|_| self.peers.mode() != DiscoveryMode::Normal)
-        {
+        if let Some(store) = store {
             store.on_merge(&self.subject, &report, known, &merged);
         }
         (report, merged)

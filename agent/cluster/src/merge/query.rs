@@ -28,6 +28,12 @@ pub(crate) fn definition_for<'a>(
     })
 }
 
+/// Removes the instances that `listed` lacks.
+pub(crate) fn keep_listed(instances: &mut Vec<Instance>, listed: &[Instance]) {
+    let ids: BTreeSet<_> = listed.iter().map(id_of).collect();
+    instances.retain(|row| ids.contains(&id_of(row)));
+}
+
 /// The inputs for running a prepared query without the servers.
 pub(crate) struct QueryRerun<'a> {
     pub(crate) execution: &'a QueryExecution,

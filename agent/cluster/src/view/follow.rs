@@ -197,11 +197,12 @@ async fn renew(
     let min_index = if wait_ms == 0 { LogIndex::ZERO } else { index };
     let request = Request { min_index, wait_ms, ..entry.question.request(RENEW_HOLD) };
     let reply = table.backend.ask(request).await?;
-    let is_older = entry.answer().is_some_and(|held| reply.meta.index < held.reply.meta.index);
-    if !is_older || !is_configuration(&entry.question.op) {
+    let is_older =
+        entry.servers_answer().is_some_and(|held| reply.meta.index < held.reply.meta.index);
+    if !is_older {
         return Ok(reply);
     }
-    // Configuration must not go back because a server lags. The leader has no older data either,
+    // An answer must not go back because a server lags. The leader has no older data either,
     // unless a snapshot was restored.
     let consistency = Consistency::Default;
     table.backend.ask(Request { consistency, ..entry.question.request(RENEW_HOLD) }).await

@@ -15,7 +15,9 @@ use super::table::PATIENCE;
 use super::{ASK_HOLD, View, ViewAnswer, ViewError, ViewQuery, is_unanswered};
 use crate::last_known::AnswerWithOrigin;
 use crate::link::SILENCE_MAX;
-use crate::merge::{DiscoveryMode, PeerSource, QueryRerun, definition_for, is_mergeable};
+use crate::merge::{
+    DiscoveryMode, PeerSource, QueryRerun, definition_for, is_mergeable, keep_listed,
+};
 
 /// Time after which the definition of a prepared query that is still in use is read again.
 const DEFINITION_INTERVAL_MS: u64 = 60_000;
@@ -42,10 +44,11 @@ impl View {
         self.peers().filter(|_| is_query || is_mergeable(op, namespace))
     }
 
-    /// Whether any read may need [`View::ask_merged`] now. This costs two atomic loads.
+    /// Whether any read may need [`View::ask_merged`] now. This costs three atomic loads.
     #[inline]
     pub fn may_merge(&self) -> bool {
         self.peers().is_some_and(|source| source.mode() != DiscoveryMode::Normal)
+            || self.table.contact.is_behind()
             || self.table.overlays.load(Ordering::Relaxed) > 0
     }
 
@@ -60,6 +63,7 @@ impl View {
         }
         self.peers_for(&question.op, &question.namespace).is_some_and(|source| {
             source.mode() != DiscoveryMode::Normal
+                || self.table.contact.is_behind()
                 || self.table.get(&stale(question)).is_some_and(|entry| entry.has_overlay())
         })
     }
@@ -192,7 +196,7 @@ impl View {
         // After a failover, the result is from another datacenter.
         let is_local = outcome.failovers == 0;
         let definition = definition_for(definition, is_local.then_some(&**outcome));
-        let local = QueryOutcome {
+        let mut local = QueryOutcome {
             instances: if is_local { outcome.instances.clone() } else { Vec::new() },
             datacenter: Name::clone(&source.datacenter),
             failovers: 0,
@@ -215,15 +219,21 @@ impl View {
         let Some(reader) = source.follow_service(namespace, &outcome.service) else {
             return has_result.then(|| ViewAnswer::of_servers(known)).ok_or(ViewError::Outage);
         };
+        let all = all.as_ref().map(|(_, answer)| &answer.reply);
+        let others = match all.map(|reply| &reply.body) {
+            Some(Body::Instances(rows)) => &rows[..],
+            _ => &[],
+        };
+        // A server that lags has run the query on older rows than its cache has got through a relay.
+        if self.table.contact.is_behind() && all.is_some_and(|reply| !reply.meta.filtered) {
+            keep_listed(&mut local.instances, others);
+        }
         let rerun = QueryRerun {
             execution,
             definition: definition.map(|query| &query.service),
             known: &local,
-            others: match all.as_ref().map(|(_, answer)| &answer.reply.body) {
-                Some(Body::Instances(rows)) => rows,
-                _ => &[],
-            },
-            others_index: all.as_ref().map_or(LogIndex::ZERO, |(_, it)| it.reply.meta.index),
+            others,
+            others_index: all.map_or(LogIndex::ZERO, |reply| reply.meta.index),
             threshold: source.protection_threshold(),
             rng: &self.table.rng,
         };
