@@ -11,9 +11,11 @@ use cluster::traffic::{RoutingWatch, Traffic, TrafficScope};
 use cluster::view::{ASK_HOLD, EntryHandle, View, ViewAnswer, ViewError, ViewQuery};
 use futures_util::future::join_all;
 use model::Name;
+use model::instance::InstanceRead;
 use model::rpc::{Body, Consistency, Op};
 use rt::{Clock, Rng};
 use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::time::timeout;
 
 use super::address_index::AddressIndex;
 use super::answer::order::FastRng;
@@ -27,6 +29,10 @@ use super::message::render::{EncodingBuffers, SendOptions, render};
 use super::message::write;
 use super::recursor::Recursors;
 use super::settings::AnswerSettings;
+
+/// How long a query for a service without instances waits in an outage for the names of all services,
+/// of which its label could be an alias. Resolvers repeat a query after two seconds.
+const ALIAS_PATIENCE: Duration = Duration::from_millis(1_500);
 
 /// Time limit for an answer. After this time, resolvers have already tried another server.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
@@ -338,6 +344,11 @@ impl DnsResponder {
     /// Reads rows. If the servers run an older release, which has no index of addresses, uses our
     /// own index.
     async fn ask(&self, question: ViewQuery, max_stale: Duration) -> ReadResult {
+        let is_for_alias = InstanceRead::of(&question.op) == Some(&InstanceRead::ServiceNames);
+        if is_for_alias && self.view.contact().phase().is_lost() {
+            let asking = timeout(ALIAS_PATIENCE, self.ask_servers(question, max_stale));
+            return Box::pin(asking).await.unwrap_or(Err(ViewError::Outage));
+        }
         let Op::AddressOwner { address } = question.op else {
             return self.ask_servers(question, max_stale).await;
         };
