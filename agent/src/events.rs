@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
+use cluster::leases::InstanceRegistrar;
 use gossip::DeliveredEvent;
 use model::gossip::event::{GossipEvent, UserEvent};
 use tokio::sync::broadcast::{self, error::RecvError};
@@ -69,11 +70,12 @@ impl RecentUserEvents {
         mut gossip: broadcast::Receiver<DeliveredEvent>,
         node: String,
         local: Arc<LocalRegistry>,
+        instances: Arc<InstanceRegistrar>,
         exec: Option<RemoteExec>,
     ) {
         loop {
             match gossip.recv().await {
-                Ok(heard) => self.on_heard(heard, &node, &local, exec.as_ref()),
+                Ok(heard) => self.on_heard(heard, &node, &local, &instances, exec.as_ref()),
                 Err(RecvError::Lagged(count)) => {
                     metrics::counter!("serf.events.dropped", "reason" => "agent").increment(count);
                     tracing::warn!(
@@ -91,11 +93,13 @@ impl RecentUserEvents {
         heard: DeliveredEvent,
         node: &str,
         local: &LocalRegistry,
+        instances: &InstanceRegistrar,
         exec: Option<&RemoteExec>,
     ) {
         let event = match heard.event {
             GossipEvent::NewLeader(server) => {
                 tracing::info!(%server, "new leader elected");
+                instances.on_new_leader();
                 return local.on_new_leader();
             }
             GossipEvent::CompareServices(name) => {

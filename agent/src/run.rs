@@ -384,7 +384,8 @@ impl Agent {
             RemoteExec::new(backend, tokens, name.as_str().into(), tasks.clone())
         });
         let (heard, local) = (self.gossip.events(), Arc::clone(&self.local));
-        let deliver = Arc::clone(events).run(heard, name.clone(), local, exec);
+        let instances = Arc::clone(&self.cluster.instances);
+        let deliver = Arc::clone(events).run(heard, name.clone(), local, instances, exec);
         tasks.spawn_until_stop("events", deliver);
         let membership = Arc::clone(&self.gossip) as Arc<dyn Membership>;
         tasks.spawn_until_stop("member log", announce::run(Arc::clone(&membership)));

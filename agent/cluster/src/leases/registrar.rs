@@ -14,6 +14,7 @@ use model::rpc::RpcError;
 use tokio::time::sleep;
 
 use super::owned::{ClientChange, EntryKey, HeartbeatEffect, OwnedInstances, entry_key};
+use super::stalls::StallWatch;
 use super::{ChangeTarget, ClientScope, InstanceWriter};
 use crate::acl::RestoreGuard;
 use crate::merge::PeerSource;
@@ -22,9 +23,14 @@ use crate::merge::PeerSource;
 /// agent that has just started needs three seconds to declare one.
 const OUTAGE_WAIT: Duration = Duration::from_secs(4);
 
+/// How long the instances of a connection stay if it has closed while this process was stalled. Its client
+/// has probably given up on this agent, and may try another silent one before it registers again.
+const RECONNECT_TIME: Duration = Duration::from_secs(7);
+
 /// Changes instances, and speaks for those whose clients this agent hears.
 pub struct InstanceRegistrar {
     owned: Arc<OwnedInstances>,
+    stalls: StallWatch,
 }
 
 /// What an adapter does with a heartbeat.
@@ -51,7 +57,10 @@ impl InstanceRegistrar {
         writer: Arc<InstanceWriter>,
         source: Option<Arc<PeerSource>>,
     ) -> Arc<Self> {
-        Arc::new(Self { owned: OwnedInstances::start(node, writer, source) })
+        Arc::new(Self {
+            owned: OwnedInstances::start(node, writer, source),
+            stalls: StallWatch::default(),
+        })
     }
 
     /// Accepts the changes again that the last run could not write, and saves new ones from now on.
@@ -65,6 +74,12 @@ impl InstanceRegistrar {
     /// between peers has them.
     pub fn set_asked(&self, is_asked: bool) {
         self.owned.set_asked(is_asked);
+    }
+
+    /// Lets a new leader learn which clients have fallen silent, so that an election does not keep their
+    /// instances for another TTL.
+    pub fn on_new_leader(&self) {
+        self.owned.change(|table| table.on_new_leader(self.owned.writer.keeper.clock.now()));
     }
 
     /// Whether registrations are provisional now.
@@ -82,6 +97,10 @@ impl InstanceRegistrar {
         change: InstanceChangeV1,
         target: ChangeTarget,
     ) -> BoxFuture<'static, Result<bool, RpcError>> {
+        if target.connection.is_some() {
+            let keeper = &self.owned.writer.keeper;
+            self.stalls.start(&keeper.clock, &keeper.tasks);
+        }
         let this = Arc::clone(self);
         Box::pin(async move {
             let Some(key) = entry_key(&scope, &target.service, &change) else {
@@ -191,6 +210,9 @@ impl InstanceRegistrar {
         }
         let (this, end) = (Arc::clone(self), InstanceChangeV1::EndLease(id));
         self.owned.writer.keeper.tasks.spawn_until_stop("end of lease", async move {
+            if this.stalls.has_just_stalled(this.owned.writer.keeper.clock.now()) {
+                sleep(RECONNECT_TIME).await;
+            }
             let mut has_ended = false;
             for target in targets {
                 let owned = &this.owned;

@@ -46,7 +46,8 @@ pub enum StatementContentV1 {
     /// closed that one before the catalog learnt of the move.
     RemoveLeased(InstanceKeyV1),
     /// The owner has not heard the client of the lease with this id for a whole TTL. It changes no row,
-    /// but a new leader need not wait for this client any longer.
+    /// but a new leader need not wait for this client any longer. Its age is the length of the silence,
+    /// if that has begun during an outage.
     Unheard(u64),
 }
 

@@ -4,10 +4,12 @@
 //! leads and has applied all earlier entries.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use model::Name;
 use model::client_lease::RenewalResult;
 use model::command::Command;
+use model::gossip::members::{Member, MemberState};
 use model::instance::names::{nacos_second_key, nacos_service};
 use model::instance::{
     CHANGES_MAX, InstanceChangeV1, InstanceCommandV1, InstanceCommandV2, InstanceOp,
@@ -17,7 +19,6 @@ use model::row::{
     ClientKindV1, InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1, RegistrationVersionV1,
 };
 use model::rpc::{Body, RpcError};
-use model::text::case::same;
 use state::{ChangeVerdict, State, StatementVerdict};
 
 use super::WriteScope;
@@ -29,9 +30,6 @@ const INSTANCES_MAX: usize = 2_000_000;
 
 /// Maximum size of the names that are remembered of a missing instance, in bytes.
 const REMEMBERED_BYTES_MAX: usize = 4_096;
-
-/// Time in which a client turns from an owner that has gone to another agent, in milliseconds.
-const CLIENTS_MOVE_MS: u64 = 40_000;
 
 type Verdict = Result<StatementVerdict, RpcError>;
 
@@ -106,10 +104,15 @@ impl Endpoint {
         if all.is_empty() {
             return;
         }
-        // The statement's age is the length of the silence.
-        if statement.age_ms.is_some_and(|silence_ms| silence_ms >= CLIENTS_MOVE_MS) {
-            let members = self.parts.gossip.members();
-            all.retain(|name| members.alive().any(|it| same(&it.name, name)));
+        // The client has had the time to come here from owners that have died, or have restarted since.
+        if let Some(silence_ms) =
+            statement.age_ms.filter(|it| *it >= rt::millis(owners::CLIENTS_MOVE_TIME))
+        {
+            let (members, heard_ms) =
+                (self.parts.gossip.members(), judge.wall_ms.saturating_sub(silence_ms));
+            let has_stayed =
+                |it: &Arc<Member>| it.state == MemberState::Alive && it.generation <= heard_ms;
+            all.retain(|name| members.binary_search(name).is_some_and(has_stayed));
         }
         self.parts.duties.client_leases.on_silence(namespace, key, owner, &all, self.now());
     }

@@ -255,3 +255,17 @@ fn a_new_leader_stops_waiting_for_a_client_that_no_owner_hears() {
         [true, false, false].map(Some)
     );
 }
+
+#[test]
+fn silence_takes_back_only_the_time_that_a_new_leader_has_added() {
+    let (mut leader, kind) = (TestLeader::new(), ClientKindV1::Nacos);
+    leader.register(kind, 1..2);
+    leader.elect();
+    let key = LeaseKeyV1 { kind, id: 1 };
+    assert!(leader.renew(key));
+    leader.timers.on_silence(DEFAULT_NAMESPACE, key, &"a".into(), &["a"], leader.now());
+    leader.run_until(9_000);
+    assert_eq!(leader.lease(key).map(|it| it.is_overdue), Some(false), "a renewal keeps its TTL");
+    leader.run_until(9_000 + RECONNECT_MS / 2);
+    assert_eq!(leader.lease(key).map(|it| it.is_overdue), Some(true));
+}

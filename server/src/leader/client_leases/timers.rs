@@ -99,7 +99,7 @@ struct SpaceTimers {
     /// Each timer once, by [`LeaseTimer::queued_ms`].
     due: BTreeSet<(u64, LeaseKeyV1)>,
     is_preserving: bool,
-    /// The owners that have reported silence, for timers that are [`LeaseTimer::is_inherited`].
+    /// The owners that have reported silence, for timers with time that this leader has added.
     silent_owners: BTreeMap<LeaseKeyV1, BTreeSet<Name>>,
 }
 
@@ -115,8 +115,9 @@ struct LeaseTimer {
     is_overdue: bool,
     /// Whether a command to expire the lease may have been proposed.
     is_expiring: bool,
-    /// Whether this leader has had no renewal yet, so that the deadline is only an upper bound.
-    is_inherited: bool,
+    /// The deadline that follows from the renewals and writes at this leader; 0 if it has had none.
+    /// Only the time beyond it can be taken back.
+    promised_ms: u64,
 }
 
 impl LeaseTimers {
@@ -141,9 +142,8 @@ impl LeaseTimers {
                 spaces.entry(Name::clone(namespace)).or_default().start(row, start_ms);
             }
         }
-        for timer in spaces.values_mut().flat_map(|timers| timers.by_key.values_mut()) {
-            timer.is_inherited = !timer.is_overdue;
-        }
+        let timers = spaces.values_mut().flat_map(|timers| timers.by_key.values_mut());
+        timers.filter(|timer| !timer.is_overdue).for_each(|timer| timer.promised_ms = 0);
         let running = RunningTimers { clock: TimerClock::new(now), seen: state.applied(), spaces };
         *rt::lock(&self.running) = Some(running);
     }
@@ -251,7 +251,7 @@ impl SpaceTimers {
             late_ms,
             is_overdue: row.is_overdue,
             is_expiring: false,
-            is_inherited: false,
+            promised_ms: deadline_ms,
         };
         self.by_key.insert(row.key, timer);
         self.due.insert((deadline_ms, row.key));
@@ -263,8 +263,8 @@ impl SpaceTimers {
             Some(timer) if timer.is_overdue || timer.is_expiring => false,
             Some(_) if planted(Bug::RenewalIgnored) => true,
             Some(timer) => {
-                timer.is_inherited = false;
-                timer.deadline_ms = timer.deadline_ms.max(deadline(row, now_ms));
+                timer.promised_ms = deadline(row, now_ms);
+                timer.deadline_ms = timer.deadline_ms.max(timer.promised_ms);
                 timer.late_ms = late_from(row, timer.deadline_ms);
                 true
             }
@@ -276,8 +276,11 @@ impl SpaceTimers {
     }
 
     fn on_silence(&mut self, key: LeaseKeyV1, owner: &Name, owners: &[&str], end_ms: u64) {
-        let is_concerned = |timer: &&mut LeaseTimer| timer.is_inherited && end_ms < timer.queued_ms;
-        let Some(timer) = self.by_key.get_mut(&key).filter(is_concerned) else { return };
+        let Some(timer) = self.by_key.get_mut(&key) else { return };
+        let end_ms = end_ms.max(timer.promised_ms);
+        if end_ms >= timer.queued_ms {
+            return;
+        }
         let silent = self.silent_owners.entry(key).or_default();
         silent.extend(owners.contains(&&**owner).then(|| Name::clone(owner)));
         if owners.iter().all(|owner| silent.contains(*owner)) {

@@ -30,8 +30,12 @@ const DORMANT_MAX: Duration = Duration::from_secs(600);
 /// servers that never answer.
 const AWAY_MIN: Duration = Duration::from_secs(45);
 
+/// Longest time for which a client of the last run counts as running. It ends before peers take all that
+/// this agent offers for heard.
+const REMEMBERED_MAX: Duration = owners::CLIENTS_MOVE_TIME.saturating_sub(Duration::from_secs(2));
+
 /// How long peers still learn of a change after the catalog has it, because their rows may lag.
-const LINGER: Duration = Duration::from_secs(5);
+pub(super) const LINGER: Duration = Duration::from_secs(5);
 
 /// Number of heartbeats without a gap after which a client no longer seems to use other agents too.
 const STEADY_HEARTBEATS: u8 = 12;
@@ -129,7 +133,7 @@ pub(super) struct OwnedRegistration {
     pub(super) accepted: Option<Box<AcceptedChange>>,
     pub(super) liveness: ClientLiveness,
     pub(super) heard: Instant,
-    /// Whether no heartbeat has come since the last outage, and the leader has yet to learn that.
+    /// Whether no heartbeat has come since the last outage or election, and the leader has yet to learn that.
     pub(super) is_awaited: bool,
     /// The number of heartbeats that must come without a gap until the client counts as using only this
     /// agent. Behind a load balancer, it never reaches 0.
@@ -199,6 +203,21 @@ impl OwnedRegistration {
         matches!(self.liveness, ClientLiveness::Silent | ClientLiveness::Missed)
     }
 
+    /// Whether the client has fallen silent before the catalog got its registration.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.is_silent() && self.rows.iter().all(CatalogInstance::is_provisional)
+    }
+
+    /// Whether the client may have ended, so that it must send another heartbeat before it gets a new lease.
+    pub(super) fn has_missed_heartbeat(&self, now: Instant) -> bool {
+        matches!(self.liveness, ClientLiveness::Beating) && now - self.heard > self.ttl() / 2
+    }
+
+    /// Whether the instances last only while their client is heard.
+    pub(super) fn has_lease(&self) -> bool {
+        self.terms.is_some() && !self.rows.is_empty()
+    }
+
     /// Notes whether the client has skipped this agent since its last heartbeat was accepted. Clients
     /// send three heartbeats in a TTL.
     pub(super) fn note_arrival(&mut self, now: Instant) {
@@ -208,6 +227,14 @@ impl OwnedRegistration {
             let has_skipped = now - self.heard > self.ttl() / 2;
             self.roaming =
                 if has_skipped { STEADY_HEARTBEATS } else { self.roaming.saturating_sub(1) };
+        }
+    }
+
+    /// Takes a client that has had other owners for one behind a load balancer. After a restart, this
+    /// agent no longer knows the gaps between its earlier heartbeats.
+    pub(super) fn assume_roaming(&mut self, node: &str) {
+        if !self.is_only_owner(node) {
+            self.roaming = STEADY_HEARTBEATS;
         }
     }
 
@@ -236,7 +263,7 @@ impl OwnedRegistration {
 
     /// Records that the catalog has the accepted change, or a later one.
     pub(super) fn on_written(&mut self, is_applied: bool, now: Instant) {
-        self.need = (self.terms.is_some() && !self.rows.is_empty()).then_some(CatalogNeed::Owner);
+        self.need = self.has_lease().then_some(CatalogNeed::Owner);
         match self.accepted.as_mut().filter(|_| is_applied) {
             Some(accepted) => accepted.end = Some(now + LINGER),
             None => self.accepted = None,
@@ -257,6 +284,13 @@ impl OwnedRegistration {
             let is_owner = owners::of(&first.rows).any(|owner| owner == node);
             self.need = (!is_owner).then_some(CatalogNeed::Owner);
             self.terms = stored.lease.or(self.terms);
+            // The only heartbeat may have come before an outage, in which its TTL was not known.
+            if self.rows.is_empty()
+                && self.terms.is_some()
+                && now.instant - self.heard >= self.ttl()
+            {
+                (self.liveness, self.need) = (ClientLiveness::Silent, Some(CatalogNeed::Silence));
+            }
             // The next renewal makes overdue rows healthy again, so peers must not get them from here.
             let is_heard = self.is_running() && now.instant - self.heard < self.ttl();
             if !(is_heard && owners::is_overdue(&first.rows)) || self.rows.is_empty() {
@@ -296,6 +330,7 @@ impl OwnedRegistration {
     pub(super) fn repair(
         &mut self,
         stored: &[CatalogInstance],
+        node: &Name,
         wall_ms: u64,
     ) -> Vec<InstanceChangeV1> {
         let Some(mut registration) = self.registration() else { return Vec::new() };
@@ -320,7 +355,7 @@ impl OwnedRegistration {
             );
         }
         // A missing instance gets its override from the catalog, which keeps that for a minute.
-        self.rows = rows::expected_rows(self.kind, &registration, &self.rows, wall_ms);
+        self.rows = rows::expected_rows(self.kind, &registration, node, &self.rows, wall_ms);
         self.state_again(wall_ms);
         copies
     }
@@ -338,7 +373,7 @@ impl OwnedRegistration {
             (self.has_come_back, self.roaming) = (true, 0);
         }
         let was_silent = self.is_silent();
-        let stays = self.follow_liveness(now, watch, node);
+        let stays = self.follow_liveness(now, watch, cut_off_since.is_some(), node);
         if self.is_silent() && !was_silent && cut_off_since.is_some() && !self.is_stranded() {
             self.liveness = ClientLiveness::Missed;
         }
@@ -348,7 +383,13 @@ impl OwnedRegistration {
         stays
     }
 
-    fn follow_liveness(&mut self, now: Instant, watch: LeaseWatch, node: &str) -> bool {
+    fn follow_liveness(
+        &mut self,
+        now: Instant,
+        watch: LeaseWatch,
+        is_cut_off: bool,
+        node: &str,
+    ) -> bool {
         if matches!(self.liveness, ClientLiveness::Connected(_)) && !self.is_connected() {
             (self.liveness, self.heard, self.has_come_back) =
                 (ClientLiveness::SentAway, now, false);
@@ -362,9 +403,9 @@ impl OwnedRegistration {
             ClientLiveness::Unneeded => return self.accepted.is_some(),
             ClientLiveness::Connected(_) => {}
             _ if self.rows.is_empty() => return silence < DORMANT_MAX,
-            ClientLiveness::Beating | ClientLiveness::SentAway | ClientLiveness::Remembered
-                if silence < ttl => {}
-            ClientLiveness::SentAway if is_interrupted && silence < AWAY_MIN => {}
+            ClientLiveness::Beating | ClientLiveness::SentAway if silence < ttl => {}
+            ClientLiveness::Remembered if silence < ttl.min(REMEMBERED_MAX) => {}
+            ClientLiveness::SentAway if is_cut_off && silence < AWAY_MIN => {}
             ClientLiveness::Beating | ClientLiveness::SentAway | ClientLiveness::Remembered => {
                 self.liveness =
                     if is_interrupted { ClientLiveness::Silent } else { ClientLiveness::Dormant };

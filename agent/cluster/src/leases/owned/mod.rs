@@ -112,8 +112,7 @@ impl OwnedInstances {
         let phase = status.phase;
         let is_speaking =
             self.source.is_some() && (!phase.is_normal() || self.is_asked.load(Ordering::Relaxed));
-        table.set_cut_off(status.may_be_cut_off(), now);
-        table.on_contact(phase, is_speaking, now);
+        table.on_status(phase, status.may_be_cut_off(), is_speaking, now);
         let result = act(table);
         for ((namespace, service), offer) in table.take_offers() {
             if let Some(source) = &self.source {

@@ -19,7 +19,7 @@ use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
 use model::rpc::RpcError;
 use model::{LogIndex, Name};
 use rt::Backoff;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::OwnedInstances;
 use super::entry::{CatalogNeed, OwnedRegistration};
@@ -103,14 +103,18 @@ pub(super) async fn run(owned: Arc<OwnedInstances>) {
 /// Sends the requests of one round, which all have the same need. Changes are queued under the table's
 /// lock, so that they cannot overtake a later change of their client.
 fn begin(owned: &Arc<OwnedInstances>, table: &mut OwnedTable) -> Vec<(SentRequest, Answering)> {
-    let mut round: Vec<(SentRequest, Answering)> = Vec::new();
+    let (mut round, now) = (Vec::<(SentRequest, Answering)>::new(), owned.now().instant);
     while round.len() < ROUND_MAX
         && let Some((need, _)) = table.due.first()
         && round.first().is_none_or(|(first, _)| first.need == *need)
         && let Some((need, key)) = table.due.pop_first()
     {
         let is_due = |entry: &&OwnedRegistration| {
-            let may_speak = entry.is_running() || need == CatalogNeed::Silence;
+            let may_speak = match need {
+                CatalogNeed::Silence => true,
+                CatalogNeed::Write => entry.is_running() && !entry.has_missed_heartbeat(now),
+                _ => entry.is_running(),
+            };
             entry.need == Some(need) && may_speak && entry.live_writes == 0
         };
         let Some(entry) = table.get(&key).filter(is_due) else { continue };
@@ -125,7 +129,7 @@ fn begin(owned: &Arc<OwnedInstances>, table: &mut OwnedTable) -> Vec<(SentReques
                 let service = entry.rows.first().map_or(&entry.heard_as, |first| first.service());
                 match need {
                     CatalogNeed::Silence => {
-                        report_silence(owned, &scope, Name::clone(service), *lease, entry.heard)
+                        report_silence(owned, &scope, Name::clone(service), *lease, entry)
                     }
                     _ => hear(owned, &scope, Name::clone(service), *lease),
                 }
@@ -189,10 +193,11 @@ fn report_silence(
     scope: &ClientScope,
     service: Name,
     lease: LeaseKeyV1,
-    heard: Instant,
+    entry: &OwnedRegistration,
 ) -> Answering {
     let (content, owner) = (StatementContentV1::Unheard(lease.id), owned.owner.clone());
-    let age_ms = Some(rt::millis(owned.now().instant - heard));
+    // A client that has fallen silent while there was a leader may have used another agent ever since.
+    let age_ms = entry.is_silent().then(|| rt::millis(owned.now().instant - entry.heard));
     let statement = InstanceStatementV1 { service, content, owner, age_ms };
     let writing = owned.writer.write(scope, None, statement);
     Box::pin(async move {
@@ -273,7 +278,7 @@ fn finish(
         }
         Ok(CatalogAnswer::Unowned(stored)) => entry.on_catalog(stored, &node, now),
         Ok(CatalogAnswer::Selected(stored)) => {
-            for copy in entry.repair(&stored, now.wall_ms) {
+            for copy in entry.repair(&stored, &node, now.wall_ms) {
                 // The instance matters more than its override, so the result is not awaited.
                 drop(owned.writer.write(scope, None, InstanceStatementV1::new("".into(), copy)));
             }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::instance::{CatalogInstance, InstanceEditV1, InstanceRegistrationV1, NewInstanceV1};
+use model::instance::{
+    CatalogInstance, InstanceEditV1, InstanceRegistrationV1, NewInstanceV1, owners,
+};
 use model::row::{
     CheckV1, ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1, NodeV1,
     SERVICE_MAINTENANCE, ServiceV1, Status, WeightsV1,
@@ -11,11 +13,12 @@ use model::row::{
 use model::rpc::Instance;
 use model::{LogIndex, Name};
 
-/// Returns the rows that the catalog will have for a registration. Their indexes are 0. The instances
-/// keep the overrides that they have in `old`.
+/// Returns the rows that the catalog will have for a registration that `owner` states. Their indexes
+/// are 0. The instances keep the overrides that they have in `old`.
 pub(super) fn expected_rows(
     kind: ClientKindV1,
     registration: &InstanceRegistrationV1,
+    owner: &Name,
     old: &[CatalogInstance],
     wall_ms: u64,
 ) -> Vec<CatalogInstance> {
@@ -24,7 +27,10 @@ pub(super) fn expected_rows(
         old.iter().filter_map(|row| Some((row.key().folded(), overrides(row)?))).collect();
     let distinct: BTreeMap<_, _> =
         registration.instances.iter().map(|new| (new.key.folded(), new)).collect();
-    let rows = |(key, new)| rows_of_one(kind, registration, new, kept.remove(&key), wall_ms);
+    let has_owner = registration.lease.is_some() && owners::is_valid(owner);
+    let notes = owners::notes(if has_owner { std::slice::from_ref(owner) } else { &[] });
+    let rows =
+        |(key, new)| rows_of_one(kind, registration, new, &notes, kept.remove(&key), wall_ms);
     distinct.into_iter().map(rows).collect()
 }
 
@@ -32,6 +38,7 @@ fn rows_of_one(
     kind: ClientKindV1,
     registration: &InstanceRegistrationV1,
     new: &NewInstanceV1,
+    notes: &Name,
     overrides: Option<Box<InstanceOverrideV1>>,
     wall_ms: u64,
 ) -> CatalogInstance {
@@ -64,24 +71,20 @@ fn rows_of_one(
         weights: WeightsV1 { passing: weight, warning: weight },
         ..ServiceV1::default()
     };
-    let check = |prefix: &str, title: String, is_critical: bool| {
-        Arc::new(CheckV1 {
-            node: Name::clone(node),
-            id: format!("{prefix}{id}").into(),
-            name: title.into(),
-            status: if is_critical { Status::Critical } else { Status::Passing },
-            service_id: Name::clone(id),
-            service_name: Name::clone(name),
-            ..CheckV1::default()
-        })
+    let check = |prefix: &str, title: String, is_critical: bool| CheckV1 {
+        node: Name::clone(node),
+        id: format!("{prefix}{id}").into(),
+        name: title.into(),
+        status: if is_critical { Status::Critical } else { Status::Passing },
+        service_id: Name::clone(id),
+        service_name: Name::clone(name),
+        ..CheckV1::default()
     };
     let maintenance = || check(SERVICE_MAINTENANCE, "Service Maintenance Mode".to_owned(), true);
-    let mut checks = Vec::from_iter(details.is_taken_out().then(maintenance));
-    checks.push(check(
-        "service:",
-        format!("Status in {}", kind.name()),
-        details.failure().is_some(),
-    ));
+    let mut checks = Vec::from_iter(details.is_taken_out().then(maintenance).map(Arc::new));
+    let status =
+        check("service:", format!("Status in {}", kind.name()), details.failure().is_some());
+    checks.push(Arc::new(CheckV1 { notes: Name::clone(notes), ..status }));
     let node = NodeV1 {
         name: Name::clone(node),
         address: Name::clone(&new.address),

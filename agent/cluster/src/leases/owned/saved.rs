@@ -64,8 +64,11 @@ impl OwnedTable {
         let is_needed = self.is_speaking && self.watch != LeaseWatch::Complete;
         for (service, entries) in self.services.iter().filter(|_| is_needed) {
             for entry in entries.values().filter(|entry| !entry.rows.is_empty()) {
-                let fits =
-                    !matches!(entry.liveness, ClientLiveness::Dormant) && entry.bytes <= room;
+                // Once there is a leader, rows that it has never had must not return.
+                let is_decided = self.watch != LeaseWatch::Interrupted && entry.is_abandoned();
+                let fits = !matches!(entry.liveness, ClientLiveness::Dormant)
+                    && !is_decided
+                    && entry.bytes <= room;
                 let Some(terms) = entry.terms.filter(|_| fits) else { continue };
                 leases.push(SavedLease {
                     service: service.clone(),
@@ -132,6 +135,7 @@ impl OwnedTable {
                 OwnedRegistration::new(kind, token.cloned(), Name::clone(&service.1), now.instant);
             (entry.terms, entry.rows) = (Some(terms), rows);
             entry.need = Some(CatalogNeed::Confirmation);
+            entry.assume_roaming(&self.node);
             entry.liveness =
                 if is_silent { ClientLiveness::Missed } else { ClientLiveness::Remembered };
             let subject = RegistrationSubjectV1::Lease(LeaseKeyV1 { kind, id: terms.id });

@@ -12,7 +12,9 @@ use peers::ClientOffer;
 use tokio::time::Instant;
 
 use super::Moment;
-use super::entry::{AcceptedChange, CatalogNeed, ClientLiveness, LeaseWatch, OwnedRegistration};
+use super::entry::{
+    AcceptedChange, CatalogNeed, ClientLiveness, LINGER, LeaseWatch, OwnedRegistration,
+};
 use super::rows;
 use crate::contact::ContactPhase;
 use crate::leases::{ChangeTarget, ClientScope};
@@ -95,6 +97,8 @@ pub(in crate::leases) struct OwnedTable {
     cut_off_since: Option<Instant>,
     pub(super) watch: LeaseWatch,
     looked: Instant,
+    /// Whether the last look has found a client whose silence the leader would need to learn of.
+    has_awaited: bool,
     last_number: u64,
     totals: Totals,
 }
@@ -133,6 +137,7 @@ impl OwnedTable {
             cut_off_since: None,
             watch: LeaseWatch::Complete,
             looked: now,
+            has_awaited: false,
             last_number: 0,
             totals: Totals::default(),
         }
@@ -151,6 +156,7 @@ impl OwnedTable {
     pub(super) fn is_busy(&self) -> bool {
         !self.services.is_empty()
             && (self.is_speaking
+                || self.has_awaited
                 || self.totals.accepted_bytes > 0
                 || self.watch == LeaseWatch::Interrupted)
     }
@@ -188,10 +194,9 @@ impl OwnedTable {
         if is_kept || is_single {
             self.take_from_others(made.key, &entry);
         }
-        let has_lease = entry.terms.is_some() && !entry.rows.is_empty();
         let stays = match stored {
             Some(stored) => entry.on_catalog(stored, &self.node, now),
-            None => has_lease || entry.accepted.is_some(),
+            None => entry.has_lease() || entry.accepted.is_some(),
         };
         match stays && (self.has_room() || self.get(made.key).is_some()) {
             true => self.insert(made.key.clone(), entry),
@@ -237,6 +242,9 @@ impl OwnedTable {
         // The adapter does not know the keys that a repair or the leader has chosen.
         if removed.is_empty() {
             removed.clone_from(&target.replaced);
+            if matches!(change, InstanceChangeV1::EndLease(_)) {
+                removed.retain(|instance| !self.is_registered(&key.0, instance));
+            }
         }
         let old_change = old.and_then(|old| old.accepted.as_deref());
         removed.extend(old_change.into_iter().flat_map(|it| it.removed.iter().cloned()));
@@ -245,7 +253,7 @@ impl OwnedTable {
                 entry.terms = new.lease;
                 entry.rows = match stored.filter(|it| it.instances.len() >= new.instances.len()) {
                     Some(stored) => stored.instances.clone(),
-                    None => rows::expected_rows(scope.kind, new, old_rows, now.wall_ms),
+                    None => rows::expected_rows(scope.kind, new, &self.node, old_rows, now.wall_ms),
                 };
             }
             InstanceChangeV1::Deregister(instance) => removed.push(instance.clone()),
@@ -262,7 +270,9 @@ impl OwnedTable {
             removed.retain(|key| seen.insert(key.folded()));
         }
         let unwritten = old_change.filter(|_| old.is_some_and(OwnedRegistration::is_unwritten));
-        let of_connection = old.filter(|old| matches!(old.liveness, ClientLiveness::Connected(_)));
+        let of_connection = old.filter(|old| {
+            target.connection.is_some() || matches!(old.liveness, ClientLiveness::Connected(_))
+        });
         let details = of_connection.iter().flat_map(|old| &old.rows).flat_map(|row| &row.details);
         let connected_ms = details.map(|details| details.updated_ms).max();
         entry.accepted = Some(Box::new(AcceptedChange {
@@ -277,6 +287,12 @@ impl OwnedTable {
         }));
         entry.needs_writing();
         Some(entry)
+    }
+
+    /// Whether any registration has an instance, as that of a client's next connection does.
+    fn is_registered(&self, service: &ServiceKey, instance: &InstanceKeyV1) -> bool {
+        let entries = self.services.get(service).into_iter().flat_map(BTreeMap::values);
+        entries.flat_map(OwnedRegistration::keys).any(|key| key == *instance)
     }
 
     /// Lets the other registrations of a service follow a change of their instances: those with a lease
@@ -351,7 +367,7 @@ impl OwnedTable {
         // Nearly all heartbeats end here.
         if is_same_token
             && entry.is_running()
-            && entry.need != Some(CatalogNeed::Confirmation)
+            && !matches!(entry.need, Some(CatalogNeed::Confirmation | CatalogNeed::Write))
             && entry.is_stranded() == was_stranded
         {
             return effect;
@@ -433,14 +449,25 @@ impl OwnedTable {
     /// Has all registrations of a scope compared, which removes those that the servers refuse.
     pub(super) fn doubt_scope(&mut self, scope: &ClientScope) {
         self.update_all(true, |entry| {
-            if entry.token.as_ref() == Some(&scope.token)
-                && entry.terms.is_some()
-                && !entry.rows.is_empty()
-            {
+            if entry.token.as_ref() == Some(&scope.token) && entry.has_lease() {
                 entry.need.get_or_insert(CatalogNeed::Owner);
             }
             true
         });
+    }
+
+    /// Follows the agent's contact with the servers. A change of the phase judges the clients as those of
+    /// a server that is cut off if it is one before or after, because they may have moved.
+    pub(super) fn on_status(
+        &mut self,
+        phase: ContactPhase,
+        is_cut_off: bool,
+        is_speaking: bool,
+        now: Instant,
+    ) {
+        self.set_cut_off(is_cut_off || self.cut_off_since.is_some(), now);
+        self.on_contact(phase, is_speaking, now);
+        self.set_cut_off(is_cut_off, now);
     }
 
     /// Follows whether this is a server that may be cut off.
@@ -451,7 +478,7 @@ impl OwnedTable {
         }
     }
 
-    /// Follows the agent's contact with the servers, and whether the peers need offers.
+    /// Follows the phase, and whether the peers need offers.
     pub(super) fn on_contact(&mut self, phase: ContactPhase, is_speaking: bool, now: Instant) {
         let is_interrupted =
             |phase: ContactPhase| phase.is_lost() || phase == ContactPhase::Replaced;
@@ -467,12 +494,14 @@ impl OwnedTable {
         if !is_turn {
             return;
         }
+        // A leader has decided about the silent clients of the last outage.
+        let is_decided = matches!(self.watch, LeaseWatch::Resumed(since) if now >= since + LINGER);
         self.watch =
             if is_interrupted(phase) { LeaseWatch::Interrupted } else { LeaseWatch::Resumed(now) };
         self.due.clear();
         self.update_all(true, |entry| {
             (entry.index, entry.has_come_back) = (LogIndex::ZERO, false);
-            let has_lease = entry.terms.is_some() && !entry.rows.is_empty();
+            let has_lease = entry.has_lease();
             entry.is_awaited = has_lease && !is_interrupted(phase);
             // A restore keeps only the instances with a lease.
             if entry.is_unwritten() || before == ContactPhase::Replaced && !has_lease {
@@ -480,9 +509,18 @@ impl OwnedTable {
             } else if has_lease {
                 entry.need = Some(CatalogNeed::Confirmation);
             }
-            true
+            !(is_decided && entry.is_abandoned())
         });
         self.on_time(now);
+    }
+
+    /// Awaits the next heartbeat of each client, because a new leader has given all leases their full time.
+    pub(in crate::leases) fn on_new_leader(&mut self, now: Instant) {
+        if !self.phase.is_lost() {
+            let entries = self.services.values_mut().flat_map(BTreeMap::values_mut);
+            entries.for_each(|entry| entry.is_awaited = entry.has_lease());
+            self.on_time(now);
+        }
     }
 
     pub(super) fn on_time(&mut self, now: Instant) {
@@ -490,12 +528,16 @@ impl OwnedTable {
             self.is_busy() && now - std::mem::replace(&mut self.looked, now) > SUSPENDED;
         let (watch, cut_off_since, node) = (self.watch, self.cut_off_since, self.node.clone());
         self.looked = now;
+        let mut has_awaited = false;
         self.update_all(false, |entry| {
             if was_suspended && matches!(entry.liveness, ClientLiveness::Beating) {
                 entry.heard = now;
             }
-            entry.on_time(now, watch, cut_off_since, &node)
+            let stays = entry.on_time(now, watch, cut_off_since, &node);
+            has_awaited |= entry.is_awaited && !entry.is_connected();
+            stays
         });
+        self.has_awaited = has_awaited;
     }
 
     /// Returns the new offers of the services that have changed since the last call.

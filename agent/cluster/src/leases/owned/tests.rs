@@ -50,7 +50,7 @@ fn key(change: &InstanceChangeV1) -> EntryKey {
 /// Returns what the catalog has after this agent's registration of `a` with the lease 1.
 fn stored(index: u64) -> CatalogRegistration {
     let new = registration("a", 1);
-    let mut instances = rows::expected_rows(ClientKindV1::Nacos, &new, &[], 0);
+    let mut instances = rows::expected_rows(ClientKindV1::Nacos, &new, &"".into(), &[], 0);
     Arc::make_mut(&mut instances[0].rows.checks[0]).notes = owners::notes(&["own".into()]);
     Arc::make_mut(instances[0].details.as_mut().expect("details")).modify_index = LogIndex(index);
     let (subject, index) = (key(&add("a", 1)).1, LogIndex(index));
@@ -213,10 +213,12 @@ fn suspended_agent_does_not_take_its_own_pause_for_silence() {
 fn client_that_was_sent_away_has_time_to_return_and_is_not_written() {
     for (away, offered) in [(TTL * 2, (1, 0)), (TTL * 4, (1, 1))] {
         let mut owner = OwnerFixture::new();
+        owner.table.set_cut_off(true, owner.now.instant);
         owner.enter(LOST);
         owner.accept(&add("a", 1));
         owner.table.on_sent_away(&scope("secret"), "web", 1);
         assert_eq!(owner.run(away), offered);
+        owner.table.set_cut_off(false, owner.now.instant);
         owner.enter(ContactPhase::Returning);
         assert_eq!((owner.statements(), owner.table.unwritten()), (Vec::new(), 0));
     }
@@ -296,4 +298,73 @@ fn restarted_agent_only_remembers_its_clients_until_their_next_heartbeat() {
     assert_eq!((restarted.run(BUSY_LOOK), restarted.is_unconfirmed), ((1, 0), true));
     assert_eq!(restarted.beat(""), HeartbeatEffect::Owned(TTL));
     assert_eq!((restarted.run(BUSY_LOOK), restarted.is_unconfirmed), ((1, 0), false));
+}
+
+#[test]
+fn restarted_agent_takes_a_client_with_another_owner_for_one_behind_a_load_balancer() {
+    for (node, is_roaming) in [("own", false), ("other", true)] {
+        let mut owner = OwnerFixture::with_lease();
+        owner.enter(LOST);
+        let mut restarted = OwnerFixture { now: owner.now, ..OwnerFixture::new() };
+        restarted.table.node = node.into();
+        let saved = owner.table.to_save(owner.now.wall_ms);
+        restarted.table.restore(saved, Some(&"".into()), owner.now);
+        restarted.enter(LOST);
+        for _ in 0..3 {
+            restarted.run(TTL / 3);
+            restarted.beat("");
+        }
+        assert_eq!(restarted.table.is_roaming(&scope(""), "web", 1), is_roaming, "{node}");
+    }
+}
+
+#[test]
+fn leader_of_a_quick_election_learns_of_a_client_that_stays_silent() {
+    for (beats, need) in [(false, Some(CatalogNeed::Silence)), (true, None)] {
+        let mut owner = OwnerFixture::with_lease();
+        owner.run(TTL / 3);
+        owner.table.on_new_leader(owner.now.instant);
+        assert!(owner.table.is_busy(), "the silence must be noticed to the second");
+        if beats {
+            owner.beat("secret");
+        }
+        owner.run(TTL);
+        assert_eq!((owner.need(), owner.table.is_busy()), (need, false));
+    }
+}
+
+#[test]
+fn client_that_ended_before_the_catalog_had_it_is_not_kept_once_there_is_a_leader() {
+    let mut owner = OwnerFixture::new();
+    owner.enter(LOST);
+    owner.accept(&add("a", 1));
+    owner.run(TTL * 2);
+    assert!(!owner.table.to_save(owner.now.wall_ms).is_empty());
+    owner.enter(ContactPhase::Returning);
+    assert!(owner.table.to_save(owner.now.wall_ms).is_empty());
+    owner.run(TTL / 3);
+    owner.enter(LOST);
+    assert_eq!(owner.run(BUSY_LOOK), (0, 0));
+}
+
+#[test]
+fn late_end_of_a_connection_leaves_the_instance_of_the_next_one() {
+    let (mut owner, end) = (OwnerFixture::new(), InstanceChangeV1::EndLease(1));
+    owner.enter(LOST);
+    owner.accept(&add("a", 2));
+    let (replaced, connection) = (vec![new_instance("a").key], Some(std::sync::Weak::new()));
+    let target = ChangeTarget { service: "Web".into(), replaced, connection };
+    let made = ClientChange { key: &key(&end), scope: &scope(""), change: &end, target: &target };
+    owner.table.accept(&made, owner.now).expect("room");
+    assert_eq!(owner.run(BUSY_LOOK), (1, 0));
+}
+
+#[test]
+fn end_of_a_partition_does_not_report_a_client_that_was_sent_away_as_silent() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.table.on_status(LOST, true, true, owner.now.instant);
+    owner.table.on_sent_away(&scope("secret"), "web", 1);
+    assert_eq!(owner.run(TTL * 2), (1, 0));
+    owner.table.on_status(ContactPhase::Returning, false, true, owner.now.instant);
+    assert_eq!(owner.run(BUSY_LOOK), (0, 0));
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -339,7 +339,7 @@ impl GrpcSession {
             let target = |HeldRegistration { service, keys, .. }| ChangeTarget {
                 service,
                 replaced: keys,
-                connection: None,
+                connection: Some(Weak::new()),
             };
             let targets = services.into_values().map(target).collect();
             let instances = &self.context.agent.cluster.instances;
