@@ -48,6 +48,7 @@ class Expectation:
                     allowed[state.value].append((state.time, end))
             required += self.duties(related, terms)
             soon += self.duties(related, list(self.terms(related, HANDOVER)))
+        self.crashed = {change.value: change.client for change in changes if change.action == "crash"}
         self.late: dict[str, Spans] = {}
         for change in changes:
             if change.action == "start":
@@ -103,6 +104,13 @@ class Expectation:
 
     def is_late(self, value: str, answer: Answer) -> bool:
         return value in self.late and self.late[value].overlaps(answer.asked, answer.received)
+
+    def is_hidden(self, value: str, answer: Answer) -> bool:
+        """Returns true if a crashed instance is left out only because its one agent is out of reach."""
+        program = self.crashed.get(value)
+        if program is None or self.knowledge.history.clients[program].moves != "never":
+            return False
+        return self.knowledge.looks_dead(program, answer.agent).overlaps(answer.asked, answer.received)
 
     def lacking(self, duties: Duties, answer: Answer) -> list[Change]:
         """Returns the additions that an answer lacks without a reason."""

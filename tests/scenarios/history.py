@@ -22,6 +22,7 @@ class Client:
     interval: float = 0
     lease: float = 0
     denied_after: float = inf
+    runs_query: bool = False
 
 
 @dataclass

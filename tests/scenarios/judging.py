@@ -68,7 +68,7 @@ class Conversation:
     """What one agent has told one client about one subject so far."""
 
     def __init__(self) -> None:
-        self.answered = False
+        self.answered, self.began = False, inf
         self.values: set[str] = set()
         # The values that were listed and then left out, with the time of that request.
         self.gone: dict[str, float] = {}
@@ -93,6 +93,7 @@ class Checker:
     def check_answer(self, answer: Answer) -> Iterator[Finding]:
         client = self.history.clients[answer.client]
         conversation = self.conversations[answer.client, answer.agent, answer.subject]
+        conversation.began = min(conversation.began, answer.asked)
         if client.denied_after < inf:
             if answer.values and answer.asked > client.denied_after:
                 yield "revoked", "a deleted token still reads"
@@ -152,7 +153,8 @@ class Checker:
         if conversation.answered or not changes:
             return False
         is_client = self.history.agents[answer.agent] == "client"
-        if changes[0].action == "start" and (not is_client or self.has_owner_in_reach(answer)):
+        has_owners = changes[0].action == "start" and not self.history.clients[answer.client].runs_query
+        if has_owners and (not is_client or self.has_owner_in_reach(answer)):
             return False
         holder = changes[0].agent if self.history.agents.get(changes[0].agent) == "remote" else answer.agent
         reached = self.topology.connected_with_server(holder, answer.agent)
@@ -179,7 +181,8 @@ class Checker:
     def should_have_moved(self, answer: Answer) -> bool:
         """Returns true if a client stays with an agent outside the majority only because it was never sent on."""
         client = self.history.clients[answer.client]
-        if client.moves != "on-error":
+        began = self.conversations[answer.client, answer.agent, answer.subject].began
+        if client.moves != "on-error" or answer.asked < began + SETTLE:
             return False
         if not self.topology.has_better(client.agents, answer.agent).covers(answer.asked - SETTLE, answer.received):
             return False
@@ -193,7 +196,9 @@ class Checker:
             if missing and self.has_no_source(answer, conversation):
                 missing = []
             for change in missing:
-                if change.action != "start" or not self.has_stayed_away(change, answer):
+                if change.action != "start" or not (
+                    self.has_stayed_away(change, answer) or self.was_never_in_reach(change, answer, conversation)
+                ):
                     yield "missing", change.value
         elif missing or expected.served.covers(answer.asked - SETTLE, answer.received):
             for change in (missing or expected.lacking(expected.successors, answer))[:1]:
@@ -213,8 +218,17 @@ class Checker:
                 conversation.gone.pop(value, None)
         values = set(answer.values)
         for value in conversation.values - values:
-            conversation.gone[value] = answer.asked
+            if not expected.is_hidden(value, answer):
+                conversation.gone[value] = answer.asked
         conversation.values = values
+
+    def was_never_in_reach(self, start: Change, answer: Answer, conversation: Conversation) -> bool:
+        """Returns true if a client agent has reached neither a server nor the owner since the first question."""
+        sources = (
+            self.topology.connected_with_server(answer.agent, answer.agent),
+            self.topology.connected(start.agent, answer.agent),
+        )
+        return all(source.lasted(SETTLE, conversation.began - SETTLE) > answer.asked for source in sources)
 
     def has_stayed_away(self, start: Change, answer: Answer) -> bool:
         """Returns true if a program could have come to a server without a leader, as a listed one has."""

@@ -110,7 +110,8 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken({150: "old", 209: "old"}), [])
         self.assertEqual(story.broken({211: "old"}), ["missing", "dead"])
         self.assertEqual(story.broken({32: ""}), ["empty"])
-        self.assertEqual(story.broken({50: "old"}, client="moving"), ["missing", "dead"])
+        self.assertEqual(story.broken({15: "old", 50: "old"}, client="moving"), ["missing", "dead"])
+        self.assertEqual(story.broken({50: "old"}, client="moving"), [], "a new caller is served first")
 
     def test_last_server_must_drop_a_crashed_instance_that_came_back_to_it(self) -> None:
         story = Story(*down("off", "s2 s3"), agents="s1 s2 s3", moves="on-error").program("old", "crash", 91)
@@ -146,6 +147,17 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken(answers), ["returned"])
         self.assertEqual(story.signal("s2", 21, error="timed out").broken(answers), [])
         self.assertEqual(story.broken({140: "old"}), ["dead"])
+
+    def test_crashed_instance_may_show_again_with_its_agent_until_its_check_fails(self) -> None:
+        story = Story(*down("killed", "a2", 20, 40)).program("old", "crash", 35)
+        self.assertEqual(story.broken({15: "old", 38: "", 42: "old"}), [])
+        story = Story(*down("killed", "a2", 20, 40)).program("old", "stop", 19)
+        self.assertEqual(story.broken({15: "old", 38: "", 42: "old"}), ["returned"])
+
+    def test_instance_may_be_missing_only_if_no_source_was_in_reach_since_the_first_question(self) -> None:
+        story = Story(*down("killed", "s1 s2 s3"), *cut("a1", "a2")).program("new", "start", 25, "a1")
+        self.assertEqual(story.broken({50: "new", 60: "new"}), [])
+        self.assertEqual(story.broken({15: "old", 60: "new"}), ["missing"])
 
     def test_later_write_wins_when_a_partition_heals(self) -> None:
         story = servers_only(*cut("s3", "s1 s2", 20, 60)).write("register", "a", 0, "s1")
@@ -194,6 +206,11 @@ class RequestsTest(TestCase):
         self.assertEqual(Story(*servers).broken({40: "!"}), ["error"])
         self.assertEqual(Story(*servers, *cut("a1", "a2")).broken({40: "!"}), [])
         self.assertEqual(Story(*servers, *cut("a1", "a2")).broken({15: "old", 40: "!"}), ["error"])
+
+    def test_first_run_of_a_prepared_query_needs_a_server(self) -> None:
+        story = Story(*down("killed", "s1 s2 s3"))
+        story.history.clients["fixed"] = Client(["a1"], runs_query=True)
+        self.assertEqual((story.broken({40: "!"}), story.broken({15: "old", 40: "!"})), ([], ["error"]))
 
     def test_server_may_keep_refusing_only_clients_that_have_a_better_one(self) -> None:
         for kind in ("heartbeat", "readiness"):

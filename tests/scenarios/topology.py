@@ -22,6 +22,9 @@ class Network:
         self.servers = {agent for agent, role in roles.items() if role == "server"}
         # A connection needs packets in both directions.
         self.cuts = {frozenset((fault.agent, fault.peer)) for fault in faults if fault.kind == "cut"}
+        # An agent that accepts no connections is no way to the servers for another one.
+        stranded = [one for one in roles if roles[one] == "client" and not self.neighbors(one) & self.servers]
+        self.cuts |= {frozenset((one, other)) for one in stranded for other in self.having("gossip-blocked") - {one}}
         voters = self.servers & self.running - self.having("disk-full", "emptied")
         leaders = [one for one in sorted(voters) if 2 * len(self.neighbors(one) & voters) > len(self.servers)]
         # Without a way to a leader, agents find each other by gossip alone.

@@ -25,6 +25,7 @@ pub(super) struct ClientRecord {
     pub(super) patience: u64,
     pub(super) interval: u64,
     pub(super) lease: u64,
+    pub(super) runs_query: bool,
 }
 
 #[derive(Debug, Serialize)]

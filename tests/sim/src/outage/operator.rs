@@ -40,8 +40,14 @@ pub(super) struct Operator {
 impl Operator {
     pub(super) fn new(world: &Arc<World>, scenario: &OutageScenario) -> Self {
         let (agents, moves) = (scenario.agents(), Moves::EachRequest);
-        let client =
-            ClientRecord { agents, moves, patience: TIMEOUT_SECONDS, interval: 0, lease: 0 };
+        let client = ClientRecord {
+            agents,
+            moves,
+            patience: TIMEOUT_SECONDS,
+            interval: 0,
+            lease: 0,
+            runs_query: false,
+        };
         world.history().clients.insert(NAME.to_owned(), client);
         Self {
             world: Arc::clone(world),

@@ -11,11 +11,23 @@ use crate::{check, variable};
 /// Number of seeds, from 1, unless the variables `SEEDS` and `FIRST` name others.
 const SEEDS: u64 = 40;
 /// Seeds that break a rule, and whose causes are still open. They run only if `SEEDS` is set.
-const OPEN_SEEDS: [u64; 2] = [3, 29];
+const OPEN_SEEDS: [u64; 1] = [29];
+/// Further seeds, each of which has shown a fault.
+const FIXED_SEEDS: [u64; 12] =
+    [181, 202, 224, 1049, 5028, 5094, 5102, 5112, 5138, 5146, 5396, 5532];
 
 fn number(name: &str) -> Option<u64> {
     let text = variable(name)?;
     Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
+}
+
+#[test]
+fn seeds_that_have_shown_faults_break_no_rule() {
+    let mut judge = Judge::start().expect("a judge");
+    for seed in FIXED_SEEDS.into_iter().filter(|_| variable("SEEDS").is_none()) {
+        let (_, problems) = check(&OutageScenario::draw(seed), &mut judge);
+        assert!(problems.is_empty(), "seed {seed}:\n{}", problems.join("\n"));
+    }
 }
 
 #[test]

@@ -16,7 +16,14 @@ const PAUSE: Duration = Duration::from_secs(3);
 
 pub(in crate::outage) fn start(world: &Arc<World>) {
     let (agents, moves) = (AgentId::SERVERS.into(), Moves::EachRequest);
-    let client = ClientRecord { agents, moves, patience: TIMEOUT_SECONDS, interval: 0, lease: 0 };
+    let client = ClientRecord {
+        agents,
+        moves,
+        patience: TIMEOUT_SECONDS,
+        interval: 0,
+        lease: 0,
+        runs_query: false,
+    };
     world.history().clients.insert(NAME.to_owned(), client);
     let tasks = world.process(NAME, [10, 0, 3, 2].into(), Duration::ZERO, None).tasks();
     for server in AgentId::SERVERS {

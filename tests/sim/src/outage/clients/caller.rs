@@ -42,7 +42,14 @@ pub(in crate::outage) fn start(
     let name = format!("caller-{number}-{kind:?}").to_lowercase();
     let Route(moves, agents) = route.clone();
     let patience = if kind == CallerKind::Dns { 2 } else { 3 };
-    let client = ClientRecord { agents, moves, patience, interval: 0, lease: 0 };
+    let client = ClientRecord {
+        agents,
+        moves,
+        patience,
+        interval: 0,
+        lease: 0,
+        runs_query: kind == CallerKind::Query,
+    };
     world.history().clients.insert(name.clone(), client);
     let process = world.process(&name, [10, 0, 2, number].into(), Duration::ZERO, None);
     let (connections, rotation) = (Connections::new(world.client_token), Rotation::new(route));

@@ -59,7 +59,14 @@ impl ProviderProcess {
         };
         let Route(moves, agents) = route.clone();
         let (patience, interval) = (TIMEOUT_SECONDS, HEARTBEAT_SECONDS);
-        let client = ClientRecord { agents: agents.clone(), moves, patience, interval, lease };
+        let client = ClientRecord {
+            agents: agents.clone(),
+            moves,
+            patience,
+            interval,
+            lease,
+            runs_query: false,
+        };
         world.history().clients.insert(instance.id(), client);
         let process = Arc::new(world.process(&instance.id(), instance.ip, Duration::ZERO, None));
         let provider = Provider {
