@@ -36,6 +36,16 @@ impl Machine {
         self.run_retry(command, None)
     }
 
+    /// Applies many commands, and checks the invariants only after the last one. A check reads all rows.
+    pub(super) fn run_all(&mut self, mut commands: Vec<Command>) {
+        let Some(last) = commands.pop() else { return };
+        for command in commands {
+            self.index += 1;
+            apply(&mut self.state, &[(LogIndex(self.index), envelope(command, None, self.now_ms))]);
+        }
+        self.run(last);
+    }
+
     pub(super) fn run_retry(&mut self, command: Command, retry: Option<RetryV1>) -> Outcome {
         self.index += 1;
         let envelope = envelope(command, retry, self.now_ms);

@@ -13,14 +13,15 @@ use crate::{changed_instances, query_changed};
 
 /// Returns a state with this many instances of `web`, four on each node, and as many proxies.
 fn with_instances(count: usize) -> Machine {
-    let mut fixture = Machine::at(1);
+    let (mut fixture, mut commands) = (Machine::at(1), Vec::new());
     for n in 0..count {
         let (name, id) = (format!("N{}", n / 4), format!("Web{}", n % 4));
         let services =
             vec![service(&id, "web", &["a"]), proxy(&format!("p{}", n % 4), "proxy", "web")];
         let checks = vec![check(&name, &format!("c{}", n % 4), Status::Passing, &id)];
-        fixture.run(register(node(&name, 0), services, checks));
+        commands.push(register(node(&name, 0), services, checks));
     }
+    fixture.run_all(commands);
     fixture
 }
 
