@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Index;
 
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -66,11 +67,12 @@ impl JsonValue for Value {
 
 /// A JSON value whose texts refer to the body of the request. Only texts with escapes are copied.
 ///
-/// This type is for large bodies with many small objects, such as transactions. `serde_json::Value`
+/// This type is for frequent requests, and for large bodies with many small objects. `serde_json::Value`
 /// would need an allocation for each name and each text, and a hash table for each object.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub enum BodyValue<'a> {
     /// `null`.
+    #[default]
     Null,
     /// `true` or `false`.
     Bool(bool),
@@ -82,6 +84,39 @@ pub enum BodyValue<'a> {
     List(Vec<BodyValue<'a>>),
     /// An object. A name that occurs several times in the text also occurs several times here.
     Object(Vec<(Cow<'a, str>, BodyValue<'a>)>),
+}
+
+impl BodyValue<'_> {
+    /// Whether this is `null`.
+    pub fn is_null(&self) -> bool {
+        matches!(self, BodyValue::Null)
+    }
+
+    /// Whether this is an object.
+    pub fn is_object(&self) -> bool {
+        matches!(self, BodyValue::Object(_))
+    }
+
+    /// Returns the text, if this is a string.
+    pub fn as_str(&self) -> Option<&str> {
+        if let BodyValue::Text(text) = self { Some(text) } else { None }
+    }
+
+    /// Returns the elements, if this is an array.
+    pub fn as_list(&self) -> Option<&[Self]> {
+        if let BodyValue::List(items) = self { Some(items) } else { None }
+    }
+}
+
+/// Finds the last field with a name, or else `null`. It searches all fields, so the number of calls
+/// must not depend on the input.
+impl Index<&str> for BodyValue<'_> {
+    type Output = Self;
+
+    fn index(&self, name: &str) -> &Self {
+        let BodyValue::Object(fields) = self else { return &BodyValue::Null };
+        fields.iter().rfind(|(own, _)| own == name).map_or(&BodyValue::Null, |(_, value)| value)
+    }
 }
 
 impl JsonValue for BodyValue<'_> {
@@ -233,6 +268,16 @@ mod tests {
             panic!("a list")
         };
         assert!(matches!(&items[0], BodyValue::Text(Cow::Borrowed("ab"))), "not copied");
+    }
+
+    #[test]
+    fn both_types_find_the_same_fields() {
+        for body in [r#"{"a": 1, "b": {"a": 2}, "a": [3]}"#, r#"{"\u0061": "x", "B": 1}"#, "[1]"] {
+            let whole = first_value(body.as_bytes()).expect("JSON");
+            let borrowed = first_body_value(body.as_bytes()).expect("JSON");
+            assert_eq!(*borrowed["a"].to_serde(), whole["a"], "{body}");
+            assert_eq!(*borrowed["b"]["a"].to_serde(), whole["b"]["a"], "{body}");
+        }
     }
 
     #[test]
