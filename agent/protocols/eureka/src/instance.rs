@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use model::Name;
 use model::instance::aliases::derived_metadata;
 use model::row::{InstanceStatusV1, NameMap};
+use serde::Serialize;
 
 /// The optional texts of an instance, each with whether the compact form of responses has it.
 pub(crate) const TEXT_FIELDS: [(&str, bool); 9] = [
@@ -65,10 +66,12 @@ pub struct Instance {
 }
 
 /// A port, which has a number even if it is not used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub(crate) struct Port {
     /// Spring announces -1 for an application without a web server.
+    #[serde(rename = "$")]
     pub(crate) number: i32,
+    #[serde(rename = "@enabled")]
     pub(crate) is_enabled: bool,
 }
 

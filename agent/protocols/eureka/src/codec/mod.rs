@@ -2,11 +2,13 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `read` | finds an instance in a tree of JSON, and makes the record that the catalog keeps |
+//! | `read` | finds an instance in a tree of JSON |
 //! | `xml` | turns XML into such a tree |
+//! | `record` | makes the record that the catalog keeps |
 //! | `write` | writes instances and their lists in both formats |
 
 mod read;
+mod record;
 #[cfg(test)]
 mod tests;
 mod write;

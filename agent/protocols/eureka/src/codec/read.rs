@@ -1,9 +1,9 @@
 //! Reads instances. Unknown fields are ignored, and numbers and flags may also be texts.
 
 use model::Name;
+use model::api::input::{BodyValue, JsonValue as _};
 use model::row::{InstanceStatusV1, NameMap};
 use model::text::{encoding, shortened};
-use serde_json::{Map, Value, json};
 
 use super::xml;
 use crate::instance::{Instance, Port, TEXT_FIELDS, app_name, parse_status};
@@ -18,8 +18,10 @@ pub(crate) fn read_registration(
     is_from_java: bool,
 ) -> Result<Instance, String> {
     let text = encoding::decode(body).map_err(|error| format!("Invalid body: {error}"))?;
-    let tree = match text.trim_start().starts_with('<') {
-        true => xml::parse(&text, is_from_java).map_err(|error| format!("Invalid XML: {error}"))?,
+    let tree: BodyValue<'_> = match text.trim_start().starts_with('<') {
+        true => {
+            xml::parse(&text, is_from_java).map_err(|error| format!("Invalid XML: {error}"))?.into()
+        }
         false => serde_json::from_str(&text).map_err(|error| format!("Invalid JSON: {error}"))?,
     };
     read_instance(&tree["instance"], Some(app))
@@ -27,7 +29,7 @@ pub(crate) fn read_registration(
 
 /// Reads the result of [`Instance::record`].
 pub fn read_record(record: &[u8]) -> Option<Instance> {
-    let tree: Value = serde_json::from_slice(record).ok()?;
+    let tree: BodyValue<'_> = serde_json::from_slice(record).ok()?;
     let derived_metadata = map(&tree["derivedMetadata"]);
     Some(Instance { derived_metadata, ..read_instance(&tree, None).ok()? })
 }
@@ -35,13 +37,13 @@ pub fn read_record(record: &[u8]) -> Option<Instance> {
 /// Reads the JSON in which an Eureka server lists all its instances. An instance that cannot be read
 /// is an error of its own, with its id.
 pub fn read_registry(body: &[u8]) -> Result<Vec<Result<Instance, String>>, String> {
-    let tree: Value = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    let tree: BodyValue<'_> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let registry = &tree["applications"];
     if !registry.is_object() {
         return Err("the response is not a list of applications".to_owned());
     }
     let instances = all(&registry["application"]).iter().flat_map(|app| all(&app["instance"]));
-    let read = |found: &Value| {
+    let read = |found: &BodyValue<'_>| {
         let id = || text(&found["instanceId"]).or_else(|| text(&found["hostName"]));
         read_instance(found, None)
             .map_err(|error| format!("{:?}: {error}", id().unwrap_or_default()))
@@ -50,18 +52,18 @@ pub fn read_registry(body: &[u8]) -> Result<Vec<Result<Instance, String>>, Strin
 }
 
 /// Returns the elements of a list. Old servers write a single element without brackets.
-fn all(list: &Value) -> &[Value] {
+fn all<'a>(list: &'a BodyValue<'a>) -> &'a [BodyValue<'a>] {
     match list {
-        Value::Null => &[],
-        Value::Array(elements) => elements,
+        BodyValue::Null => &[],
+        BodyValue::List(elements) => elements,
         single => std::slice::from_ref(single),
     }
 }
 
-fn read_instance(tree: &Value, wanted_app: Option<&str>) -> Result<Instance, String> {
-    let filled = |value: &Value| text(value).filter(|text| !text.trim().is_empty());
+fn read_instance(tree: &BodyValue<'_>, wanted_app: Option<&str>) -> Result<Instance, String> {
+    let filled = |value: &BodyValue<'_>| text(value).filter(|text| !text.trim().is_empty());
     let (center, host) = (&tree["dataCenterInfo"], filled(&tree["hostName"]));
-    let is_amazon = center["name"] == "Amazon";
+    let is_amazon = center["name"].as_str() == Some("Amazon");
     let of_amazon = || filled(&center["metadata"]["instance-id"]).filter(|_| is_amazon);
     let id = filled(&tree["instanceId"]).or_else(of_amazon).or_else(|| host.clone());
     let id = id.ok_or("Missing instanceId")?;
@@ -93,7 +95,7 @@ fn read_instance(tree: &Value, wanted_app: Option<&str>) -> Result<Instance, Str
     instance.status = status("status").unwrap_or(instance.status);
     let mut overridden = ["overriddenstatus", "overriddenStatus"].into_iter().filter_map(status);
     instance.overridden_status = overridden.find(|status| *status != InstanceStatusV1::Unknown);
-    let int = |value: &Value| number(value).and_then(|number| i32::try_from(number).ok());
+    let int = |value: &BodyValue<'_>| number(value).and_then(|number| i32::try_from(number).ok());
     instance.country = int(&tree["countryId"]).unwrap_or(instance.country);
     let seconds = |field: &str| int(&tree["leaseInfo"][field]).filter(|seconds| *seconds > 0);
     let seconds = |field: &str, usual: u32| seconds(field).map_or(usual, i32::unsigned_abs);
@@ -114,27 +116,31 @@ fn read_instance(tree: &Value, wanted_app: Option<&str>) -> Result<Instance, Str
     Ok(instance)
 }
 
-fn text(value: &Value) -> Option<Name> {
+fn text(value: &BodyValue<'_>) -> Option<Name> {
     match value {
-        Value::String(text) => Some(text.as_str().into()),
-        Value::Number(_) | Value::Bool(_) => Some(value.to_string().into()),
+        BodyValue::Text(text) => Some(text.as_ref().into()),
+        BodyValue::Number(number) => Some(number.to_string().into()),
+        BodyValue::Bool(flag) => Some(flag.to_string().into()),
         _ => None,
     }
 }
 
-fn number(value: &Value) -> Option<i64> {
-    value.as_i64().or_else(|| value.as_str()?.trim().parse().ok())
+fn number(value: &BodyValue<'_>) -> Option<i64> {
+    match value {
+        BodyValue::Number(number) => number.as_i64(),
+        other => other.as_str()?.trim().parse().ok(),
+    }
 }
 
 /// Java's clients name the class of a map in it.
-fn map(value: &Value) -> NameMap {
-    let members = value.as_object().into_iter().flatten();
-    let members = members.filter(|(key, _)| !matches!(key.as_str(), "@class" | ""));
-    let text = |value: &Value| if value.is_null() { Some("null".into()) } else { text(value) };
-    members.filter_map(|(key, value)| Some((Name::from(key.as_str()), text(value)?))).collect()
+fn map(value: &BodyValue<'_>) -> NameMap {
+    let members = value.fields().filter(|(key, _)| !matches!(*key, "@class" | ""));
+    let text =
+        |value: &BodyValue<'_>| if value.is_null() { Some("null".into()) } else { text(value) };
+    members.filter_map(|(key, value)| Some((Name::from(key), text(value)?))).collect()
 }
 
-fn read_port(value: &Value, port: &mut Port) -> Result<(), String> {
+fn read_port(value: &BodyValue<'_>, port: &mut Port) -> Result<(), String> {
     let given = if value.is_object() { &value["$"] } else { value };
     if !given.is_null() {
         let number = number(given).and_then(|number| i32::try_from(number).ok());
@@ -145,44 +151,4 @@ fn read_port(value: &Value, port: &mut Port) -> Result<(), String> {
         port.is_enabled = flag.eq_ignore_ascii_case("true");
     }
     Ok(())
-}
-
-impl Instance {
-    /// Returns the fields for which the catalog has no place, as Eureka's JSON. The catalog keeps this
-    /// text, so later releases must be able to read it.
-    pub fn record(&self, with_metadata: bool) -> String {
-        let port = |port: Port| json!({"$": port.number, "@enabled": port.is_enabled});
-        let object = |map: &NameMap| -> Map<String, Value> {
-            map.iter().map(|(key, value)| (key.to_string(), Value::from(&**value))).collect()
-        };
-        let mut record = json!({
-            "instanceId": &*self.id,
-            "app": &*self.app,
-            "hostName": &*self.host,
-            "ipAddr": &*self.address,
-            "port": port(self.port),
-            "securePort": port(self.secure_port),
-            "countryId": self.country,
-            "dataCenterInfo": {"name": self.data_center},
-            "leaseInfo": {
-                "renewalIntervalInSecs": self.renewal_secs,
-                "durationInSecs": self.duration_secs,
-            },
-        });
-        if !self.amazon_metadata.is_empty() {
-            record["dataCenterInfo"]["metadata"] = object(&self.amazon_metadata).into();
-        }
-        if !self.derived_metadata.is_empty() {
-            record["derivedMetadata"] = object(&self.derived_metadata).into();
-        }
-        if with_metadata {
-            record["metadata"] = object(&self.metadata).into();
-        }
-        for ((field, _), text) in TEXT_FIELDS.into_iter().zip(&self.texts) {
-            if let Some(text) = text {
-                record[field] = Value::from(&**text);
-            }
-        }
-        record.to_string()
-    }
 }

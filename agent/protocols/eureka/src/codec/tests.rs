@@ -46,6 +46,25 @@ fn xml_is_read_in_any_unicode() {
 }
 
 #[test]
+fn the_record_has_the_text_that_released_versions_have_stored() {
+    let mut instance = read_registration(XML.as_bytes(), "a", true).expect("valid");
+    instance.derived_metadata = [("secure".into(), "true".into())].into();
+    instance.set_text("homePageUrl", "http://h/?a=<&b");
+    instance.set_text("vipAddress", "a");
+    let wanted = concat!(
+        r#"{"instanceId":"i-1","app":"A","hostName":"h","ipAddr":"10.0.0.1","#,
+        r#""port":{"$":80,"@enabled":false},"securePort":{"$":443,"@enabled":true},"countryId":1,"#,
+        r#""dataCenterInfo":{"name":"Amazon","metadata":{"instance-id":"i-1"}},"#,
+        r#""leaseInfo":{"renewalIntervalInSecs":30,"durationInSecs":5},"#,
+        r#""derivedMetadata":{"secure":"true"},"metadata":{"a_b":"1 < 2 & 3","empty":""},"#,
+        r#""vipAddress":"a","homePageUrl":"http://h/?a=<&b"}"#,
+    );
+    assert_eq!(instance.record(true), wanted);
+    let plain = read(&smallest()).expect("valid").record(false);
+    assert!(!plain.to_lowercase().contains("metadata"), "{plain}");
+}
+
+#[test]
 fn hostile_xml_is_refused() {
     for (body, reason) in [
         (r#"<!DOCTYPE a [<!ENTITY e "x">]><instance>&e;</instance>"#.to_owned(), "DOCTYPE"),
