@@ -76,7 +76,8 @@ impl CatalogRows {
                 Some(new) => self.rows.insert(key.clone(), new.clone()),
                 None => self.rows.remove(&key),
             };
-            let mut is_direct = true;
+            // An instance that was written through this agent is read again when the feed names it.
+            let mut is_direct = new.is_none() || new != old.as_ref();
             if !self.followed.is_empty() {
                 let was_followed = old.is_some_and(|old| self.mark(&old, &key, false));
                 is_direct = !new.map_or(was_followed, |new| self.mark(new, &key, true));
