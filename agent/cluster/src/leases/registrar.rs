@@ -90,30 +90,30 @@ impl InstanceRegistrar {
 
     /// Makes a change for the client with this address, and returns whether its object exists. During an
     /// outage, accepts a registration or removal itself if the token is known to allow it.
-    pub fn write(
-        self: &Arc<Self>,
+    pub fn write<'a>(
+        &'a self,
         scope: ClientScope,
         client: Option<IpAddr>,
-        change: InstanceChangeV1,
-        target: ChangeTarget,
-    ) -> BoxFuture<'static, Result<bool, RpcError>> {
+        change: &'a InstanceChangeV1,
+        target: &'a ChangeTarget,
+    ) -> BoxFuture<'a, Result<bool, RpcError>> {
         if target.connection.is_some() {
             let keeper = &self.owned.writer.keeper;
             self.stalls.start(&keeper.clock, &keeper.tasks);
         }
-        let this = Arc::clone(self);
         Box::pin(async move {
-            let Some(key) = entry_key(&scope, &target.service, &change) else {
-                this.require_servers()?;
-                let statement = InstanceStatementV1::new(target.service, change);
-                return Ok(this.owned.writer.write(&scope, client, statement).await?.is_found);
+            let Some(key) = entry_key(&scope, &target.service, change) else {
+                self.require_servers()?;
+                let statement =
+                    InstanceStatementV1::new(Name::clone(&target.service), change.clone());
+                return Ok(self.owned.writer.write(&scope, client, statement).await?.is_found);
             };
-            let made = ClientChange { key: &key, scope: &scope, change: &change, target: &target };
-            match &this.owned.source {
-                Some(source) => this.commit_or_accept(source, &made, client).await,
+            let made = ClientChange { key: &key, scope: &scope, change, target };
+            match &self.owned.source {
+                Some(source) => self.commit_or_accept(source, &made, client).await,
                 None => {
-                    this.require_servers()?;
-                    this.commit(&made, client).await
+                    self.require_servers()?;
+                    self.commit(&made, client).await
                 }
             }
         })
@@ -223,8 +223,7 @@ impl InstanceRegistrar {
                         owned.change(|table| table.remove(&key));
                     }
                 } else {
-                    has_ended =
-                        this.write(scope.clone(), client, end.clone(), target).await.is_ok();
+                    has_ended = this.write(scope.clone(), client, &end, &target).await.is_ok();
                 }
             }
         });

@@ -249,7 +249,7 @@ impl InstanceCall<'_> {
         let (service, replaced) = (application_name(self.app), keys.clone());
         let target = ChangeTarget { service, replaced, connection: None };
         let instances = &self.context.agent.cluster.instances;
-        if !instances.write(self.scope(), self.sender.address, change, target).await? {
+        if !instances.write(self.scope(), self.sender.address, &change, &target).await? {
             return Err(EurekaError::NOT_FOUND);
         }
         // The copy learns of a provisional change as it learns of those of other agents.

@@ -5,10 +5,10 @@ use std::str::FromStr;
 
 use adapter::http::{HttpParams, count_values};
 use model::Name;
+use model::api::input::{BodyValue, JsonValue as _};
 use model::api::json::{Json, ObjectWriter};
 use model::instance::metadata_bytes;
 use model::row::NameMap;
-use serde_json::Value;
 
 use crate::error::{NacosError, NacosResult};
 
@@ -25,7 +25,7 @@ const METADATA_BYTES_MAX: usize = 64 << 10;
 #[derive(Clone, Copy)]
 pub(crate) enum RequestFields<'a> {
     Form(&'a HttpParams),
-    Json(&'a Value),
+    Json(&'a BodyValue<'a>),
 }
 
 impl<'a> RequestFields<'a> {
@@ -33,7 +33,7 @@ impl<'a> RequestFields<'a> {
     pub(crate) fn text(self, name: &str) -> Option<Cow<'a, str>> {
         match self {
             Self::Form(params) => params.filled(name).map(Cow::Borrowed),
-            Self::Json(object) => text_of(object.get(name)?).filter(|text| !text.is_empty()),
+            Self::Json(object) => text_of(&object[name]).filter(|text| !text.is_empty()),
         }
     }
 
@@ -54,10 +54,13 @@ impl<'a> RequestFields<'a> {
     /// Returns the first of these parameters as `true` or `false`.
     pub(crate) fn flag(self, names: &[&str]) -> NacosResult<Option<bool>> {
         let Some(text) = self.any(names) else { return Ok(None) };
-        match text.to_ascii_lowercase().as_str() {
-            "true" | "1" | "y" | "yes" | "on" => Ok(Some(true)),
-            "false" | "0" | "n" | "no" | "off" => Ok(Some(false)),
-            _ => Err(NacosError::illegal(names.first().unwrap_or(&""), "true or false")),
+        let is_any = |words: [&str; 5]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
+        if is_any(["true", "1", "y", "yes", "on"]) {
+            Ok(Some(true))
+        } else if is_any(["false", "0", "n", "no", "off"]) {
+            Ok(Some(false))
+        } else {
+            Err(NacosError::illegal(names.first().unwrap_or(&""), "true or false"))
         }
     }
 
@@ -86,20 +89,19 @@ impl<'a> RequestFields<'a> {
     }
 }
 
-fn text_of(value: &Value) -> Option<Cow<'_, str>> {
+fn text_of<'a>(value: &'a BodyValue<'_>) -> Option<Cow<'a, str>> {
     match value {
-        Value::Null => None,
-        Value::String(text) => Some(Cow::Borrowed(text)),
-        other => Some(Cow::Owned(other.to_string())),
+        BodyValue::Null => None,
+        BodyValue::Bool(value) => Some(Cow::Borrowed(if *value { "true" } else { "false" })),
+        BodyValue::Text(text) => Some(Cow::Borrowed(text)),
+        other => Some(Cow::Owned(other.to_serde().to_string())),
     }
 }
 
 /// Returns the members of an object as texts, without those that are `null`.
-pub(crate) fn pairs_of(object: &Value) -> Option<NameMap> {
-    let pair = |(key, value): (&String, &Value)| -> Option<(Name, Name)> {
-        Some((key.as_str().into(), Name::from(text_of(value)?)))
-    };
-    Some(object.as_object()?.iter().filter_map(pair).collect())
+pub(crate) fn pairs_of(object: &BodyValue<'_>) -> Option<NameMap> {
+    let pair = |(key, value)| Some((Name::from(key), Name::from(text_of(value)?)));
+    object.is_object().then(|| object.fields().filter_map(pair).collect())
 }
 
 fn parse_pairs(text: &str) -> Option<NameMap> {
@@ -118,7 +120,7 @@ fn parse_pairs(text: &str) -> Option<NameMap> {
 }
 
 /// Parses a JSON text from a client.
-pub(crate) fn parse_json(text: &[u8]) -> NacosResult<Value> {
+pub(crate) fn parse_json(text: &[u8]) -> NacosResult<BodyValue<'_>> {
     if text.len() > VALUES_MAX && count_values(text) > VALUES_MAX {
         return Err(NacosError::invalid(format!("the request has more than {VALUES_MAX} values")));
     }
@@ -162,10 +164,11 @@ mod tests {
             (json!([1]), None),
             (json!({"a": "x".repeat(64 << 10)}), None),
         ] {
-            let found =
-                RequestFields::Json(&json!({"metadata": sent})).metadata().ok().map(|pairs| {
+            let found = RequestFields::Json(&json!({"metadata": sent}).into()).metadata().ok().map(
+                |pairs| {
                     pairs.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>()
-                });
+                },
+            );
             assert_eq!(found.map(|pairs| pairs.join(" ")).as_deref(), wanted);
         }
     }

@@ -4,6 +4,7 @@
 
 use adapter::Sender;
 use bytes::Bytes;
+use model::api::input::BodyValue;
 use model::client_lease::{LeaseOp, LeaseReply, TTL_MS};
 use model::range::{
     ComparedFieldV1, ComparisonV1, KeyRangeV1, PutLeaseV1, RangeDeleteV1, RangePutV1, RangeStepV1,
@@ -11,7 +12,6 @@ use model::range::{
 };
 use model::row::LeaseKeyV1;
 use model::rpc::{Body, Op, RpcError};
-use serde_json::Value;
 
 use crate::access::ClusterAccess;
 use crate::error::{NacosError, NacosResult};
@@ -33,7 +33,7 @@ const HOLD_MAX_MS: u64 = 1_800_000;
 pub(crate) async fn operate(
     access: &ClusterAccess,
     sender: &Sender,
-    request: &Value,
+    request: &BodyValue<'_>,
 ) -> NacosResult<bool> {
     let fields = RequestFields::Json(&request["lockInstance"]);
     let name = fields.required("key")?;

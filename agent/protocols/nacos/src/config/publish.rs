@@ -157,7 +157,8 @@ impl PublishRequest<'_> {
 /// Returns the adapter's data for a file that a Nacos server has described; `None` if the file has
 /// no attributes, such as an app name or tags.
 pub fn file_attributes(file: &Value) -> Option<String> {
-    let fields = RequestFields::Json(file);
+    let file = file.clone().into();
+    let fields = RequestFields::Json(&file);
     let has_any = ATTRIBUTES.iter().any(|names| fields.any(names).is_some());
     String::from_utf8(encode_attributes(fields)).ok().filter(|_| has_any)
 }

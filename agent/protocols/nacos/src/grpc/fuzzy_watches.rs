@@ -57,7 +57,7 @@ impl GrpcApi {
     pub(super) async fn fuzzy_watch(
         &self,
         kind: WatchedKind,
-        request: &GrpcRequest,
+        request: &GrpcRequest<'_>,
         sender: &Sender,
         session: &GrpcSession,
     ) -> NacosResult<()> {

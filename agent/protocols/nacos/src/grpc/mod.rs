@@ -24,15 +24,17 @@ use std::time::Duration;
 
 use adapter::grpc::{self, EncodedMessage, GrpcCode, GrpcStatus, MessageReader};
 use adapter::http::{HttpRequest, HttpResponse};
+use bytes::Bytes;
 use model::text::shortened;
 
-pub(crate) use self::payload::GrpcRequest;
-use self::payload::{ERROR_RESPONSE, response};
+pub(crate) use self::payload::GrpcMessage;
+use self::payload::{ERROR_RESPONSE, GrpcRequest, response};
 use self::push_stream::PushStream;
 use self::requests::RequestKind;
 use self::session::GrpcSession;
 use crate::access::ClusterAccess;
 use crate::config::ConfigService;
+use crate::error::NacosResult;
 use crate::fields::{REQUEST_BYTES_MAX, object};
 use crate::naming::NamingService;
 
@@ -84,16 +86,26 @@ impl GrpcApi {
             Ok(message) => message,
             Err(status) => return grpc::unary(Err(status)),
         };
-        let (connection, address) = (request.connection.id, request.client);
-        grpc::unary(Ok(match GrpcRequest::decode(message) {
-            Ok(request) => self.call(&request, connection, address).await,
-            Err(error) => response(ERROR_RESPONSE, "", Some((502, error.message.as_str())), b""),
-        }))
+        let answer = self.decode_and_call(message, request.connection.id, request.client).await;
+        grpc::unary(Ok(answer.unwrap_or_else(|error| {
+            response(ERROR_RESPONSE, "", Some((502, error.message.as_str())), b"")
+        })))
+    }
+
+    /// Fails only if the message cannot be read.
+    async fn decode_and_call(
+        &self,
+        message: Bytes,
+        connection: u64,
+        address: IpAddr,
+    ) -> NacosResult<EncodedMessage> {
+        let message = GrpcMessage::decode(message)?;
+        Ok(self.call(&message.parse()?, connection, address).await)
     }
 
     async fn call(
         &self,
-        request: &GrpcRequest,
+        request: &GrpcRequest<'_>,
         connection: u64,
         address: IpAddr,
     ) -> EncodedMessage {
@@ -106,8 +118,8 @@ impl GrpcApi {
             });
             return response("ServerCheckResponse", request.id(), None, &fields);
         }
-        let Some((kind, answer_type)) = RequestKind::of(&request.kind) else {
-            return refusal(302, &format!("Muster does not offer {}", shortened(&request.kind)));
+        let Some((kind, answer_type)) = RequestKind::of(request.kind) else {
+            return refusal(302, &format!("Muster does not offer {}", shortened(request.kind)));
         };
         let Some(session) = self.session(connection).await else {
             // After a health check, the client for Python takes Nacos's code 301 for a server that is

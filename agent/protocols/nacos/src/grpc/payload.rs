@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use adapter::grpc::EncodedMessage;
 use bytes::Bytes;
+use model::api::input::BodyValue;
 use model::api::json::ObjectWriter;
 use prost::Message as _;
-use serde_json::Value;
 
 use crate::error::{NacosError, NacosResult};
 use crate::fields::{RequestFields, object, parse_json, sized_object};
@@ -40,25 +40,37 @@ struct JsonBody {
     value: Bytes,
 }
 
-/// A message from a client.
-pub(crate) struct GrpcRequest {
-    /// Name of its type, such as `InstanceRequest`.
-    pub(super) kind: String,
-    headers: BTreeMap<String, String>,
-    /// The address that the client believes to have.
-    pub(super) client_ip: String,
-    pub(super) body: Value,
+/// A message from a client, whose JSON has not been parsed yet.
+pub(crate) struct GrpcMessage {
+    metadata: Metadata,
+    json: Bytes,
 }
 
-impl GrpcRequest {
+/// The content of a [`GrpcMessage`].
+pub(crate) struct GrpcRequest<'a> {
+    /// Name of its type, such as `InstanceRequest`.
+    pub(super) kind: &'a str,
+    headers: &'a BTreeMap<String, String>,
+    /// The address that the client believes to have.
+    pub(super) client_ip: &'a str,
+    pub(super) body: BodyValue<'a>,
+}
+
+impl GrpcMessage {
     pub(crate) fn decode(bytes: Bytes) -> NacosResult<Self> {
         let payload = Payload::decode(bytes).map_err(|it| NacosError::invalid(it.to_string()))?;
-        let Metadata { kind, headers, client_ip } = payload.metadata.unwrap_or_default();
         let json = payload.body.unwrap_or_default().value;
-        let body = if json.is_empty() { Value::Null } else { parse_json(&json)? };
-        Ok(Self { kind, headers, client_ip, body })
+        Ok(Self { metadata: payload.metadata.unwrap_or_default(), json })
     }
 
+    pub(crate) fn parse(&self) -> NacosResult<GrpcRequest<'_>> {
+        let Metadata { kind, headers, client_ip } = &self.metadata;
+        let body = if self.json.is_empty() { BodyValue::Null } else { parse_json(&self.json)? };
+        Ok(GrpcRequest { kind, headers, client_ip, body })
+    }
+}
+
+impl GrpcRequest<'_> {
     pub(super) fn fields(&self) -> RequestFields<'_> {
         RequestFields::Json(&self.body)
     }
@@ -70,8 +82,8 @@ impl GrpcRequest {
     }
 
     /// Returns an array of the body. It is empty if it is missing.
-    pub(super) fn list(&self, name: &str) -> &[Value] {
-        self.body[name].as_array().map(Vec::as_slice).unwrap_or_default()
+    pub(super) fn list(&self, name: &str) -> &[BodyValue<'_>] {
+        self.body[name].as_list().unwrap_or_default()
     }
 
     /// Returns the id that the response repeats.

@@ -15,7 +15,7 @@ use futures_util::stream;
 use tokio::time::{Instant, Sleep};
 
 use super::GrpcApi;
-use super::payload::{GrpcRequest, push};
+use super::payload::{GrpcMessage, push};
 use super::session::GrpcSession;
 
 /// Time without a message after which the client is asked for one. Clients send one every 5 s.
@@ -115,7 +115,8 @@ impl PushStream {
             first = self.reader.next_message() => first?,
             () = &mut self.timer => return Err(SILENT),
         };
-        let setup = first.and_then(|first| GrpcRequest::decode(first).ok());
+        let first = first.and_then(|first| GrpcMessage::decode(first).ok());
+        let setup = first.as_ref().and_then(|first| first.parse().ok());
         let setup = setup.filter(|setup| setup.kind == "ConnectionSetupRequest").ok_or(
             GrpcStatus::fixed(
                 GrpcCode::InvalidArgument,

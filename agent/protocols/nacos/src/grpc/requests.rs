@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use adapter::Sender;
 use adapter::http::StatusCode;
 use model::Name;
+use model::api::input::BodyValue;
 use model::instance::InstanceChangeV1;
 use model::instance::names::DEFAULT_GROUP;
-use serde_json::Value;
 
 use super::GrpcApi;
 use super::payload::GrpcRequest;
@@ -97,7 +97,7 @@ impl GrpcApi {
     pub(super) async fn answer(
         &self,
         kind: RequestKind,
-        request: &GrpcRequest,
+        request: &GrpcRequest<'_>,
         session: &GrpcSession,
         address: IpAddr,
     ) -> NacosResult<Vec<u8>> {
@@ -166,7 +166,7 @@ impl GrpcApi {
     /// Registers or removes the instances of a session, or else a persistent one.
     async fn change_instances(
         &self,
-        request: &GrpcRequest,
+        request: &GrpcRequest<'_>,
         scope: &RequestScope,
         session: Option<&GrpcSession>,
     ) -> NacosResult<Vec<u8>> {
@@ -183,7 +183,7 @@ impl GrpcApi {
             let _turn = session.turn.acquire().await;
             let (registration, target) = session.registration(&scope.sender, name, instances)?;
             let held = HeldRegistration::of(&registration);
-            self.naming.write_to(scope, &target, InstanceChangeV1::Register(registration)).await?;
+            self.naming.write_to(scope, &target, &InstanceChangeV1::Register(registration)).await?;
             session.on_registered(&scope.sender, held);
         } else if instances.is_empty() {
             let endpoint = InstanceAddress::parse(RequestFields::Json(one))?;
@@ -218,7 +218,7 @@ impl GrpcApi {
 
     async fn listen(
         &self,
-        request: &GrpcRequest,
+        request: &GrpcRequest<'_>,
         sender: &Sender,
         session: &GrpcSession,
     ) -> NacosResult<Vec<u8>> {
@@ -244,7 +244,7 @@ impl GrpcApi {
     }
 }
 
-fn listened_file(context: &Value) -> Option<ListenedFile> {
+fn listened_file(context: &BodyValue<'_>) -> Option<ListenedFile> {
     let fields = RequestFields::Json(context);
     let (tenant, md5) = (fields.text("tenant").unwrap_or_default(), fields.text("md5"));
     Some(ListenedFile::new(&tenant, file_id(fields).ok()?, &md5.unwrap_or_default()))

@@ -114,7 +114,7 @@ impl GrpcSession {
     pub(super) fn new(
         context: &Arc<AdapterContext>,
         configs: &Arc<ConfigService>,
-        setup: &GrpcRequest,
+        setup: &GrpcRequest<'_>,
         address: IpAddr,
     ) -> Self {
         let mut state = SessionState {
@@ -152,7 +152,7 @@ impl GrpcSession {
     }
 
     /// Returns the client of a request as grey rules see it.
-    pub(super) fn identity(&self, request: &GrpcRequest) -> AppClient {
+    pub(super) fn identity(&self, request: &GrpcRequest<'_>) -> AppClient {
         let mut client = self.identity.clone();
         if let Some(tag) = request.header(TAG_LABEL).filter(|tag| tag.len() <= LABEL_BYTES_MAX) {
             client.labels.push((TAG_LABEL.into(), tag.into()));
@@ -364,7 +364,7 @@ impl SessionState {
 }
 
 /// Returns the client that a `ConnectionSetupRequest` describes, without its node.
-fn identity(setup: &GrpcRequest, address: IpAddr) -> AppClient {
+fn identity(setup: &GrpcRequest<'_>, address: IpAddr) -> AppClient {
     let given = pairs_of(&setup.body["labels"]).unwrap_or_default();
     let short = || given.iter().filter(|(key, value)| key.len() + value.len() <= LABEL_BYTES_MAX);
     let labels = short().take(LABELS_MAX).map(|(key, value)| {

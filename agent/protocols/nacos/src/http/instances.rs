@@ -5,7 +5,7 @@ use model::api::json::Json;
 use model::instance::checker::NacosServiceSettings;
 use model::instance::{CHANGES_MAX, InstanceChangeV1, InstanceEditV1, InstanceReply};
 use model::row::{ClientKindV1, InstanceDetailsV1, InstanceStatusV1, InstanceWeightV1};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::HttpApi;
 use super::call::{ApiVersion, HttpAnswer, HttpCall};
@@ -291,8 +291,8 @@ fn target(call: &HttpCall) -> NacosResult<(ServiceName, InstanceAddress)> {
 /// Reads the parameter `instances`. Returns `None` if it is missing, which stands for all.
 fn named_instances(fields: RequestFields<'_>) -> NacosResult<Option<Vec<InstanceAddress>>> {
     let Some(text) = fields.text("instances") else { return Ok(None) };
-    match parse_json(text.as_bytes())? {
-        Value::Array(list) if list.len() <= CHANGES_MAX => list
+    match parse_json(text.as_bytes())?.as_list() {
+        Some(list) if list.len() <= CHANGES_MAX => list
             .iter()
             .map(|it| InstanceAddress::parse(RequestFields::Json(it)))
             .collect::<Result<_, _>>()

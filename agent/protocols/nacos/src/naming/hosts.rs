@@ -329,7 +329,7 @@ pub(super) mod tests {
             let reply = InstanceReply { instances: all, settings, ..InstanceReply::default() };
             let asked =
                 json!({"serviceName": "web", "clusters": clusters, "healthyOnly": healthy_only});
-            let query = ServiceQuery::parse(RequestFields::Json(&asked)).expect("valid");
+            let query = ServiceQuery::parse(RequestFields::Json(&asked.into())).expect("valid");
             let hosts: Vec<Value> =
                 serde_json::from_str(&HostList::new(&reply, &query, None).hosts).expect("an array");
             let word = |host: &Value| {

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Name;
+use model::api::input::BodyValue;
 use model::instance::checker::CHECKED_RECORD;
 pub(crate) use model::instance::checker::{CLUSTER_TAG, DEFAULT_CLUSTER};
 use model::instance::names::{lease_id, nacos_alias, nacos_key};
@@ -145,9 +146,12 @@ pub(crate) fn parse(
 /// Reads the instances of a batch. Those with the same address and port get keys of their own if
 /// they differ in cluster or metadata. Otherwise, the last one counts.
 pub(crate) fn parse_batch(
-    given: &[Value],
+    given: &[BodyValue<'_>],
     service: &ServiceName,
 ) -> NacosResult<Vec<NewInstanceV1>> {
+    if let [only] = given {
+        return Ok(vec![parse(RequestFields::Json(only), service)?]);
+    }
     let (mut instances, mut seen) = (Vec::new(), BTreeMap::<_, BTreeSet<_>>::new());
     for one in given.iter().rev() {
         let mut instance = parse(RequestFields::Json(one), service)?;

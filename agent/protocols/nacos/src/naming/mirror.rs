@@ -19,9 +19,10 @@ pub fn read_mirrored(
     group: &str,
     name: &str,
 ) -> Result<(NewInstanceV1, String), String> {
-    let names = json!({"serviceName": name, "groupName": group});
+    let (names, host) =
+        (json!({"serviceName": name, "groupName": group}).into(), host.clone().into());
     let service = ServiceName::parse(RequestFields::Json(&names)).map_err(|error| error.message)?;
-    let fields = RequestFields::Json(host);
+    let fields = RequestFields::Json(&host);
     let instance = instance::parse(fields, &service).map_err(|error| error.message)?;
     let cluster = fields.text("clusterName").unwrap_or(DEFAULT_CLUSTER.into());
     // The same instance must have the same notes each time, so the keys are sorted.

@@ -74,7 +74,7 @@ impl NamingService {
         change: InstanceChangeV1,
     ) -> NacosResult<bool> {
         let target = ChangeTarget { service: service.into(), ..ChangeTarget::default() };
-        self.write_to(scope, &target, change).await
+        self.write_to(scope, &target, &change).await
     }
 
     /// Like [`NamingService::write`], for the instances of a connection.
@@ -82,16 +82,15 @@ impl NamingService {
         &self,
         scope: &RequestScope,
         target: &ChangeTarget,
-        change: InstanceChangeV1,
+        change: &InstanceChangeV1,
     ) -> NacosResult<bool> {
         let (sender, writer) = (&scope.sender, &self.access.context.agent.cluster.instances);
-        let send =
-            |change| writer.write(lease_scope(sender), sender.address, change, target.clone());
+        let send = || writer.write(lease_scope(sender), sender.address, change, target);
         let creates = !change.only_removes() && !matches!(change, InstanceChangeV1::Edit(..));
-        let found = match if_namespace_exists(send(change.clone()).await)? {
+        let found = match if_namespace_exists(send().await)? {
             None if creates => {
                 Box::pin(self.access.create_namespace(scope)).await?;
-                send(change).await?
+                send().await?
             }
             found => found.unwrap_or(false),
         };

@@ -105,7 +105,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_removals_that_leave_too_few_instances_wait() {
-        let query = ServiceQuery::parse(RequestFields::Json(&json!({"serviceName": "web"})))
+        let query = ServiceQuery::parse(RequestFields::Json(&json!({"serviceName": "web"}).into()))
             .expect("valid");
         // The states of the catalog, 200 ms apart, and the ports that are listed for each.
         for (states, is_routed, wanted) in [

@@ -6,7 +6,6 @@ use adapter::{HeartbeatResult, Sender, if_namespace_exists};
 use cluster::leases::{ChangeTarget, ClientScope};
 use model::Name;
 use model::acl::Access;
-use model::backend::BoxFuture;
 use model::instance::{InstanceChangeV1, InstanceRead, InstanceReply};
 use model::row::ClientKindV1;
 use model::rpc::RpcError;
@@ -35,7 +34,7 @@ pub(crate) async fn register(call: Call, request: Instance) -> PolarisResult<Res
 
 pub(crate) async fn deregister(call: Call, request: Instance) -> PolarisResult<Response> {
     let provider = Provider::new(call, &request)?;
-    if_namespace_exists(provider.write(InstanceChangeV1::Deregister(provider.name.key())).await)?;
+    if_namespace_exists(provider.write(&InstanceChangeV1::Deregister(provider.name.key())).await)?;
     Ok(provider.success())
 }
 
@@ -75,7 +74,7 @@ impl Provider {
 
     async fn register(&self, request: Instance) -> PolarisResult<()> {
         let change = registration::change(&self.name, request)?;
-        self.call.write_creating(&self.sender, || self.write(change.clone())).await.map(drop)
+        self.call.write_creating(&self.sender, || self.write(&change)).await.map(drop)
     }
 
     /// Makes an instance healthy that has registered as unhealthy. Fails if there is no such instance.
@@ -91,11 +90,11 @@ impl Provider {
         self.register(request.ok_or_else(missing)?).await
     }
 
-    fn write(&self, change: InstanceChangeV1) -> BoxFuture<'static, Result<bool, RpcError>> {
+    async fn write(&self, change: &InstanceChangeV1) -> Result<bool, RpcError> {
         let service = self.name.service.as_str().into();
         let target = ChangeTarget { service, ..ChangeTarget::default() };
         let instances = &self.call.context.agent.cluster.instances;
-        instances.write(self.scope(), self.sender.address, change, target)
+        instances.write(self.scope(), self.sender.address, change, &target).await
     }
 
     fn scope(&self) -> ClientScope {
