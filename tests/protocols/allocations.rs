@@ -166,14 +166,14 @@ fn requests_of_nacos_stay_within_their_budgets_in_services_of_any_size() {
     counter.runtime.block_on(others.ok("BatchInstanceRequest", &batch)).expect("registered");
 
     for service in ["small", "large"] {
-        counter.check(&format!("register in a {service} service"), 325, async |n| {
+        counter.check(&format!("register in a {service} service"), 310, async |n| {
             ok("InstanceRequest", &nacos_registration(service, 1, 1 + n)).await;
         });
     }
     let (list, file) =
         (json!({"serviceName": "listed"}), json!({"group": "shop", "dataId": "a.txt"}));
-    counter.check("list instances", 41, async |_| ok("ServiceQueryRequest", &list).await);
-    counter.check("read a file", 54, async |_| ok("ConfigQueryRequest", &file).await);
+    counter.check("list instances", 37, async |_| ok("ServiceQueryRequest", &list).await);
+    counter.check("read a file", 43, async |_| ok("ConfigQueryRequest", &file).await);
     counter.finish();
 }
 
@@ -181,7 +181,7 @@ fn requests_of_nacos_stay_within_their_budgets_in_services_of_any_size() {
 fn requests_of_eureka_and_polaris_stay_within_their_budgets() {
     let mut counter = AllocationCounter::start("eureka = 8761, polaris = 8091");
     let mut http = HttpConnection::of(&counter.agent, 8761);
-    counter.check("register with Eureka", 650, async |n| {
+    counter.check("register with Eureka", 500, async |n| {
         let instance = json!({"instanceId": "i", "app": "WEB", "hostName": "h", "ipAddr": "10.0.0.1",
             "port": {"$": 80}, "status": "UP", "dataCenterInfo": {"name": "MyOwn"},
             "metadata": {"version": n.to_string()}});
