@@ -118,6 +118,12 @@ fn a_full_disk_pauses_a_server_and_loses_no_acknowledged_write() {
         assert!(server.json("/v1/agent/services")["web"].is_object());
     };
     answers_reads(&server);
+    let services =
+        |server: &Muster| server.json("/v1/agent/services").as_object().map(|it| it.len());
+    for number in 0..100 {
+        let service = format!(r#"{{"Name": "new-{number}", "Check": {{"TTL": "10s"}}}}"#);
+        server.put("/v1/agent/service/register", &service);
+    }
     for signal in [libc::SIGKILL, libc::SIGTERM] {
         server.signal(signal);
         server.wait(PATIENCE);
@@ -125,6 +131,7 @@ fn a_full_disk_pauses_a_server_and_loses_no_acknowledged_write() {
         server.start();
         wait_for_line(&server, PAUSED);
         answers_reads(&server);
+        assert_eq!(services(&server), Some(101), "registrations use the reserved space");
     }
 
     std::fs::remove_file(&filler).expect("removed");

@@ -49,6 +49,9 @@ const VERSION: u32 = 2;
 const FIRST_VERSION: u32 = 1;
 /// Size of redb's cache. Small, because definitions are read only once, at start.
 const CACHE_BYTES: usize = 1 << 20;
+/// Disk space that is kept allocated beyond the end of the file, so that services can still register
+/// when the disk is full.
+const RESERVED_BYTES: u64 = 1 << 20;
 /// Maximum delay before a heartbeat is written to disk, if it does not change the status of its
 /// check. Also the delay for a new status of a check that the agent runs. Changes that arrive
 /// during the delay are written together.
@@ -345,6 +348,7 @@ impl StoreFile {
         }
         if let Some(database) = &state.database {
             put(database, &state.unsaved)?;
+            reserve_space(&self.path);
         }
         state.unsaved = PendingEdits::default();
         Ok(())
@@ -434,7 +438,13 @@ fn builder() -> redb::Builder {
 /// stored.
 fn open_database(path: &Path) -> Result<Database, redb::DatabaseError> {
     rt::os::forget_cached(path).map_err(redb::StorageError::Io)?;
-    builder().open(path)
+    builder().open(path).inspect(|_| reserve_space(path))
+}
+
+/// Renews the [`RESERVED_BYTES`]. Any commit may have made the file longer or shorter.
+fn reserve_space(path: &Path) {
+    // Without the space, the file works as long as the disk has room.
+    let _ = rt::os::reserve_space(path, RESERVED_BYTES);
 }
 
 /// Writes all of these changes in one transaction.

@@ -34,8 +34,8 @@ pub use self::system::files::{
     FileStamp, MEMORY_FOLDER, STDIN_PATH, STDOUT_PATH, access_of, check_folder_is_writable,
     copy_permissions, create_draft, create_new, create_private_folder, create_private_folders,
     disk_space, forget_cached, is_device_error, lock_folder, make_private, open_input,
-    open_or_create, position, private_folder_permissions, rename, set_mode, set_owner, stdin_file,
-    sync_file, sync_folder, write_all_at,
+    open_or_create, position, private_folder_permissions, rename, reserve_space, set_mode,
+    set_owner, stdin_file, sync_file, sync_folder, write_all_at,
 };
 pub use self::system::local_sockets::{
     DOCKER_SCHEME, DOCKER_SOCKET, SYSLOG_SOCKETS, SyslogSocket, UnixDatagram, UnixListener,

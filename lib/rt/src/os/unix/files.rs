@@ -170,6 +170,21 @@ pub fn forget_cached(path: &Path) -> io::Result<()> {
     File::open(path).map(drop)
 }
 
+/// Allocates disk space for all of a file and for `extra` bytes after its end, so that it can be
+/// written there when the disk is full. Its length stays. Shortening the file frees the extra space.
+#[cfg(target_os = "linux")]
+pub fn reserve_space(path: &Path, extra: u64) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).open(path)?;
+    let length = file.metadata()?.len().saturating_add(extra);
+    Ok(rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, length)?)
+}
+
+/// Fails: space is only reserved on Linux.
+#[cfg(not(target_os = "linux"))]
+pub fn reserve_space(_path: &Path, _extra: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests {

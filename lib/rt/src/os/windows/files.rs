@@ -290,3 +290,8 @@ pub fn is_device_error(error: &io::Error) -> bool {
 pub fn forget_cached(path: &Path) -> io::Result<()> {
     File::open(path).map(drop)
 }
+
+/// Fails: space is only reserved on Linux.
+pub fn reserve_space(_path: &Path, _extra: u64) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
