@@ -46,6 +46,15 @@ pub type DetourAttempts = Vec<BoxFuture<'static, io::Result<TcpStream>>>;
 /// Returns the attempts for the server at an address.
 pub(crate) type FindDetours = dyn Fn(SocketAddr) -> DetourAttempts + Send + Sync;
 
+/// What the connections of a pool tell each other, and their users, about silent servers.
+#[derive(Default)]
+pub(crate) struct SilenceSignals {
+    /// Notified when a call has had no answer for [`UNANSWERED_TIME`].
+    pub(crate) unanswered: Notify,
+    /// Notified when the direct way to a server turns out to be blocked.
+    blocked: Notify,
+}
+
 /// Connects to a server, directly if possible. Also returns whether the connection is a detour.
 pub(crate) async fn connect(
     address: SocketAddr,
@@ -77,22 +86,25 @@ async fn confirmed(attempt: BoxFuture<'static, io::Result<TcpStream>>) -> Option
     (socket.read_u8().await.ok()? == CONNECTED).then_some(socket)
 }
 
-/// Returns when a direct connection needs a detour instead. A server that is only slow still accepts
-/// connections. A firewall usually blocks several servers, so `any_blocked` has the others tested too.
+/// Reports unanswered calls, and returns when the connection needs one of the `detours` instead. A server
+/// that is only slow still accepts connections. A firewall usually blocks several servers, so the others
+/// are then tested too.
 pub(crate) async fn until_blocked(
     connection: &OutboundConnection,
     address: SocketAddr,
-    detours: &FindDetours,
-    any_blocked: &Notify,
+    detours: Option<&FindDetours>,
+    signals: &SilenceSignals,
 ) {
     loop {
         tokio::select! {
             biased;
-            () = connection.until_unanswered(UNANSWERED_TIME) => {}
-            () = any_blocked.notified() => {}
+            () = connection.until_unanswered(UNANSWERED_TIME) => signals.unanswered.notify_one(),
+            () = signals.blocked.notified(), if detours.is_some() => {}
         }
-        if matches!(timeout(TEST_PAUSE, connect(address, Some(detours))).await, Ok(Ok((_, true)))) {
-            return any_blocked.notify_waiters();
+        if detours.is_some()
+            && matches!(timeout(TEST_PAUSE, connect(address, detours)).await, Ok(Ok((_, true))))
+        {
+            return signals.blocked.notify_waiters();
         }
         sleep(TEST_PAUSE).await;
     }

@@ -293,13 +293,22 @@ impl OutboundConnection {
         }
     }
 
-    fn enter(self: &Arc<Self>, waiter: Waiter) -> Result<CancelGuard, NetError> {
+    /// Adds a call or stream. `prompt_since` is the time of a call that expects a prompt answer.
+    fn enter(
+        self: &Arc<Self>,
+        waiter: Waiter,
+        prompt_since: Option<Instant>,
+    ) -> Result<CancelGuard, NetError> {
         let id = self.with(|pending| {
             if pending.closed {
                 return Err(NetError::Closed(self.address));
             }
             if pending.by_id.len() >= self.limits.in_flight_max {
                 return Err(NetError::Remote(RpcError::Busy));
+            }
+            if prompt_since.is_some() && pending.unanswered_since.is_none() {
+                pending.unanswered_since = prompt_since;
+                self.asked.notify_one();
             }
             // This loop always finds a free id, because there are more ids than open calls.
             loop {
@@ -350,11 +359,8 @@ impl OutboundConnection {
         let body = for_peer(self.version, body);
         self.fits(&body)?;
         let (sender, answer) = oneshot::channel();
-        let cancel = self.enter(Waiter::Call(sender))?;
-        if self.channel == Channel::Rpc && deadline - now <= PROMPT_CALL_MAX {
-            self.with(|pending| _ = pending.unanswered_since.get_or_insert(now));
-            self.asked.notify_one();
-        }
+        let is_prompt = self.channel == Channel::Rpc && deadline - now <= PROMPT_CALL_MAX;
+        let cancel = self.enter(Waiter::Call(sender), is_prompt.then_some(now))?;
         let timeout_ms = millis(deadline - now);
         self.send(Frame::Call { id: cancel.id, method, timeout_ms, body }, deadline).await?;
         match timeout_at(deadline, answer).await {
@@ -380,11 +386,12 @@ impl OutboundConnection {
         let (sender, accepted) = oneshot::channel();
         let inbox = Arc::new(StreamInbox::new(self.limits.stream_window_bytes));
         let credit = Arc::new(SendCredit::new(self.limits.stream_window_bytes));
-        let mut cancel = Some(self.enter(Waiter::Stream {
+        let waiter = Waiter::Stream {
             accepted: Some(sender),
             inbox: Arc::clone(&inbox),
             credit: Arc::clone(&credit),
-        })?);
+        };
+        let mut cancel = Some(self.enter(waiter, None)?);
         let id = cancel.as_ref().map_or(0, |cancel| cancel.id);
         let timeout_ms = millis(deadline - now);
         self.send(Frame::Open { id, method, timeout_ms, body: first }, deadline).await?;

@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, broadcast, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::detour::{self, DetourAttempts, FindDetours};
+use crate::detour::{self, DetourAttempts, FindDetours, SilenceSignals};
 use crate::outbound::{CleanClose, OutboundConnection, connect};
 use crate::{Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole};
 
@@ -77,8 +77,9 @@ struct PoolInner {
     find_detours: OnceLock<Box<FindDetours>>,
     /// A permit for each connection that is passed on.
     carried: Semaphore,
-    /// Notified when the direct way to a server turns out to be blocked.
-    any_blocked: Notify,
+    silence: SilenceSignals,
+    /// Notified when a connection through another agent opens.
+    new_detour: Notify,
 }
 
 /// Returns the datacenter of the server at an address, or `None` for our own datacenter.
@@ -136,7 +137,8 @@ impl Pool {
             find_datacenter: OnceLock::new(),
             find_detours: OnceLock::new(),
             carried: Semaphore::new(CARRIED_MAX),
-            any_blocked: Notify::new(),
+            silence: SilenceSignals::default(),
+            new_detour: Notify::new(),
         }))
     }
 
@@ -166,6 +168,13 @@ impl Pool {
             .iter()
             .filter(|(_, slot)| matches!(&*slot.borrow(), State::Ready(it) if it.is_detour));
         found.map(|((address, _), _)| *address).collect()
+    }
+
+    /// Returns as soon as any connection leads through another agent.
+    pub(crate) async fn until_detour(&self) {
+        while self.detours().is_empty() {
+            self.0.new_detour.notified().await;
+        }
     }
 
     /// Continues the connection of another agent to a server. Closes it instead unless this pool has
@@ -257,6 +266,11 @@ impl Pool {
     /// by the peer. The peer may be down. A slow receiver misses some addresses.
     pub fn broken(&self) -> broadcast::Receiver<SocketAddr> {
         self.0.broken.subscribe()
+    }
+
+    /// Returns when a peer has not answered a call for a while, and has sent nothing else.
+    pub(crate) async fn until_unanswered(&self) {
+        self.0.silence.unanswered.notified().await;
     }
 
     /// Returns whether any call or stream waits for its peer.
@@ -437,6 +451,7 @@ impl PoolInner {
                     "connected to a server");
                 slot.send_replace(State::Ready(Arc::clone(&outbound)));
                 if outbound.is_detour {
+                    self.new_detour.notify_one();
                     tracing::warn!(%address, "cannot reach a server directly; connected through \
                         another agent. Check the network and firewalls");
                 }
@@ -469,14 +484,12 @@ impl PoolInner {
         address: SocketAddr,
         detours: Option<&FindDetours>,
     ) {
-        match detours {
-            None => std::future::pending().await,
-            Some(_) if outbound.is_detour => {
-                detour::until_reachable(address, &self.rng).await;
+        let detours = detours.filter(|_| !outbound.is_detour);
+        tokio::select! {
+            biased;
+            () = detour::until_blocked(outbound, address, detours, &self.silence) => {}
+            () = detour::until_reachable(address, &self.rng), if outbound.is_detour => {
                 tracing::info!(%address, "a server can be reached directly again");
-            }
-            Some(detours) => {
-                detour::until_blocked(outbound, address, detours, &self.any_blocked).await
             }
         }
     }

@@ -1,4 +1,6 @@
-//! Tells the servers that this agent still runs while it receives no gossip.
+//! Tells the servers that this agent still runs while it receives no gossip, or reaches a server only through
+//! another agent. Gossip then depends on that agent too, and may lose this one while its requests still
+//! arrive.
 
 use std::sync::Arc;
 
@@ -13,7 +15,11 @@ use crate::{Channel, DEAF_REPORT_EVERY, method};
 pub(super) async fn report(client: Arc<ClientInner>) {
     let mut asked_max = 1;
     loop {
-        client.gossip.deafness().await;
+        tokio::select! {
+            biased;
+            () = client.gossip.deafness() => {}
+            () = client.pool.until_detour() => {}
+        }
         let pause = sleep(DEAF_REPORT_EVERY);
         let servers = client.with_servers(|servers| servers.preferred());
         let calls = servers.iter().take(asked_max).map(|server| {

@@ -1,6 +1,7 @@
 //! Keeps connections to a few servers open, and regularly asks these servers who the leader is.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,14 +10,17 @@ use model::backend::{BoxFuture, ServerLinkState};
 use model::gossip::members::Members;
 use model::rpc::{Body, Consistency, Op, Request};
 use tokio::sync::broadcast::error::RecvError;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::ClientInner;
 use super::servers::KnownServer;
-use crate::{Channel, decode_answer, encode_request, method};
+use crate::{Channel, NetError, decode_answer, encode_request, method};
 
 /// Time limit for asking one server who the leader is. Includes the time to connect to the server.
 const QUESTION_TIME: Duration = Duration::from_secs(3);
+/// A server that has not answered this question by then counts as silent until it does. Its machine may
+/// be off or paused, which gossip and TCP notice only after several seconds.
+const SILENT_AFTER: Duration = Duration::from_millis(600);
 /// Longest pause between rounds if all servers answered in the last round and there is a leader. In
 /// a round, the agent asks a few servers who the leader is. The actual pause is random, and at
 /// least half of this time.
@@ -90,6 +94,7 @@ pub(super) async fn run(client: Arc<ClientInner>, mut sequence: u64) {
                 }
             }
             () = client.refresh.notified(), if round.is_none() => next = soon(next, ROUND_SOON),
+            () = client.pool.until_unanswered(), if round.is_none() => next = soon(next, ROUND_SOON),
             () = sleep_until(next), if round.is_none() => {
                 if client.clock.now() >= rebalance {
                     rebalance = client.clock.now() + REBALANCE + client.rng.jitter(REBALANCE / 2);
@@ -147,6 +152,26 @@ impl ClientInner {
         answers.iter().all(Option::is_some) && leader.is_some()
     }
 
+    /// Waits for the answer to a question that costs a server nothing, and records whether it is silent.
+    async fn noting_silence<T>(
+        &self,
+        address: SocketAddr,
+        asking: impl Future<Output = Result<T, NetError>>,
+    ) -> Result<T, NetError> {
+        let set_silent = |is_silent| self.with_servers(|it| it.set_silent(address, is_silent));
+        let mut asking = pin!(asking);
+        let answer = match timeout(SILENT_AFTER, &mut asking).await {
+            Ok(answer) => answer,
+            Err(_) => {
+                if set_silent(true) {
+                    self.found.send_modify(|count| *count += 1);
+                }
+                asking.await
+            }
+        };
+        answer.inspect(|_| _ = set_silent(false))
+    }
+
     /// Asks a server who the leader is. Returns `None` if the server did not answer the question,
     /// and `Some(None)` if it knows no leader.
     async fn who_leads(&self, server: KnownServer) -> Option<Option<SocketAddr>> {
@@ -154,9 +179,8 @@ impl ClientInner {
         request.consistency = Consistency::Stale;
         request.hold_ms = 0;
         let body = encode_request(&request, false);
-        let asked =
-            self.pool.call(server.address, Channel::Rpc, method::ASK, body, QUESTION_TIME).await;
-        let reply = match asked {
+        let asking = self.pool.call(server.address, Channel::Rpc, method::ASK, body, QUESTION_TIME);
+        let reply = match self.noting_silence(server.address, asking).await {
             Ok(bytes) => decode_answer(&bytes),
             Err(error) => {
                 self.note_failure(server.address, &error);

@@ -78,7 +78,7 @@ struct ClientInner {
     clock: Clock,
     servers: Mutex<KnownServers>,
     /// Number that increases when the list of servers changes, or when a server finds or loses its
-    /// leader.
+    /// leader, or falls silent.
     found: watch::Sender<u64>,
     link: watch::Sender<ServerLinkState>,
     /// Tells `maintain` to ask the servers for the leader again, because the known leader may be
@@ -337,11 +337,10 @@ impl ClientInner {
         let body = encode_request(request, false);
         let limit = wait + hold + grace;
         let asking = self.pool.call(address, Channel::Rpc, method::ASK, body, limit);
-        let may_be_at_follower = stale || request.is_blocking_read() && !self.is_elsewhere(request);
         let result = tokio::select! {
             biased;
             result = asking => result,
-            () = self.abandoned(address, may_be_at_follower.then_some(failed)) => Err(NetError::Closed(address)),
+            () = self.abandoned(address, request, failed) => Err(NetError::Closed(address)),
         };
         let answer = match result {
             Ok(bytes) => decode_any_answer(bytes).await,
@@ -383,23 +382,28 @@ impl ClientInner {
         answer
     }
 
-    /// Returns as soon as it is useless to wait longer for this server's answer. There are two
+    /// Returns as soon as it is useless to wait longer for this server's answer. There are three
     /// cases:
     ///
     /// - Gossip considers the server failed. This may happen before the connection times out.
     /// - The request is a stale or blocking read, and the server is cut off from the other servers. The
     ///   read would wait for a change that never comes.
+    /// - The request is a read that does not block, the server is silent, and another one is not.
+    ///   Blocking reads stay, because an overloaded cluster must not get them all again.
     ///
-    /// `read` is `None` for other requests. Otherwise it contains the servers on which the read has
-    /// already failed.
-    async fn abandoned(&self, address: SocketAddr, read: Option<&[SocketAddr]>) {
+    /// `failed` contains the servers on which the request has already failed.
+    async fn abandoned(&self, address: SocketAddr, request: &Request, failed: &[SocketAddr]) {
         let mut found = self.found.subscribe();
+        let is_blocking = request.is_blocking_read();
+        let may_be_at_follower =
+            self.is_stale_read(request) || is_blocking && !self.is_elsewhere(request);
+        let is_prompt_read = !is_blocking && !is_command(request);
         let useful = || {
             self.with_servers(|servers| {
-                let cut_off = read.is_some_and(|failed| {
-                    servers.is_cut_off(address, failed, |address| self.connected(address))
-                });
-                servers.at(address).is_some() && !cut_off
+                let is_cut_off = may_be_at_follower
+                    && servers.is_cut_off(address, failed, |address| self.connected(address));
+                let is_silent = is_prompt_read && servers.is_silent_among_others(address);
+                servers.at(address).is_some() && !is_cut_off && !is_silent
             })
         };
         while useful() {
@@ -418,8 +422,9 @@ impl ClientInner {
     /// Whether any server of our datacenter can answer the request from its own data, without a
     /// leader.
     fn is_stale_read(&self, request: &Request) -> bool {
-        let is_command = request.op.is_write() || matches!(request.op, Op::EventFire(_));
-        !is_command && request.consistency == Consistency::Stale && !self.is_elsewhere(request)
+        !is_command(request)
+            && request.consistency == Consistency::Stale
+            && !self.is_elsewhere(request)
     }
 
     fn note_failure(&self, address: SocketAddr, error: &NetError) {
@@ -524,6 +529,11 @@ impl ClientInner {
             sleep(pause.min(time.end - now)).await;
         }
     }
+}
+
+/// Whether a request has an effect besides its answer.
+fn is_command(request: &Request) -> bool {
+    request.op.is_write() || matches!(request.op, Op::EventFire(_))
 }
 
 /// Whether a request is a blocking read that returns the same rows without its index.

@@ -9,6 +9,7 @@
 //! | 3 | a server as in row 2, but not connected; the client then connects to it | the same |
 //! | 4 | a server that knows no leader | the same: old data is better than no answer |
 //! | 5 | servers on which this request has failed, in the same order | the same |
+//! | 6 | silent servers, which do not even say who the leader is | the same |
 //!
 //! If a row applies to several servers, the first of them in the list is chosen. Each agent has its
 //! own random order of the list. Servers that are too old for a request come after all others.
@@ -18,7 +19,7 @@
 //! server knows a leader. Servers that did not know one are asked again every half minute
 //! ([`KnownServers::preferred`]).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use model::NodeId;
@@ -46,6 +47,8 @@ pub(super) struct KnownServers {
     leader: Option<SocketAddr>,
     /// For each server, whether it knew a leader when it last answered.
     knows_leader: BTreeMap<SocketAddr, bool>,
+    /// The servers that have not answered the latest question for the leader in time.
+    silent: BTreeSet<SocketAddr>,
 }
 
 impl KnownServers {
@@ -67,7 +70,9 @@ impl KnownServers {
             self.leader = None;
         }
         let list = &self.list;
-        self.knows_leader.retain(|at, _| list.iter().any(|server| server.address == *at));
+        let is_listed = |at: &SocketAddr| list.iter().any(|server| server.address == *at);
+        self.knows_leader.retain(|at, _| is_listed(at));
+        self.silent.retain(is_listed);
         self.list != before
     }
 
@@ -83,13 +88,13 @@ impl KnownServers {
     }
 
     /// Returns the servers to which the client keeps connections: the leader and the first servers
-    /// of the list. Also returns the servers that knew no leader, so that the client asks them
-    /// again.
+    /// of the list. Also returns the servers that knew no leader or were silent, so that the client
+    /// asks them again.
     pub(super) fn preferred(&self) -> Vec<KnownServer> {
         let mut preferred = self.list.clone();
         preferred.sort_by_key(|server| Some(server.address) != self.leader);
         let mut rest = preferred.split_off(preferred.len().min(PREFERRED_MAX));
-        rest.retain(|server| self.is_leaderless(server.address));
+        rest.retain(|it| self.is_leaderless(it.address) || self.silent.contains(&it.address));
         preferred.append(&mut rest);
         preferred
     }
@@ -98,6 +103,19 @@ impl KnownServers {
     /// before.
     pub(super) fn set_knows_leader(&mut self, address: SocketAddr, knows_leader: bool) -> bool {
         self.known(address) && self.knows_leader.insert(address, knows_leader) != Some(knows_leader)
+    }
+
+    /// Records whether a server is silent. Returns true if it has just become so.
+    pub(super) fn set_silent(&mut self, address: SocketAddr, is_silent: bool) -> bool {
+        if !is_silent {
+            self.silent.remove(&address);
+        }
+        is_silent && self.known(address) && self.silent.insert(address)
+    }
+
+    /// Returns whether this server is silent, but another one is not.
+    pub(super) fn is_silent_among_others(&self, address: SocketAddr) -> bool {
+        self.silent.contains(&address) && self.silent.len() < self.list.len()
     }
 
     fn is_leaderless(&self, address: SocketAddr) -> bool {
@@ -121,9 +139,11 @@ impl KnownServers {
             && self.leader_known(|at| !failed.contains(&at) && connected(at))
     }
 
-    /// Whether there is a server that may know a leader and is not in `failed`.
+    /// Whether there is a server that may know a leader, is not silent, and is not in `failed`.
     pub(super) fn has_better(&self, failed: &[SocketAddr]) -> bool {
-        let better = |at: SocketAddr| !failed.contains(&at) && !self.is_leaderless(at);
+        let better = |at: SocketAddr| {
+            !failed.contains(&at) && !self.is_leaderless(at) && !self.silent.contains(&at)
+        };
         self.list.iter().any(|server| better(server.address))
     }
 
@@ -166,8 +186,8 @@ impl KnownServers {
         self.list.iter().map(|server| server.address).min_by_key(|address| {
             let is_leader = leader && self.leader == Some(*address);
             let leaderless = self.is_leaderless(*address);
-            let has_failed = failed.contains(address);
-            (too_old(*address), has_failed, !is_leader, leaderless, !connected(*address))
+            let (is_silent, has_failed) = (self.silent.contains(address), failed.contains(address));
+            (too_old(*address), is_silent, has_failed, !is_leader, leaderless, !connected(*address))
         })
     }
 }

@@ -42,6 +42,8 @@ struct Endpoint {
     /// field `index` is the index of this handler's own server.
     cut_off: Arc<Mutex<Option<usize>>>,
     index: usize,
+    /// Indexes of the fake servers that answer nothing at all.
+    paused: Arc<Mutex<Vec<usize>>>,
     on_ask: Box<OnAsk>,
 }
 
@@ -56,7 +58,9 @@ impl Handler for Endpoint {
         assert_eq!((channel, number), (Channel::Rpc, method::ASK));
         let ReceivedRequest { request, forwarded, version } = decode_request(&body).expect("sound");
         assert!(!forwarded);
-        let answer = if request.op == Op::StatusLeader {
+        let answer = if self.paused.lock().expect("no panic").contains(&self.index) {
+            Box::pin(std::future::pending())
+        } else if request.op == Op::StatusLeader {
             let cut_off = *self.cut_off.lock().expect("no panic") == Some(self.index);
             let leader = self.leader.lock().expect("no panic").filter(|_| !cut_off);
             let text = leader.map_or(String::new(), |leader| leader.to_string());
@@ -92,6 +96,7 @@ struct TestCluster {
     servers: Vec<Server>,
     leader: Arc<Mutex<Option<SocketAddr>>>,
     cut_off: Arc<Mutex<Option<usize>>>,
+    paused: Arc<Mutex<Vec<usize>>>,
     gossip: Arc<FakeMembership>,
     pool: Pool,
     client: Arc<Client>,
@@ -114,7 +119,7 @@ impl TestCluster {
         cut_off: Arc<Mutex<Option<usize>>>,
         on_ask: impl Fn(usize, Request) -> BoxFuture<'static, RpcResult> + Send + Sync + Clone + 'static,
     ) -> Self {
-        let leader = Arc::new(Mutex::new(None));
+        let (leader, paused) = (Arc::new(Mutex::new(None)), Arc::default());
         let mut servers = Vec::new();
         for index in 0..count {
             let on_ask = on_ask.clone();
@@ -122,6 +127,7 @@ impl TestCluster {
                 leader: Arc::clone(&leader),
                 cut_off: Arc::clone(&cut_off),
                 index,
+                paused: Arc::clone(&paused),
                 on_ask: Box::new(move |request| on_ask(index, request)),
             };
             servers.push(Server::start(Arc::new(endpoint)).await);
@@ -135,7 +141,7 @@ impl TestCluster {
         let pool = pool_as(identity(200, NodeRole::Client), Limits::default(), &tasks);
         let membership = Arc::clone(&gossip) as Arc<dyn Membership>;
         let client = Client::start(membership, pool.clone(), BOOT, rng, clock, &tasks);
-        Self { servers, leader, cut_off, gossip, pool, client, _tasks: tasks }
+        Self { servers, leader, cut_off, paused, gossip, pool, client, _tasks: tasks }
     }
 
     fn leads(&self, index: Option<usize>) {
@@ -367,6 +373,31 @@ async fn a_server_that_hangs_gets_only_a_part_of_the_time() {
         panic!("{asked:?}");
     };
     assert!(hold <= 3_000, "{hold}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_leaves_all_silent_servers_at_once() {
+    let cluster = TestCluster::new(3, |_, _| ready(Ok(reply(Body::Bool(true))))).await;
+    cluster.linked().await;
+    *cluster.paused.lock().expect("no panic") = vec![0, 1];
+    for limit_ms in [2_000, 100] {
+        let began = tokio::time::Instant::now();
+        cluster.client.ask(get()).await.expect("answered by the third server");
+        assert!(began.elapsed() < Duration::from_millis(limit_ms), "{:?}", began.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stale_read_takes_an_answer_without_a_leader_if_the_other_server_is_silent() {
+    let mut leaderless = reply(Body::Bool(true));
+    leaderless.meta.known_leader = false;
+    let cluster = TestCluster::new(2, move |_, _| ready(Ok(leaderless.clone()))).await;
+    cluster.linked().await;
+    *cluster.paused.lock().expect("no panic") = vec![0];
+    for request in [get(), stale(3_000)] {
+        let asking = tokio::time::timeout(Duration::from_secs(2), cluster.client.ask(request));
+        asking.await.expect("in time").expect("answered by the second server");
+    }
 }
 
 #[tokio::test(start_paused = true)]
