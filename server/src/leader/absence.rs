@@ -106,12 +106,12 @@ impl FailedMemberTimers {
             if !absence.is_explained {
                 let kind = failures.get(&member.id);
                 absence.wait = match kind {
-                    Some(FailureKind::Silence(_)) => Duration::ZERO,
                     Some(FailureKind::Isolation) => RETURN_MAX,
                     Some(FailureKind::Process) | None if member.is_restarting() => RESTART_MAX,
                     Some(FailureKind::Process) => CRASH_MAX,
-                    // A server that has just started learns of earlier failures without their reasons.
-                    None if absence.noticed == started => CRASH_MAX,
+                    // A partition may just have ended, and gossip has yet to find the member again.
+                    _ if absence.noticed == started => CRASH_MAX,
+                    Some(FailureKind::Silence(_)) => Duration::ZERO,
                     None => KIND_MAX,
                 };
                 if let Some(FailureKind::Silence(silence)) = kind {
@@ -197,6 +197,15 @@ mod tests {
             }
             assert_eq!(waited_ms, wait_ms, "{tags:?} {kind:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn new_leader_waits_for_members_that_had_failed_before() {
+        let (start, node) = (Instant::now(), NodeId([2; 16]));
+        let silent = [(node, FailureKind::Silence(Duration::from_secs(3)))].into();
+        let mut absences = FailedMemberTimers::new(Duration::ZERO);
+        absences.update(&members(MemberState::Failed, &[]), &silent, start);
+        assert_eq!(absences.next_end(start), Some(start + CRASH_MAX));
     }
 
     #[tokio::test(start_paused = true)]
