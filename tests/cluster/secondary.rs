@@ -6,7 +6,7 @@ use serde_json::json;
 use support::appconfig::AppClient;
 use support::http::Answer;
 use support::process::cli;
-use support::{Muster, Network, eventually};
+use support::{Muster, Network, PATIENCE, eventually};
 
 pub(crate) const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
 const OWN_PRIMARY: &str = r#"-hcl=primary_datacenter = "dc2""#;
@@ -169,4 +169,37 @@ fn a_restarted_agent_forgets_a_token_that_the_primary_datacenter_has_deleted() {
     run(&near, &format!("acl token delete -accessor-id={id}")).expect("deleted");
     client.start();
     eventually("it is forgotten", || if is_stored() { Err(client.tail()) } else { Ok(()) });
+}
+
+#[test]
+fn a_server_keeps_the_instances_of_a_failed_datacenter_for_tokens_that_may_read_them() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut near, mut far) = both(dir.path(), &[Network::new(), Network::new()], "", PRIMARY);
+    wait_for_first_round(&far);
+    let [id, secret] = [1, 2].map(|n| format!("6a1253d2-1785-24fd-91c2-f8e78c74551{n}"));
+    let create = format!("acl token create -accessor={id} -secret={secret} -service-identity=shop");
+    run(&near, &create).expect("created");
+    let web = json!({"Node": "n", "Address": "192.0.2.1", "Service": {"Service": "web"}});
+    far.put(&format!("/v1/catalog/register?token={ROOT}"), &web.to_string());
+    let query = json!({"Name": "q", "Service": {"Service": "web", "Failover": {"NearestN": 1}}});
+    near.http("POST", &format!("/v1/query?token={ROOT}"), query.to_string());
+    let find = |near: &Muster, is_found: bool| {
+        for path in ["/v1/health/service/web?dc=dc2&", "/v1/query/q/execute?"] {
+            eventually(path, || {
+                let text = near.get(&format!("{path}token={secret}")).text();
+                if text.contains("192.0.2.1") == is_found { Ok(()) } else { Err(text) }
+            });
+        }
+    };
+    find(&near, true);
+    far.kill();
+    find(&near, true);
+    near.signal(libc::SIGTERM);
+    near.wait(PATIENCE);
+    near.start();
+    near.wait_for_leader();
+    find(&near, true);
+    // The token stays, and loses its permissions.
+    near.http("PUT", &format!("/v1/acl/token/{id}?token={ROOT}"), "{}");
+    find(&near, false);
 }

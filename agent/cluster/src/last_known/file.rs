@@ -55,6 +55,10 @@ impl AnswerFile {
         Self { path, database: Mutex::default() }
     }
 
+    pub(super) fn exists(&self) -> bool {
+        self.path.exists()
+    }
+
     /// Opens or creates the file. Returns the information about all stored answers, without their
     /// rows.
     pub(super) fn open(&self) -> Result<Vec<StoredInfo>, redb::Error> {

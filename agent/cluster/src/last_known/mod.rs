@@ -18,6 +18,7 @@
 //! | `share` | separates configuration from discovery, each with its own limits (no I/O) |
 //! | `stored_answers` | decides which answers are stored, written and deleted (no I/O) |
 //! | `file` | the file `last-known.redb` |
+//! | `on_server` | what a server stores: the instances of other datacenters |
 //! | `recheck` | saves permissions, and removes the data of deleted tokens and namespaces |
 //! | `restore` | keeps what servers lack that wait for a restore |
 //! | `writer` | the task that writes the file |
@@ -25,6 +26,7 @@
 mod app_files;
 mod file;
 mod lost_rows;
+mod on_server;
 mod premature;
 mod read_key;
 mod recheck;
@@ -151,6 +153,8 @@ pub struct LastKnown {
     authorizer: Arc<Authorizer>,
     /// Whether access control is enabled.
     acl: bool,
+    /// Whether the agent is part of a server, which has all data of its own datacenter.
+    pub(crate) is_on_server: bool,
     /// Whether the contents of secret files are written to disk.
     cache_secrets: bool,
     clock: Clock,
@@ -175,8 +179,6 @@ pub struct LastKnown {
 impl OutagePolicy {
     /// Chooses the policy by the settings, and starts to read and write the stored answers if they
     /// are needed.
-    ///
-    /// An agent in a server process stores no answers, because the server has all data itself.
     pub fn start(
         config: &ClusterSettings,
         backend: Arc<dyn Backend>,
@@ -186,11 +188,8 @@ impl OutagePolicy {
         clock: Clock,
         tasks: &Tasks,
     ) -> Self {
-        if config.server {
-            return Self::Memory;
-        }
         let denied = config.acl.enabled && config.acl.down_policy == DownPolicy::Deny;
-        let unused = if denied { Self::Nothing } else { Self::Memory };
+        let unused = if denied && !config.server { Self::Nothing } else { Self::Memory };
         let Some(path) = config.data_dir.as_ref().map(|folder| folder.join(FILE)) else {
             return unused;
         };
@@ -210,6 +209,7 @@ impl OutagePolicy {
             gossip,
             authorizer,
             acl: config.acl.enabled,
+            is_on_server: config.server,
             cache_secrets: config.last_known.cache_secrets,
             search_end: clock.now() + SEARCH_TIME,
             clock,
@@ -223,7 +223,9 @@ impl OutagePolicy {
             unsaved: Notify::new(),
         });
         tasks.spawn("last-known", writer::run(Arc::clone(&last_known), tasks.token()));
-        tasks.spawn_until_stop("last-known outages", Arc::clone(&last_known).follow_outages());
+        if !config.server {
+            tasks.spawn_until_stop("last-known outages", Arc::clone(&last_known).follow_outages());
+        }
         Self::LastKnown(last_known)
     }
 }
@@ -231,7 +233,10 @@ impl OutagePolicy {
 impl LastKnown {
     /// Returns the key of a read. `None` if its answers are not stored. `dc` is empty for our
     /// datacenter.
-    pub fn key(&self, op: &Op, dc: &str, namespace: &str, token: &Name) -> Option<ReadKey> {
+    pub fn key(&self, op: &Op, dc: &str, namespace: &Name, token: &Name) -> Option<ReadKey> {
+        if self.is_on_server && !on_server::may_store(op, dc) {
+            return None;
+        }
         ReadKey::new(op, dc, namespace, token, self.acl)
     }
 
@@ -239,6 +244,9 @@ impl LastKnown {
     fn checked(&self, read: &ReadKey, answer: RpcResult) -> RpcResult {
         match &answer {
             Ok(reply) if self.is_worse(read, reply) => return Err(RpcError::NotReady),
+            Ok(reply) if self.is_on_server && is_local_result(&reply.body) => {
+                self.forget_failover(read);
+            }
             Ok(reply) => self.store(read, reply),
             Err(RpcError::AclNotFound) => {
                 for share in AnswerBudget::ALL {
@@ -268,6 +276,7 @@ impl LastKnown {
     fn is_returning(&self) -> bool {
         self.lost_ms().is_some()
             || self.is_just_restored()
+            || self.is_on_new_server()
             || self.servers_lost(Duration::MAX)
             || self.since_return().is_some()
     }
@@ -329,8 +338,11 @@ impl LastKnown {
         let mut answers = self.answers(read.share());
         let replaced = self.acl.then(|| answers.with_other_rows(&read.bytes, names_hash)).flatten();
         // A server without a leader may have older data than the last known answer. Its answer only
-        // replaces rows that the token may have lost the permission for.
-        let may_store = reply.meta.known_leader || replaced.is_some();
+        // replaces one with a lower index, or rows that the token may have lost the permission for.
+        let is_news = |(known, _): (AnswerInfo, _)| index.is_some_and(|index| index > known.index);
+        let may_store = reply.meta.known_leader
+            || replaced.is_some()
+            || rows > 0 && answers.get(&read.bytes, self.clock.wall_ms()).is_none_or(is_news);
         if !may_store
             || may_lag && answers.has_newer(&read.bytes, index, now_ms)
             || answers.confirm(&read.bytes, index, rows, now_ms) && replaced.is_none()
@@ -342,7 +354,7 @@ impl LastKnown {
             index: reply.meta.index,
             confirmed_ms: replaced.map_or(now_ms, |replaced| replaced.confirmed_ms.max(now_ms)),
             names_hash,
-            is_local_result: matches!(&reply.body, Body::PreparedQueryOutcome(it) if it.failovers == 0),
+            is_local_result: is_local_result(&reply.body),
             has_secrets: !self.cache_secrets && app_files::secret_bytes(&reply.body).is_some(),
             filtered: reply.meta.filtered,
             rows: u32::try_from(rows).unwrap_or(u32::MAX),
@@ -527,7 +539,7 @@ impl LastKnown {
         }
         let reply = tokio::time::timeout(FIND_MAX, self.look_up(read)).await.ok()??;
         let young = age_max.is_none_or(|most| reply.meta.last_contact_ms <= rt::millis(most));
-        young.then_some(reply)
+        (young && (!self.is_on_server || self.may_read(read, &reply.body).await)).then_some(reply)
     }
 
     async fn look_up(&self, read: &ReadKey) -> Option<Reply> {
@@ -599,6 +611,11 @@ impl LastKnown {
 fn is_refusal(error: &RpcError) -> bool {
     matches!(error, RpcError::PermissionDenied(_) | RpcError::Forbidden(_) | RpcError::NotFound(_))
         || error.is_missing_namespace()
+}
+
+/// Whether an answer is the result of a prepared query that has not failed over.
+fn is_local_result(body: &Body) -> bool {
+    matches!(body, Body::PreparedQueryOutcome(outcome) if outcome.failovers == 0)
 }
 
 /// Returns the number of rows of an answer. `None` if the body does not belong to a stored read.

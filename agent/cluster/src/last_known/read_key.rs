@@ -24,40 +24,47 @@ pub struct ReadKey {
     pub(super) bytes: Arc<[u8]>,
     /// Secret of the token. The key has only its hash, because keys are stored on disk.
     pub(super) token: Name,
+    pub(super) namespace: Name,
     /// Whether the read is for our datacenter.
     pub(super) is_local: bool,
     /// Whether an answer without rows stays as long as any other. Applications read many optional
     /// keys when they start, and an error for one of them costs the whole configuration.
     pub(super) keeps_empty: bool,
-    /// For a configuration file: the read with its datacenter and namespace.
-    file: Option<Arc<(AppRead, String, String)>>,
+    /// For a configuration file: the read with its datacenter.
+    file: Option<Arc<(AppRead, String)>>,
 }
 
 impl ReadKey {
     /// Returns the key of a read. `None` if its answers are not stored. `dc` is empty for our
     /// datacenter. Without access control (`acl`), the token makes no difference.
-    pub(super) fn new(op: &Op, dc: &str, namespace: &str, token: &Name, acl: bool) -> Option<Self> {
+    pub(super) fn new(
+        op: &Op,
+        dc: &str,
+        namespace: &Name,
+        token: &Name,
+        acl: bool,
+    ) -> Option<Self> {
         let share = AnswerBudget::of(op)?;
         let hash: [u8; 32] = if acl { secret_hash(token) } else { [0; 32] };
         let mut bytes = wire::encode(WireKind::AgentRecord, &(hash, dc, op));
         // The keys for `default` are those that releases without namespaces have stored.
-        if namespace != DEFAULT_NAMESPACE {
+        if &**namespace != DEFAULT_NAMESPACE {
             bytes.extend_from_slice(namespace.as_bytes());
         }
         (bytes.len() <= KEY_BYTES_MAX).then(|| Self {
             bytes: [share.prefix(), &bytes].concat().into(),
             token: Name::clone(token),
+            namespace: Name::clone(namespace),
             keeps_empty: matches!(op, Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. })
                 || content_read(op) == Some(&AppRead::BoundPrefixes),
             is_local: dc.is_empty(),
-            file: content_read(op)
-                .map(|read| Arc::new((read.clone(), dc.into(), namespace.into()))),
+            file: content_read(op).map(|read| Arc::new((read.clone(), dc.into()))),
         })
     }
 
     /// Returns the read, if it is one of configuration files.
     pub(super) fn file_read(&self) -> Option<&AppRead> {
-        self.file.as_deref().map(|(read, ..)| read)
+        self.file.as_deref().map(|(read, _)| read)
     }
 
     /// Returns this key, followed by those of the answers that may contain its answer.
@@ -69,8 +76,8 @@ impl ReadKey {
 
     /// Returns the key of another read of files with the same token, datacenter and namespace.
     pub(super) fn of_other_read(&self, read: AppRead, acl: bool) -> Option<Arc<[u8]>> {
-        let (_, dc, namespace) = self.file.as_deref()?;
-        Self::new(&read.into(), dc, namespace, &self.token, acl).map(|key| key.bytes)
+        let (_, dc) = self.file.as_deref()?;
+        Self::new(&read.into(), dc, &self.namespace, &self.token, acl).map(|key| key.bytes)
     }
 
     /// Whether the read is about the services or nodes of any datacenter.
@@ -108,7 +115,7 @@ mod tests {
     use super::*;
 
     fn key(op: &Op, dc: &str, token: &str, acl: bool) -> Option<Arc<[u8]>> {
-        ReadKey::new(op, dc, "default", &token.into(), acl).map(|read| read.bytes)
+        ReadKey::new(op, dc, &"default".into(), &token.into(), acl).map(|read| read.bytes)
     }
 
     #[test]
@@ -135,8 +142,9 @@ mod tests {
     #[test]
     fn only_other_namespaces_are_part_of_the_key() {
         let op = Op::HealthNode { node: "a".into() };
-        let key =
-            |namespace| ReadKey::new(&op, "", namespace, &"".into(), false).expect("a key").bytes;
+        let key = |namespace: &str| {
+            ReadKey::new(&op, "", &namespace.into(), &"".into(), false).expect("a key").bytes
+        };
         assert_eq!(*key("default"), *wire::encode(WireKind::AgentRecord, &([0_u8; 32], "", &op)));
         assert!(key("dev") != key("default") && key("dev") != key("prod"));
     }
@@ -144,7 +152,7 @@ mod tests {
     #[test]
     fn token_part_is_shared_by_all_reads_of_a_token() {
         let read = |op: &Op, token: &str| {
-            ReadKey::new(op, "", "default", &token.into(), true).expect("a discovery read")
+            ReadKey::new(op, "", &"default".into(), &token.into(), true).expect("a discovery read")
         };
         let nodes = Op::Nodes { meta: Default::default() };
         let (first, second) = (read(&nodes, "t"), read(&Op::Datacenters, "t"));

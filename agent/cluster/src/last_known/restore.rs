@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use model::acl::RecheckRequest;
 use model::rpc::{Body, Consistency, Meta, Reply, RpcError, RpcResult};
@@ -11,9 +12,9 @@ use super::{LastKnown, ReadKey, is_refusal, rows};
 use crate::acl::OriginCluster;
 use crate::link;
 
-/// Time in which other datacenters find the servers of a restored cluster, in milliseconds. A snapshot
+/// Time in which other datacenters find the servers of a restored cluster. A snapshot
 /// has no addresses of them, and their gossip needs a minute or two to miss the old servers.
-const REJOIN_TIME_MS: u64 = 300_000;
+pub(super) const REJOIN_TIME: Duration = Duration::from_secs(300);
 
 impl LastKnown {
     /// Stores the answer that the servers gave to a read, and returns it. If the last known answer
@@ -53,7 +54,7 @@ impl LastKnown {
     /// Whether the servers were restored so recently that they may lack other datacenters.
     pub(super) fn is_just_restored(&self) -> bool {
         let restored_ms = self.restored_ms.load(Ordering::Relaxed);
-        restored_ms > 0 && self.clock.wall_ms().abs_diff(restored_ms) < REJOIN_TIME_MS
+        restored_ms > 0 && self.clock.wall_ms().abs_diff(restored_ms) < rt::millis(REJOIN_TIME)
     }
 
     pub(super) fn change_origin<T>(&self, change: impl FnOnce(&mut OriginCluster, u64) -> T) -> T {

@@ -108,7 +108,7 @@ fn seen(name: &str, from_servers: bool) -> Seen {
 impl Fixture {
     fn read(&self, token: &str) -> ReadKey {
         let op = Op::Services { meta: Default::default() };
-        self.last_known.key(&op, "", "default", &token.into()).expect("a discovery read")
+        self.last_known.key(&op, "", &"default".into(), &token.into()).expect("a discovery read")
     }
 
     async fn ask(&self, servers: &Servers, token: &str) -> Seen {
@@ -142,7 +142,8 @@ impl Fixture {
         view.current.content.secret = true;
         view.current.content.body = ContentBody::Plain(PlainText("password".into()));
         let request = Request::new(AppRead::File(id).into());
-        let read = self.last_known.key(&request.op, "", "default", &"".into()).expect("stored");
+        let read =
+            self.last_known.key(&request.op, "", &"default".into(), &"".into()).expect("stored");
         let meta = answer(&request, 10).expect("answered").meta;
         let reply = Reply { meta, body: AppReply::File(Some(view)).into() };
         self.last_known.checked(&read, Ok(reply)).expect("accepted");
@@ -279,6 +280,22 @@ async fn answers_of_servers_that_lag_behind_the_agent_are_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn answer_of_a_server_without_a_leader_is_stored_if_it_is_the_first_or_newer() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let servers = Servers::new();
+    let agent = start(&servers, folder.path());
+    servers.set_up(false);
+    for (index, stored) in [(5, "s5"), (7, "s7"), (6, "s7")] {
+        let request = Request::new(Op::Services { meta: Default::default() });
+        let mut reply = answer(&request, index).expect("answered");
+        reply.meta.known_leader = false;
+        drop(agent.last_known.checked(&agent.read(""), Ok(reply)));
+        assert_eq!(agent.ask(&servers, "").await, seen(stored, false));
+    }
+    agent.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn answer_with_the_same_index_and_other_rows_replaces_the_stored_one() {
     for known_leader in [true, false] {
         let folder = tempfile::tempdir().expect("a folder");
@@ -385,7 +402,7 @@ async fn settings_decide_whether_answers_are_stored() {
         change(&mut config);
         let backend = || servers.fake.backend();
         let stores = matches!(policy(backend(), &config, &tasks), OutagePolicy::LastKnown(_));
-        assert_eq!(stores, what == "default");
+        assert_eq!(stores, what != "off");
         tasks.stop_and_wait(Duration::from_secs(10)).await;
         assert_eq!(path.exists(), kept, "{what}");
         let config = ClusterSettings { acl: deny, ..config };

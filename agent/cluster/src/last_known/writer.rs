@@ -84,8 +84,11 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
 impl LastKnown {
     /// Reads which answers are on disk.
     async fn load(&self) {
-        let file = Arc::clone(&self.file);
-        match rt::spawn_blocking(move || file.open()).await {
+        let (file, is_on_server) = (Arc::clone(&self.file), self.is_on_server);
+        // Most servers never store an answer, and need no file.
+        let open =
+            move || if is_on_server && !file.exists() { Ok(Vec::new()) } else { file.open() };
+        match rt::spawn_blocking(open).await {
             Ok(Ok(found)) => {
                 found.iter().for_each(|(key, _)| self.note_namespace(key));
                 for share in AnswerBudget::ALL {

@@ -211,9 +211,15 @@ impl View {
         &self.table.contact
     }
 
-    /// Returns the last known answers, if the agent stores them.
+    /// Returns the last known answers, if the agent stores those of its own datacenter.
     #[inline]
     pub fn last_known(&self) -> Option<&Arc<LastKnown>> {
+        self.last_known_of_any().filter(|it| !it.is_on_server)
+    }
+
+    /// Like [`View::last_known`], also on a server, which stores only answers of other datacenters.
+    #[inline]
+    pub fn last_known_of_any(&self) -> Option<&Arc<LastKnown>> {
         self.table.last_known()
     }
 
@@ -248,7 +254,23 @@ impl View {
         if question.dc.is_empty() && reply.meta.known_leader {
             self.keep_definition(&question.op, &question.token, &question.namespace);
         }
-        Ok(Arc::new(ViewAnswer::of_servers(reply)))
+        let answer = Arc::new(ViewAnswer::of_servers(reply));
+        self.update_cached(question, &answer);
+        Ok(answer)
+    }
+
+    /// Gives the cache an answer of the leader that is newer than its own. Its blocking read may wait at
+    /// a server that has gone silent, and the client must not get the older rows next.
+    fn update_cached(&self, question: ViewQuery, answer: &Arc<ViewAnswer>) {
+        let (meta, cached) =
+            (answer.reply.meta, ViewQuery { consistency: Consistency::Stale, ..question });
+        if meta.known_leader
+            && cached.is_held()
+            && let Some(entry) = self.table.get(&cached)
+            && entry.servers_answer().is_some_and(|old| old.reply.meta.index < meta.index)
+        {
+            entry.offer(&self.table, Some(Arc::clone(answer)));
+        }
     }
 
     /// Returns the answer with a reference to its cache entry, for callers that store something

@@ -361,3 +361,17 @@ async fn consistent_reads_are_not_cached() {
     }
     assert!(view.is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn cached_answer_is_never_older_than_one_of_the_leader() {
+    let ViewFixture { servers, view, tasks: _tasks } = fixture();
+    view.ask(question("web")).await.expect("answered");
+    until(|| servers.waiting() == 1).await;
+    // The read that waits is not woken, as at a server that has gone silent.
+    *rt::lock(&servers.content) = Content { index: 2, names: vec!["new".into()], failure: None };
+    for consistency in [Consistency::Default, Consistency::Stale] {
+        let answer =
+            view.ask(ViewQuery { consistency, ..question("web") }).await.expect("answered");
+        assert_eq!(names(&answer), ["new"]);
+    }
+}

@@ -233,7 +233,7 @@ impl Call {
     /// Returns the store of last known answers, and the key for the answer to this read. Returns
     /// `None` if such answers are not stored, or if the read is `consistent` and must not use them.
     fn stored_read(&self, options: &Options, op: &Op) -> Option<(&LastKnown, ReadKey)> {
-        let last_known: &LastKnown = self.context.view.last_known()?;
+        let last_known: &LastKnown = self.context.view.last_known_of_any()?;
         if options.consistency == Consistency::Consistent {
             return None;
         }

@@ -10,7 +10,7 @@ const ROWS_MAX: usize = 20_000;
 
 fn read(node: &str, token: &str) -> ReadKey {
     let op = Op::HealthNode { node: node.into() };
-    ReadKey::new(&op, "", "default", &token.into(), true).expect("a discovery read")
+    ReadKey::new(&op, "", &"default".into(), &token.into(), true).expect("a discovery read")
 }
 
 fn body(name: &str) -> Arc<Body> {
