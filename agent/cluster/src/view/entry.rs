@@ -44,6 +44,8 @@ pub(super) struct OutageOverlay {
     pub(super) has_checked_token: bool,
     /// Whether known rows may be the first answer although peers have not spoken yet.
     pub(super) is_impatient: bool,
+    /// Whether the first client has waited so long that any rows are better than none.
+    pub(super) is_overdue: bool,
 }
 
 pub(super) struct CacheEntry {

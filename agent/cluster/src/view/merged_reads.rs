@@ -81,16 +81,24 @@ impl View {
         if let (Op::PreparedQueryExecute(execution), Some(source)) = (&question.op, self.peers()) {
             return self.run_query(source, &question, execution, hold).await.map(Arc::new);
         }
+        let began = self.table.clock.now();
         let held = match after {
             LogIndex::ZERO => self.hold(stale(&question), hold).await,
             after => self.hold_after(stale(&question), hold, after, wait).await,
         };
         if self.table.has_leader() {
+            // A first question may already have waited for a silent server.
+            let waited = if after == LogIndex::ZERO {
+                self.table.clock.now() - began
+            } else {
+                Duration::ZERO
+            };
+            let patience = SILENCE_MAX.saturating_sub(waited).max(PATIENCE * 2);
             let answer = tokio::select! {
                 biased;
                 answer = self.table.ask(&question, hold) => answer,
                 () = self.table.until_outage() => Err(RpcError::NoLeader),
-                () = tokio::time::sleep(SILENCE_MAX), if held.is_ok() => Err(RpcError::NoLeader),
+                () = tokio::time::sleep(patience), if held.is_ok() => Err(RpcError::NoLeader),
             };
             match answer {
                 Ok(AnswerWithOrigin::Servers(reply)) => {

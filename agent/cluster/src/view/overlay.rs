@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use model::LogIndex;
 use model::rpc::{Consistency, Meta, Reply};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::entry::{CacheEntry, OutageOverlay};
 use super::size::measured;
@@ -22,6 +22,14 @@ use crate::merge::{DiscoveryMode, MergedBody, PeerReader, PeerSource, is_empty, 
 /// How long a new question waits for peers after an outage, before it gets the servers' rows alone.
 const RETURN_PATIENCE: Duration = Duration::from_secs(1);
 
+/// The times after a new question at which it stops waiting for further peers, if it has rows. They are
+/// just below the usual timeouts of clients.
+const FIRST_ANSWER_TIMES: [Duration; 2] =
+    [Duration::from_millis(1_800), Duration::from_millis(2_800)];
+
+/// Time in which most peers speak. A question that cannot give them this much waits for all of them.
+const PEERS_TIME: Duration = Duration::from_secs(1);
+
 /// Time between two looks at the permissions of the token, which can expire.
 const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -29,16 +37,22 @@ const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn follow_peers(guard: &EntryGuard) -> ViewError {
     let EntryGuard { table, entry } = guard;
     let Some(source) = table.peers_for(&entry.question) else { return pending().await };
+    let asked = table.clock.now();
     loop {
         source.until(|mode| mode != DiscoveryMode::Normal).await;
         // Most entries never see an outage, and should not reserve memory for it.
-        if let Err(error) = Box::pin(merge_until_normal(guard, source)).await {
+        if let Err(error) = Box::pin(merge_until_normal(guard, source, asked)).await {
             return error;
         }
     }
 }
 
-async fn merge_until_normal(guard: &EntryGuard, source: &PeerSource) -> Result<(), ViewError> {
+/// `asked` is the time of the first request for the entry.
+async fn merge_until_normal(
+    guard: &EntryGuard,
+    source: &PeerSource,
+    asked: Instant,
+) -> Result<(), ViewError> {
     let EntryGuard { table, entry } = guard;
     let question = &entry.question;
     let reader = subject(&question.op, &question.namespace).and_then(|it| source.follow(it));
@@ -76,8 +90,15 @@ async fn merge_until_normal(guard: &EntryGuard, source: &PeerSource) -> Result<(
     };
     let waiting = async {
         let is_outage = source.mode() == DiscoveryMode::Outage || source.is_resuming();
+        let earliest = table.clock.now() + PEERS_TIME;
+        let due =
+            FIRST_ANSWER_TIMES.map(|time| asked + time).into_iter().find(|it| *it >= earliest);
         sleep(if is_outage { PATIENCE } else { RETURN_PATIENCE }).await;
         update(&|overlay| overlay.is_impatient = true);
+        if let Some(due) = due.filter(|_| entry.answer().is_none()) {
+            sleep_until(due).await;
+            update(&|overlay| overlay.is_overdue = true);
+        }
         source.until(|mode| mode == DiscoveryMode::Normal).await;
     };
     tokio::select! {
@@ -172,7 +193,8 @@ impl CacheEntry {
                 (is_refusing || may_return) && is_empty(&merged.body)
                     || source.is_resuming() && !parts.has_checked_token
             });
-            if !is_settled && (known.is_none() || !parts.is_impatient || must_wait) {
+            let has_rows = known.is_some() || parts.is_overdue && !is_empty(&merged.body);
+            if !is_settled && (!has_rows || !parts.is_impatient || must_wait) {
                 return false;
             }
             // The name may have instances without an agent, so an empty answer could be wrong.

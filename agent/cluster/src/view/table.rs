@@ -180,13 +180,19 @@ impl EntryTable {
             answer = self.ask(question, hold) => return answer,
         }
         let stale = ViewQuery { consistency: Consistency::Stale, ..question.clone() };
-        self.ask(&stale, self.hold_in_outage().unwrap_or(hold)).await
+        self.ask(&stale, self.hold_in_outage(&stale).unwrap_or(hold)).await
     }
 
     /// Returns how long a read looks for a server while peers answer in place of the leader.
-    fn hold_in_outage(&self) -> Option<Duration> {
-        let hold_ms = || if self.contact.is_connected() { 500 } else { 10 };
-        self.is_outage_mode().then(|| Duration::from_millis(hold_ms()))
+    fn hold_in_outage(&self, question: &ViewQuery) -> Option<Duration> {
+        // Peers know nothing of a prepared query that this agent has never run.
+        let needs_server = self.peers_for(question).is_none() && !self.may_be_stored(question);
+        let hold_ms = match self.contact.is_connected() {
+            true if needs_server => 1_500,
+            true => 500,
+            false => 10,
+        };
+        self.is_outage_mode().then(|| Duration::from_millis(hold_ms))
     }
 
     /// Returns the last known answers, if the agent stores them.
