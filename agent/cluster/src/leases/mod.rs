@@ -7,7 +7,6 @@
 //! | module | contents |
 //! |---|---|
 //! | `keeper` | renewals: confirmed, in the background, or for as long as a connection is open |
-//! | `stalls` | notices that the process has not run for a while |
 //! | `writer` | registrations and other changes of instances |
 //! | `registrar` | what adapters call: has the leader commit a change, or accepts it without one |
 //! | `owned` | the registrations that this agent owns, and states to the catalog and the peers |
@@ -17,7 +16,6 @@ mod keeper;
 mod owned;
 mod queues;
 mod registrar;
-mod stalls;
 #[cfg(test)]
 mod tests;
 mod writer;

@@ -14,7 +14,6 @@ use model::rpc::RpcError;
 use tokio::time::sleep;
 
 use super::owned::{ClientChange, EntryKey, HeartbeatEffect, OwnedInstances, entry_key};
-use super::stalls::StallWatch;
 use super::{ChangeTarget, ClientScope, InstanceWriter};
 use crate::acl::RestoreGuard;
 use crate::merge::PeerSource;
@@ -30,7 +29,6 @@ const RECONNECT_TIME: Duration = Duration::from_secs(7);
 /// Changes instances, and speaks for those whose clients this agent hears.
 pub struct InstanceRegistrar {
     owned: Arc<OwnedInstances>,
-    stalls: StallWatch,
 }
 
 /// What an adapter does with a heartbeat.
@@ -57,10 +55,7 @@ impl InstanceRegistrar {
         writer: Arc<InstanceWriter>,
         source: Option<Arc<PeerSource>>,
     ) -> Arc<Self> {
-        Arc::new(Self {
-            owned: OwnedInstances::start(node, writer, source),
-            stalls: StallWatch::default(),
-        })
+        Arc::new(Self { owned: OwnedInstances::start(node, writer, source) })
     }
 
     /// Accepts the changes again that the last run could not write, and saves new ones from now on.
@@ -97,10 +92,6 @@ impl InstanceRegistrar {
         change: &'a InstanceChangeV1,
         target: &'a ChangeTarget,
     ) -> BoxFuture<'a, Result<bool, RpcError>> {
-        if target.connection.is_some() {
-            let keeper = &self.owned.writer.keeper;
-            self.stalls.start(&keeper.clock, &keeper.tasks);
-        }
         Box::pin(async move {
             let Some(key) = entry_key(&scope, &target.service, change) else {
                 self.require_servers()?;
@@ -210,7 +201,8 @@ impl InstanceRegistrar {
         }
         let (this, end) = (Arc::clone(self), InstanceChangeV1::EndLease(id));
         self.owned.writer.keeper.tasks.spawn_until_stop("end of lease", async move {
-            if this.stalls.has_just_stalled(this.owned.writer.keeper.clock.now()) {
+            let now = this.owned.writer.keeper.clock.now();
+            if this.owned.change(|table| table.has_just_stalled(now)) {
                 sleep(RECONNECT_TIME).await;
             }
             let mut has_ended = false;

@@ -205,7 +205,12 @@ impl OwnedRegistration {
 
     /// Whether the client has fallen silent before the catalog got its registration.
     pub(super) fn is_abandoned(&self) -> bool {
-        self.is_silent() && self.rows.iter().all(CatalogInstance::is_provisional)
+        self.is_silent() && self.is_provisional()
+    }
+
+    /// Whether the catalog has none of the rows.
+    fn is_provisional(&self) -> bool {
+        self.rows.iter().all(CatalogInstance::is_provisional)
     }
 
     /// Whether the client may have ended, so that it must send another heartbeat before it gets a new lease.
@@ -414,7 +419,9 @@ impl OwnedRegistration {
                 }
             }
             // The leader may have failed just before it would have expired the lease.
-            ClientLiveness::Dormant if is_interrupted && self.is_only_owner(node) => {
+            ClientLiveness::Dormant
+                if is_interrupted && self.is_only_owner(node) && !self.is_provisional() =>
+            {
                 self.liveness = ClientLiveness::Silent;
             }
             ClientLiveness::Dormant => return silence < ttl + DORMANT_MAX,

@@ -8,11 +8,13 @@
 //! |---|---|
 //! | `entry` | one registration (no I/O) |
 //! | `table` | all of them (no I/O) |
+//! | `changes` | what the requests of clients change in it (no I/O) |
 //! | `rows` | translates between registrations and rows (no I/O) |
 //! | `saved` | the part that outlasts a restart (no I/O) |
 //! | `reconcile` | makes the catalog agree with the table |
 //! | `follower` | brings the changes of others into the table |
 
+mod changes;
 mod entry;
 mod follower;
 mod reconcile;
@@ -32,19 +34,18 @@ use model::instance::owners;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+pub(super) use self::changes::{ClientChange, entry_key};
 use self::follower::ChangeFollowers;
 use self::saved::SavedInstances;
-pub(super) use self::table::{ClientChange, EntryKey, HeartbeatEffect, OwnedTable, entry_key};
+use self::table::TICK;
+pub(super) use self::table::{EntryKey, HeartbeatEffect, OwnedTable};
 use super::writer::{InstanceWriter, WriteOutcome};
 use crate::contact::Contact;
 use crate::merge::PeerSource;
 use crate::record;
 
-/// Time between two looks at the heartbeats while peers depend on them. It is a small part of the
-/// shortest usual TTL.
-const BUSY_LOOK: Duration = Duration::from_secs(1);
-
-/// The same at other times, when a look only frees memory.
+/// Time between two looks at all registrations while nothing depends on the time, so that a look only
+/// frees memory.
 const IDLE_LOOK: Duration = Duration::from_secs(60);
 
 /// A time on both clocks.
@@ -69,8 +70,8 @@ pub(super) struct OwnedInstances {
     is_asked: AtomicBool,
     /// Notified when a request is due.
     work: Notify,
-    /// Notified when the table begins to need frequent looks.
-    busy: Notify,
+    /// Notified when the table gets its first registration.
+    filled: Notify,
     /// Notified when the file must be written.
     unsaved: Arc<Notify>,
 }
@@ -87,11 +88,11 @@ impl OwnedInstances {
             contact: keeper.contact.clone(),
             source,
             owner: owners::is_valid(&node).then(|| Name::clone(&node)),
-            table: Mutex::new(OwnedTable::new(node, keeper.clock.now())),
+            table: Mutex::new(OwnedTable::new(node)),
             followers: ChangeFollowers::default(),
             is_asked: AtomicBool::new(false),
             work: Notify::new(),
-            busy: Notify::new(),
+            filled: Notify::new(),
             unsaved: Arc::default(),
         });
         keeper.tasks.spawn_until_stop("owned instances", reconcile::run(Arc::clone(&owned)));
@@ -107,7 +108,7 @@ impl OwnedInstances {
     /// Reads or changes the table, and passes on what has changed.
     pub(super) fn change<T>(&self, act: impl FnOnce(&mut OwnedTable) -> T) -> T {
         let table = &mut *rt::lock(&self.table);
-        let (was_busy, unwritten) = (table.is_busy(), table.unwritten());
+        let (was_empty, unwritten) = (table.services.is_empty(), table.unwritten());
         let (status, now) = (self.contact.status(), self.writer.keeper.clock.now());
         let phase = status.phase;
         let is_speaking =
@@ -128,8 +129,8 @@ impl OwnedInstances {
         if !table.due.is_empty() {
             self.work.notify_one();
         }
-        if table.is_busy() && !was_busy {
-            self.busy.notify_one();
+        if was_empty && !table.services.is_empty() {
+            self.filled.notify_one();
         }
         result
     }
@@ -170,18 +171,24 @@ impl OwnedInstances {
     }
 
     async fn follow_time(self: Arc<Self>) {
+        let clock = &self.writer.keeper.clock;
+        let mut look_due = clock.now() + IDLE_LOOK;
         loop {
-            let (phase, is_busy) = (self.contact.phase(), self.change(|table| table.is_busy()));
+            let (phase, now) = (self.contact.phase(), clock.now());
+            let is_empty = self.change(|table| {
+                if now >= look_due {
+                    look_due = now + IDLE_LOOK;
+                    table.on_time(now);
+                    self.followers.retain(&table.scopes());
+                }
+                table.on_tick(now);
+                table.services.is_empty()
+            });
             tokio::select! {
                 biased;
                 _ = self.contact.until(|status| status.phase != phase) => {}
-                () = self.busy.notified() => {}
-                () = sleep(if is_busy { BUSY_LOOK } else { IDLE_LOOK }) => self.change(|table| {
-                    table.on_time(self.writer.keeper.clock.now());
-                    if !is_busy {
-                        self.followers.retain(&table.scopes());
-                    }
-                }),
+                () = self.filled.notified(), if is_empty => {}
+                () = sleep(if is_empty { IDLE_LOOK } else { TICK }) => {}
             }
         }
     }

@@ -6,8 +6,9 @@ use model::{Name, wire};
 use serde::{Deserialize, Serialize};
 
 use super::Moment;
+use super::changes::{ClientChange, entry_key};
 use super::entry::{CatalogNeed, ClientLiveness, LeaseWatch, OwnedRegistration};
-use super::table::{ClientChange, OwnedTable, ServiceKey, entry_key};
+use super::table::{OwnedTable, ServiceKey};
 use crate::leases::{ChangeTarget, ClientScope};
 use crate::record::RECORD_BYTES_MAX;
 

@@ -3,31 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::instance::{CatalogRegistration, InstanceChangeV1, owners};
-use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
-use model::rpc::RpcError;
+use model::instance::{CatalogRegistration, owners};
+use model::row::{LeaseKeyV1, RegistrationSubjectV1};
 use model::text::case::fold_str;
 use model::{LogIndex, Name};
 use peers::ClientOffer;
 use tokio::time::Instant;
 
 use super::Moment;
-use super::entry::{
-    AcceptedChange, CatalogNeed, ClientLiveness, LINGER, LeaseWatch, OwnedRegistration,
-};
-use super::rows;
+use super::entry::{CatalogNeed, ClientLiveness, LINGER, LeaseWatch, OwnedRegistration};
 use crate::contact::ContactPhase;
-use crate::leases::{ChangeTarget, ClientScope};
+use crate::leases::ClientScope;
 
 /// Maximum size of all registrations, in bytes. The agent does not become the owner of further ones.
 const BYTES_MAX: usize = 1 << 30;
 
-/// Maximum size of the accepted changes, in bytes. Further ones are refused.
-const ACCEPTED_BYTES_MAX: usize = 32 << 20;
+/// Time between two calls of [`OwnedTable::on_tick`]. It is a small part of the shortest usual TTL.
+pub(super) const TICK: Duration = Duration::from_secs(1);
 
-/// After a longer time between two looks during an outage, the process was suspended and has missed
-/// heartbeats.
-const SUSPENDED: Duration = Duration::from_secs(4);
+/// A gap of this length between two ticks is a stall: the process has not run, as when its virtual machine
+/// is paused. Clients of Nacos give up a connection that has not answered for this long.
+const STALL_MIN: Duration = Duration::from_secs(3);
 
 /// A namespace, and the name of a service in lower case.
 pub(in crate::leases) type ServiceKey = (Name, Name);
@@ -41,34 +37,6 @@ pub(in crate::leases) fn service_key(scope: &ClientScope, service: &str) -> Serv
 
 fn lease_key(scope: &ClientScope, service: &str, id: u64) -> EntryKey {
     (service_key(scope, service), RegistrationSubjectV1::Lease(LeaseKeyV1 { kind: scope.kind, id }))
-}
-
-/// Returns the registration that a change replaces. `None` for changes that only the servers can make.
-pub(in crate::leases) fn entry_key(
-    scope: &ClientScope,
-    service: &str,
-    change: &InstanceChangeV1,
-) -> Option<EntryKey> {
-    let leased = |id| RegistrationSubjectV1::Lease(LeaseKeyV1 { kind: scope.kind, id });
-    let subject = match change {
-        InstanceChangeV1::Register(new) => match (new.lease, &new.instances[..]) {
-            (Some(lease), _) => leased(lease.id),
-            (None, [only]) => RegistrationSubjectV1::Instance(only.key.folded()),
-            (None, _) => return None,
-        },
-        InstanceChangeV1::EndLease(id) => leased(*id),
-        InstanceChangeV1::Deregister(key) => RegistrationSubjectV1::Instance(key.folded()),
-        _ => return None,
-    };
-    Some((service_key(scope, service), subject))
-}
-
-/// A change that a client has made through this agent.
-pub(in crate::leases) struct ClientChange<'a> {
-    pub(in crate::leases) key: &'a EntryKey,
-    pub(in crate::leases) scope: &'a ClientScope,
-    pub(in crate::leases) change: &'a InstanceChangeV1,
-    pub(in crate::leases) target: &'a ChangeTarget,
 }
 
 /// What this agent can answer to a heartbeat by itself.
@@ -92,11 +60,14 @@ pub(in crate::leases) struct OwnedTable {
     changed: BTreeSet<ServiceKey>,
     /// Whether the peers get offers.
     pub(super) is_speaking: bool,
-    phase: ContactPhase,
+    pub(super) phase: ContactPhase,
     /// Since when this is a server whose clients may do better at other servers.
     cut_off_since: Option<Instant>,
     pub(super) watch: LeaseWatch,
-    looked: Instant,
+    /// When the process was last known to run. `None` if the table was empty then.
+    ticked: Option<Instant>,
+    /// When the latest stall was noticed.
+    stall_end: Option<Instant>,
     /// Whether the last look has found a client whose silence the leader would need to learn of.
     has_awaited: bool,
     last_number: u64,
@@ -126,7 +97,7 @@ impl Totals {
 }
 
 impl OwnedTable {
-    pub(super) fn new(node: Name, now: Instant) -> Self {
+    pub(super) fn new(node: Name) -> Self {
         Self {
             node,
             services: BTreeMap::new(),
@@ -136,7 +107,8 @@ impl OwnedTable {
             phase: ContactPhase::Electing,
             cut_off_since: None,
             watch: LeaseWatch::Complete,
-            looked: now,
+            ticked: None,
+            stall_end: None,
             has_awaited: false,
             last_number: 0,
             totals: Totals::default(),
@@ -145,6 +117,11 @@ impl OwnedTable {
 
     pub(in crate::leases) fn has_room(&self) -> bool {
         self.totals.bytes < BYTES_MAX
+    }
+
+    /// Returns the size of the registrations with accepted changes, in bytes.
+    pub(super) fn accepted_bytes(&self) -> usize {
+        self.totals.accepted_bytes
     }
 
     /// Returns the number of accepted changes that the catalog lacks.
@@ -173,159 +150,6 @@ impl OwnedTable {
         entry.live_writes = entry.live_writes.saturating_add_signed(if has_begun { 1 } else { -1 });
         if let Some(need) = entry.need.filter(|_| !has_begun) {
             self.due.insert((need, key.clone()));
-        }
-    }
-
-    /// Records a change that the leader has committed, with the registration from its reply.
-    pub(in crate::leases) fn on_committed(
-        &mut self,
-        made: &ClientChange<'_>,
-        stored: Option<CatalogRegistration>,
-        now: Moment,
-    ) {
-        let was_unwritten = self.get(made.key).is_some_and(OwnedRegistration::is_unwritten);
-        // After an outage, peers may still show older changes, and a restore would undo this one.
-        let is_kept = was_unwritten || !self.phase.is_normal();
-        let Some(mut entry) = self.entry_for(made, stored.as_ref(), now) else { return };
-        if !(was_unwritten && entry.rows.is_empty()) {
-            entry.on_written(is_kept, now.instant);
-        }
-        let is_single = matches!(made.key.1, RegistrationSubjectV1::Instance(_));
-        if is_kept || is_single {
-            self.take_from_others(made.key, &entry);
-        }
-        let stays = match stored {
-            Some(stored) => entry.on_catalog(stored, &self.node, now),
-            None => entry.has_lease() || entry.accepted.is_some(),
-        };
-        match stays && (self.has_room() || self.get(made.key).is_some()) {
-            true => self.insert(made.key.clone(), entry),
-            false => self.remove(made.key),
-        }
-    }
-
-    /// Accepts a change without the leader. `now` has the time at which the client has made it.
-    pub(in crate::leases) fn accept(
-        &mut self,
-        made: &ClientChange<'_>,
-        now: Moment,
-    ) -> Result<(), RpcError> {
-        let mut entry = self.entry_for(made, None, now).ok_or(RpcError::Leaving)?;
-        let old =
-            self.get(made.key).filter(|old| old.accepted.is_some()).map_or(0, |old| old.bytes);
-        if self.totals.accepted_bytes - old + entry.size() > ACCEPTED_BYTES_MAX {
-            return Err(RpcError::Busy);
-        }
-        entry.needs_writing();
-        self.take_from_others(made.key, &entry);
-        self.insert(made.key.clone(), entry);
-        Ok(())
-    }
-
-    /// Returns the registration after a change, as one that the catalog lacks. `None` if it has instances
-    /// of a connection that has closed meanwhile.
-    fn entry_for(
-        &self,
-        ClientChange { key, scope, change, target }: &ClientChange<'_>,
-        stored: Option<&CatalogRegistration>,
-        now: Moment,
-    ) -> Option<OwnedRegistration> {
-        let old = self.get(key);
-        let old_rows = old.map_or(&[][..], |old| &old.rows);
-        let mut entry = OwnedRegistration::new(
-            scope.kind,
-            Some(Name::clone(&scope.token)),
-            Name::clone(&target.service),
-            now.instant,
-        );
-        let mut removed: Vec<InstanceKeyV1> = old.into_iter().flat_map(|old| old.keys()).collect();
-        // The adapter does not know the keys that a repair or the leader has chosen.
-        if removed.is_empty() {
-            removed.clone_from(&target.replaced);
-            if matches!(change, InstanceChangeV1::EndLease(_)) {
-                removed.retain(|instance| !self.is_registered(&key.0, instance));
-            }
-        }
-        let old_change = old.and_then(|old| old.accepted.as_deref());
-        removed.extend(old_change.into_iter().flat_map(|it| it.removed.iter().cloned()));
-        match change {
-            InstanceChangeV1::Register(new) => {
-                entry.terms = new.lease;
-                entry.rows = match stored.filter(|it| it.instances.len() >= new.instances.len()) {
-                    Some(stored) => stored.instances.clone(),
-                    None => rows::expected_rows(scope.kind, new, &self.node, old_rows, now.wall_ms),
-                };
-            }
-            InstanceChangeV1::Deregister(instance) => removed.push(instance.clone()),
-            _ => {}
-        }
-        entry.liveness = match &target.connection {
-            _ if entry.rows.is_empty() || entry.terms.is_none() => ClientLiveness::Unneeded,
-            Some(connection) if connection.strong_count() == 0 => return None,
-            Some(connection) => ClientLiveness::Connected(connection.clone()),
-            None => ClientLiveness::Beating,
-        };
-        if !removed.is_empty() {
-            let mut seen: BTreeSet<_> = entry.keys().map(|key| key.folded()).collect();
-            removed.retain(|key| seen.insert(key.folded()));
-        }
-        let unwritten = old_change.filter(|_| old.is_some_and(OwnedRegistration::is_unwritten));
-        let of_connection = old.filter(|old| {
-            target.connection.is_some() || matches!(old.liveness, ClientLiveness::Connected(_))
-        });
-        let details = of_connection.iter().flat_map(|old| &old.rows).flat_map(|row| &row.details);
-        let connected_ms = details.map(|details| details.updated_ms).max();
-        entry.accepted = Some(Box::new(AcceptedChange {
-            service: Name::clone(&target.service),
-            accepted_ms: now.wall_ms,
-            removed,
-            removed_ms: connected_ms.unwrap_or(now.wall_ms),
-            taken_over_ms: unwritten
-                .filter(|_| matches!(key.1, RegistrationSubjectV1::Lease(_)))
-                .map(|it| it.taken_over_ms.unwrap_or(it.accepted_ms)),
-            end: None,
-        }));
-        entry.needs_writing();
-        Some(entry)
-    }
-
-    /// Whether any registration has an instance, as that of a client's next connection does.
-    fn is_registered(&self, service: &ServiceKey, instance: &InstanceKeyV1) -> bool {
-        let entries = self.services.get(service).into_iter().flat_map(BTreeMap::values);
-        entries.flat_map(OwnedRegistration::keys).any(|key| key == *instance)
-    }
-
-    /// Lets the other registrations of a service follow a change of their instances: those with a lease
-    /// lose them, and earlier removals no longer hide them.
-    fn take_from_others(&mut self, key: &EntryKey, entry: &OwnedRegistration) {
-        let registered: BTreeSet<_> = entry.keys().map(|key| key.folded()).collect();
-        let taken = match &key.1 {
-            RegistrationSubjectV1::Lease(_) => registered.clone(),
-            RegistrationSubjectV1::Instance(_) if !registered.is_empty() => BTreeSet::new(),
-            RegistrationSubjectV1::Instance(removed) => [removed.clone()].into(),
-        };
-        let is_concerned = |other: &OwnedRegistration| {
-            let mut removed = other.accepted.iter().flat_map(|it| &it.removed);
-            other.kind == entry.kind
-                && (!other.is_connected() && other.keys().any(|key| taken.contains(&key.folded()))
-                    || removed.any(|key| registered.contains(&key.folded())))
-        };
-        let others = self.services.get(&key.0).into_iter().flatten();
-        let others = others.filter(|(subject, other)| **subject != key.1 && is_concerned(other));
-        for subject in Vec::from_iter(others.map(|(subject, _)| subject.clone())) {
-            self.update(&(key.0.clone(), subject), |other| {
-                let had_rows = !other.rows.is_empty();
-                if other.terms.is_some() && !other.is_connected() {
-                    other.give_up(&taken);
-                }
-                if let Some(accepted) = &mut other.accepted {
-                    accepted.removed.retain(|key| !registered.contains(&key.folded()));
-                }
-                if other.is_unwritten() {
-                    other.needs_writing();
-                }
-                !had_rows || !other.rows.is_empty()
-            });
         }
     }
 
@@ -425,10 +249,20 @@ impl OwnedTable {
                 && entry.index < stored.index
         };
         if self.get(&key).filter(is_news).is_some() {
+            let need = stored.instances.is_empty().then(|| self.need_of_doubt());
             self.update(&key, |entry| {
-                entry.accepted = None;
+                (entry.accepted, entry.need) = (None, need);
                 entry.on_catalog(stored, &node, now)
             });
+        }
+    }
+
+    /// Returns the need of a registration that the catalog may no longer have. A restore removes instances
+    /// before this agent notices it, and these must be written again.
+    fn need_of_doubt(&self) -> CatalogNeed {
+        match self.phase {
+            ContactPhase::Replaced => CatalogNeed::Confirmation,
+            _ => CatalogNeed::Owner,
         }
     }
 
@@ -448,9 +282,10 @@ impl OwnedTable {
 
     /// Has all registrations of a scope compared, which removes those that the servers refuse.
     pub(super) fn doubt_scope(&mut self, scope: &ClientScope) {
+        let need = self.need_of_doubt();
         self.update_all(true, |entry| {
             if entry.token.as_ref() == Some(&scope.token) && entry.has_lease() {
-                entry.need.get_or_insert(CatalogNeed::Owner);
+                entry.need.get_or_insert(need);
             }
             true
         });
@@ -516,21 +351,50 @@ impl OwnedTable {
 
     /// Awaits the next heartbeat of each client, because a new leader has given all leases their full time.
     pub(in crate::leases) fn on_new_leader(&mut self, now: Instant) {
-        if !self.phase.is_lost() {
-            let entries = self.services.values_mut().flat_map(BTreeMap::values_mut);
-            entries.for_each(|entry| entry.is_awaited = entry.has_lease());
-            self.on_time(now);
+        if self.phase.is_lost() {
+            return;
         }
+        self.last_number += 1;
+        let number = self.last_number;
+        self.update_all(true, |entry| {
+            entry.is_awaited = entry.has_lease();
+            // A report of silence that is on its way may reach only the old leader.
+            if entry.need == Some(CatalogNeed::Silence) {
+                entry.number = number;
+            }
+            true
+        });
+        self.on_time(now);
     }
 
+    /// Whether the process has not run for a while, until at most a [`TICK`] ago.
+    pub(in crate::leases) fn has_just_stalled(&self, now: Instant) -> bool {
+        self.is_overdue(now) || self.stall_end.is_some_and(|end| now <= end + TICK)
+    }
+
+    fn is_overdue(&self, now: Instant) -> bool {
+        self.ticked.is_some_and(|ticked| now - ticked >= STALL_MIN)
+    }
+
+    /// Records that the process runs, and follows the time if anything depends on it. Must be called
+    /// regularly while the table has registrations, and once after it has lost the last one.
+    pub(super) fn on_tick(&mut self, now: Instant) {
+        if self.is_busy() || self.is_overdue(now) {
+            self.on_time(now);
+        }
+        self.ticked = (!self.services.is_empty()).then_some(now);
+    }
+
+    /// Looks at all registrations. Clients are not blamed for the silence during a stall.
     pub(super) fn on_time(&mut self, now: Instant) {
-        let was_suspended =
-            self.is_busy() && now - std::mem::replace(&mut self.looked, now) > SUSPENDED;
+        let has_stalled = self.is_overdue(now);
+        if has_stalled {
+            (self.ticked, self.stall_end) = (Some(now), Some(now));
+        }
         let (watch, cut_off_since, node) = (self.watch, self.cut_off_since, self.node.clone());
-        self.looked = now;
         let mut has_awaited = false;
         self.update_all(false, |entry| {
-            if was_suspended && matches!(entry.liveness, ClientLiveness::Beating) {
+            if has_stalled && matches!(entry.liveness, ClientLiveness::Beating) {
                 entry.heard = now;
             }
             let stays = entry.on_time(now, watch, cut_off_since, &node);

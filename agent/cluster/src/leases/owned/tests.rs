@@ -60,7 +60,7 @@ fn stored(index: u64) -> CatalogRegistration {
 impl OwnerFixture {
     fn new() -> Self {
         let now = Moment { instant: Instant::now(), wall_ms: 1_000_000 };
-        let table = OwnedTable::new("own".into(), now.instant);
+        let table = OwnedTable::new("own".into());
         let mut owner = Self { table, now, offered: (0, 0), is_unconfirmed: false };
         owner.enter(ContactPhase::Led);
         owner
@@ -101,8 +101,9 @@ impl OwnerFixture {
     /// Lets time pass, and returns what peers then know.
     fn run(&mut self, time: Duration) -> (usize, usize) {
         for _ in 0..time.as_secs() {
-            self.now.instant += BUSY_LOOK;
-            self.now.wall_ms += rt::millis(BUSY_LOOK);
+            self.now.instant += TICK;
+            self.now.wall_ms += rt::millis(TICK);
+            self.table.on_tick(self.now.instant);
             self.table.on_time(self.now.instant);
         }
         if let Some((_, offer)) = self.table.take_offers().pop() {
@@ -202,11 +203,19 @@ fn removal_by_others_ends_a_registration_unless_it_is_older_than_the_copy() {
 
 #[test]
 fn suspended_agent_does_not_take_its_own_pause_for_silence() {
-    let mut owner = OwnerFixture::with_lease();
-    owner.enter(LOST);
-    owner.now.instant += TTL * 4;
-    assert_eq!(owner.run(BUSY_LOOK), (1, 0));
-    assert_eq!(owner.run(TTL), (0, 1));
+    for phase in [LOST, ContactPhase::Led] {
+        let mut owner = OwnerFixture::with_lease();
+        owner.enter(phase);
+        owner.run(TICK);
+        assert!(!owner.table.has_just_stalled(owner.now.instant));
+        owner.now.instant += TTL * 4;
+        assert!(owner.table.has_just_stalled(owner.now.instant));
+        owner.enter(LOST);
+        assert_eq!(owner.run(TICK), (1, 0));
+        assert!(owner.table.has_just_stalled(owner.now.instant));
+        assert_eq!(owner.run(TTL), (0, 1));
+        assert!(!owner.table.has_just_stalled(owner.now.instant));
+    }
 }
 
 #[test]
@@ -295,9 +304,9 @@ fn restarted_agent_only_remembers_its_clients_until_their_next_heartbeat() {
     let saved = owner.table.to_save(owner.now.wall_ms);
     restarted.table.restore(saved, Some(&"".into()), owner.now);
     restarted.enter(LOST);
-    assert_eq!((restarted.run(BUSY_LOOK), restarted.is_unconfirmed), ((1, 0), true));
+    assert_eq!((restarted.run(TICK), restarted.is_unconfirmed), ((1, 0), true));
     assert_eq!(restarted.beat(""), HeartbeatEffect::Owned(TTL));
-    assert_eq!((restarted.run(BUSY_LOOK), restarted.is_unconfirmed), ((1, 0), false));
+    assert_eq!((restarted.run(TICK), restarted.is_unconfirmed), ((1, 0), false));
 }
 
 #[test]
@@ -344,7 +353,7 @@ fn client_that_ended_before_the_catalog_had_it_is_not_kept_once_there_is_a_leade
     assert!(owner.table.to_save(owner.now.wall_ms).is_empty());
     owner.run(TTL / 3);
     owner.enter(LOST);
-    assert_eq!(owner.run(BUSY_LOOK), (0, 0));
+    assert_eq!(owner.run(TICK), (0, 0));
 }
 
 #[test]
@@ -356,7 +365,7 @@ fn late_end_of_a_connection_leaves_the_instance_of_the_next_one() {
     let target = ChangeTarget { service: "Web".into(), replaced, connection };
     let made = ClientChange { key: &key(&end), scope: &scope(""), change: &end, target: &target };
     owner.table.accept(&made, owner.now).expect("room");
-    assert_eq!(owner.run(BUSY_LOOK), (1, 0));
+    assert_eq!(owner.run(TICK), (1, 0));
 }
 
 #[test]
@@ -366,5 +375,39 @@ fn end_of_a_partition_does_not_report_a_client_that_was_sent_away_as_silent() {
     owner.table.on_sent_away(&scope("secret"), "web", 1);
     assert_eq!(owner.run(TTL * 2), (1, 0));
     owner.table.on_status(ContactPhase::Returning, false, true, owner.now.instant);
-    assert_eq!(owner.run(BUSY_LOOK), (0, 0));
+    assert_eq!(owner.run(TICK), (0, 0));
+}
+
+#[test]
+fn client_that_ended_unwritten_while_there_was_a_leader_stays_out_in_the_next_outage() {
+    let mut owner = OwnerFixture::new();
+    owner.enter(LOST);
+    owner.accept(&add("a", 1));
+    owner.enter(ContactPhase::Returning);
+    assert_eq!(owner.run(TTL * 2), (0, 0));
+    owner.enter(LOST);
+    assert_eq!(owner.run(TICK), (0, 0));
+}
+
+#[test]
+fn silence_is_reported_again_to_a_new_leader() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.table.on_new_leader(owner.now.instant);
+    owner.run(TTL * 2);
+    let number = |owner: &OwnerFixture| owner.table.get(&key(&add("a", 1))).map(|it| it.number);
+    let (sent, sent_number) = (std::mem::take(&mut owner.table.due), number(&owner));
+    assert_eq!(owner.need(), Some(CatalogNeed::Silence));
+    owner.table.on_new_leader(owner.now.instant);
+    assert_eq!(owner.table.due, sent);
+    assert_ne!(number(&owner), sent_number, "the reply of the old leader must not count");
+}
+
+#[test]
+fn instance_that_a_restore_has_removed_is_offered_and_written_again() {
+    let mut owner = OwnerFixture::new();
+    owner.enter(ContactPhase::Replaced);
+    owner.change(&add("a", 1), |table, made, now| table.on_committed(made, Some(stored(5)), now));
+    let removed = CatalogRegistration { instances: Vec::new(), ..stored(9) };
+    owner.table.on_foreign_change(&scope("secret"), removed, owner.now);
+    assert_eq!((owner.run(TICK), owner.need()), ((1, 0), Some(CatalogNeed::Write)));
 }

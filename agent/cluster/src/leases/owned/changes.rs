@@ -1,0 +1,199 @@
+//! Records the registrations and removals of clients in the table, with or without a leader (no I/O).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::Name;
+use model::instance::{CatalogRegistration, InstanceChangeV1};
+use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
+use model::rpc::RpcError;
+
+use super::entry::{AcceptedChange, ClientLiveness, OwnedRegistration};
+use super::table::{EntryKey, OwnedTable, ServiceKey, service_key};
+use super::{Moment, rows};
+use crate::leases::{ChangeTarget, ClientScope};
+
+/// Maximum size of the accepted changes, in bytes. Further ones are refused.
+const ACCEPTED_BYTES_MAX: usize = 32 << 20;
+
+/// Returns the registration that a change replaces. `None` for changes that only the servers can make.
+pub(in crate::leases) fn entry_key(
+    scope: &ClientScope,
+    service: &str,
+    change: &InstanceChangeV1,
+) -> Option<EntryKey> {
+    let leased = |id| RegistrationSubjectV1::Lease(LeaseKeyV1 { kind: scope.kind, id });
+    let subject = match change {
+        InstanceChangeV1::Register(new) => match (new.lease, &new.instances[..]) {
+            (Some(lease), _) => leased(lease.id),
+            (None, [only]) => RegistrationSubjectV1::Instance(only.key.folded()),
+            (None, _) => return None,
+        },
+        InstanceChangeV1::EndLease(id) => leased(*id),
+        InstanceChangeV1::Deregister(key) => RegistrationSubjectV1::Instance(key.folded()),
+        _ => return None,
+    };
+    Some((service_key(scope, service), subject))
+}
+
+/// A change that a client has made through this agent.
+pub(in crate::leases) struct ClientChange<'a> {
+    pub(in crate::leases) key: &'a EntryKey,
+    pub(in crate::leases) scope: &'a ClientScope,
+    pub(in crate::leases) change: &'a InstanceChangeV1,
+    pub(in crate::leases) target: &'a ChangeTarget,
+}
+
+impl OwnedTable {
+    /// Records a change that the leader has committed, with the registration from its reply.
+    pub(in crate::leases) fn on_committed(
+        &mut self,
+        made: &ClientChange<'_>,
+        stored: Option<CatalogRegistration>,
+        now: Moment,
+    ) {
+        let was_unwritten = self.get(made.key).is_some_and(OwnedRegistration::is_unwritten);
+        // After an outage, peers may still show older changes, and a restore would undo this one.
+        let is_kept = was_unwritten || !self.phase.is_normal();
+        let Some(mut entry) = self.entry_for(made, stored.as_ref(), now) else { return };
+        if !(was_unwritten && entry.rows.is_empty()) {
+            entry.on_written(is_kept, now.instant);
+        }
+        let is_single = matches!(made.key.1, RegistrationSubjectV1::Instance(_));
+        if is_kept || is_single {
+            self.take_from_others(made.key, &entry);
+        }
+        let stays = match stored {
+            Some(stored) => entry.on_catalog(stored, &self.node, now),
+            None => entry.has_lease() || entry.accepted.is_some(),
+        };
+        match stays && (self.has_room() || self.get(made.key).is_some()) {
+            true => self.insert(made.key.clone(), entry),
+            false => self.remove(made.key),
+        }
+    }
+
+    /// Accepts a change without the leader. `now` has the time at which the client has made it.
+    pub(in crate::leases) fn accept(
+        &mut self,
+        made: &ClientChange<'_>,
+        now: Moment,
+    ) -> Result<(), RpcError> {
+        let mut entry = self.entry_for(made, None, now).ok_or(RpcError::Leaving)?;
+        let old =
+            self.get(made.key).filter(|old| old.accepted.is_some()).map_or(0, |old| old.bytes);
+        if self.accepted_bytes() - old + entry.size() > ACCEPTED_BYTES_MAX {
+            return Err(RpcError::Busy);
+        }
+        entry.needs_writing();
+        self.take_from_others(made.key, &entry);
+        self.insert(made.key.clone(), entry);
+        Ok(())
+    }
+
+    /// Returns the registration after a change, as one that the catalog lacks. `None` if it has instances
+    /// of a connection that has closed meanwhile.
+    fn entry_for(
+        &self,
+        ClientChange { key, scope, change, target }: &ClientChange<'_>,
+        stored: Option<&CatalogRegistration>,
+        now: Moment,
+    ) -> Option<OwnedRegistration> {
+        let old = self.get(key);
+        let old_rows = old.map_or(&[][..], |old| &old.rows);
+        let mut entry = OwnedRegistration::new(
+            scope.kind,
+            Some(Name::clone(&scope.token)),
+            Name::clone(&target.service),
+            now.instant,
+        );
+        let mut removed: Vec<InstanceKeyV1> = old.into_iter().flat_map(|old| old.keys()).collect();
+        // The adapter does not know the keys that a repair or the leader has chosen.
+        if removed.is_empty() {
+            removed.clone_from(&target.replaced);
+            if matches!(change, InstanceChangeV1::EndLease(_)) {
+                removed.retain(|instance| !self.is_registered(&key.0, instance));
+            }
+        }
+        let old_change = old.and_then(|old| old.accepted.as_deref());
+        removed.extend(old_change.into_iter().flat_map(|it| it.removed.iter().cloned()));
+        match change {
+            InstanceChangeV1::Register(new) => {
+                entry.terms = new.lease;
+                entry.rows = match stored.filter(|it| it.instances.len() >= new.instances.len()) {
+                    Some(stored) => stored.instances.clone(),
+                    None => rows::expected_rows(scope.kind, new, &self.node, old_rows, now.wall_ms),
+                };
+            }
+            InstanceChangeV1::Deregister(instance) => removed.push(instance.clone()),
+            _ => {}
+        }
+        entry.liveness = match &target.connection {
+            _ if entry.rows.is_empty() || entry.terms.is_none() => ClientLiveness::Unneeded,
+            Some(connection) if connection.strong_count() == 0 => return None,
+            Some(connection) => ClientLiveness::Connected(connection.clone()),
+            None => ClientLiveness::Beating,
+        };
+        if !removed.is_empty() {
+            let mut seen: BTreeSet<_> = entry.keys().map(|key| key.folded()).collect();
+            removed.retain(|key| seen.insert(key.folded()));
+        }
+        let unwritten = old_change.filter(|_| old.is_some_and(OwnedRegistration::is_unwritten));
+        let of_connection = old.filter(|old| {
+            target.connection.is_some() || matches!(old.liveness, ClientLiveness::Connected(_))
+        });
+        let details = of_connection.iter().flat_map(|old| &old.rows).flat_map(|row| &row.details);
+        let connected_ms = details.map(|details| details.updated_ms).max();
+        entry.accepted = Some(Box::new(AcceptedChange {
+            service: Name::clone(&target.service),
+            accepted_ms: now.wall_ms,
+            removed,
+            removed_ms: connected_ms.unwrap_or(now.wall_ms),
+            taken_over_ms: unwritten
+                .filter(|_| matches!(key.1, RegistrationSubjectV1::Lease(_)))
+                .map(|it| it.taken_over_ms.unwrap_or(it.accepted_ms)),
+            end: None,
+        }));
+        entry.needs_writing();
+        Some(entry)
+    }
+
+    /// Whether any registration has an instance, as that of a client's next connection does.
+    fn is_registered(&self, service: &ServiceKey, instance: &InstanceKeyV1) -> bool {
+        let entries = self.services.get(service).into_iter().flat_map(BTreeMap::values);
+        entries.flat_map(OwnedRegistration::keys).any(|key| key.folded() == instance.folded())
+    }
+
+    /// Lets the other registrations of a service follow a change of their instances: those with a lease
+    /// lose them, and earlier removals no longer hide them.
+    fn take_from_others(&mut self, key: &EntryKey, entry: &OwnedRegistration) {
+        let registered: BTreeSet<_> = entry.keys().map(|key| key.folded()).collect();
+        let taken = match &key.1 {
+            RegistrationSubjectV1::Lease(_) => registered.clone(),
+            RegistrationSubjectV1::Instance(_) if !registered.is_empty() => BTreeSet::new(),
+            RegistrationSubjectV1::Instance(removed) => [removed.clone()].into(),
+        };
+        let is_concerned = |other: &OwnedRegistration| {
+            let mut removed = other.accepted.iter().flat_map(|it| &it.removed);
+            other.kind == entry.kind
+                && (!other.is_connected() && other.keys().any(|key| taken.contains(&key.folded()))
+                    || removed.any(|key| registered.contains(&key.folded())))
+        };
+        let others = self.services.get(&key.0).into_iter().flatten();
+        let others = others.filter(|(subject, other)| **subject != key.1 && is_concerned(other));
+        for subject in Vec::from_iter(others.map(|(subject, _)| subject.clone())) {
+            self.update(&(key.0.clone(), subject), |other| {
+                let had_rows = !other.rows.is_empty();
+                if other.terms.is_some() && !other.is_connected() {
+                    other.give_up(&taken);
+                }
+                if let Some(accepted) = &mut other.accepted {
+                    accepted.removed.retain(|key| !registered.contains(&key.folded()));
+                }
+                if other.is_unwritten() {
+                    other.needs_writing();
+                }
+                !had_rows || !other.rows.is_empty()
+            });
+        }
+    }
+}
