@@ -262,6 +262,11 @@ impl Gossip {
         self.events.subscribe()
     }
 
+    /// Returns a receiver that says whether this node is [deaf](Membership::deafness).
+    pub fn watch_deafness(&self) -> watch::Receiver<bool> {
+        self.link.is_deaf.subscribe()
+    }
+
     /// Returns the messages that members send to this node from now on. Only the receiver of the
     /// first call gets any.
     pub fn messages(&self) -> mpsc::Receiver<MemberMessage> {

@@ -16,7 +16,7 @@ use crate::report::PeerReport;
 use crate::roles::directory::DirectoryRole;
 use crate::roles::owner::InstancePublisher;
 use crate::roles::reader::SubscriberRole;
-use crate::roles::{NEVER, RoleContext};
+use crate::roles::{NEVER, RETURN_TIME, RoleContext};
 use crate::roster::{MemberRing, position};
 use crate::topic::{DiscoverySubject, Topic};
 use crate::wire::{self, MessagePart, Outbox};
@@ -69,6 +69,8 @@ pub struct PeerCore {
     reader: SubscriberRole,
     /// The times of the alarms that are still to be sent, the next one last.
     alarms: Vec<Duration>,
+    /// The times at which all reports change by themselves.
+    report_changes: BTreeSet<Duration>,
     /// Whether a peer has sent an alarm since [`PeerCore::take_alarm`].
     is_alarmed: bool,
     /// Whether an outage has begun since the last turn.
@@ -83,8 +85,13 @@ impl PeerCore {
             own: settings.node,
             now: Duration::ZERO,
             wall_ms: 0,
+            started: None,
             mode: DiscoveryMode::Normal,
+            mode_since: Duration::ZERO,
+            deaf_since: None,
+            outdated_until: Duration::ZERO,
             may_be_cut_off: false,
+            cut_off_changed: Duration::ZERO,
             doubt_end: None,
             roster: Arc::default(),
             live_server_since: None,
@@ -100,6 +107,7 @@ impl PeerCore {
             directory: DirectoryRole::default(),
             reader: SubscriberRole::default(),
             alarms: Vec::new(),
+            report_changes: BTreeSet::new(),
             is_alarmed: false,
             is_outage_new: false,
             next_turn: Duration::ZERO,
@@ -109,6 +117,7 @@ impl PeerCore {
     /// Sets the time of the following calls: monotonic time since any start, and Unix milliseconds.
     pub fn set_time(&mut self, now: Duration, wall_ms: u64) {
         (self.ctx.now, self.ctx.wall_ms) = (now.max(self.ctx.now), wall_ms);
+        self.ctx.started.get_or_insert(now);
     }
 
     /// Returns the mode.
@@ -131,22 +140,44 @@ impl PeerCore {
         let before = std::mem::replace(&mut self.ctx.mode, mode);
         let was_cut_off = std::mem::replace(&mut self.ctx.may_be_cut_off, contact.may_be_cut_off());
         if was_cut_off != self.ctx.may_be_cut_off || before != mode {
+            self.ctx.cut_off_changed = now;
+            self.report_changes.insert(now + RETURN_TIME);
             self.reader.change_all();
         }
         if before == mode {
             return;
         }
         self.alarms.clear();
+        self.ctx.mode_since = now;
         match mode {
             DiscoveryMode::Outage => {
                 self.alarms.extend(ALARM_TIMES.iter().rev().map(|delay| now + *delay));
                 self.is_outage_new = true;
             }
             DiscoveryMode::Returning => self.is_outage_new |= before == DiscoveryMode::Normal,
-            DiscoveryMode::Normal => self.reader.reset(&mut self.ctx),
+            DiscoveryMode::Normal => {
+                self.report_changes.clear();
+                self.reader.reset(&mut self.ctx);
+            }
         }
         self.directory.review(now);
         self.reader.review(now);
+    }
+
+    /// Records whether this agent has stopped receiving gossip.
+    pub fn set_deaf(&mut self, is_deaf: bool) {
+        let now = self.ctx.now;
+        if is_deaf == self.ctx.deaf_since.is_some() {
+            return;
+        }
+        if self.ctx.has_only_catalog() {
+            self.ctx.outdated_until = now + RETURN_TIME;
+        }
+        self.ctx.deaf_since = is_deaf.then_some(now);
+        self.reader.review(now);
+        if self.ctx.mode == DiscoveryMode::Returning {
+            self.report_changes.insert(now + RETURN_TIME);
+        }
     }
 
     /// Must precede each change that can end this agent's isolation.
@@ -265,7 +296,9 @@ impl PeerCore {
         if std::mem::take(&mut self.is_outage_new) {
             self.owner.publish_all(&self.ctx);
         }
-        if self.ctx.doubt_end.take_if(|end| *end <= self.ctx.now).is_some() {
+        let is_due = self.report_changes.first().is_some_and(|time| *time <= self.ctx.now);
+        self.report_changes.retain(|time| *time > self.ctx.now);
+        if self.ctx.doubt_end.take_if(|end| *end <= self.ctx.now).is_some() || is_due {
             self.reader.change_all();
         }
         self.send_alarms();
@@ -322,6 +355,7 @@ impl PeerCore {
             if has_work { Duration::ZERO } else { NEVER },
             self.alarms.last().copied().unwrap_or(NEVER),
             self.ctx.doubt_end.unwrap_or(NEVER),
+            self.report_changes.first().copied().unwrap_or(NEVER),
             self.owner.deadline(),
             self.directory.deadline(),
             self.reader.deadline(self.ctx.mode),

@@ -37,6 +37,8 @@ pub struct MemberRing {
     rings: [Vec<(u64, usize)>; 2],
     /// The failed members that are probably back soon, and how long to wait for each.
     pub(crate) awaited: Vec<(NodeId, Duration)>,
+    /// For how long failed members had been silent when they were marked.
+    silences: BTreeMap<NodeId, Duration>,
     alive: usize,
     failed: usize,
 }
@@ -62,7 +64,16 @@ impl MemberRing {
         }
         let mut by_id: Vec<usize> = (0..members.list.len()).collect();
         by_id.sort_unstable_by_key(|at| members.list[*at].id);
-        Self { members, by_id, rings, awaited, alive, failed }
+        let silences = failures.iter().filter_map(|(id, kind)| match kind {
+            FailureKind::Silence(time) => Some((*id, *time)),
+            FailureKind::Process | FailureKind::Isolation => None,
+        });
+        Self { members, by_id, rings, awaited, silences: silences.collect(), alive, failed }
+    }
+
+    /// Returns for how long a failed member had been silent when it was marked; 0 if that is not known.
+    pub(crate) fn silence(&self, id: NodeId) -> Duration {
+        self.silences.get(&id).copied().unwrap_or_default()
     }
 
     /// Returns the member with this id.

@@ -54,6 +54,7 @@ struct Driver {
     inbox: mpsc::Receiver<MemberMessage>,
     received: Vec<MemberMessage>,
     local_changes: watch::Receiver<u64>,
+    is_deaf: watch::Receiver<bool>,
     /// The sequence number of the members that the core has. `None` while the core rests.
     members_given: Option<u64>,
     /// Whether the core has the current services of this node.
@@ -95,6 +96,7 @@ pub(crate) fn start(
         inbox: sources.gossip.messages(),
         received: Vec::new(),
         local_changes: sources.local.changed(),
+        is_deaf: sources.gossip.watch_deafness(),
         members_given: None,
         is_offer_given: false,
         sources,
@@ -134,7 +136,9 @@ impl Driver {
         }
         // A statement that lacks an instance says that this agent does not hear it, so they come first.
         instances.set_asked(self.peers.drive(|core| core.is_active()));
+        let is_deaf = *self.is_deaf.borrow_and_update();
         let (messages, is_active, deadline) = self.peers.drive(|core| {
+            core.set_deaf(is_deaf && core.is_active());
             if core.is_active() && self.members_given != Some(members.sequence) {
                 self.members_given = Some(members.sequence);
                 core.set_roster(Arc::new(MemberRing::new(members, &failures)));
@@ -180,6 +184,7 @@ impl Driver {
             () = self.peers.wants_turn() => {}
             _ = gossip.changed(self.members_given.unwrap_or(0)), if is_active => {}
             Ok(()) = local_changes.changed(), if is_active => {}
+            Ok(()) = self.is_deaf.changed(), if is_active => {}
             () = local.resumed(), if is_active && !self.is_offer_given => {}
         }
         while self.received.len() < ROUND_MESSAGES

@@ -253,6 +253,8 @@ impl ContactTracker {
     /// Returns how long the agent waits for a leader before an outage begins.
     fn patience(&self) -> Duration {
         match (self.status.has_had_leader, self.status.link.connected) {
+            // The last run has ended in an outage, which probably goes on.
+            (false, _) if self.status.phase == ContactPhase::Returning => LEADERLESS_MAX,
             (false, _) => START_MAX,
             _ if self.status.link.is_behind => Duration::ZERO,
             (true, false) => DISCONNECTED_MAX,
@@ -291,6 +293,7 @@ mod tests {
                 "no leader" => tracker.on_link(now, ServerLinkState::new(true, false)),
                 "no server" => tracker.on_link(now, ServerLinkState::new(false, false)),
                 "alarm" => assert!(tracker.on_alarm(now)),
+                "doubted" => tracker.on_catalog_doubted(now),
                 "readers" => tracker.on_readers(),
                 "behind" => tracker.on_catalog_behind(now),
                 "full" | "space" => tracker.on_disk_state(now, *event == "full"),
@@ -314,6 +317,11 @@ mod tests {
             (20_499, "leader", Led),
         ]);
         assert!(!status.is_unreachable);
+    }
+
+    #[test]
+    fn agent_that_restarts_in_an_outage_waits_only_for_an_election() {
+        play(&[(0, "doubted", Returning), (1_999, "", Returning), (2_000, "", Lost(NoServer))]);
     }
 
     #[test]

@@ -110,7 +110,8 @@ impl CorrectionStore {
         }
     }
 
-    /// Records that a report has turned the `known` rows into the `merged` ones.
+    /// Records that a report has turned the `known` rows into the `merged` ones. In an outage, one subject
+    /// is recorded even without corrections, so that the next run does not trust the first catalog it gets.
     pub(super) fn on_merge(
         &self,
         subject: &DiscoverySubject,
@@ -120,6 +121,10 @@ impl CorrectionStore {
     ) {
         let CorrectionTables { inherited, current, rows } = &mut *rt::lock(&self.tables);
         if !current.contains_key(subject) && known == merged {
+            if current.is_empty() && report.is_outage {
+                current.insert(subject.clone(), RowCorrections::default());
+                self.unsaved.notify_one();
+            }
             return;
         }
         let old = current.remove(subject).unwrap_or_default();
@@ -133,7 +138,7 @@ impl CorrectionStore {
         if new != old {
             self.unsaved.notify_one();
         }
-        if new.rows() > 0 {
+        if new.rows() > 0 || current.is_empty() {
             *rows += new.rows();
             current.insert(subject.clone(), new);
         }

@@ -85,6 +85,8 @@ struct GivenUpIndexes {
     /// Those that their clients have removed. An agent forgets a removal once the catalog has it, but the
     /// known rows may not follow.
     removed: BTreeMap<InstanceId, LogIndex>,
+    /// The provisional instances that the reader has listed, and so may have to keep when they fall silent.
+    listed: BTreeSet<InstanceId>,
 }
 
 /// The time of a change, its instance, and the new rows unless it is a removal.
@@ -119,9 +121,9 @@ impl Hearing<'_> {
         self.replaced.get(id).into_iter().chain([instance]).flat_map(|it| owners::of(&it.rows))
     }
 
-    /// Returns the index that the catalog has for an instance.
-    fn index(&self, id: &InstanceId, instance: &CatalogInstance) -> LogIndex {
-        latest_index(self.replaced.get(id).unwrap_or(instance))
+    /// Returns the rows that the catalog has for an instance, if it has any, and otherwise `instance`.
+    fn known<'a>(&'a self, id: &InstanceId, instance: &'a CatalogInstance) -> &'a CatalogInstance {
+        self.replaced.get(id).unwrap_or(instance)
     }
 }
 
@@ -130,11 +132,11 @@ impl PeerReport {
     /// agent hears any longer.
     pub(super) fn apply_client_changes(&self, merged: &mut BTreeMap<InstanceId, CatalogInstance>) {
         let (mut changes, mut hearing) = (Vec::new(), Hearing::default());
+        let GivenUpIndexes { unheard, removed, listed } = &mut *rt::lock(&self.given_up.0);
         for (name, report) in &self.nodes {
-            self.collect(name, report, merged, &mut hearing, &mut changes);
+            self.collect(name, report, (merged, listed), &mut hearing, &mut changes);
         }
         changes.retain(|change| !self.seen.is_overtaken(change));
-        let GivenUpIndexes { unheard, removed } = &mut *rt::lock(&self.given_up.0);
         unheard.retain(|id, _| !hearing.heard.contains(id));
         removed.retain(|id, _| !hearing.heard.contains(id));
         merged.retain(|id, known| is_newer(known, removed.get(id)));
@@ -150,12 +152,14 @@ impl PeerReport {
                 } else if let Some(old) =
                     merged.remove(&id).filter(|it| hearing.owners(&id, it).next().is_some())
                 {
-                    let index = hearing.index(&id, &old);
+                    let index = latest_index(hearing.known(&id, &old));
                     raise(removed, id, index);
                 }
             }
         }
         self.remove_unheard(&hearing, unheard, merged);
+        let provisional = merged.iter().filter(|(_, it)| has_lease(it) && it.is_provisional());
+        *listed = provisional.map(|(id, _)| id.clone()).collect();
     }
 
     /// Continues to leave out instances that an earlier run of this agent has removed from the `known` rows.
@@ -184,13 +188,30 @@ impl PeerReport {
         let is_left = || merged.iter().any(|(id, it)| !self.is_unheard(hearing, id, it));
         let is_certain = !self.may_miss_clients || self.is_outage && has_evidence() && is_left();
         merged.retain(|id, instance| {
-            if (is_certain || hearing.ended.contains(id)) && self.is_unheard(hearing, id, instance)
-            {
-                raise(given_up, id.clone(), hearing.index(id, instance));
+            let known = hearing.known(id, instance);
+            let may_decide = is_certain
+                || hearing.ended.contains(id)
+                || self.is_only_own(hearing.owners(id, instance));
+            if may_decide && self.is_unheard(hearing, id, instance) {
+                // Rows from the agent's last run have no index.
+                raise(given_up, id.clone(), latest_index(known).max(self.known_index));
                 return false;
             }
-            is_newer(hearing.replaced.get(id).unwrap_or(instance), given_up.get(id))
+            // Newer rows are no proof while the owners have yet to speak, or if one only remembers the
+            // instance and another is sure of its end.
+            let is_doubted =
+                self.awaits_owners || hearing.ended.contains(id) && hearing.remembered.contains(id);
+            is_newer(known, given_up.get(id)) && !(is_doubted && given_up.contains_key(id))
         });
+    }
+
+    /// Whether this agent is the only one of these owners, and its clients have no better one to turn to.
+    fn is_only_own<'a>(&self, owners: impl Iterator<Item = &'a str>) -> bool {
+        let mut nodes = owners.map(|owner| self.nodes.get(&fold_str(owner))).peekable();
+        nodes.peek().is_some()
+            && nodes.all(|node| {
+                node.is_some_and(|it| it.is_own && (!it.member.is_server() || self.is_last_server))
+            })
     }
 
     /// Adds what the statement of one agent says.
@@ -198,7 +219,7 @@ impl PeerReport {
         &self,
         name: &'a Name,
         report: &'a NodeReport,
-        known: &BTreeMap<InstanceId, CatalogInstance>,
+        (known, listed): (&BTreeMap<InstanceId, CatalogInstance>, &BTreeSet<InstanceId>),
         hearing: &mut Hearing<'a>,
         changes: &mut Vec<ClientChange<'a>>,
     ) {
@@ -225,7 +246,8 @@ impl PeerReport {
                 && hearing.silent.get(&id).is_some_and(|nodes| nodes.contains(&name))
             {
                 // The catalog has never had this row, which is needed if the instance stays.
-                let is_needed = self.is_outage && self.may_miss_clients || !known.contains_key(&id);
+                let is_needed = (report.is_own || listed.contains(&id))
+                    && (self.is_outage && self.may_miss_clients || !known.contains_key(&id));
                 changes.extend(is_needed.then(|| (updated_ms(new), id, Some(new))));
             } else if state != OwnerState::Lost || self.is_outage {
                 let is_current =
@@ -240,7 +262,10 @@ impl PeerReport {
                     Some(old) => {
                         owners::is_overdue(&old.rows) && !(new.is_provisional() && self.is_outage)
                     }
-                    None => !new.is_provisional() && latest_index(new) <= self.known_index,
+                    None if new.is_provisional() => {
+                        !self.is_outage && !report.is_own && !listed.contains(&id)
+                    }
+                    None => latest_index(new) <= self.known_index,
                 };
                 if !is_removed || is_current && !is_unconfirmed {
                     changes.push((updated_ms(new), id, Some(new)));

@@ -48,12 +48,16 @@ pub struct PeerReport {
     /// The index of the rows that will be merged; 0 if it is not known. The caller sets it.
     pub known_index: LogIndex,
     /// Whether no leader decides about the instances of agents that have gone.
-    pub(crate) is_outage: bool,
+    pub is_outage: bool,
     /// Whether this is a server, and the other servers may have a leader. Its clients use these too, so
     /// it sees only a part of their changes.
     pub is_cut_off_server: bool,
+    /// Whether there is no leader, and for some seconds the other servers could not have had one either.
+    pub(crate) is_last_server: bool,
     /// Whether clients may be talking to agents that this one cannot hear.
     pub(crate) may_miss_clients: bool,
+    /// Whether the catalog is back after a partition, and the owners on the other side have yet to speak.
+    pub(crate) awaits_owners: bool,
     /// Whether this agent has been sure of one of its own clients since `may_miss_clients` became true.
     pub(crate) has_had_client: bool,
     /// What the silence of an owner means, by the name of its node in lower case.
@@ -72,6 +76,8 @@ pub(crate) struct NodeReport {
     pub(crate) member: Arc<Member>,
     pub(crate) presence: NodeLiveness,
     pub(crate) claims: Option<Arc<VerifiedStatement>>,
+    /// Whether the member is this agent.
+    pub(crate) is_own: bool,
 }
 
 /// The state of a node, as far as it matters to answers.
@@ -218,7 +224,7 @@ impl PeerReport {
 impl NodeReport {
     pub(crate) fn own(member: &Arc<Member>, claims: VerifiedStatement) -> Self {
         let (member, claims) = (Arc::clone(member), Some(Arc::new(claims)));
-        Self { member, presence: NodeLiveness::Alive, claims }
+        Self { member, presence: NodeLiveness::Alive, claims, is_own: true }
     }
 
     /// Returns the member's statement and its node, unless it is about the node of another member.

@@ -48,15 +48,28 @@ const STORED_BYTES_MAX: usize = 128 << 20;
 /// Time to wait for a response. It begins to grow after three retries.
 const RETRY: Backoff = Backoff::from_millis(400, 5_000);
 
+/// Time after an outage in which gossip finds the other members, and their statements arrive.
+pub(crate) const RETURN_TIME: Duration = Duration::from_secs(5);
+
 /// The state that all roles need.
 #[derive(Debug)]
 pub(crate) struct RoleContext {
     pub(crate) own: NodeId,
     pub(crate) now: Duration,
     pub(crate) wall_ms: u64,
+    /// The first time that the core was given.
+    pub(crate) started: Option<Duration>,
     pub(crate) mode: DiscoveryMode,
+    /// When the mode last changed.
+    pub(crate) mode_since: Duration,
+    /// Since when this agent receives no gossip, and so no statements either.
+    pub(crate) deaf_since: Option<Duration>,
+    /// Until when the statements may still be those from before it was deaf.
+    pub(crate) outdated_until: Duration,
     /// Whether this is a server in an outage, and the other servers may have a leader.
     pub(crate) may_be_cut_off: bool,
+    /// When that or the mode last changed.
+    pub(crate) cut_off_changed: Duration,
     /// Until when the silence of owners proves nothing, although this agent has found other members again.
     pub(crate) doubt_end: Option<Duration>,
     pub(crate) roster: Arc<MemberRing>,
@@ -99,6 +112,18 @@ impl RoleContext {
             DiscoveryMode::Returning => self.roster.is_isolated(),
             DiscoveryMode::Normal => false,
         }
+    }
+
+    /// Whether a leader is back, but the other members may not have spoken yet.
+    fn is_just_back(&self) -> bool {
+        self.mode == DiscoveryMode::Returning && self.now < self.mode_since + RETURN_TIME
+    }
+
+    /// Whether this agent has a leader, and statements of others that it cannot keep current.
+    pub(crate) fn has_only_catalog(&self) -> bool {
+        let has_lasted = |since: Duration| self.now >= since.max(self.mode_since) + RETURN_TIME;
+        self.mode == DiscoveryMode::Returning
+            && (self.deaf_since.is_some_and(has_lasted) || self.now < self.outdated_until)
     }
 
     /// Whether this agent must suspect its own network, rather than the members that have failed. A

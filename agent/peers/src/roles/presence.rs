@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::NodeId;
 use model::gossip::members::{Member, MemberState};
 use model::instance::names::NODE_PREFIX;
 use model::instance::owners::CLIENTS_MOVE_TIME;
@@ -15,6 +16,9 @@ use crate::roster::is_peer;
 /// A failure that has lasted this long is still believed after this agent has become isolated.
 /// Later failures may have been the first signs of the isolation.
 const CERTAIN_AFTER: Duration = Duration::from_secs(15);
+
+/// Time in which gossip usually detects a silent member. It needs longer if many fail at once.
+const USUAL_SILENCE: Duration = Duration::from_secs(4);
 
 /// A node that has instances of a topic, or had some.
 #[derive(Debug, Clone, Default)]
@@ -39,7 +43,9 @@ impl NodeEntry {
         let member = ctx.roster.by_name(name);
         let awaited = member.and_then(|it| ctx.awaited.get(&it.id)).filter(|end| ctx.now < **end);
         let is_certain = self.absent_since.is_some_and(|since| since + CERTAIN_AFTER <= ctx.now);
-        let is_doubtful = ctx.is_isolated() && !is_certain;
+        // An agent that is cut off marks one member after the other as failed, until it is isolated.
+        let is_doubtful = ctx.is_isolated() && !is_certain
+            || ctx.deaf_since.is_some() && self.absent_since.is_none();
         let has_restarted = member
             .zip(self.member.as_ref())
             .is_some_and(|(new, old)| new.generation != old.generation && is_peer(new));
@@ -81,7 +87,8 @@ impl NodeEntry {
             (self.clients, self.run) = (OwnerState::Unknown, None);
             return NEVER;
         }
-        let since = self.run.filter(|(old, _)| *old == generation).map_or(ctx.now, |run| run.1);
+        let since = self.run.filter(|(old, _)| *old == generation).map(|(_, since)| since);
+        let since = since.unwrap_or_else(|| run_start(ctx, member.map(|it| it.id), is_absent));
         self.run = Some((generation, since));
         // Programs that use the servers have nowhere to go while all of these are down.
         let needs_server = is_absent && self.member.as_ref().is_none_or(|it| it.is_server());
@@ -104,4 +111,15 @@ impl NodeEntry {
         };
         next
     }
+}
+
+/// Returns since when a member has certainly been running or absent, when a reader first finds it so.
+fn run_start(ctx: &RoleContext, member: Option<NodeId>, is_absent: bool) -> Duration {
+    let known_time = match member {
+        Some(id) if id == ctx.own => ctx.now - ctx.started.unwrap_or(ctx.now),
+        Some(id) if is_absent => ctx.roster.silence(id).saturating_sub(USUAL_SILENCE),
+        _ => Duration::ZERO,
+    };
+    // The statements of an outage that has just begun need a moment.
+    ctx.now.saturating_sub(known_time.min(CLIENTS_MOVE_TIME - SETTLE_MAX))
 }

@@ -12,7 +12,9 @@ use model::text::case::fold_str;
 use model::{Name, NodeId};
 
 use super::presence::NodeEntry;
-use super::{NEVER, Retry, RoleContext, SETTLE_MAX, STORED_BYTES_MAX, TOPICS_MAX, due_first};
+use super::{
+    NEVER, RETURN_TIME, Retry, RoleContext, SETTLE_MAX, STORED_BYTES_MAX, TOPICS_MAX, due_first,
+};
 use crate::evidence::VerifiedStatement;
 use crate::mode::DiscoveryMode;
 use crate::planted::{Bug, planted};
@@ -223,6 +225,9 @@ impl SubscriberRole {
         report.is_outage = ctx.mode == DiscoveryMode::Outage;
         report.may_miss_clients = ctx.may_miss_clients() || ctx.doubt_end.is_some();
         report.is_cut_off_server = ctx.may_be_cut_off;
+        report.is_last_server =
+            report.is_outage && !ctx.may_be_cut_off && ctx.now >= ctx.cut_off_changed + RETURN_TIME;
+        report.awaits_owners = report.may_miss_clients && ctx.is_just_back();
         for topic in subject.topics() {
             let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };
             match subject.kind {
@@ -236,7 +241,7 @@ impl SubscriberRole {
             }
             report.is_complete &= watch.is_complete;
             report.is_settled &= watch.is_settled;
-            for (name, entry) in &watch.nodes {
+            for (name, entry) in watch.nodes.iter().filter(|_| !ctx.has_only_catalog()) {
                 if entry.clients != OwnerState::Unknown {
                     report.owners.insert(Name::clone(name), entry.clients);
                 }
@@ -252,7 +257,7 @@ impl SubscriberRole {
                     presence = NodeLiveness::Failed;
                 }
                 let claims = held.and_then(|held| held.claims.clone());
-                report.add(name, NodeReport { member, presence, claims });
+                report.add(name, NodeReport { member, presence, claims, is_own: false });
             }
             let is_concerned =
                 |name: &str| subject.kind != SubjectKind::Node || subject.has_name(name);

@@ -203,6 +203,17 @@ fn a_silent_instance_that_the_catalog_never_had_is_not_shown() {
 }
 
 #[test]
+fn an_isolated_reader_keeps_only_the_silent_instances_that_it_has_listed() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    let offered = ["listed", "missed"].map(|id| owned_instance(id, &[]));
+    offer(&mut network, 1, &offered, &[("missed", 0), ("missed", 1)]);
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "listed");
+    network.split(&|agent| u8::from(agent == 0));
+    assert_eq!(answer(&mut network, &[], SECOND * 20), "listed");
+}
+
+#[test]
 fn a_node_tells_its_own_services_and_checks() {
     let mut network = clients(4, false);
     let old = register(&mut network, 1, "old").rows;
@@ -280,4 +291,26 @@ fn a_removed_instance_stays_out_after_its_agent_has_forgotten_the_removal() {
     assert_eq!(answer(&mut network, &known, SECOND * 2), "running");
     offer(&mut network, 1, &known, &[]);
     assert_eq!(answer(&mut network, &known, SECOND * 2), "running stopped");
+}
+
+#[test]
+fn an_agent_with_a_leader_and_without_gossip_follows_the_catalog() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(&mut network, 1, &[owned_instance("old", &[1])], &[]);
+    assert_eq!(answer(&mut network, &[], SECOND * 45), "old");
+    network.set_link(0, true, true);
+    network.core(0).set_deaf(true);
+    assert_eq!(answer(&mut network, &[], SECOND), "old");
+    assert_eq!(answer(&mut network, &[owned_instance("new", &[1])], SECOND * 5), "new");
+}
+
+#[test]
+fn an_isolated_client_agent_gives_up_the_instances_that_only_it_has_owned() {
+    let mut network = clients(6, false);
+    let known = [owned_instance("own", &[0]), owned_instance("shared", &[0, 1])];
+    network.run(SECOND * 40);
+    network.split(&|agent| u8::from(agent == 0));
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &known, SECOND * 45), "shared");
 }

@@ -14,6 +14,7 @@ use cluster::feed::FeedUpdate;
 use cluster::view::{ViewAnswer, ViewQuery, is_outage};
 use model::LogIndex;
 use model::acl::{AclRead, AclReply, Resource};
+use model::catalog::blocked_gossip::is_blocked;
 use model::history::{RowChange, TopicV1};
 use model::instance::aliases::is_url_safe;
 use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
@@ -337,9 +338,10 @@ fn changed_keys(update: &FeedUpdate) -> Vec<InstanceKeyV1> {
                 keys.extend(rows.latest().map(|it| folded_key(&it.node, &it.id)));
             }
             RowChange::Check(rows) => {
-                // Most changes of checks only concern their output.
-                let [before, after] = [&rows.before, &rows.after]
-                    .map(|row| row.as_ref().map(|it| (it.status, &it.service_id, &it.notes)));
+                // Most changes of checks only concern their output. Merging with peers needs one of these.
+                let [before, after] = [&rows.before, &rows.after].map(|row| {
+                    row.as_ref().map(|it| (it.status, &it.service_id, &it.notes, is_blocked(it)))
+                });
                 let rows = rows.before.iter().chain(&rows.after).filter(|_| before != after);
                 keys.extend(rows.map(|it| folded_key(&it.node, &it.service_id)));
             }
