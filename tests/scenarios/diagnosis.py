@@ -75,9 +75,10 @@ class Doctor:
     def expect_quiet(self) -> None:
         """Waits until no agent has a finding, except about machines that are lost for good."""
         lost = {agent.name for agent in self.cluster.agents if agent.is_lost}
+        expected = {"quorum-at-risk"} if any(server.is_lost for server in self.cluster.servers) else set()
 
         def is_quiet() -> bool:
-            found = [finding for finding in self.findings() if not names(finding) & lost]
+            found = [it for it in self.findings() if not names(it) & lost and it["Code"] not in expected]
             assert not found, shown(found)
             return True
 

@@ -108,7 +108,7 @@ class Expectation:
     def is_hidden(self, value: str, answer: Answer) -> bool:
         """Returns true if a crashed instance is left out only because its one agent is out of reach."""
         program = self.crashed.get(value)
-        if program is None or self.knowledge.history.clients[program].moves != "never":
+        if program is None or len(self.knowledge.history.clients[program].agents) > 1:
             return False
         return self.knowledge.looks_dead(program, answer.agent).overlaps(answer.asked, answer.received)
 

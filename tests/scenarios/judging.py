@@ -19,6 +19,10 @@ from topology import MAJORITY, Topology
 START_TIME = {"client": 1, "server": 5, "remote": 5}
 # Seconds for which an agent may turn away a client that has no better one. Clients first wait for the silent servers.
 REFUSAL_TIME = {"heartbeat": SETTLE, "readiness": 2 * SETTLE}
+# Seconds in which an agent finds that servers are silent, and not only slow.
+NOTICE_TIME = 5
+# Seconds after which an agent forgets a question that nobody has asked again.
+IDLE_TIME = 300
 
 Finding = tuple[str, str]
 
@@ -98,11 +102,13 @@ class Checker:
             if answer.values and answer.asked > client.denied_after:
                 yield "revoked", "a deleted token still reads"
         elif answer.error is not None:
-            if not (self.is_down(answer) or self.sends_away(answer) or self.has_no_source(answer, conversation)):
+            lacks_data = self.has_no_source(answer, conversation) or self.is_first_in_silence(answer, conversation)
+            if not (self.is_down(answer) or self.sends_away(answer) or lacks_data):
                 yield "error", answer.error
         else:
             self.refusals.pop((answer.client, answer.subject), None)
-            if (took := answer.received - answer.asked) > client.patience and not self.is_down(answer):
+            patience = client.patience + NOTICE_TIME * self.is_first_in_silence(answer, conversation)
+            if (took := answer.received - answer.asked) > patience and not self.is_down(answer):
                 yield "slow", f"{took:.1f} s"
             yield from self.check_values(answer, conversation)
             yield from self.check_index(answer, conversation)
@@ -160,6 +166,12 @@ class Checker:
         reached = self.topology.connected_with_server(holder, answer.agent)
         return not reached.covers(answer.asked - SETTLE, answer.received)
 
+    def is_first_in_silence(self, answer: Answer, conversation: Conversation) -> bool:
+        """Returns true for a first question at an agent whose last server has just gone silent."""
+        had_server = self.topology.connected_with_server(answer.agent, answer.agent)
+        is_silent = self.topology.has_only_silent_servers(answer.agent).overlaps(answer.asked, answer.received)
+        return not conversation.answered and is_silent and had_server.overlaps(answer.asked - NOTICE_TIME, answer.asked)
+
     def has_owner_in_reach(self, answer: Answer) -> bool:
         start, end, running = answer.asked - SETTLE, answer.received, dict[str, str]()
         for change in sorted(self.changes[answer.subject], key=lambda change: change.time):
@@ -196,9 +208,8 @@ class Checker:
             if missing and self.has_no_source(answer, conversation):
                 missing = []
             for change in missing:
-                if change.action != "start" or not (
-                    self.has_stayed_away(change, answer) or self.was_never_in_reach(change, answer, conversation)
-                ):
+                has_stayed_away = change.action == "start" and self.has_stayed_away(change, answer)
+                if not (has_stayed_away or self.was_never_in_reach(change, answer, conversation)):
                     yield "missing", change.value
         elif missing or expected.served.covers(answer.asked - SETTLE, answer.received):
             for change in (missing or expected.lacking(expected.successors, answer))[:1]:
@@ -222,12 +233,11 @@ class Checker:
                 conversation.gone[value] = answer.asked
         conversation.values = values
 
-    def was_never_in_reach(self, start: Change, answer: Answer, conversation: Conversation) -> bool:
+    def was_never_in_reach(self, change: Change, answer: Answer, conversation: Conversation) -> bool:
         """Returns true if a client agent has reached neither a server nor the owner since the first question."""
-        sources = (
-            self.topology.connected_with_server(answer.agent, answer.agent),
-            self.topology.connected(start.agent, answer.agent),
-        )
+        sources = [self.topology.connected_with_server(answer.agent, answer.agent)]
+        if not self.knowledge.needs_server(change):
+            sources.append(self.topology.connected(change.agent, answer.agent))
         return all(source.lasted(SETTLE, conversation.began - SETTLE) > answer.asked for source in sources)
 
     def has_stayed_away(self, start: Change, answer: Answer) -> bool:
@@ -242,7 +252,8 @@ class Checker:
         if answer.index is None or self.topology.emptied().overlaps(answer.asked - SETTLE, answer.received):
             return
         restarted = self.topology.restarts(answer.agent).overlaps(conversation.index_time, answer.received)
-        if answer.index < conversation.index and not restarted:
+        is_forgotten = answer.asked > conversation.index_time + IDLE_TIME
+        if answer.index < conversation.index and not restarted and not is_forgotten:
             yield "index", f"{answer.index} after {conversation.index}"
         conversation.index, conversation.index_time = answer.index, answer.asked
 

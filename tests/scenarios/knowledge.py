@@ -6,7 +6,7 @@ from itertools import takewhile
 from math import inf
 
 from history import Change, History, Signal
-from spans import Spans
+from spans import Span, Spans
 from topology import MAJORITY, Network, Topology
 
 # Seconds in which a change must reach callers: to notice an outage, to repeat a request, and to tell the peers.
@@ -81,14 +81,23 @@ class Knowledge:
         if count and (last := beats[count - 1]).error is None:
             remembers = not self.topology.down(last.agent).overlaps(last.asked, expired)
             if remembers and self.in_sight(end.client, last.agent).covers(end.time, expired):
-                # An earlier agent of the program that is down now may have had heartbeats too.
                 others = {beat.agent for beat in beats[:count] if beat.error is None} - {last.agent}
-                if any(self.topology.down(other).overlaps(end.time, expired + SETTLE) for other in others):
-                    expired = end.time + ORPHAN_TIME + client.lease + LEADER_EXTRA
+                if any(self.cannot_tell(other, last.agent, last.asked, expired + SETTLE) for other in others):
+                    wait = ORPHAN_TIME + client.lease + LEADER_EXTRA
+                    expired = self.in_sight(end.client, last.agent).lasted(wait, end.time)
                 times.append(self.arrival(last.agent, agent, expired, SETTLE))
             elif remembers and self.came_back(last):
                 times.append(self.stranded_end(last, beats[:count], agent, expired))
         return min(times)
+
+    def cannot_tell(self, earlier: str, agent: str, start: float, end: float) -> bool:
+        """Returns true if an earlier agent of a program cannot say that it has had no heartbeats either.
+
+        One that is only cut off matters after an election, which a fault may cause.
+        """
+        is_cut_off = not self.topology.connected(earlier, agent).covers(start, end)
+        is_down = self.topology.down(earlier).overlaps(start, end)
+        return is_down or is_cut_off and not self.topology.is_steady(start - COMMIT, end)
 
     def stranded_end(self, last: Signal, beats: list[Signal], agent: str, expired: float) -> float:
         """Returns when an agent knows of the end of a program whose last heartbeat went to a cut-off server."""
@@ -109,7 +118,8 @@ class Knowledge:
             if not part or part & network.majority:
                 return bool(part)
             # A firewall can make all connections look refused to an agent that is alone.
-            if set(agents) <= part | network.refusing and (len(part) > 1 or agent in agents):
+            refusing = {one for one in network.refusing if any({one, near} not in network.cuts for near in part)}
+            if set(agents) <= part | refusing and (len(part) > 1 or agent in agents):
                 return True
             # A second agent confirms the failure of a program's only agent, except for a server that is cut off.
             return len(agents) == 1 and len(part) > 1 and agent not in network.servers
@@ -150,7 +160,7 @@ class Knowledge:
                 grace = min((RESTART_GRACE.get(fault.kind, 0) for fault in faults if fault.start == start), default=0)
                 if start + grace < end:
                     spans.append((start + grace, end + client.interval + SETTLE))
-            self.absences[name, agent] = Spans((*spans, *self.left_again(name, agent)))
+            self.absences[name, agent] = Spans((*spans, *self.left_again(name, agent), *self.left_behind(name, agent)))
         return self.absences[name, agent]
 
     def out_of_reach(self, agents: list[str], agent: str) -> Spans:
@@ -184,6 +194,18 @@ class Knowledge:
                 if self.came_back(beat) and not self.in_sight(name, agent).covers(beat.asked, beat.asked):
                     last = beat.asked
         return Spans(spans if len(client.agents) > 1 else ())
+
+    def left_behind(self, name: str, agent: str) -> list[Span]:
+        """Returns when a program stays with a cut-off server, to which it came back before there was a better one."""
+        client, topology, spans = self.history.clients[name], self.topology, list[Span]()
+        for beat in self.heartbeats[name] if client.moves == "on-error" else ():
+            had_better = topology.has_better(client.agents, beat.agent).overlaps(beat.asked - SETTLE, beat.asked)
+            if self.came_back(beat) and not had_better and not (spans and beat.asked < spans[-1][1]):
+                cut = Spans(filter(None, [topology.in_minority(beat.agent).first_overlap(beat.asked, beat.asked)]))
+                better = cut.common(topology.has_better(client.agents, beat.agent))
+                apart = better.without(topology.connected(beat.agent, agent))
+                spans += [(start, end + client.interval + SETTLE) for start, end in apart]
+        return spans
 
     def late_heartbeats(self, name: str) -> Spans:
         """Returns the times at which a request that had waited in a frozen agent makes a program look alive."""

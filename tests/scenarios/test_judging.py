@@ -159,6 +159,23 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken({50: "new", 60: "new"}), [])
         self.assertEqual(story.broken({15: "old", 60: "new"}), ["missing"])
 
+    def test_persistent_instance_may_be_missing_only_if_no_server_was_in_reach(self) -> None:
+        story = Story(*down("killed", "s1 s2 s3")).write("register", "x", 1, "s1").write("register", "y", 30, "a2")
+        self.assertEqual(story.broken({50: "y", 60: "y"}, subject="db"), [])
+        self.assertEqual(story.broken({15: "x", 60: "y"}, subject="db"), ["missing"])
+
+    def test_program_may_stay_with_a_cut_off_server_only_if_it_came_back_before_there_was_a_majority(self) -> None:
+        story = servers_only(*cut("s3", "s1 s2"), *down("off", "s1 s2", 20, 100)).signal("s3", *range(40, 200, 2))
+        self.assertEqual(story.broken({150: ""}), [])
+        self.assertEqual(story.broken({215: ""}), ["empty"])
+        story = servers_only(*cut("s3", "s1 s2")).signal("s3", *range(40, 200, 2))
+        self.assertEqual(story.broken({150: ""}), ["empty"])
+
+    def test_crashed_instance_may_stay_if_a_new_leader_cannot_ask_one_of_its_agents(self) -> None:
+        story = servers_only(*cut("s3", "s1 s2", start=40)).program("old", "crash", 35).signal("s2", 34)
+        self.assertEqual(story.broken({65: "old"}), ["dead"])
+        self.assertEqual((story.signal("s3", 10).broken({65: "old"}), story.broken({95: "old"})), ([], ["dead"]))
+
     def test_later_write_wins_when_a_partition_heals(self) -> None:
         story = servers_only(*cut("s3", "s1 s2", 20, 60)).write("register", "a", 0, "s1")
         story.write("remove", "a", 30, "s3").write("register", "b", 30, "s3")
@@ -221,6 +238,13 @@ class RequestsTest(TestCase):
         story = Story()
         story.history.answers = [Answer("fixed", "a1", "web", 20, 24, ["old"])]
         self.assertEqual(story.rules(), ["slow"])
+
+    def test_only_a_first_question_may_wait_until_the_silence_of_all_servers_is_noticed(self) -> None:
+        cases = (("off", [21], []), ("off", [10, 21], ["slow"]), ("off", [30], ["slow"]), ("killed", [21], ["slow"]))
+        for kind, times, rules in cases:
+            story = Story(*down(kind, "s1 s2 s3"))
+            story.history.answers = [Answer("fixed", "a1", "web", it, it + 5 * (it > 20), ["old"]) for it in times]
+            self.assertEqual(story.rules(), rules)
 
     def test_index_keeps_its_order_on_a_running_agent(self) -> None:
         for faults, expected in (([], ["index"]), (down("emptied", "s1"), []), (down("stopped", "a1", 20, 22), [])):

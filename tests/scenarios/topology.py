@@ -109,6 +109,13 @@ class Topology:
             ("without servers", agent), lambda network: not network.neighbors(agent) & network.servers - {agent}
         )
 
+    def has_only_silent_servers(self, agent: str) -> Spans:
+        """Returns the times at which an agent reaches no server, and some of them do not even refuse connections."""
+        return self.when(
+            ("silent servers", agent),
+            lambda network: not network.part(agent) & network.servers and network.servers - network.refusing,
+        )
+
     def emptied(self) -> Spans:
         return self.when("emptied", lambda network: network.having("emptied"))
 
