@@ -604,6 +604,7 @@ async fn the_link_shows_whether_any_server_is_connected() {
     .await;
     let address = cluster.servers[0].address;
     let endpoint = Endpoint {
+        paused: Arc::default(),
         leader: Arc::clone(&cluster.leader),
         cut_off: Arc::default(),
         index: 0,
