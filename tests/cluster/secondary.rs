@@ -174,13 +174,16 @@ fn a_restarted_agent_forgets_a_token_that_the_primary_datacenter_has_deleted() {
 #[test]
 fn a_server_keeps_the_instances_of_a_failed_datacenter_for_tokens_that_may_read_them() {
     let dir = tempfile::tempdir().expect("a directory");
-    let (mut near, mut far) = both(dir.path(), &[Network::new(), Network::new()], "", PRIMARY);
+    let networks = [Network::new(), Network::new()];
+    let (mut near, mut far) = both(dir.path(), &networks, "", PRIMARY);
+    near.wait_for_leader();
+    far.wait_for_leader();
     wait_for_first_round(&far);
     let [id, secret] = [1, 2].map(|n| format!("6a1253d2-1785-24fd-91c2-f8e78c74551{n}"));
     let create = format!("acl token create -accessor={id} -secret={secret} -service-identity=shop");
     run(&near, &create).expect("created");
     let web = json!({"Node": "n", "Address": "192.0.2.1", "Service": {"Service": "web"}});
-    far.put(&format!("/v1/catalog/register?token={ROOT}"), &web.to_string());
+    far.put(&format!("/v1/catalog/register?token={ROOT}"), web.to_string());
     let query = json!({"Name": "q", "Service": {"Service": "web", "Failover": {"NearestN": 1}}});
     near.http("POST", &format!("/v1/query?token={ROOT}"), query.to_string());
     let find = |near: &Muster, is_found: bool| {

@@ -184,7 +184,11 @@ impl Call {
         }
         let dc = datacenter_name(dc);
         let wan = self.context.gossip.wan_members();
-        if !config.server || wan.list.iter().any(|member| member.tag("dc") == *dc) {
+        let stored = self.context.view.last_known_of_any();
+        if !config.server
+            || wan.list.iter().any(|member| member.tag("dc") == *dc)
+            || stored.is_some_and(|stored| stored.may_know_further_datacenters())
+        {
             return Ok(dc);
         }
         Err(RpcError::NoPathToDatacenter.into())

@@ -245,7 +245,7 @@ impl LastKnown {
         match &answer {
             Ok(reply) if self.is_worse(read, reply) => return Err(RpcError::NotReady),
             Ok(reply) if self.is_on_server && is_local_result(&reply.body) => {
-                self.forget_failover(read);
+                self.forget_failover(read, &reply.body)?;
             }
             Ok(reply) => self.store(read, reply),
             Err(RpcError::AclNotFound) => {

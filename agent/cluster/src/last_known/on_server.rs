@@ -5,10 +5,10 @@
 //! and checks them whenever it returns a stored answer.
 
 use model::acl::{Access, Resource};
-use model::rpc::{Body, Instance, Op};
+use model::rpc::{Body, Instance, Op, RpcError};
 
 use super::restore::REJOIN_TIME;
-use super::{LastKnown, ReadKey};
+use super::{LastKnown, ReadKey, rows};
 
 /// Whether the answer to a read can have instances of another datacenter. `dc` is empty for ours.
 pub(super) fn may_store(op: &Op, dc: &str) -> bool {
@@ -25,13 +25,24 @@ impl LastKnown {
         self.is_on_server && self.clock.now() < self.search_end + REJOIN_TIME
     }
 
-    /// Removes the stored result of a prepared query, which has found instances without a failover.
-    pub(super) fn forget_failover(&self, read: &ReadKey) {
+    /// Whether this is such a server, and has answers of other datacenters.
+    pub fn may_know_further_datacenters(&self) -> bool {
+        self.is_on_new_server() && !self.is_empty()
+    }
+
+    /// Removes the stored result of a prepared query that has now run without a failover. Fails instead if
+    /// the new result is empty, and this server may only lack the other datacenters.
+    pub(super) fn forget_failover(&self, read: &ReadKey, new: &Body) -> Result<(), RpcError> {
         let mut answers = self.answers(read.share());
-        if answers.get(&read.bytes, self.clock.wall_ms()).is_some() {
-            answers.remove(&read.bytes);
-            self.unsaved.notify_one();
+        if answers.get(&read.bytes, self.clock.wall_ms()).is_none() {
+            return Ok(());
         }
+        if rows(new) == Some(0) && self.is_on_new_server() {
+            return Err(RpcError::NotReady);
+        }
+        answers.remove(&read.bytes);
+        self.unsaved.notify_one();
+        Ok(())
     }
 
     /// Whether the token of a read may now read all instances of its stored answer.
