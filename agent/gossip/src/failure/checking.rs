@@ -301,7 +301,7 @@ impl FailureDetector {
             let deadline = check.since + timeout.after(check.confirmed());
             check.next = (ctx.now + pause * 2).min(deadline.max(ctx.now + pause / 4));
         }
-        let (id, asked, own) = (check.id, check.asked, check.own);
+        let (id, asked, own, since) = (check.id, check.asked, check.own, check.since);
         let question = LivenessQuestion { nonce: check.nonce, suspected };
         ctx.timers.push(check.next, TimerAction::Check(*node));
         ctx.send_extra(id, ExtensionKind::Check, question.encode().to_vec());
@@ -311,7 +311,7 @@ impl FailureDetector {
             self.check_silent_verifiers(ctx, node);
             self.ask_others(ctx, node);
         }
-        self.test_reception(ctx);
+        self.test_reception(ctx, since);
     }
 
     /// Handles the report that the member's port refused a packet, because no process listens
@@ -364,6 +364,7 @@ impl FailureDetector {
         if self.checks.get(node).is_some_and(over) {
             self.end_check(ctx, node, LivenessResult::Alive);
         }
+        self.note_answer(ctx);
     }
 
     /// Ends the check and reports the finding to the members that asked for it.
@@ -405,7 +406,11 @@ impl FailureDetector {
         // Without a witness, all other members seem to be dead, so none of them needs the update.
         // If a firewall on this machine is the real cause, the update is wrong and must not reach
         // them later.
-        let broadcast = why.evidence != FailureEvidence::Refused { witnesses: 0 };
+        let broadcast = !matches!(
+            why.evidence,
+            FailureEvidence::Refused { witnesses: 0 }
+                | FailureEvidence::Silent { confirmed: 0, .. }
+        );
         ctx.apply_because(Some(why), vec![down], broadcast);
         // Send now: the other members should not wait for the next round of gossip.
         ctx.gossip();
@@ -450,6 +455,7 @@ impl FailureDetector {
         if self.checks.get(from).is_some_and(|check| check.nonce == nonce) {
             self.on_answer_of(ctx, from);
         }
+        self.note_answer(ctx);
         Ok(())
     }
 }

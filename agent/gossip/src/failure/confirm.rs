@@ -63,11 +63,11 @@ impl FailureDetector {
     /// Checks the members that were asked about `node` and do not reply, because they may have died
     /// together with `node`.
     ///
-    /// Does so only in small pools, and only if the port of `node` refuses packets. If `node` is
-    /// merely silent, this node's own network may be the reason.
+    /// Does so only in small pools, and only if the port of `node` refuses packets or another member has
+    /// replied. Otherwise, this node's own network may be the reason.
     pub(super) fn check_silent_verifiers(&mut self, ctx: &mut CoreContext, node: &NodeId) {
-        let refused = self.checks.get(node).filter(|check| check.refusals.any());
-        let Some(check) = refused.filter(|_| isolation::is_small(ctx)) else { return };
+        let check = self.checks.get(node).filter(|it| it.refusals.any() || it.confirmed() > 0);
+        let Some(check) = check.filter(|_| isolation::is_small(ctx)) else { return };
         // The members in `findings` were asked around the time of the previous question to `node`,
         // or earlier. Those that have sent nothing since that question are silent.
         let asked = ctx.now.saturating_sub(ctx.config.timing.question_pause());
@@ -143,6 +143,7 @@ impl FailureDetector {
             3 => LivenessResult::Refuted,
             _ => return Err(Malformed),
         };
+        self.note_answer(ctx);
         let id = ctx.table.other(&node).map(MemberEntry::id);
         let Some(id) = id.filter(|id| id.generation == generation) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Detects that this node is isolated: it receives nothing from any member.
+//! Detects that this node is isolated: it receives nothing from any member, or no member answers it.
 //!
 //! In that case, the fault is most likely on this machine: its network card, a firewall, or a lack
 //! of processor time. Missing answers say nothing about the other members. So an isolated node
@@ -25,33 +25,48 @@ pub(super) const MEMBERS_MIN: usize = 5;
 const SMALL_MAX: usize = 16;
 /// How long an isolated node continues to report the other members as alive.
 const HOLD_MAX: Duration = Duration::from_secs(60);
+/// Number of unanswered tests after which a node concludes that its own packets get lost.
+const UNANSWERED_TESTS_MAX: u32 = 8;
 
 /// Whether the pool is small, see [`SMALL_MAX`].
 pub(super) fn is_small(ctx: &CoreContext) -> bool {
     ctx.others() < SMALL_MAX
 }
 
+fn may_be_isolated(ctx: &CoreContext) -> bool {
+    ctx.others() + 1 >= MEMBERS_MIN && !planted(Bug::SilenceIgnored)
+}
+
 impl FailureDetector {
     /// Whether this node is isolated, so that missing answers prove nothing.
     pub(super) fn is_isolated(&self, ctx: &CoreContext) -> bool {
-        ctx.others() + 1 >= MEMBERS_MIN
-            && ctx.now.saturating_sub(self.heard) > ctx.config.timing.silence
-            && !planted(Bug::SilenceIgnored)
+        self.receives_nothing(ctx) || self.gets_no_answers(ctx)
     }
 
-    /// Asks a member for a sign of life if nothing has arrived for a while. Called while another
-    /// member is checked.
+    fn receives_nothing(&self, ctx: &CoreContext) -> bool {
+        may_be_isolated(ctx) && ctx.now.saturating_sub(self.heard) > ctx.config.timing.silence
+    }
+
+    fn gets_no_answers(&self, ctx: &CoreContext) -> bool {
+        may_be_isolated(ctx) && self.unanswered_tests >= UNANSWERED_TESTS_MAX
+    }
+
+    /// Asks a member for a sign of life if nothing has arrived for a while, or no answer. Called while
+    /// another member is checked, which has been silent since `checked_since`.
     ///
     /// The answer shows that this node can receive, so the silence of the checked member counts.
     /// Without this test, the survivors would consider themselves isolated after most members of a
     /// small pool have died together, because they hear so little from each other.
-    pub(super) fn test_reception(&mut self, ctx: &mut CoreContext) {
-        let pause = ctx.config.timing.question_pause();
-        let is_quiet = ctx.now.saturating_sub(self.heard.max(self.tested)) >= pause;
-        if !is_quiet || !is_small(ctx) {
+    pub(super) fn test_reception(&mut self, ctx: &mut CoreContext, checked_since: Duration) {
+        let (pause, silence) = (ctx.config.timing.question_pause(), ctx.config.timing.silence);
+        let is_quiet = is_small(ctx) && ctx.now >= self.heard + pause;
+        let is_unanswered =
+            self.gets_no_answers(ctx) || ctx.now >= self.answered.max(checked_since) + silence;
+        if ctx.now < self.tested + pause || !is_quiet && !is_unanswered {
             return;
         }
         self.tested = ctx.now;
+        self.unanswered_tests = self.unanswered_tests.saturating_add(1);
         // A member that was heard recently is most likely alive.
         let latest = ctx.table.live_others().max_by_key(|entry| entry.peer.heard);
         if let Some(id) = latest.map(|entry| entry.id()) {
@@ -74,11 +89,19 @@ impl FailureDetector {
 
     /// Records that something arrived from a member.
     pub(crate) fn note_received(&mut self, ctx: &mut CoreContext) {
-        if self.is_isolated(ctx) {
+        if self.receives_nothing(ctx) {
             metrics::counter!("memberlist.silence").increment(1);
             self.restart_checks(ctx);
         }
         self.heard = ctx.now;
+    }
+
+    /// Records that a member has answered a question of this node.
+    pub(super) fn note_answer(&mut self, ctx: &mut CoreContext) {
+        if self.gets_no_answers(ctx) {
+            self.restart_checks(ctx);
+        }
+        (self.answered, self.unanswered_tests) = (ctx.now, 0);
     }
 
     /// Marks all other members as failed after [`HOLD_MAX`] of isolation. Does not broadcast the
@@ -86,7 +109,7 @@ impl FailureDetector {
     /// through a stream exchange, as after every partition.
     pub(super) fn fail_all_members(&mut self, ctx: &mut CoreContext) {
         let silence = ctx.now.saturating_sub(self.heard);
-        if !self.is_isolated(ctx) || silence < HOLD_MAX {
+        if !self.receives_nothing(ctx) || silence < HOLD_MAX {
             return;
         }
         tracing::warn!(

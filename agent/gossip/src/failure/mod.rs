@@ -50,6 +50,10 @@ pub(crate) struct FailureDetector {
     datagram_heard: Duration,
     /// When this node last tested whether it can receive anything.
     tested: Duration,
+    /// When a member last answered a question of this node.
+    answered: Duration,
+    /// Number of tests since that answer.
+    unanswered_tests: u32,
     /// When the log last warned that a member answers only over streams.
     warned: Option<Duration>,
     /// When we last compared member tables with a member that answers only over streams.
@@ -68,6 +72,8 @@ impl FailureDetector {
             heard: now,
             datagram_heard: now,
             tested: now,
+            answered: now,
+            unanswered_tests: 0,
             warned: None,
             compared: None,
         }

@@ -16,10 +16,13 @@ use crate::members::entry::MemberEntry;
 use crate::members::table::MemberTable;
 use crate::pool::PoolKind;
 use crate::timers::TimerAction;
+use crate::wire::envelope::ExtensionKind;
 use crate::wire::identity::Id;
 
 /// Interval at which expired members are removed from the table.
 pub(crate) const SWEEP_EVERY: Duration = Duration::from_secs(15);
+/// Maximum number of members to which a node announces its restart directly.
+const TOLD_MAX: usize = 16;
 /// If more members than this have left, those that left first are removed early. The same limit
 /// applies separately to failed members. In larger pools, both limits are higher.
 const TOMBSTONES_MIN: usize = 1_000;
@@ -82,8 +85,17 @@ pub(crate) fn set_remembered(ctx: &mut CoreContext, time: Option<Duration>) {
 
 /// Adds a tag that tells the other members that this process is about to restart. The next run of
 /// the node starts without this tag.
+///
+/// Some members get the tag directly, because the few that gossip chooses may have stopped too.
 pub(crate) fn announce_restart(ctx: &mut CoreContext) {
     set_own_tag(ctx, RESTARTING_TAG, Some("true".into()));
+    let Some(own) = ctx.table.get(&ctx.config.node_id).and_then(MemberEntry::record) else {
+        return;
+    };
+    let told: Vec<Id> = ctx.table.live_others().map(MemberEntry::id).take(TOLD_MAX).collect();
+    for member in told {
+        ctx.send_extra(member, ExtensionKind::Record, own.encode());
+    }
 }
 
 /// Sets or removes one of this node's tags.

@@ -231,6 +231,28 @@ fn an_isolated_node_marks_all_others_failed_only_after_a_minute() {
 }
 
 #[test]
+fn a_node_that_gets_no_answers_accuses_nobody() {
+    let mut sim = Sim::joined(2, 6);
+    // Node 1 never hears from it, and so never learns that it has failed.
+    sim.cut.one_way([0], 0..6);
+    sim.cut.one_way(2..6, [1]);
+    sim.run(SECOND * 40);
+    let has_failed =
+        |of| sim.history.iter().any(|it| (it.by, it.of, it.state) == (0, of, MemberState::Failed));
+    assert!(!(2..6).any(has_failed));
+}
+
+#[test]
+fn machines_that_die_together_are_found_together() {
+    for seed in 0..20 {
+        let mut sim = Sim::joined(seed, 6);
+        (2..6).for_each(|index| sim.kill_machine(index));
+        let are_found = |sim: &Sim| (2..6).all(|of| sim.state(0, of) == Some(MemberState::Failed));
+        sim.run_until(SECOND * 15, "all four are found", are_found);
+    }
+}
+
+#[test]
 fn an_idle_member_sends_little() {
     // The page docs/operating/failure-detection.md contains these figures.
     for (keys, limit) in [(&[][..], 100), (&[1], 140)] {
