@@ -142,7 +142,8 @@ impl ClientInner {
         let connected = |address| self.connected(address);
         // The lock of the servers keeps an older state from replacing a newer one.
         self.with_servers(|servers| {
-            let any = servers.list().iter().any(|server| connected(server.address));
+            let mut addresses = servers.list().iter().map(|server| server.address);
+            let any = addresses.any(|at| connected(at) && !servers.is_unresponsive(at));
             let link = ServerLinkState::new(any, servers.leader_known(connected));
             self.link.send_if_modified(|old| std::mem::replace(old, link) != link);
             link

@@ -127,16 +127,21 @@ impl KnownServers {
         self.knows_leader.iter().any(|(address, knows)| *knows && connected(*address))
     }
 
-    /// Returns whether this server knows no leader, but another connected server does. Servers in
-    /// `failed` do not count as other servers, because they have failed to answer this request.
+    /// Whether a server has stayed silent until a request to it has failed. Its open connection is of no use.
+    pub(super) fn is_unresponsive(&self, address: SocketAddr) -> bool {
+        self.silent.contains(&address) && !self.knows_leader.contains_key(&address)
+    }
+
+    /// Returns whether this server knows no leader, but another connected server does. Silent servers
+    /// do not count as other servers, nor do those in `failed`, which have failed to answer this request.
     pub(super) fn is_cut_off(
         &self,
         address: SocketAddr,
         failed: &[SocketAddr],
         connected: impl Fn(SocketAddr) -> bool,
     ) -> bool {
-        self.is_leaderless(address)
-            && self.leader_known(|at| !failed.contains(&at) && connected(at))
+        let is_usable = |at| !failed.contains(&at) && !self.silent.contains(&at) && connected(at);
+        self.is_leaderless(address) && self.leader_known(is_usable)
     }
 
     /// Whether there is a server that may know a leader, is not silent, and is not in `failed`.
@@ -313,6 +318,18 @@ mod tests {
         servers.set_knows_leader(a, true);
         assert_eq!(servers.pick(false, &[], all, never), Some(a));
         assert!(!servers.set_knows_leader(address(99), false), "not a server that gossip knows");
+    }
+
+    #[test]
+    fn a_silent_server_is_no_reason_to_leave_one_that_answers() {
+        let mut servers = servers(2);
+        let (a, b) = (servers.list()[0].address, servers.list()[1].address);
+        servers.set_knows_leader(a, false);
+        servers.set_knows_leader(b, true);
+        servers.set_silent(b, true);
+        assert!(!servers.is_cut_off(a, &[], |_| true) && !servers.is_unresponsive(b));
+        servers.failed(b);
+        assert!(servers.is_unresponsive(b));
     }
 
     #[test]
