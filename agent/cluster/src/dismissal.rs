@@ -1,8 +1,9 @@
-//! A server that may be cut off sends each client away once.
+//! A server that may be cut off sends each client away, once in each round.
 //!
 //! Such a server cannot tell whether the other servers are down or only out of its reach, but its clients
 //! can: they have the list of all servers. So it refuses one request of each, and the client tries the
-//! others. A client that comes back has found nothing better, and is served.
+//! others. A client that comes back has found nothing better, and is served until the next round, by which
+//! time the other servers may have got a majority.
 //!
 //! A client behind a load balancer also comes back by chance. It is sent away at every second heartbeat,
 //! so that a leader on the other side gets enough of them.
@@ -14,13 +15,19 @@ use std::time::Duration;
 
 use model::instance::names::lease_id;
 use model::rpc::RpcError;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::contact::{Contact, ContactStatus};
 
 /// A client that has stayed away for this long has used another server, and is sent away again. Clients
 /// of Eureka send a request every 30 s.
 const ABSENCE_MAX: Duration = Duration::from_secs(120);
+
+/// Length of the first round. Each further one is twice as long as the one before, up to [`ROUND_MAX`].
+const FIRST_ROUND: Duration = Duration::from_secs(30);
+
+/// Maximum length of a round.
+const ROUND_MAX: Duration = Duration::from_secs(240);
 
 /// Time for which a new connection is served first, so that its program can start.
 const CONNECTION_GRACE: Duration = Duration::from_secs(10);
@@ -50,8 +57,17 @@ enum Refusal {
 struct SeenClients {
     /// The start of the outage, as its contact has it.
     outage: Duration,
-    /// The latest request of each client, and whether the client has been sent away.
-    seen: BTreeMap<ClientKey, (Duration, bool)>,
+    seen: BTreeMap<ClientKey, SeenClient>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct SeenClient {
+    /// The time of its latest request.
+    latest: Duration,
+    /// Whether that request was refused.
+    was_refused: bool,
+    /// The end of the round in which it was last sent away.
+    served_until: Duration,
 }
 
 impl ClientDismissal {
@@ -86,15 +102,18 @@ impl ClientDismissal {
 
     /// Returns when a connection that opens now should be closed, so that its client tries other servers.
     pub async fn until_dismissed(&self, client: IpAddr) {
-        let is_new_here = || self.admit(|| ((Some(client), 0), Refusal::First)).is_err();
-        if is_new_here() {
+        let is_due = || self.admit(|| ((Some(client), 0), Refusal::First)).is_err();
+        let status = self.contact.status();
+        if is_due() {
             sleep(CONNECTION_GRACE).await;
-        } else if self.contact.status().may_be_cut_off() {
-            self.contact.until(|status| !status.phase.is_lost()).await;
+        } else if status.may_be_cut_off() {
+            let now = self.contact.elapsed(status.since);
+            let served_time = round_end(now + CONNECTION_GRACE) - now;
+            _ = timeout(served_time, self.contact.until(|status| !status.phase.is_lost())).await;
         }
         self.contact.until(ContactStatus::may_be_cut_off).await;
         // The next connection from this address is that of a client which has come back.
-        is_new_here();
+        is_due();
     }
 
     fn admit(&self, client: impl FnOnce() -> (ClientKey, Refusal)) -> Result<(), RpcError> {
@@ -129,13 +148,25 @@ impl SeenClients {
         if self.seen.len() >= CLIENTS_MAX && !self.seen.contains_key(&key) {
             return false;
         }
-        let known = self.seen.get(&key).filter(|(latest, _)| now < *latest + ABSENCE_MAX);
-        let was_dismissed = known.is_some_and(|(_, was_dismissed)| *was_dismissed);
-        let is_dismissed = !was_dismissed && (refusal != Refusal::Second || known.is_some());
-        let stays_served = was_dismissed && refusal != Refusal::EverySecond;
-        self.seen.insert(key, (now, is_dismissed || stays_served));
-        is_dismissed
+        let known = self.seen.get(&key).filter(|known| now < known.latest + ABSENCE_MAX);
+        let served_until = known.map_or(Duration::ZERO, |known| known.served_until);
+        let is_refused = known.map_or(refusal != Refusal::Second, |known| {
+            !known.was_refused && (now >= served_until || refusal == Refusal::EverySecond)
+        });
+        let served_until = if is_refused { round_end(now) } else { served_until };
+        self.seen.insert(key, SeenClient { latest: now, was_refused: is_refused, served_until });
+        is_refused
     }
+}
+
+/// Returns the end of the round that has this time of an outage.
+fn round_end(time: Duration) -> Duration {
+    let (mut end, mut length) = (FIRST_ROUND, FIRST_ROUND);
+    while end <= time {
+        length = ROUND_MAX.min(length * 2);
+        end += length;
+    }
+    end
 }
 
 #[cfg(test)]
@@ -156,8 +187,17 @@ mod tests {
             (1, 10, 3, EverySecond, true),
             (1, 15, 3, EverySecond, false),
             (1, 20, 3, EverySecond, true),
-            (1, 120, 1, First, false),
-            (1, 240, 1, First, true),
+            (1, 29, 4, First, true),
+            (1, 35, 4, First, false),
+            (1, 40, 4, First, true),
+            (1, 45, 4, First, false),
+            (1, 89, 4, First, false),
+            (1, 90, 4, First, true),
+            (1, 215, 1, First, true),
+            (1, 220, 1, First, false),
+            (1, 339, 1, First, false),
+            (1, 440, 1, First, false),
+            (1, 450, 1, First, true),
             (2, 0, 1, First, true),
         ] {
             let (outage, now) = (Duration::from_secs(outage), Duration::from_secs(second));

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `handles` | [`Cluster`]: the other parts together, as protocol adapters get them |
 //! | [`contact`] | the one value that says whether the agent is in an outage |
-//! | `dismissal` | a server that may be cut off sends each client away once |
+//! | `dismissal` | a server that may be cut off sends clients to the other servers |
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
 //! | `known_lists` | the last list of each long service, so that servers send only differences |
 //! | [`pacing`] | paces the clients that get whole lists |
