@@ -3,10 +3,12 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use cluster::leases::InstanceRegistrar;
 use gossip::DeliveredEvent;
 use model::gossip::event::{GossipEvent, UserEvent};
+use model::gossip::members::Membership;
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::sync::watch;
 
@@ -24,6 +26,9 @@ pub struct StoredEvent {
     /// The event.
     pub event: UserEvent,
 }
+
+/// How often an agent that receives no gossip assumes that it has missed an election.
+const MISSED_ELECTION_EVERY: Duration = Duration::from_secs(5);
 
 /// The most recent user events that this node has received. They are kept in memory only.
 #[derive(Debug, Default)]
@@ -123,6 +128,18 @@ impl RecentUserEvents {
         {
             tracing::debug!(%name, %id, "user event received");
         }
+    }
+}
+
+/// Stands in for the news of a new leader while this agent receives no gossip.
+pub(crate) async fn assume_elections(
+    gossip: Arc<dyn Membership>,
+    instances: Arc<InstanceRegistrar>,
+) {
+    loop {
+        gossip.deafness().await;
+        tokio::time::sleep(MISSED_ELECTION_EVERY).await;
+        instances.on_new_leader();
     }
 }
 

@@ -27,7 +27,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::config::{Config, DnsSettings, ReloadableSettings};
 use crate::containers::Containers;
-use crate::events::RecentUserEvents;
+use crate::events::{RecentUserEvents, assume_elections};
 use crate::http::{AgentCommand, ApiContext, LogSource};
 use crate::leaves::Leaves;
 use crate::local::{self, LocalError, LocalRegistry};
@@ -388,6 +388,9 @@ impl Agent {
         let deliver = Arc::clone(events).run(heard, name.clone(), local, instances, exec);
         tasks.spawn_until_stop("events", deliver);
         let membership = Arc::clone(&self.gossip) as Arc<dyn Membership>;
+        let reminding =
+            assume_elections(Arc::clone(&membership), Arc::clone(&self.cluster.instances));
+        tasks.spawn_until_stop("missed elections", reminding);
         tasks.spawn_until_stop("member log", announce::run(Arc::clone(&membership)));
         if !self.config.disable_coordinates {
             let (clock, rng) = (self.clock.clone(), self.rng.clone());

@@ -11,7 +11,8 @@ use model::wire::{self, WireKind};
 use rt::Tasks;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
 
 /// Maximum size of a record that is read: far above any definition that HTTP accepts.
 pub const RECORD_BYTES_MAX: usize = 16 << 20;
@@ -19,6 +20,12 @@ pub const RECORD_BYTES_MAX: usize = 16 << 20;
 /// Shortest time between two writes of a file, and the pause after one that failed.
 const SAVE_PAUSE: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
+
+/// Shortest time between two writes if a client waits for the second one.
+const AWAITED_PAUSE: Duration = Duration::from_millis(50);
+
+/// Longest time that a client waits for a write.
+const SAVE_WAIT: Duration = Duration::from_millis(750);
 
 /// Encodes a record with its checksum.
 pub fn encode<T: Serialize>(record: &T) -> Vec<u8> {
@@ -64,14 +71,25 @@ pub async fn save(path: PathBuf, record: Vec<u8>) -> bool {
     rt::spawn_blocking(write).await.unwrap_or(false)
 }
 
+/// The task that writes a file.
+pub struct RecordSaver {
+    changed: Arc<Notify>,
+    /// Notified when a client waits for the next write.
+    awaited: Arc<Notify>,
+    /// Counts the beginnings and the ends of the writes.
+    progress: watch::Receiver<u64>,
+}
+
 /// Starts a task that writes a file after each notification, also after one just before the stop.
 pub fn keep_saved(
     path: PathBuf,
     changed: &Arc<Notify>,
     tasks: &Tasks,
     record: impl Fn() -> Vec<u8> + Send + Sync + 'static,
-) {
-    let (changed, stop) = (Arc::clone(changed), tasks.token());
+) -> RecordSaver {
+    let ((steps, progress), stop) = (watch::channel(0), tasks.token());
+    let saver = RecordSaver { changed: Arc::clone(changed), awaited: Arc::default(), progress };
+    let (changed, awaited) = (Arc::clone(changed), Arc::clone(&saver.awaited));
     tasks.spawn("record file", async move {
         loop {
             tokio::select! {
@@ -79,15 +97,56 @@ pub fn keep_saved(
                 () = changed.notified() => {}
                 () = stop.cancelled() => return,
             }
+            steps.send_modify(|count| *count += 1);
             let is_saved = save(path.clone(), record()).await;
+            steps.send_modify(|count| *count += 1);
             if !is_saved && !stop.is_cancelled() {
                 changed.notify_one();
             }
-            _ = tokio::time::timeout(
-                if is_saved { SAVE_PAUSE } else { RETRY_PAUSE },
-                stop.cancelled(),
-            )
-            .await;
+            let short_pause = async {
+                sleep(AWAITED_PAUSE).await;
+                awaited.notified().await;
+            };
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => {}
+                () = short_pause, if is_saved => {}
+                () = sleep(if is_saved { SAVE_PAUSE } else { RETRY_PAUSE }) => {}
+            }
         }
     });
+    saver
+}
+
+impl RecordSaver {
+    /// Has the file written soon, and waits for that. A slow or failing disk delays this by at most
+    /// [`SAVE_WAIT`].
+    pub(crate) async fn save_now(&self) {
+        let mut progress = self.progress.clone();
+        let end = progress.borrow().next_multiple_of(2) + 2;
+        self.changed.notify_one();
+        self.awaited.notify_one();
+        _ = timeout(SAVE_WAIT, progress.wait_for(|count| *count >= end)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn client_that_waits_for_a_write_gets_it_before_the_usual_pause_ends() {
+        let (folder, tasks) = (tempfile::tempdir().expect("a folder"), Tasks::new());
+        let (path, value) = (folder.path().join("record"), Arc::new(AtomicU64::new(0)));
+        let saved = Arc::clone(&value);
+        let record = move || encode(&saved.load(Ordering::Relaxed));
+        let saver = keep_saved(path.clone(), &Arc::default(), &tasks, record);
+        for number in 1..=3 {
+            value.store(number, Ordering::Relaxed);
+            saver.save_now().await;
+            assert_eq!(load(path.clone()).await, Some(number));
+        }
+    }
 }

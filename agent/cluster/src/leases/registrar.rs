@@ -147,7 +147,14 @@ impl InstanceRegistrar {
         let allowed = caller.require(Resource::Service, Access::Write, Some(&made.target.service));
         allowed.map_err(|refusal| RpcError::Forbidden(refusal.to_string()))?;
         let now = self.owned.now();
-        self.owned.change(|table| table.accept(made, now)).map(|()| true)
+        self.owned.change(|table| table.accept(made, now))?;
+        // The catalog may not get the change as soon as a leader is back.
+        contact.on_catalog_doubted();
+        // A client repeats only a registration with a lease if this agent crashes now.
+        if !matches!(made.change, InstanceChangeV1::Register(new) if new.lease.is_some()) {
+            self.owned.until_saved().await;
+        }
+        Ok(true)
     }
 
     /// Has the leader commit a change, and becomes the owner of its registration.

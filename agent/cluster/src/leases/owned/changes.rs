@@ -106,9 +106,12 @@ impl OwnedTable {
             Name::clone(&target.service),
             now.instant,
         );
+        entry.roaming = old.map_or(entry.roaming, |old| old.roaming.max(entry.roaming));
         let mut removed: Vec<InstanceKeyV1> = old.into_iter().flat_map(|old| old.keys()).collect();
-        // The adapter does not know the keys that a repair or the leader has chosen.
-        if removed.is_empty() {
+        // The adapter does not know the keys that a repair or the leader has chosen, nor whether the next
+        // connection of a client has taken over the instances.
+        let is_closed = target.connection.as_ref().is_some_and(|it| it.strong_count() == 0);
+        if removed.is_empty() && !is_closed {
             removed.clone_from(&target.replaced);
             if matches!(change, InstanceChangeV1::EndLease(_)) {
                 removed.retain(|instance| !self.is_registered(&key.0, instance));

@@ -30,6 +30,9 @@ const DORMANT_MAX: Duration = Duration::from_secs(600);
 /// servers that never answer.
 const AWAY_MIN: Duration = Duration::from_secs(45);
 
+/// Time in which such a client finds a server once there is a leader.
+const MOVE_TIME: Duration = Duration::from_secs(7);
+
 /// Longest time for which a client of the last run counts as running. It ends before peers take all that
 /// this agent offers for heard.
 const REMEMBERED_MAX: Duration = owners::CLIENTS_MOVE_TIME.saturating_sub(Duration::from_secs(2));
@@ -40,7 +43,10 @@ pub(super) const LINGER: Duration = Duration::from_secs(5);
 /// Number of heartbeats without a gap after which a client no longer seems to use other agents too.
 const STEADY_HEARTBEATS: u8 = 12;
 
-/// The same for a client that is new at this agent.
+/// The same for a client that has registered at another agent.
+pub(super) const MOVED_HEARTBEATS: u8 = 6;
+
+/// The same for a client that has registered at this agent.
 const FIRST_HEARTBEATS: u8 = 2;
 
 /// Time after which a connection that a server without a leader has not closed is one that has come back.
@@ -61,7 +67,7 @@ pub(super) enum ClientLiveness {
     /// This agent has sent it to others, so its silence says nothing for a while. The catalog must not
     /// learn of it from here, because it may have ended since.
     SentAway,
-    /// Only an earlier run has heard it, so peers may have given it up meanwhile.
+    /// Only an earlier run has heard it, or this one before a long stall, so peers may have given it up meanwhile.
     Remembered,
     /// Its heartbeats have stopped while no leader could notice that.
     Silent,
@@ -235,6 +241,16 @@ impl OwnedRegistration {
         }
     }
 
+    /// Gives the client another TTL, because this process has not run for a while.
+    pub(super) fn on_stall(&mut self, now: Instant) {
+        if matches!(self.liveness, ClientLiveness::Beating) {
+            if now - self.heard >= self.ttl() && self.has_lease() {
+                self.liveness = ClientLiveness::Remembered;
+            }
+            self.heard = now;
+        }
+    }
+
     /// Takes a client that has had other owners for one behind a load balancer. After a restart, this
     /// agent no longer knows the gaps between its earlier heartbeats.
     pub(super) fn assume_roaming(&mut self, node: &str) {
@@ -269,9 +285,11 @@ impl OwnedRegistration {
     /// Records that the catalog has the accepted change, or a later one.
     pub(super) fn on_written(&mut self, is_applied: bool, now: Instant) {
         self.need = self.has_lease().then_some(CatalogNeed::Owner);
-        match self.accepted.as_mut().filter(|_| is_applied) {
-            Some(accepted) => accepted.end = Some(now + LINGER),
-            None => self.accepted = None,
+        match &mut self.accepted {
+            Some(accepted) if is_applied => accepted.end = Some(now + LINGER),
+            // The same removal of another agent may have come first, and readers may not have it yet.
+            Some(accepted) if self.rows.is_empty() => accepted.end = Some(now + LINGER / 5),
+            _ => self.accepted = None,
         }
     }
 
@@ -378,8 +396,10 @@ impl OwnedRegistration {
             (self.has_come_back, self.roaming) = (true, 0);
         }
         let was_silent = self.is_silent();
+        let was_sent_away = matches!(self.liveness, ClientLiveness::SentAway);
         let stays = self.follow_liveness(now, watch, cut_off_since.is_some(), node);
-        if self.is_silent() && !was_silent && cut_off_since.is_some() && !self.is_stranded() {
+        let may_have_left = was_sent_away || cut_off_since.is_some() && !self.is_stranded();
+        if self.is_silent() && !was_silent && may_have_left {
             self.liveness = ClientLiveness::Missed;
         }
         if self.is_awaited && !self.is_running() && now - self.heard >= self.ttl() {
@@ -404,10 +424,17 @@ impl OwnedRegistration {
         }
         let (ttl, silence) = (self.ttl(), now - self.heard);
         let is_interrupted = watch == LeaseWatch::Interrupted;
+        // The client of a provisional instance has then registered through the leader, or has ended.
+        let is_superseded = |patience| {
+            let is_over = |since: Instant| now >= since.max(self.heard) + patience;
+            matches!(watch, LeaseWatch::Resumed(since) if is_over(since)) && self.is_provisional()
+        };
         match self.liveness {
             ClientLiveness::Unneeded => return self.accepted.is_some(),
             ClientLiveness::Connected(_) => {}
             _ if self.rows.is_empty() => return silence < DORMANT_MAX,
+            ClientLiveness::SentAway if is_superseded(MOVE_TIME) => return false,
+            ClientLiveness::Remembered if is_superseded(ttl / 2) => return false,
             ClientLiveness::Beating | ClientLiveness::SentAway if silence < ttl => {}
             ClientLiveness::Remembered if silence < ttl.min(REMEMBERED_MAX) => {}
             ClientLiveness::SentAway if is_cut_off && silence < AWAY_MIN => {}

@@ -26,7 +26,7 @@ mod tests;
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use model::Name;
@@ -42,7 +42,7 @@ pub(super) use self::table::{EntryKey, HeartbeatEffect, OwnedTable};
 use super::writer::{InstanceWriter, WriteOutcome};
 use crate::contact::Contact;
 use crate::merge::PeerSource;
-use crate::record;
+use crate::record::{self, RecordSaver};
 
 /// Time between two looks at all registrations while nothing depends on the time, so that a look only
 /// frees memory.
@@ -74,6 +74,8 @@ pub(super) struct OwnedInstances {
     filled: Notify,
     /// Notified when the file must be written.
     unsaved: Arc<Notify>,
+    /// Empty if there is no file.
+    saver: OnceLock<RecordSaver>,
 }
 
 impl OwnedInstances {
@@ -94,6 +96,7 @@ impl OwnedInstances {
             work: Notify::new(),
             filled: Notify::new(),
             unsaved: Arc::default(),
+            saver: OnceLock::new(),
         });
         keeper.tasks.spawn_until_stop("owned instances", reconcile::run(Arc::clone(&owned)));
         keeper.tasks.spawn_until_stop("owned instances", Arc::clone(&owned).follow_time());
@@ -165,9 +168,17 @@ impl OwnedInstances {
             self.contact.on_catalog_doubted();
         }
         let this = Arc::clone(self);
-        record::keep_saved(path, &self.unsaved, &self.writer.keeper.tasks, move || {
+        let saver = record::keep_saved(path, &self.unsaved, &self.writer.keeper.tasks, move || {
             record::encode(&this.change(|table| table.to_save(this.now().wall_ms)))
         });
+        _ = self.saver.set(saver);
+    }
+
+    /// Waits until the file has the table as it is now.
+    pub(super) async fn until_saved(&self) {
+        if let Some(saver) = self.saver.get() {
+            saver.save_now().await;
+        }
     }
 
     async fn follow_time(self: Arc<Self>) {

@@ -56,14 +56,13 @@ impl SavedInstances {
 }
 
 impl OwnedTable {
-    /// Returns the unwritten changes, and during an outage as many leases as fit.
+    /// Returns the unwritten changes, and as many leases as fit while peers rely on them.
     pub(super) fn to_save(&self, saved_ms: u64) -> SavedInstances {
         let mut changes = self.changes_to_save();
         changes.sort_by_key(|change| change.accepted_ms);
         let mut room = RECORD_BYTES_MAX.saturating_sub(wire::encoded_length(&changes));
         let mut leases = Vec::new();
-        let is_needed = self.is_speaking && self.watch != LeaseWatch::Complete;
-        for (service, entries) in self.services.iter().filter(|_| is_needed) {
+        for (service, entries) in self.services.iter().filter(|_| self.is_speaking) {
             for entry in entries.values().filter(|entry| !entry.rows.is_empty()) {
                 // Once there is a leader, rows that it has never had must not return.
                 let is_decided = self.watch != LeaseWatch::Interrupted && entry.is_abandoned();

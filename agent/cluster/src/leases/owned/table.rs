@@ -11,7 +11,9 @@ use peers::ClientOffer;
 use tokio::time::Instant;
 
 use super::Moment;
-use super::entry::{CatalogNeed, ClientLiveness, LINGER, LeaseWatch, OwnedRegistration};
+use super::entry::{
+    CatalogNeed, ClientLiveness, LINGER, LeaseWatch, MOVED_HEARTBEATS, OwnedRegistration,
+};
 use crate::contact::ContactPhase;
 use crate::leases::ClientScope;
 
@@ -167,10 +169,8 @@ impl OwnedTable {
         let Some(entry) = entry else {
             if may_write && self.has_room() {
                 let token = Some(Name::clone(&scope.token));
-                self.insert(
-                    key.clone(),
-                    OwnedRegistration::new(scope.kind, token, service.into(), now),
-                );
+                let entry = OwnedRegistration::new(scope.kind, token, service.into(), now);
+                self.insert(key.clone(), OwnedRegistration { roaming: MOVED_HEARTBEATS, ..entry });
             }
             return HeartbeatEffect::Unknown;
         };
@@ -394,8 +394,8 @@ impl OwnedTable {
         let (watch, cut_off_since, node) = (self.watch, self.cut_off_since, self.node.clone());
         let mut has_awaited = false;
         self.update_all(false, |entry| {
-            if has_stalled && matches!(entry.liveness, ClientLiveness::Beating) {
-                entry.heard = now;
+            if has_stalled {
+                entry.on_stall(now);
             }
             let stays = entry.on_time(now, watch, cut_off_since, &node);
             has_awaited |= entry.is_awaited && !entry.is_connected();

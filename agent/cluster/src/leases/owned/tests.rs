@@ -211,7 +211,7 @@ fn suspended_agent_does_not_take_its_own_pause_for_silence() {
         owner.now.instant += TTL * 4;
         assert!(owner.table.has_just_stalled(owner.now.instant));
         owner.enter(LOST);
-        assert_eq!(owner.run(TICK), (1, 0));
+        assert_eq!((owner.run(TICK), owner.is_unconfirmed), ((1, 0), true));
         assert!(owner.table.has_just_stalled(owner.now.instant));
         assert_eq!(owner.run(TTL), (0, 1));
         assert!(!owner.table.has_just_stalled(owner.now.instant));
@@ -357,15 +357,31 @@ fn client_that_ended_before_the_catalog_had_it_is_not_kept_once_there_is_a_leade
 }
 
 #[test]
-fn late_end_of_a_connection_leaves_the_instance_of_the_next_one() {
+fn late_end_of_a_connection_removes_no_instance_that_it_has_lost_to_the_next_one() {
     let (mut owner, end) = (OwnerFixture::new(), InstanceChangeV1::EndLease(1));
     owner.enter(LOST);
-    owner.accept(&add("a", 2));
     let (replaced, connection) = (vec![new_instance("a").key], Some(std::sync::Weak::new()));
     let target = ChangeTarget { service: "Web".into(), replaced, connection };
     let made = ClientChange { key: &key(&end), scope: &scope(""), change: &end, target: &target };
     owner.table.accept(&made, owner.now).expect("room");
-    assert_eq!(owner.run(TICK), (1, 0));
+    assert_eq!(owner.run(TICK), (0, 0));
+}
+
+#[test]
+fn client_that_has_registered_elsewhere_needs_more_heartbeats_to_count_as_steady() {
+    let heartbeats_until_steady = |has_moved: bool| {
+        let mut owner = OwnerFixture::new();
+        owner.enter(LOST);
+        if has_moved {
+            owner.table.on_heartbeat(&scope("secret"), ("web", 1), true, owner.now.instant);
+        }
+        owner.accept(&add("a", 1));
+        (1..).find(|_| {
+            owner.beat("secret");
+            !owner.table.is_roaming(&scope("secret"), "web", 1)
+        })
+    };
+    assert_eq!([false, true].map(heartbeats_until_steady), [Some(2), Some(6)]);
 }
 
 #[test]
@@ -410,4 +426,14 @@ fn instance_that_a_restore_has_removed_is_offered_and_written_again() {
     let removed = CatalogRegistration { instances: Vec::new(), ..stored(9) };
     owner.table.on_foreign_change(&scope("secret"), removed, owner.now);
     assert_eq!((owner.run(TICK), owner.need()), ((1, 0), Some(CatalogNeed::Write)));
+}
+
+#[test]
+fn provisional_client_that_was_sent_away_is_forgotten_soon_after_a_leader_is_back() {
+    let mut owner = OwnerFixture::new();
+    owner.enter(LOST);
+    owner.accept(&add("a", 1));
+    owner.table.on_sent_away(&scope("secret"), "web", 1);
+    owner.enter(ContactPhase::Returning);
+    assert_eq!((owner.run(TICK * 6), owner.run(TICK)), ((1, 0), (0, 0)));
 }
