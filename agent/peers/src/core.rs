@@ -95,6 +95,7 @@ impl PeerCore {
             doubt_end: None,
             roster: Arc::default(),
             live_server_since: None,
+            failed_since: BTreeMap::new(),
             awaited: BTreeMap::new(),
             needs_evidence: settings.needs_evidence,
             credentials: GrantKeys::default(),
@@ -137,12 +138,18 @@ impl PeerCore {
     pub fn set_contact(&mut self, contact: &ContactStatus) {
         let (now, mode) = (self.ctx.now, DiscoveryMode::from(contact.phase));
         self.prolong_doubt();
+        if mode == DiscoveryMode::Normal {
+            self.ctx.outdated_until = Duration::ZERO;
+        } else if self.ctx.has_only_catalog() && self.ctx.deaf_since.is_some() {
+            self.ctx.outdated_until = NEVER;
+        }
         let before = std::mem::replace(&mut self.ctx.mode, mode);
         let was_cut_off = std::mem::replace(&mut self.ctx.may_be_cut_off, contact.may_be_cut_off());
         if was_cut_off != self.ctx.may_be_cut_off || before != mode {
             self.ctx.cut_off_changed = now;
             self.report_changes.insert(now + RETURN_TIME);
             self.reader.change_all();
+            self.reader.review(now);
         }
         if before == mode {
             return;
@@ -161,7 +168,6 @@ impl PeerCore {
             }
         }
         self.directory.review(now);
-        self.reader.review(now);
     }
 
     /// Records whether this agent has stopped receiving gossip.
@@ -175,7 +181,7 @@ impl PeerCore {
         }
         self.ctx.deaf_since = is_deaf.then_some(now);
         self.reader.review(now);
-        if self.ctx.mode == DiscoveryMode::Returning {
+        if self.ctx.mode != DiscoveryMode::Normal {
             self.report_changes.insert(now + RETURN_TIME);
         }
     }
@@ -214,6 +220,11 @@ impl PeerCore {
         }
         self.prolong_doubt();
         self.ctx.roster = roster;
+        let before = std::mem::take(&mut self.ctx.failed_since);
+        if self.ctx.is_server() || !self.ctx.roster.is_isolated() {
+            let since = |id| (id, before.get(&id).copied().unwrap_or(now));
+            self.ctx.failed_since = self.ctx.roster.failed().map(since).collect();
+        }
         self.owner.review(now);
         self.directory.review(now);
         self.reader.review(now);
@@ -315,6 +326,7 @@ impl PeerCore {
             self.owner.forget_local();
             self.ctx.roster = Arc::default();
             self.ctx.live_server_since = None;
+            self.ctx.failed_since.clear();
         }
         let own = self.ctx.own;
         let (to_self, to_others): (Vec<_>, Vec<_>) =

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::Name;
 use model::contact::ContactStatus;
+use model::instance::CatalogInstance;
+use model::{LogIndex, Name};
 use rt::{Clock, Rng};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -38,8 +39,16 @@ pub struct PeerHandle {
 #[derive(Debug)]
 struct SharedState {
     core: PeerCore,
-    /// For each followed subject: the number of its subscriptions, and their notification.
-    subjects: BTreeMap<DiscoverySubject, (usize, watch::Sender<()>)>,
+    subjects: BTreeMap<DiscoverySubject, FollowedSubject>,
+}
+
+/// What the subscriptions to one subject share.
+#[derive(Debug, Default)]
+struct FollowedSubject {
+    subscriptions: usize,
+    changes: watch::Sender<()>,
+    /// The newest rows of the servers that one of them has, with their index.
+    rows: (LogIndex, Arc<[CatalogInstance]>),
 }
 
 /// Follows a subject until it is dropped. Subscriptions to the same subject share their messages.
@@ -85,10 +94,9 @@ impl PeerHandle {
             if !state.subjects.contains_key(&subject) && !state.core.watch(&subject) {
                 return None;
             }
-            let entry = state.subjects.entry(subject.clone());
-            let (count, changes) = entry.or_insert_with(|| (0, watch::Sender::new(())));
-            *count += 1;
-            Some(changes.subscribe())
+            let followed = state.subjects.entry(subject.clone()).or_default();
+            followed.subscriptions += 1;
+            Some(followed.changes.subscribe())
         })?;
         Some(Subscription { peers: Arc::clone(self), subject, changes })
     }
@@ -115,7 +123,7 @@ impl PeerHandle {
 
     /// Notifies all subscriptions, because the rows that they merge have changed.
     pub fn wake_subscriptions(&self) {
-        rt::lock(&self.state).subjects.values().for_each(|(_, changes)| changes.send_replace(()));
+        rt::lock(&self.state).subjects.values().for_each(|it| it.changes.send_replace(()));
     }
 
     /// Returns the size of this agent's part in the protocol.
@@ -171,8 +179,8 @@ impl PeerHandle {
             self.modes.send_replace(mode);
         }
         for subject in state.core.take_changed() {
-            if let Some((_, changes)) = state.subjects.get(&subject) {
-                changes.send_replace(());
+            if let Some(followed) = state.subjects.get(&subject) {
+                followed.changes.send_replace(());
             }
         }
     }
@@ -188,6 +196,20 @@ impl Subscription {
         self.peers.change(|state| state.core.report(&self.subject, &mut known))
     }
 
+    /// Gives the servers' rows to the other subscriptions to the subject, unless these have newer ones.
+    pub fn share_rows(&self, index: LogIndex, rows: &[CatalogInstance]) {
+        let subjects = &mut rt::lock(&self.peers.state).subjects;
+        if let Some(followed) = subjects.get_mut(&self.subject).filter(|it| it.rows.0 < index) {
+            followed.rows = (index, rows.into());
+        }
+    }
+
+    /// Returns the newest rows that any subscription to the subject has shared, with their index.
+    pub fn shared_rows(&self) -> (LogIndex, Arc<[CatalogInstance]>) {
+        let subjects = &rt::lock(&self.peers.state).subjects;
+        subjects.get(&self.subject).map(|followed| followed.rows.clone()).unwrap_or_default()
+    }
+
     /// Returns a receiver that is notified whenever the report changes from now on. Get it before the
     /// report.
     pub fn changes(&self) -> watch::Receiver<()> {
@@ -200,9 +222,9 @@ impl Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         self.peers.change(|state| {
-            let Some((count, _)) = state.subjects.get_mut(&self.subject) else { return };
-            *count -= 1;
-            if *count == 0 {
+            let Some(followed) = state.subjects.get_mut(&self.subject) else { return };
+            followed.subscriptions -= 1;
+            if followed.subscriptions == 0 {
                 state.subjects.remove(&self.subject);
                 state.core.unwatch(&self.subject);
             }

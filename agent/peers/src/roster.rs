@@ -76,6 +76,11 @@ impl MemberRing {
         self.silences.get(&id).copied().unwrap_or_default()
     }
 
+    /// Returns the ids of the failed members.
+    pub(crate) fn failed(&self) -> impl Iterator<Item = NodeId> {
+        self.members.list.iter().filter(|it| it.state == MemberState::Failed).map(|it| it.id)
+    }
+
     /// Returns the member with this id.
     pub fn by_id(&self, id: NodeId) -> Option<&Arc<Member>> {
         let list = &self.members.list;

@@ -129,7 +129,7 @@ impl CorrectionStore {
         }
         let old = current.remove(subject).unwrap_or_default();
         let mut new = old.clone();
-        new.stated = report.merge(inherited.get(subject).map_or(&[][..], |it| &it.stated[..]));
+        new.stated = report.preview(inherited.get(subject).map_or(&[][..], |it| &it.stated[..]));
         new.on_merge(known, merged);
         *rows -= old.rows();
         if *rows + new.rows() > ROWS_MAX {

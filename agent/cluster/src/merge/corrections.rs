@@ -8,9 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Name;
+use model::catalog::blocked_gossip::is_blocked;
 use model::catalog::serf_health;
-use model::instance::CatalogInstance;
+use model::instance::{CatalogInstance, owners};
 use model::row::{InstanceKeyV1, SERF_HEALTH, Status};
+use model::rpc::Instance;
 use serde::{Deserialize, Serialize};
 
 /// The corrections for one service or node.
@@ -33,7 +35,7 @@ impl RowCorrections {
         for instance in merged {
             self.removed.remove(&instance.key());
             let node = &instance.rows.node.name;
-            match node_status(instance) {
+            match node_status(&instance.rows) {
                 Some(Status::Critical) => _ = self.failed_nodes.insert(Name::clone(node)),
                 Some(_) => _ = self.failed_nodes.remove(node),
                 None => {}
@@ -41,20 +43,31 @@ impl RowCorrections {
         }
     }
 
-    /// Returns the corrected rows.
+    /// Returns the corrected rows. Those of a node whose gossip is blocked stay, because the leader knows
+    /// it better.
     pub(super) fn apply(&self, known: &[CatalogInstance]) -> Vec<CatalogInstance> {
         let mut rows: BTreeMap<_, _> = known.iter().map(|it| (it.key(), it.clone())).collect();
         rows.retain(|key, _| !self.removed.contains(key));
-        rows.extend(self.stated.iter().map(|it| (it.key(), it.clone())));
+        for stated in &self.stated {
+            // Only the catalog's rows name all owners.
+            let has_owners = |known: &CatalogInstance| {
+                owners::of(&known.rows).next().is_some() && !owners::is_overdue(&known.rows)
+            };
+            if !(stated.is_provisional() && rows.get(&stated.key()).is_some_and(has_owners)) {
+                rows.insert(stated.key(), stated.clone());
+            }
+        }
         let failed = rows.values_mut().filter(|it| self.failed_nodes.contains(&it.rows.node.name));
         for check in failed.flat_map(|it| &mut it.rows.checks).filter(|it| &*it.id == SERF_HEALTH) {
             *check = Arc::new(serf_health::check(&check.node, Status::Critical));
         }
+        let blocked = known.iter().filter(|it| it.rows.checks.iter().any(|it| is_blocked(it)));
+        rows.extend(blocked.map(|it| (it.key(), it.clone())));
         rows.into_values().collect()
     }
 }
 
 /// Returns what gossip says about the node of an instance; `None` if the rows do not tell.
-pub(super) fn node_status(instance: &CatalogInstance) -> Option<Status> {
-    instance.rows.checks.iter().find(|check| &*check.id == SERF_HEALTH).map(|check| check.status)
+pub(super) fn node_status(instance: &Instance) -> Option<Status> {
+    instance.checks.iter().find(|check| &*check.id == SERF_HEALTH).map(|check| check.status)
 }

@@ -21,7 +21,8 @@ use std::sync::Arc;
 use model::acl::DownPolicy;
 use model::catalog::protection::HealthyThreshold;
 use model::instance::{CatalogInstance, owners};
-use model::rpc::RpcError;
+use model::row::Status;
+use model::rpc::{Body, Instance, RpcError};
 use model::{LogIndex, Name};
 use peers::{DiscoverySubject, PeerHandle, PeerReport};
 use rt::{Clock, Tasks};
@@ -30,6 +31,7 @@ use tokio::sync::watch;
 pub use peers::DiscoveryMode;
 
 use self::correction_store::CorrectionStore;
+use self::corrections::node_status;
 pub(crate) use self::query::{QueryRerun, definition_for, keep_listed};
 pub(crate) use self::rows::{MergedBody, is_empty, is_mergeable, subject};
 use crate::acl::{AclError, Authorizer, Caller};
@@ -40,6 +42,7 @@ use crate::settings::ClusterSettings;
 pub struct PeerSource {
     pub(crate) peers: Arc<PeerHandle>,
     pub(crate) datacenter: Name,
+    node: Name,
     authorizer: Arc<Authorizer>,
     has_acls: bool,
     protection_threshold: watch::Receiver<HealthyThreshold>,
@@ -83,6 +86,7 @@ impl PeerSource {
         Arc::new(Self {
             peers,
             datacenter,
+            node: config.node_name.as_str().into(),
             authorizer,
             has_acls,
             protection_threshold,
@@ -138,6 +142,18 @@ impl PeerSource {
             Ok(caller) => Ok(Some(caller.in_namespace(namespace))),
             Err(AclError::Rpc(RpcError::AclNotFound)) => Err(RpcError::AclNotFound),
             Err(_) => Ok(None),
+        }
+    }
+
+    /// Whether the servers' answer has an instance on this agent's node, and takes that node for failed.
+    pub(crate) fn is_taken_for_failed(&self, body: &Body) -> bool {
+        let is_failed = |rows: &Instance| {
+            rows.node.name == self.node && node_status(rows) == Some(Status::Critical)
+        };
+        match body {
+            Body::Instances(all) => all.iter().any(is_failed),
+            Body::ClientInstances(reply) => reply.instances.iter().any(|it| is_failed(&it.rows)),
+            _ => false,
         }
     }
 

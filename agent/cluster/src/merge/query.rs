@@ -28,10 +28,18 @@ pub(crate) fn definition_for<'a>(
     })
 }
 
-/// Removes the instances that `listed` lacks.
-pub(crate) fn keep_listed(instances: &mut Vec<Instance>, listed: &[Instance]) {
+/// Removes the instances that `listed` lacks although it is newer than they are. It has all changes up to
+/// `index`. Without an index, it is known to be newer.
+pub(crate) fn keep_listed(
+    instances: &mut Vec<Instance>,
+    listed: &[Instance],
+    index: Option<LogIndex>,
+) {
     let ids: BTreeSet<_> = listed.iter().map(id_of).collect();
-    instances.retain(|row| ids.contains(&id_of(row)));
+    // The index of merged rows can be ahead of the log, so the rows must confirm it.
+    let latest = listed.iter().map(Instance::latest_index).max().unwrap_or_default();
+    let may_be_new = |row: &Instance| index.is_some_and(|it| row.latest_index() > it.min(latest));
+    instances.retain(|row| ids.contains(&id_of(row)) || may_be_new(row));
 }
 
 /// The inputs for running a prepared query without the servers.
@@ -57,8 +65,10 @@ impl QueryRerun<'_> {
         let assumed = self.assumed_definition();
         let wanted = self.definition.unwrap_or(&assumed);
         let mut merger = RowMerger::new(reader, self.others_index, caller);
-        let all = self.others.iter().chain(&known.instances);
-        let distinct: BTreeMap<_, _> = all.map(|row| (id_of(row), row)).collect();
+        // The two may be from different servers, and the newer rows of an instance count.
+        let mut all = Vec::from_iter(self.others.iter().chain(&known.instances));
+        all.sort_by_key(|row| row.latest_index());
+        let distinct: BTreeMap<_, _> = all.into_iter().map(|row| (id_of(row), row)).collect();
         let mut rows = merger.rows(&Vec::from_iter(distinct.into_values().cloned()));
         let known_ids: BTreeSet<_> = known.instances.iter().map(id_of).collect();
         let connect = wanted.connect || self.execution.connect;

@@ -220,7 +220,19 @@ impl<'a> RowMerger<'a> {
         has_details: bool,
     ) -> Vec<CatalogInstance> {
         let mut merged;
-        (self.report, merged) = self.reader.correct(known, self.known_index);
+        let subscription = &self.reader.subscription;
+        let sees_all = |caller: &Caller| caller.authority().allows_read_all(Resource::Node);
+        if has_details && !known.is_empty() && self.caller.is_some_and(sees_all) {
+            subscription.share_rows(self.known_index, known);
+        }
+        // Another question about the service may have got rows that no server has now.
+        let (index, shared) = subscription.shared_rows();
+        (self.report, merged) = if shared.iter().any(|it| it.rows.latest_index() > self.known_index)
+        {
+            self.reader.correct(&shared, index)
+        } else {
+            self.reader.correct(known, self.known_index)
+        };
         let by_id: BTreeMap<_, _> = known.iter().map(|it| (id_of(&it.rows), it)).collect();
         merged.retain_mut(|new| {
             let Some(old) = by_id.get(&id_of(&new.rows)) else {
@@ -241,7 +253,7 @@ impl<'a> RowMerger<'a> {
         // Not knowing is never an empty list: the removed instances may have successors that this
         // agent cannot show.
         let is_blind = self.is_filtered && !self.caller.is_some_and(Caller::is_checked);
-        let has_failed = |it: &CatalogInstance| node_status(it) == Some(Status::Critical);
+        let has_failed = |it: &CatalogInstance| node_status(&it.rows) == Some(Status::Critical);
         if merged.is_empty() && (is_blind || self.report.has_unproven())
             || self.report.is_cut_off_server
                 && !self.report.is_complete

@@ -54,6 +54,9 @@ const CONFIGURATION_BYTES_PER_SECOND: usize = 16 << 20;
 /// Maximum pause after an update with a large answer. Changes are delayed by at most this time.
 pub(super) const SIZE_PAUSE_MAX: Duration = Duration::from_secs(5);
 
+/// Time in which the protocol between peers starts, and gets this node's own services.
+const MERGE_START: Duration = Duration::from_millis(100);
+
 /// Pauses after updates that failed, or that returned early without a change.
 const RETRY: Backoff = Backoff::from_millis(100, 5_000);
 
@@ -126,6 +129,12 @@ async fn follow_servers(guard: &EntryGuard, hold: Duration) {
         };
         match Box::pin(table.accepted(&entry.question, renewed)).await {
             Ok(reply) => {
+                let source = table.peers_for(&entry.question).filter(|_| !entry.has_overlay());
+                if source.is_some_and(|source| source.is_taken_for_failed(&reply.body)) {
+                    // This agent still receives, but its own packets are lost. It must not wait until it notices.
+                    table.contact.on_catalog_doubted();
+                    tokio::time::sleep(MERGE_START).await;
+                }
                 if entry.is_broken() {
                     // The entry may have been idle during the outage. Start its idle time again, so
                     // that it is not dropped at once.
@@ -162,13 +171,15 @@ async fn follow_servers(guard: &EntryGuard, hold: Duration) {
 }
 
 /// Returns once the entry has not been used for [`IDLE_MAX`]. Never returns while the servers
-/// cannot be asked, because a dropped answer could not be fetched again until they are back.
+/// cannot be asked, because a dropped answer could not be fetched again until they are back. Nor could
+/// what peers have said during an outage.
 async fn idle(table: &EntryTable, entry: &CacheEntry) {
     loop {
         let left = IDLE_MAX.saturating_sub(entry.idle(table.now_ms()));
+        let is_outage = || !table.contact.is_connected() || table.contact.phase().is_lost();
         if !left.is_zero() {
             tokio::time::sleep(left).await;
-        } else if entry.answer().is_some() && (entry.is_broken() || !table.contact.is_connected()) {
+        } else if entry.answer().is_some() && (entry.is_broken() || is_outage()) {
             tokio::time::sleep(RETRY.longest).await;
         } else {
             return;

@@ -232,9 +232,10 @@ impl View {
             Some(Body::Instances(rows)) => &rows[..],
             _ => &[],
         };
-        // A server that lags has run the query on older rows than its cache has got through a relay.
-        if self.table.contact.is_behind() && all.is_some_and(|reply| !reply.meta.filtered) {
-            keep_listed(&mut local.instances, others);
+        // A server that lags has run the query on older rows than the cache has.
+        if let Some(reply) = all.filter(|reply| !reply.meta.filtered) {
+            let index = (!self.table.contact.is_behind()).then_some(reply.meta.index);
+            keep_listed(&mut local.instances, others, index);
         }
         let rerun = QueryRerun {
             execution,

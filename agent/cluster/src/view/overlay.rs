@@ -22,6 +22,12 @@ use crate::merge::{DiscoveryMode, MergedBody, PeerReader, PeerSource, is_empty, 
 /// How long a new question waits for peers after an outage, before it gets the servers' rows alone.
 const RETURN_PATIENCE: Duration = Duration::from_secs(1);
 
+/// The same once an outage has lasted for [`OUTDATED_AFTER`]. It is enough to ask a second directory.
+const OUTDATED_PATIENCE: Duration = Duration::from_millis(700);
+
+/// Length of an outage after which the servers' rows are likely to be wrong.
+const OUTDATED_AFTER: Duration = Duration::from_secs(5);
+
 /// The times after a new question at which it stops waiting for further peers, if it has rows. They are
 /// just below the usual timeouts of clients.
 const FIRST_ANSWER_TIMES: [Duration; 2] =
@@ -93,7 +99,12 @@ async fn merge_until_normal(
         let earliest = table.clock.now() + PEERS_TIME;
         let due =
             FIRST_ANSWER_TIMES.map(|time| asked + time).into_iter().find(|it| *it >= earliest);
-        sleep(if is_outage { PATIENCE } else { RETURN_PATIENCE }).await;
+        let patience = match is_outage {
+            false => RETURN_PATIENCE,
+            true if table.contact.leaderless() >= OUTDATED_AFTER => OUTDATED_PATIENCE,
+            true => PATIENCE,
+        };
+        sleep(patience).await;
         update(&|overlay| overlay.is_impatient = true);
         if let Some(due) = due.filter(|_| entry.answer().is_none()) {
             sleep_until(due).await;

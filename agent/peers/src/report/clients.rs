@@ -64,7 +64,11 @@ struct Hearing<'a> {
 /// An agent stops to offer a change once the catalog has it, while another one may still offer the
 /// opposite, older change.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct SeenChanges(BTreeMap<(InstanceId, ChangeKind), u64>);
+pub(crate) struct SeenChanges {
+    times: BTreeMap<(InstanceId, ChangeKind), u64>,
+    /// The changes that have just arrived from beyond a partition. The catalog may have later ones.
+    late: BTreeSet<(InstanceId, ChangeKind)>,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ChangeKind {
@@ -78,7 +82,7 @@ enum ChangeKind {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct GivenUpInstances(Arc<Mutex<GivenUpIndexes>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct GivenUpIndexes {
     /// Those that no agent hears any longer.
     unheard: BTreeMap<InstanceId, LogIndex>,
@@ -87,13 +91,18 @@ struct GivenUpIndexes {
     removed: BTreeMap<InstanceId, LogIndex>,
     /// The provisional instances that the reader has listed, and so may have to keep when they fall silent.
     listed: BTreeSet<InstanceId>,
+    /// Those of `unheard` that may still be heard by agents out of sight.
+    presumed: BTreeSet<InstanceId>,
 }
 
 /// The time of a change, its instance, and the new rows unless it is a removal.
 type ClientChange<'a> = (u64, InstanceId, Option<&'a CatalogInstance>);
 
 impl SeenChanges {
-    pub(crate) fn add(&mut self, offer: &ClientOffer) {
+    /// Records the changes in an offer. New ones before the time `late_before_ms` are late. Returns whether
+    /// there are such.
+    pub(crate) fn add(&mut self, offer: &ClientOffer, late_before_ms: u64) -> bool {
+        let count = self.late.len();
         let removed =
             offer.removed.iter().filter(|it| it.removed_ms > RemovedInstance::UNCONFIRMED_MS);
         let removals = removed.map(|it| ((id_of(&it.key), ChangeKind::Removal), it.removed_ms));
@@ -101,13 +110,42 @@ impl SeenChanges {
         let registrations = provisional
             .map(|it| ((instance_id(&it.rows.service), ChangeKind::Registration), updated_ms(it)));
         for (key, time) in removals.chain(registrations) {
-            raise(&mut self.0, key, time);
+            let is_new = self.times.get(&key).is_none_or(|known| *known < time);
+            if is_new && time < late_before_ms && self.times.len() < SEEN_CHANGES_MAX {
+                self.late.insert(key.clone());
+            }
+            raise(&mut self.times, key, time);
         }
+        self.late.len() > count
     }
 
+    /// Lets the late changes count.
+    pub(crate) fn admit_late(&mut self) {
+        self.late.clear();
+    }
+
+    /// Whether a change of a persistent instance must wait. Nothing but the catalog would undo it.
+    fn must_wait(&self, (_, id, new): &ClientChange<'_>, old: Option<&CatalogInstance>) -> bool {
+        let kind = if new.is_some() { ChangeKind::Registration } else { ChangeKind::Removal };
+        self.late.contains(&(id.clone(), kind))
+            && new.or(old).is_some_and(|it| !has_lease(it) && owners::of(&it.rows).next().is_none())
+    }
+
+    /// Whether the latest change of the instance is the opposite one.
     fn is_overtaken(&self, (time, id, new): &ClientChange<'_>) -> bool {
-        let opposite = if new.is_some() { ChangeKind::Removal } else { ChangeKind::Registration };
-        self.0.get(&(id.clone(), opposite)).is_some_and(|later| later > time)
+        let [registered, removed] = [ChangeKind::Registration, ChangeKind::Removal]
+            .map(|kind| self.times.get(&(id.clone(), kind)).copied().unwrap_or(0));
+        match removed >= registered {
+            true => new.is_some() && removed > *time,
+            false => new.is_none() && registered > *time,
+        }
+    }
+}
+
+impl GivenUpInstances {
+    /// Returns a copy that other reports do not share.
+    pub(super) fn detached(&self) -> Self {
+        Self(Arc::new(Mutex::new(rt::lock(&self.0).clone())))
     }
 }
 
@@ -132,12 +170,16 @@ impl PeerReport {
     /// agent hears any longer.
     pub(super) fn apply_client_changes(&self, merged: &mut BTreeMap<InstanceId, CatalogInstance>) {
         let (mut changes, mut hearing) = (Vec::new(), Hearing::default());
-        let GivenUpIndexes { unheard, removed, listed } = &mut *rt::lock(&self.given_up.0);
+        let GivenUpIndexes { unheard, removed, listed, presumed } =
+            &mut *rt::lock(&self.given_up.0);
         for (name, report) in &self.nodes {
             self.collect(name, report, (merged, listed), &mut hearing, &mut changes);
         }
-        changes.retain(|change| !self.seen.is_overtaken(change));
+        changes.retain(|it| {
+            !self.seen.is_overtaken(it) && !self.seen.must_wait(it, merged.get(&it.1))
+        });
         unheard.retain(|id, _| !hearing.heard.contains(id));
+        presumed.retain(|id| self.may_miss_clients && unheard.contains_key(id));
         removed.retain(|id, _| !hearing.heard.contains(id));
         merged.retain(|id, known| is_newer(known, removed.get(id)));
         let replaced = changes.iter().filter(|(.., new)| new.is_some_and(|it| it.is_provisional()));
@@ -152,13 +194,13 @@ impl PeerReport {
                 } else if let Some(old) =
                     merged.remove(&id).filter(|it| hearing.owners(&id, it).next().is_some())
                 {
-                    let index = latest_index(hearing.known(&id, &old));
+                    let index = hearing.known(&id, &old).rows.latest_index();
                     raise(removed, id, index);
                 }
             }
         }
-        self.remove_unheard(&hearing, unheard, merged);
-        let provisional = merged.iter().filter(|(_, it)| has_lease(it) && it.is_provisional());
+        self.remove_unheard(&hearing, (unheard, presumed), merged);
+        let provisional = merged.iter().filter(|(_, it)| it.is_provisional());
         *listed = provisional.map(|(id, _)| id.clone()).collect();
     }
 
@@ -167,18 +209,18 @@ impl PeerReport {
         let leased = known.iter().filter(|it| owners::of(&it.rows).next().is_some());
         let unheard = &mut rt::lock(&self.given_up.0).unheard;
         for instance in leased.filter(|it| keys.contains(&it.key())) {
-            raise(unheard, instance_id(&instance.rows.service), latest_index(instance));
+            raise(unheard, instance_id(&instance.rows.service), instance.rows.latest_index());
         }
     }
 
     fn remove_unheard(
         &self,
         hearing: &Hearing<'_>,
-        given_up: &mut BTreeMap<InstanceId, LogIndex>,
+        (given_up, presumed): (&mut BTreeMap<InstanceId, LogIndex>, &mut BTreeSet<InstanceId>),
         merged: &mut BTreeMap<InstanceId, CatalogInstance>,
     ) {
         // Without a second witness, the silence of owners counts only if the service has had a client
-        // that found no better agent, and if an instance is left. With a leader, that one decides.
+        // that found no better agent, and if an instance is left. A leader decides about the rows that it has.
         let has_evidence = || {
             self.has_had_client
                 || merged
@@ -186,23 +228,34 @@ impl PeerReport {
                     .any(|id| self.nodes.get(&id.0).and_then(NodeReport::spoken).is_some())
         };
         let is_left = || merged.iter().any(|(id, it)| !self.is_unheard(hearing, id, it));
-        let is_certain = !self.may_miss_clients || self.is_outage && has_evidence() && is_left();
-        merged.retain(|id, instance| {
+        let may_presume = self.may_miss_clients && self.is_outage && has_evidence() && is_left();
+        let mut stays = |id: &InstanceId, instance: &CatalogInstance| {
             let known = hearing.known(id, instance);
-            let may_decide = is_certain
+            let is_sure = !self.may_miss_clients && (self.is_outage || known.is_provisional())
                 || hearing.ended.contains(id)
                 || self.is_only_own(hearing.owners(id, instance));
-            if may_decide && self.is_unheard(hearing, id, instance) {
+            if (is_sure || may_presume) && self.is_unheard(hearing, id, instance) {
+                if !is_sure && self.is_cut_off_server && !given_up.contains_key(id) {
+                    presumed.insert(id.clone());
+                }
                 // Rows from the agent's last run have no index.
-                raise(given_up, id.clone(), latest_index(known).max(self.known_index));
+                raise(given_up, id.clone(), known.rows.latest_index().max(self.known_index));
                 return false;
             }
-            // Newer rows are no proof while the owners have yet to speak, or if one only remembers the
-            // instance and another is sure of its end.
-            let is_doubted =
-                self.awaits_owners || hearing.ended.contains(id) && hearing.remembered.contains(id);
-            is_newer(known, given_up.get(id)) && !(is_doubted && given_up.contains_key(id))
-        });
+            // Newer rows are no proof while the owners have yet to speak, if they all lack the instance, or if
+            // one only remembers it and another is sure of its end.
+            let is_doubted = || match hearing.remembered.contains(id) {
+                _ if self.awaits_owners => true,
+                true => hearing.ended.contains(id),
+                false => self.weakest_verdict(hearing, id, instance) >= Some(OwnerVerdict::NotYet),
+            };
+            given_up.get(id).is_none_or(|index| is_newer(known, Some(index)) && !is_doubted())
+        };
+        let gone: Vec<_> = merged.extract_if(.., |id, instance| !stays(id, instance)).collect();
+        // Instances that may run are better than none.
+        if merged.is_empty() {
+            merged.extend(gone.into_iter().filter(|(id, _)| presumed.contains(id)));
+        }
     }
 
     /// Whether this agent is the only one of these owners, and its clients have no better one to turn to.
@@ -263,9 +316,10 @@ impl PeerReport {
                         owners::is_overdue(&old.rows) && !(new.is_provisional() && self.is_outage)
                     }
                     None if new.is_provisional() => {
-                        !self.is_outage && !report.is_own && !listed.contains(&id)
+                        let is_doubtful = !self.is_outage || state == OwnerState::Back;
+                        is_doubtful && !report.is_own && !listed.contains(&id)
                     }
-                    None => latest_index(new) <= self.known_index,
+                    None => new.rows.latest_index() <= self.known_index,
                 };
                 if !is_removed || is_current && !is_unconfirmed {
                     changes.push((updated_ms(new), id, Some(new)));
@@ -286,15 +340,25 @@ impl PeerReport {
         {
             return false;
         }
-        let silent_at = hearing.silent.get(id).map_or(&[][..], Vec::as_slice);
-        let owners = hearing.owners(id, instance).map(fold_str);
-        let verdicts: Vec<_> = owners.map(|owner| self.verdict(&owner, silent_at)).collect();
-        if verdicts.is_empty() {
+        let is_silent = hearing.silent.contains_key(id);
+        match self.weakest_verdict(hearing, id, instance) {
             // Any agent that still reaches the leader may hear an instance without owners.
-            return (self.is_outage || instance.is_provisional()) && !silent_at.is_empty();
+            None => is_silent && (self.is_outage || instance.is_provisional()),
+            Some(OwnerVerdict::Undecided) => false,
+            Some(OwnerVerdict::NotYet) => is_silent,
+            Some(OwnerVerdict::Gone) => true,
         }
-        let needed = if silent_at.is_empty() { OwnerVerdict::Gone } else { OwnerVerdict::NotYet };
-        verdicts.iter().all(|verdict| *verdict >= needed)
+    }
+
+    /// Returns the verdict that is most in favour of an instance; `None` if it has no owners.
+    fn weakest_verdict(
+        &self,
+        hearing: &Hearing<'_>,
+        id: &InstanceId,
+        instance: &CatalogInstance,
+    ) -> Option<OwnerVerdict> {
+        let silent_at = hearing.silent.get(id).map_or(&[][..], Vec::as_slice);
+        hearing.owners(id, instance).map(|owner| self.verdict(&fold_str(owner), silent_at)).min()
     }
 
     fn verdict(&self, owner: &Name, silent_at: &[&Name]) -> OwnerVerdict {
@@ -304,16 +368,17 @@ impl PeerReport {
             (OwnerState::Lost, _) => OwnerVerdict::Gone,
             (_, Some(claims)) if claims.has_unproven_clients => OwnerVerdict::Undecided,
             (OwnerState::Settled, Some(_)) => OwnerVerdict::Gone,
-            (OwnerState::Waiting, Some(_)) => OwnerVerdict::NotYet,
-            (OwnerState::Unknown | OwnerState::Back, _) | (_, None) => OwnerVerdict::Undecided,
+            (OwnerState::Waiting | OwnerState::Back, Some(_)) => OwnerVerdict::NotYet,
+            (OwnerState::Unknown, _) | (_, None) => OwnerVerdict::Undecided,
         }
     }
 }
 
 /// Whether the catalog has had news of an instance since it was given up at this index, if it was.
 fn is_newer(instance: &CatalogInstance, given_up: Option<&LogIndex>) -> bool {
-    given_up
-        .is_none_or(|index| *index < latest_index(instance) && !owners::is_overdue(&instance.rows))
+    given_up.is_none_or(|index| {
+        *index < instance.rows.latest_index() && !owners::is_overdue(&instance.rows)
+    })
 }
 
 /// Whether a row stays in place of a change at this time. `new` is `None` for a removal.
@@ -324,7 +389,7 @@ fn outlasts(old: &CatalogInstance, time: u64, new: Option<&CatalogInstance>) -> 
             true => old.details.as_ref().is_some_and(|it| it.overrides.is_some()),
             // The leader has missed heartbeats that this agent has had.
             false if owners::is_overdue(&old.rows) => owners::is_overdue(&new.rows),
-            false => latest_index(new) <= latest_index(old),
+            false => new.rows.latest_index() <= old.rows.latest_index(),
         })
 }
 
@@ -361,9 +426,4 @@ fn id_of(key: &InstanceKeyV1) -> InstanceId {
 /// Returns the time of the latest change of an instance; 0 if it comes without its details.
 fn updated_ms(instance: &CatalogInstance) -> u64 {
     instance.details.as_ref().map_or(0, |details| details.updated_ms)
-}
-
-fn latest_index(instance: &CatalogInstance) -> LogIndex {
-    let of_checks = instance.rows.checks.iter().map(|check| check.modify_index);
-    of_checks.fold(instance.rows.service.modify_index, LogIndex::max)
 }

@@ -117,10 +117,14 @@ impl PeerReport {
         let mut spoken_for: BTreeMap<InstanceId, &Instance> = BTreeMap::new();
         // The leader has better evidence than gossip about a node whose gossip is blocked.
         let is_blocked = |old: &&CatalogInstance| {
-            !self.is_outage && old.rows.checks.iter().any(|check| blocked_gossip::is_blocked(check))
+            old.rows.checks.iter().any(|check| blocked_gossip::is_blocked(check))
         };
-        let blocked: BTreeSet<Name> =
+        let mut blocked: BTreeSet<Name> =
             known.iter().filter(is_blocked).map(|old| fold(&old.rows.node.name)).collect();
+        // In an outage, its last word holds until the node is heard again.
+        let is_heard =
+            |it: &NodeReport| matches!(it.presence, NodeLiveness::Alive | NodeLiveness::Gone);
+        blocked.retain(|name| !(self.is_outage && self.nodes.get(name).is_some_and(is_heard)));
         for old in known {
             let id = instance_id(&old.rows.service);
             let report = self.nodes.get(&id.0);
@@ -153,6 +157,11 @@ impl PeerReport {
         }
         self.apply_client_changes(&mut merged);
         merged.into_values().collect()
+    }
+
+    /// Like [`PeerReport::merge`], for rows that no client gets. Later merges do not depend on the result.
+    pub fn preview(&self, known: &[CatalogInstance]) -> Vec<CatalogInstance> {
+        Self { given_up: self.given_up.detached(), ..self.clone() }.merge(known)
     }
 
     /// Whether a member has an instance for which it lacks evidence.

@@ -75,6 +75,8 @@ pub(crate) struct RoleContext {
     pub(crate) roster: Arc<MemberRing>,
     /// Since when some server is alive, so that the clients of dead ones have somewhere to go.
     pub(crate) live_server_since: Option<Duration>,
+    /// Since when each failed member has been so, without a time in which this client agent was isolated.
+    pub(crate) failed_since: BTreeMap<NodeId, Duration>,
     /// For failed members that are probably back soon: until when their services stay in use.
     pub(crate) awaited: BTreeMap<NodeId, Duration>,
     pub(crate) needs_evidence: bool,
@@ -96,7 +98,7 @@ impl RoleContext {
         VerifiedStatement::of(topic, statement, verifier, self.wall_ms)
     }
 
-    fn is_server(&self) -> bool {
+    pub(crate) fn is_server(&self) -> bool {
         self.roster.by_id(self.own).is_some_and(|own| own.is_server())
     }
 
@@ -119,11 +121,11 @@ impl RoleContext {
         self.mode == DiscoveryMode::Returning && self.now < self.mode_since + RETURN_TIME
     }
 
-    /// Whether this agent has a leader, and statements of others that it cannot keep current.
+    /// Whether the statements of others are older than what this deaf agent has had from a leader.
     pub(crate) fn has_only_catalog(&self) -> bool {
         let has_lasted = |since: Duration| self.now >= since.max(self.mode_since) + RETURN_TIME;
-        self.mode == DiscoveryMode::Returning
-            && (self.deaf_since.is_some_and(has_lasted) || self.now < self.outdated_until)
+        self.now < self.outdated_until
+            || self.mode == DiscoveryMode::Returning && self.deaf_since.is_some_and(has_lasted)
     }
 
     /// Whether this agent must suspect its own network, rather than the members that have failed. A

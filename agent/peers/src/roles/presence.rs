@@ -29,9 +29,9 @@ pub(super) struct NodeEntry {
     pub(super) clients: OwnerState,
     /// Until when the known rows of the node are left out, unless its agent speaks.
     pub(super) withheld_until: Option<Duration>,
-    /// Until when a member that has restarted after its failure still counts as failed, unless its new run
-    /// speaks. Its programs may not have started again.
-    pub(super) restarted_until: Option<Duration>,
+    /// Until when a member that is back after its failure still counts as failed, unless its present run has
+    /// spoken. Its programs may have ended meanwhile.
+    pub(super) returned_until: Option<Duration>,
     absent_since: Option<Duration>,
     /// The generation of the member, or `None` while it is absent; and since when that is so.
     run: Option<(Option<u64>, Duration)>,
@@ -46,11 +46,8 @@ impl NodeEntry {
         // An agent that is cut off marks one member after the other as failed, until it is isolated.
         let is_doubtful = ctx.is_isolated() && !is_certain
             || ctx.deaf_since.is_some() && self.absent_since.is_none();
-        let has_restarted = member
-            .zip(self.member.as_ref())
-            .is_some_and(|(new, old)| new.generation != old.generation && is_peer(new));
-        if has_restarted && self.presence == NodeLiveness::Failed {
-            self.restarted_until = Some(ctx.now + SETTLE_MAX);
+        if self.presence == NodeLiveness::Failed && member.is_some_and(|it| is_peer(it)) {
+            self.returned_until = Some(ctx.now + SETTLE_MAX);
         }
         self.presence = match member.map(|member| member.state) {
             Some(MemberState::Alive | MemberState::Leaving) => NodeLiveness::Alive,
@@ -62,24 +59,32 @@ impl NodeEntry {
             None if self.member.is_some() => NodeLiveness::Gone,
             None => NodeLiveness::Unknown,
         };
+        let is_first_look = self.member.is_none();
         if let Some(member) = member {
             self.member = Some(Arc::clone(member));
         }
         let is_absent = matches!(self.presence, NodeLiveness::Failed | NodeLiveness::Gone);
         self.absent_since = is_absent.then(|| self.absent_since.unwrap_or(ctx.now));
-        let clients_due = self.refresh_clients(ctx, name, is_absent);
+        let clients_due = self.refresh_clients(ctx, name, is_absent, is_first_look);
         awaited.copied().unwrap_or(NEVER).min(clients_due)
     }
 
     /// Decides what it means if the node does not speak for an instance that it owns. Returns when that
     /// changes.
-    fn refresh_clients(&mut self, ctx: &RoleContext, name: &str, is_absent: bool) -> Duration {
+    fn refresh_clients(
+        &mut self,
+        ctx: &RoleContext,
+        name: &str,
+        is_absent: bool,
+        is_first_look: bool,
+    ) -> Duration {
         let member = ctx.roster.by_name(name);
         // The last server must tell dead clients from live ones, although it is isolated.
         let is_out_of_sight = member.is_none_or(|it| it.state == MemberState::Failed);
+        // If its network works, it knows all client agents that run.
         let is_absent = is_absent
             || is_out_of_sight
-                && (ctx.is_server() && member.is_none_or(|it| it.is_server())
+                && (ctx.is_server() && member.map_or(!ctx.may_be_cut_off, |it| it.is_server())
                     || member.is_none() && !ctx.roster.is_isolated());
         let generation =
             member.filter(|_| self.presence == NodeLiveness::Alive).map(|it| it.generation);
@@ -88,7 +93,8 @@ impl NodeEntry {
             return NEVER;
         }
         let since = self.run.filter(|(old, _)| *old == generation).map(|(_, since)| since);
-        let since = since.unwrap_or_else(|| run_start(ctx, member.map(|it| it.id), is_absent));
+        let since = since
+            .unwrap_or_else(|| run_start(ctx, member.map(|it| it.id), is_absent, is_first_look));
         self.run = Some((generation, since));
         // Programs that use the servers have nowhere to go while all of these are down.
         let needs_server = is_absent && self.member.as_ref().is_none_or(|it| it.is_server());
@@ -114,10 +120,19 @@ impl NodeEntry {
 }
 
 /// Returns since when a member has certainly been running or absent, when a reader first finds it so.
-fn run_start(ctx: &RoleContext, member: Option<NodeId>, is_absent: bool) -> Duration {
+fn run_start(
+    ctx: &RoleContext,
+    member: Option<NodeId>,
+    is_absent: bool,
+    is_first_look: bool,
+) -> Duration {
     let known_time = match member {
         Some(id) if id == ctx.own => ctx.now - ctx.started.unwrap_or(ctx.now),
-        Some(id) if is_absent => ctx.roster.silence(id).saturating_sub(USUAL_SILENCE),
+        Some(id) if is_absent => {
+            let failed_since = ctx.failed_since.get(&id).copied().filter(|_| is_first_look);
+            let failed_time = ctx.now - failed_since.unwrap_or(ctx.now);
+            failed_time + ctx.roster.silence(id).saturating_sub(USUAL_SILENCE)
+        }
         _ => Duration::ZERO,
     };
     // The statements of an outage that has just begun need a moment.

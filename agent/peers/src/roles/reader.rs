@@ -42,6 +42,12 @@ const MISSING_DELAY: Duration = Duration::from_secs(1);
 /// Time that an agent needs to test its own clients, after it has found that it may be cut off.
 const CONFIRM_TIME: Duration = Duration::from_secs(10);
 
+/// A change that is this old when a running subscription gets it has come from beyond a partition.
+const LATE_AGE: Duration = Duration::from_secs(10);
+
+/// Time in which its agent learns whether the catalog has a later change, and takes it back.
+const LATE_WAIT: Duration = Duration::from_secs(3);
+
 /// The subscriptions of this agent.
 #[derive(Debug, Default)]
 pub(crate) struct SubscriberRole {
@@ -59,6 +65,8 @@ struct TopicWatch {
     statements: BTreeMap<NodeId, HeldStatement>,
     digest: u64,
     seen: Arc<SeenChanges>,
+    /// When the late changes in `seen` begin to count.
+    late_until: Option<Duration>,
     given_up: GivenUpInstances,
     /// Since when this agent may miss clients.
     doubt_since: Option<Duration>,
@@ -71,6 +79,8 @@ struct TopicWatch {
     sources: Vec<Source>,
     is_complete: bool,
     is_settled: bool,
+    /// Whether a settled report has had any node, so that clients may have got an answer.
+    has_answered: bool,
     due: Duration,
 }
 
@@ -239,6 +249,7 @@ impl SubscriberRole {
                 SubjectKind::Node => watch.expect(ctx, &subject.name),
                 SubjectKind::ServiceNames => {}
             }
+            watch.has_answered |= watch.is_settled && !watch.nodes.is_empty();
             report.is_complete &= watch.is_complete;
             report.is_settled &= watch.is_settled;
             for (name, entry) in watch.nodes.iter().filter(|_| !ctx.has_only_catalog()) {
@@ -253,7 +264,7 @@ impl SubscriberRole {
                     (presence, report.is_settled) = (NodeLiveness::Gone, false);
                 }
                 let is_old = held.is_none_or(|held| held.version.generation < member.generation);
-                if is_old && entry.restarted_until.is_some() && presence == NodeLiveness::Alive {
+                if is_old && entry.returned_until.is_some() && presence == NodeLiveness::Alive {
                     presence = NodeLiveness::Failed;
                 }
                 let claims = held.and_then(|held| held.claims.clone());
@@ -263,7 +274,7 @@ impl SubscriberRole {
                 |name: &str| subject.kind != SubjectKind::Node || subject.has_name(name);
             if let Some(member) = ctx.roster.by_id(ctx.own).filter(|it| is_concerned(&it.name)) {
                 let own = own(&topic);
-                watch.remember(&own);
+                watch.remember(&own, 0);
                 report.has_had_client = watch.has_had_client(ctx, &own);
                 report.add(&fold_str(&member.name), NodeReport::own(member, own));
             }
@@ -305,7 +316,7 @@ impl TopicWatch {
             miss(&mut self.sources, member.id, ctx.now);
             // Clients have had answers without this node. Its rows may be from an old catalog, and
             // must not bring back an instance that is gone.
-            if self.is_settled && is_peer(member) && member.id != ctx.own {
+            if self.has_answered && is_peer(member) && member.id != ctx.own {
                 entry.withheld_until = Some(ctx.now + SETTLE_MAX);
                 self.nodes_due = self.nodes_due.min(ctx.now + SETTLE_MAX);
             }
@@ -322,10 +333,10 @@ impl TopicWatch {
         self.has_had_client
     }
 
-    fn remember(&mut self, claims: &VerifiedStatement) {
-        if !claims.content.clients.is_empty() {
-            Arc::make_mut(&mut self.seen).add(&claims.content.clients);
-        }
+    /// Records the changes of clients. Returns whether some are late, as [`SeenChanges::add`] does.
+    fn remember(&mut self, claims: &VerifiedStatement, late_before_ms: u64) -> bool {
+        let offer = &claims.content.clients;
+        !offer.is_empty() && Arc::make_mut(&mut self.seen).add(offer, late_before_ms)
     }
 
     /// Stores a statement if it is newer. Returns whether it was.
@@ -353,8 +364,11 @@ impl TopicWatch {
         let claims = has_room.then(|| ctx.claims(topic, new)).flatten().map(Arc::new);
         *total = rest + bytes;
         self.digest ^= digest(owner, version) ^ old.map_or(0, |old| digest(owner, old.version));
-        if let Some(claims) = &claims {
-            self.remember(claims);
+        let may_be_late = self.is_settled && owner != ctx.own;
+        let late_before_ms =
+            if may_be_late { ctx.wall_ms.saturating_sub(rt::millis(LATE_AGE)) } else { 0 };
+        if claims.as_ref().is_some_and(|claims| self.remember(claims, late_before_ms)) {
+            self.late_until.get_or_insert(ctx.now + LATE_WAIT);
         }
         self.statements.insert(owner, HeldStatement { version, bytes, claims });
         if let Some(member) = ctx.roster.by_id(owner) {
@@ -367,6 +381,10 @@ impl TopicWatch {
     fn on_time(&mut self, ctx: &mut RoleContext, topic: &Topic) -> bool {
         let started = *self.started.get_or_insert(ctx.now);
         let mut has_changed = self.nodes_due <= ctx.now && self.refresh_nodes(ctx);
+        if self.late_until.take_if(|end| *end <= ctx.now).is_some() {
+            Arc::make_mut(&mut self.seen).admit_late();
+            has_changed = true;
+        }
         self.choose_sources(ctx, topic, started);
         for source in &mut self.sources {
             if ctx.may_send(source.retry) {
@@ -377,7 +395,7 @@ impl TopicWatch {
             (self.is_settled, has_changed) = (true, true);
         }
         let settle = if self.is_settled { NEVER } else { started + SETTLE_MAX };
-        let requests = self.sources.iter().map(|source| source.retry.due);
+        let requests = self.sources.iter().map(|source| source.retry.due).chain(self.late_until);
         self.due = requests.fold(settle.min(self.nodes_due), Duration::min).max(ctx.now);
         has_changed
     }
@@ -414,7 +432,7 @@ impl TopicWatch {
             self.nodes_due = self.nodes_due.min(entry.refresh(ctx, name));
             let after = state(entry);
             has_changed |= after != before;
-            for until in [&mut entry.withheld_until, &mut entry.restarted_until] {
+            for until in [&mut entry.withheld_until, &mut entry.returned_until] {
                 has_changed |= until.take_if(|end| *end <= ctx.now).is_some();
                 self.nodes_due = self.nodes_due.min(until.unwrap_or(NEVER));
             }

@@ -314,3 +314,51 @@ fn an_isolated_client_agent_gives_up_the_instances_that_only_it_has_owned() {
     begin_outage(&mut network);
     assert_eq!(answer(&mut network, &known, SECOND * 45), "shared");
 }
+
+#[test]
+fn a_deaf_agent_does_not_return_to_outdated_statements_in_the_next_outage() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(&mut network, 1, &[owned_instance("old", &[1])], &[]);
+    assert_eq!(answer(&mut network, &[], SECOND * 45), "old");
+    network.set_link(0, true, true);
+    network.core(0).set_deaf(true);
+    network.run(SECOND * 6);
+    network.set_link(0, false, false);
+    assert_eq!(answer(&mut network, &[owned_instance("new", &[1])], SECOND * 5), "new");
+}
+
+#[test]
+fn an_older_removal_counts_again_once_the_change_that_overtook_it_is_undone() {
+    let mut network = clients(6, false);
+    let known = [client_instance("a", 80, 10), client_instance("b", 80, 10)];
+    begin_outage(&mut network);
+    offer(&mut network, 1, &[], &[("a", 20)]);
+    offer(&mut network, 2, &[client_instance("a", 80, 30)], &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 5), "a b");
+    offer(&mut network, 2, &[], &[("a", 40)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 5), "b");
+    offer(&mut network, 2, &[], &[]);
+    assert_eq!(answer(&mut network, &known, SECOND), "b");
+}
+
+#[test]
+fn an_old_change_of_a_persistent_instance_waits_for_the_catalog_to_refuse_it() {
+    let mut network = clients(6, false);
+    let known = [client_instance("a", 80, 10)];
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &known, SECOND * 20), "a");
+    offer(&mut network, 1, &[client_instance("b", 80, 20)], &[("a", 20)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "a");
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "b");
+}
+
+#[test]
+fn a_first_question_late_in_an_outage_lacks_the_instances_of_long_dead_owners() {
+    let mut network = clients(6, false);
+    let known = [owned_instance("dead", &[1]), client_instance("external", 80, 0)];
+    network.stop(1, false);
+    begin_outage(&mut network);
+    network.run(SECOND * 60);
+    assert_eq!(answer(&mut network, &known, SECOND * 5), "external");
+}

@@ -77,6 +77,14 @@ pub struct Instance {
     pub checks: Vec<Arc<CheckV1>>,
 }
 
+impl Instance {
+    /// Returns the index of the latest change of the service or of one of the checks.
+    pub fn latest_index(&self) -> LogIndex {
+        let of_checks = self.checks.iter().map(|check| check.modify_index);
+        of_checks.fold(self.service.modify_index, LogIndex::max)
+    }
+}
+
 /// A server in the Raft configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftServer {
