@@ -128,6 +128,11 @@ impl Call {
                     Some(source) => Box::pin(before_outage(source, asking)).await,
                     None => Some(asking.await),
                 },
+                // The election may end with a leader that is out of reach.
+                false if self.context.config.server && options.min_index == LogIndex::ZERO => {
+                    let patient = Box::pin(self.while_patient(op, began, asking));
+                    Box::pin(self.before_election_ends(patient)).await.flatten()
+                }
                 false => Box::pin(self.before_election_ends(asking)).await,
             };
             match answer {

@@ -29,7 +29,7 @@ pub(super) struct CatalogRows {
     /// Whether `rows` may have services that are not followed.
     has_unfollowed: bool,
     /// The index of the latest rows.
-    index: LogIndex,
+    pub(super) index: LogIndex,
     /// Decides which new instances are shown.
     caller: Option<Arc<Caller>>,
 }

@@ -22,7 +22,7 @@ use model::row::InstanceKeyV1;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
 use rt::Backoff;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::catalog_rows::{CatalogRows, RowUpdate, key_of};
 use super::shared::RegistryCopy;
@@ -91,9 +91,9 @@ impl CatalogFollower {
     async fn keep_current(&self) -> RpcError {
         let question = self.context.question(&self.sender, InstanceRead::Page(None).into());
         let mut permissions = self.context.agent.cluster.view.permission_changes(&question);
-        let mut pause = RETRY.first;
+        let (mut pause, patience_end) = (RETRY.first, self.context.clock.now() + HOLD);
         loop {
-            match self.follow(&mut permissions).await {
+            match self.follow(&mut permissions, patience_end).await {
                 Ok(()) => {}
                 Err(error) if !is_outage(&error) => return error,
                 Err(error) => {
@@ -112,20 +112,29 @@ impl CatalogFollower {
     }
 
     /// Loads the copy and applies the changes, until it must be loaded again. Without a history of
-    /// the catalog, it only loads the copy.
-    async fn follow(&self, permissions: &mut Option<watch::Receiver<()>>) -> Result<(), RpcError> {
+    /// the catalog, it only loads the copy. The first load looks for a leader until `patience_end`.
+    async fn follow(
+        &self,
+        permissions: &mut Option<watch::Receiver<()>>,
+        patience_end: Instant,
+    ) -> Result<(), RpcError> {
         let cluster = &self.context.agent.cluster;
         self.check_token().await?;
-        // The first request must not wait for a leader.
-        if !self.copy.registry().is_loaded && !cluster.view.contact().has_leader() {
+        let is_late = self.context.clock.now() >= patience_end;
+        if !self.has_catalog() && (is_late || !cluster.view.contact().has_leader()) {
             return self.load(Consistency::Stale).await;
         }
         let mut client = self.context.feed_client(self.sender.clone(), TopicV1::Catalog, false);
         client.hold_ms = rt::millis(HOLD);
-        let mut changes = match client.subscribe(None, None).await {
+        let subscribed = tokio::select! {
+            biased;
+            subscribed = client.subscribe(None, None) => subscribed,
+            () = sleep_until(patience_end), if !self.has_catalog() => Err(RpcError::NoLeader),
+        };
+        let mut changes = match subscribed {
             Ok(changes) => changes,
             Err(error) if !is_outage(&error) => return self.load(Consistency::Default).await,
-            Err(error) if self.copy.registry().is_loaded => return Err(error),
+            Err(error) if self.has_catalog() => return Err(error),
             Err(_) => return self.load(Consistency::Stale).await,
         };
         self.load(Consistency::Default).await?;
@@ -160,6 +169,12 @@ impl CatalogFollower {
                 reread_at = reread_at.or(pause.map(|pause| self.context.clock.now() + pause));
             }
         }
+    }
+
+    /// Whether a server has filled the copy, and not only peers.
+    fn has_catalog(&self) -> bool {
+        let has_rows = rt::lock(&self.rows).index > LogIndex::ZERO;
+        has_rows && self.copy.registry().is_loaded
     }
 
     /// Fails if the copy is for all callers, but its token may no longer read everything.
@@ -204,7 +219,7 @@ impl CatalogFollower {
     async fn load(&self, consistency: Consistency) -> Result<(), RpcError> {
         let writes = self.copy.take_written(&mut BTreeSet::new());
         let mut unseen = BTreeSet::from_iter(rt::lock(&self.rows).keys(&InstanceKeyV1::default()));
-        let was_loaded = self.copy.registry().is_loaded;
+        let was_loaded = self.has_catalog();
         let (mut after, mut is_confirmed) = (None, true);
         let index = loop {
             let answer = self.page(after, consistency).await?;
