@@ -69,6 +69,9 @@ class Doctor:
         kinds = [kind for kind in kinds if kind != "servers-emptied" or cluster.scenario.has("clients")]
         # Without a leader, the outage is all that can be found.
         hiding = OUTAGE if len(kinds) > 1 else ()
+        # The leader that was cut off may be the server that is lost.
+        if any(server.is_lost for server in cluster.servers):
+            kinds = [kind for kind in kinds if kind != "leader-cut"]
         for kind in kinds:
             self.expect(kind, (*CAUSES.get(kind, ()), *hiding), nodes.get(kind, ()))
 

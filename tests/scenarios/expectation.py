@@ -49,6 +49,7 @@ class Expectation:
             required += self.duties(related, terms)
             soon += self.duties(related, list(self.terms(related, HANDOVER)))
         self.crashed = {change.value: change.client for change in changes if change.action == "crash"}
+        self.programs = {change.value: change.client for change in changes if change.action == "start"}
         self.late: dict[str, Spans] = {}
         for change in changes:
             if change.action == "start":
@@ -104,6 +105,13 @@ class Expectation:
 
     def is_late(self, value: str, answer: Answer) -> bool:
         return value in self.late and self.late[value].overlaps(answer.asked, answer.received)
+
+    def is_out_of_sight(self, value: str, answer: Answer) -> bool:
+        """Returns true if the heartbeats of an instance could go to agents that this one cannot reach."""
+        program = self.programs.get(value)
+        if program is None:
+            return False
+        return not self.knowledge.in_sight(program, answer.agent).covers(answer.asked - SETTLE, answer.received)
 
     def is_hidden(self, value: str, answer: Answer) -> bool:
         """Returns true if a crashed instance is left out only because its one agent is out of reach."""

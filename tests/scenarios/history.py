@@ -23,6 +23,7 @@ class Client:
     lease: float = 0
     denied_after: float = inf
     runs_query: bool = False
+    reads_all: bool = False
 
 
 @dataclass

@@ -204,7 +204,11 @@ class Checker:
     def check_values(self, answer: Answer, conversation: Conversation) -> Iterator[Finding]:
         expected = self.expectation(answer.subject, MAJORITY if self.should_have_moved(answer) else answer.agent)
         missing = expected.lacking(expected.required, answer)
-        if answer.values:
+        # An answer with all services is better without one of them than an error is.
+        is_partial = self.history.clients[answer.client].reads_all and any(
+            self.was_never_in_reach(change, answer, conversation) for change in missing
+        )
+        if answer.values or is_partial:
             if missing and self.has_no_source(answer, conversation):
                 missing = []
             for change in missing:
@@ -219,9 +223,7 @@ class Checker:
                 yield "unknown", value
             elif expected.is_late(value, answer):
                 conversation.gone.pop(value, None)
-            elif value in conversation.gone and not expected.wanted[value].overlaps(
-                conversation.gone[value], answer.received
-            ):
+            elif self.has_returned(value, answer, conversation, expected):
                 yield "returned", value
             elif not expected.allowed[value].overlaps(answer.asked, answer.received):
                 yield "dead", value
@@ -232,6 +234,14 @@ class Checker:
             if not expected.is_hidden(value, answer):
                 conversation.gone[value] = answer.asked
         conversation.values = values
+
+    def has_returned(self, value: str, answer: Answer, conversation: Conversation, expected: Expectation) -> bool:
+        if value not in conversation.gone or expected.wanted[value].overlaps(conversation.gone[value], answer.received):
+            return False
+        # A server that is cut off has only presumed the end, and now knows of no better instance.
+        is_server = self.history.agents[answer.agent] == "server"
+        is_last_resort = is_server and all(other in conversation.gone for other in answer.values)
+        return not (is_last_resort and expected.is_out_of_sight(value, answer))
 
     def was_never_in_reach(self, change: Change, answer: Answer, conversation: Conversation) -> bool:
         """Returns true if a client agent has reached neither a server nor the owner since the first question."""

@@ -19,6 +19,8 @@ LEADER_EXTRA = 10
 ORPHAN_TIME = 45
 # Seconds for which a program that has used several agents must stay with one, until that cannot be chance.
 STAY_TIME = 150
+# Seconds after which a cut-off server first sends its clients away again, and the longest time between two attempts.
+FIRST_ROUND, ROUND_MAX = 30, 240
 # Seconds for which services stay in use after their agent's process has ended.
 RESTART_GRACE = {"stopped": 10, "killed": 5}
 
@@ -36,6 +38,15 @@ class Knowledge:
             if signal.kind == "heartbeat":
                 self.heartbeats[signal.client].append(signal)
         self.absences: dict[tuple[str, str], Spans] = {}
+        # For each client agent and subject, the time up to which the agent has never had its data.
+        self.blind_until = defaultdict[tuple[str, str], float](lambda: -inf)
+        answered = set[tuple[str, str]]()
+        for answer in sorted(history.answers, key=lambda answer: answer.asked):
+            key = answer.agent, answer.subject
+            if answer.error is None:
+                answered.add(key)
+            elif key not in answered and history.agents[answer.agent] == "client":
+                self.blind_until[key] = answer.received
 
     def known_at(self, change: Change, agent: str, settle: float = SETTLE) -> float:
         """Returns the time from which the agent's answers must show the change."""
@@ -69,7 +80,11 @@ class Knowledge:
         """Returns when the missing heartbeats of a program prove to an agent that it has ended."""
         client, beats = self.history.clients[end.client], self.heartbeats[end.client]
         wait = max(ORPHAN_TIME, client.lease + LEADER_EXTRA) + SETTLE
-        times = [self.undisturbed(end.client, agent).lasted(wait, end.time)]
+        count, expired = bisect_right(beats, end.time, key=lambda beat: beat.asked), end.time + client.lease
+        # Others do not know that the program had ended before its agent was lost.
+        lost = count and self.topology.down(beats[count - 1].agent).first_overlap(end.time, expired)
+        since = max(end.time, lost[0] if lost else -inf, self.blind_until[agent, end.subject])
+        times = [self.undisturbed(end.client, agent).lasted(wait, since)]
         if client.moves == "never":
             owner = client.agents[0]
             failed = self.topology.when(
@@ -77,7 +92,6 @@ class Knowledge:
                 lambda network: network.connects(agent, MAJORITY) and owner not in network.majority,
             )
             times.append(failed.lasted(max(RESTART_GRACE.values()) + SETTLE, end.time))
-        count, expired = bisect_right(beats, end.time, key=lambda beat: beat.asked), end.time + client.lease
         if count and (last := beats[count - 1]).error is None:
             remembers = not self.topology.down(last.agent).overlaps(last.asked, expired)
             if remembers and self.in_sight(end.client, last.agent).covers(end.time, expired):
@@ -107,7 +121,10 @@ class Knowledge:
             has_stayed = last.asked >= here[0] + ORPHAN_TIME
             return self.arrival(last.agent, agent, expired, SETTLE) if has_stayed else inf
         # The other servers count as owners until they are given up, which a new leader does only after a whole lease.
-        return expired + SETTLE if agent == last.agent and last.asked >= elsewhere[-1] + STAY_TIME else inf
+        cut = self.topology.in_minority(last.agent).first_overlap(last.asked, last.asked)
+        if not cut or agent != last.agent or last.asked < elsewhere[-1] + STAY_TIME:
+            return inf
+        return max(expired, cut[0] + ORPHAN_TIME) + SETTLE
 
     def in_sight(self, name: str, agent: str) -> Spans:
         """Returns the times at which an agent can rule out that a program's heartbeats go to a part that it lacks."""
@@ -117,6 +134,9 @@ class Knowledge:
             part = network.part(agent)
             if not part or part & network.majority:
                 return bool(part)
+            # Only a leader can tell an agent whose gossip is blocked from a dead one.
+            if network.having("gossip-blocked").intersection(agents) - {agent}:
+                return False
             # A firewall can make all connections look refused to an agent that is alone.
             refusing = {one for one in network.refusing if any({one, near} not in network.cuts for near in part)}
             if set(agents) <= part | refusing and (len(part) > 1 or agent in agents):
@@ -130,13 +150,18 @@ class Knowledge:
         """Returns the times at which a program is in sight, and has somewhere to send its heartbeats.
 
         Each return of one of its agents begins a new interval, because the program gets time to find that agent.
+        So does each possible election, because a new leader gives each lease its full time.
         """
         agents = self.history.clients[name].agents
         usable = self.topology.when(
             ("usable", *agents), lambda network: len(agents) == 1 or network.running.intersection(agents)
         )
         returns = [end for one in agents for _, end in self.topology.down(one) if end < inf]
-        return self.in_sight(name, agent).common(usable).without(Spans((end, end + 0.001) for end in returns))
+        led = self.topology.connected(agent, MAJORITY)
+        servers = [one for one, role in self.history.agents.items() if role == "server"]
+        losses = [start for one in servers for start, _ in self.topology.down(one) if led.covers(start, start + 0.001)]
+        breaks = Spans((time, time + 0.001) for time in (*returns, *losses, *(start for start, _ in led)))
+        return self.in_sight(name, agent).common(usable).without(breaks)
 
     def came_back(self, beat: Signal) -> bool:
         """Returns true if an agent without a leader has accepted this heartbeat after the time for sending clients on."""
@@ -158,6 +183,9 @@ class Knowledge:
             for start, end in self.out_of_reach(client.agents, agent):
                 faults = self.topology.faults_of[client.agents[0]]
                 grace = min((RESTART_GRACE.get(fault.kind, 0) for fault in faults if fault.start == start), default=0)
+                # An agent that is also cut off looks like a machine that was shut down.
+                if cut := self.topology.cut_off(client.agents[0]).first_overlap(start, start + grace):
+                    grace = max(0, cut[0] - start)
                 if start + grace < end:
                     spans.append((start + grace, end + client.interval + SETTLE))
             self.absences[name, agent] = Spans((*spans, *self.left_again(name, agent), *self.left_behind(name, agent)))
@@ -178,7 +206,7 @@ class Knowledge:
         # What an agent has rightly concluded holds until it can learn otherwise.
         concluded = self.topology.when(("out of reach", agent, *agents), holds)
         apart = self.topology.when(("apart", agent, *agents), is_apart)
-        lasting = (apart.first_overlap(end + 0.001, end + 0.001) for _, end in concluded)
+        lasting = (apart.first_overlap(end + 0.001, end + COMMIT) for _, end in concluded)
         return Spans((start, later[1] if later else end) for (start, end), later in zip(concluded, lasting))
 
     def left_again(self, name: str, agent: str) -> Spans:
@@ -204,13 +232,20 @@ class Knowledge:
                 cut = Spans(filter(None, [topology.in_minority(beat.agent).first_overlap(beat.asked, beat.asked)]))
                 better = cut.common(topology.has_better(client.agents, beat.agent))
                 apart = better.without(topology.connected(beat.agent, agent))
-                spans += [(start, end + client.interval + SETTLE) for start, end in apart]
+                for start, end in apart:
+                    round_time = min(start - min(cut)[0] + FIRST_ROUND, ROUND_MAX)
+                    spans.append((start, min(end, start + round_time + 2 * SETTLE) + client.interval + SETTLE))
         return spans
 
     def late_heartbeats(self, name: str) -> Spans:
         """Returns the times at which a request that had waited in a frozen agent makes a program look alive."""
         lease = self.history.clients[name].lease
-        thaws = {self.thaw(beat.agent, beat.asked, beat.received) for beat in self.heartbeats[name]}
+        beats = self.heartbeats[name]
+        thaws = {self.thaw(beat.agent, beat.asked, beat.received) for beat in beats}
+        if beats and beats[-1].error is not None:
+            # The program may have ended during its next request, which no history has.
+            last = beats[-1].received
+            thaws |= {self.thaw(agent, last, last) for agent in self.history.clients[name].agents}
         # The leader may be new, and give the lease its full time.
         return Spans((time, time + lease + LEADER_EXTRA + SETTLE) for time in thaws if time is not None)
 

@@ -98,6 +98,11 @@ class ValuesTest(TestCase):
         story.history.agents["a3"] = "client"
         self.assertEqual((story.broken({70: "old"}), story.broken({80: "old"})), ([], ["dead"]))
 
+    def test_time_for_a_crashed_instance_begins_when_its_agent_dies_before_its_lease_ends(self) -> None:
+        story = Story(*down("off", "s1 s2 s3 a2", 30), moves="on-error").program("old", "crash", 20).signal("a2", 19)
+        story.history.agents["a3"] = "client"
+        self.assertEqual((story.broken({80: "old"}), story.broken({90: "old"})), ([], ["dead"]))
+
     def test_blocked_gossip_takes_services_out_only_with_their_ports(self) -> None:
         self.assertEqual(Story(*down("gossip-blocked", "a2")).broken({30: ""}), ["empty"])
         self.assertEqual(Story(*down("gossip-blocked", "a2"), *down("ports-blocked", "a2")).broken({30: ""}), [])
@@ -170,6 +175,11 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken({215: ""}), ["empty"])
         story = servers_only(*cut("s3", "s1 s2")).signal("s3", *range(40, 200, 2))
         self.assertEqual(story.broken({150: ""}), ["empty"])
+
+    def test_program_may_stay_with_a_cut_off_server_only_until_the_next_round(self) -> None:
+        story = servers_only(*cut("s3", "s1 s2", end=900), *down("off", "s1 s2", 20, 100))
+        story.signal("s3", *range(40, 900, 2))
+        self.assertEqual((story.broken({230: ""}), story.broken({260: ""})), ([], ["empty"]))
 
     def test_crashed_instance_may_stay_if_a_new_leader_cannot_ask_one_of_its_agents(self) -> None:
         story = servers_only(*cut("s3", "s1 s2", start=40)).program("old", "crash", 35).signal("s2", 34)

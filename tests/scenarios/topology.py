@@ -100,6 +100,10 @@ class Topology:
             lambda network: network.part(one) & network.part(other) & network.servers,
         )
 
+    def cut_off(self, agent: str) -> Spans:
+        """Returns the times at which an agent has no link to a running one."""
+        return self.when(("cut off", agent), lambda network: network.running and not network.neighbors(agent) - {agent})
+
     def in_minority(self, agent: str) -> Spans:
         return self.when(("in minority", agent), lambda network: agent not in network.majority)
 

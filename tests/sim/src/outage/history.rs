@@ -26,6 +26,7 @@ pub(super) struct ClientRecord {
     pub(super) interval: u64,
     pub(super) lease: u64,
     pub(super) runs_query: bool,
+    pub(super) reads_all: bool,
 }
 
 #[derive(Debug, Serialize)]

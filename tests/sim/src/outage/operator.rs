@@ -47,6 +47,7 @@ impl Operator {
             interval: 0,
             lease: 0,
             runs_query: false,
+            reads_all: false,
         };
         world.history().clients.insert(NAME.to_owned(), client);
         Self {

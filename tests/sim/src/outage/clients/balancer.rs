@@ -23,6 +23,7 @@ pub(in crate::outage) fn start(world: &Arc<World>) {
         interval: 0,
         lease: 0,
         runs_query: false,
+        reads_all: false,
     };
     world.history().clients.insert(NAME.to_owned(), client);
     let tasks = world.process(NAME, [10, 0, 3, 2].into(), Duration::ZERO, None).tasks();

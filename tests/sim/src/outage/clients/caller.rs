@@ -49,6 +49,7 @@ pub(in crate::outage) fn start(
         interval: 0,
         lease: 0,
         runs_query: kind == CallerKind::Query,
+        reads_all: kind == CallerKind::Eureka,
     };
     world.history().clients.insert(name.clone(), client);
     let process = world.process(&name, [10, 0, 2, number].into(), Duration::ZERO, None);

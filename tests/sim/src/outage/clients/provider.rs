@@ -66,6 +66,7 @@ impl ProviderProcess {
             interval,
             lease,
             runs_query: false,
+            reads_all: false,
         };
         world.history().clients.insert(instance.id(), client);
         let process = Arc::new(world.process(&instance.id(), instance.ip, Duration::ZERO, None));
