@@ -121,7 +121,11 @@ fn server_that_starts_alone_answers_from_its_disk_at_once() {
     let file = format!("{FILE}&accessToken={ROOT}");
     nacos.text(&format!("POST {file}&content=stored"));
     register(&nacos, 1, 600_000);
-    until("10.0.0.1", || listed(&nacos));
+    // A follower learns a moment later that the registration is committed.
+    eventually("the instance in the server's own data", || {
+        let own = admin(&cluster.servers[0]).get("/v1/catalog/service/web?stale").text();
+        if own.contains("10.0.0.1") { Ok(()) } else { Err(own) }
+    });
     cluster.servers[1..].iter_mut().for_each(Muster::kill);
     restart(&mut cluster.servers[0]);
     assert_eq!(nacos.text(&format!("GET {file}")), "stored");
