@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::contact::{ContactPhase, ContactStatus};
 use cluster::record;
 use model::NodeId;
 use model::acl::{AclRead, GrantReply, GrantRequest};
@@ -49,7 +50,7 @@ pub(super) async fn run(
         local_changes.mark_unchanged();
         let next_look = clock.now() + SERVICES_GAP;
         store.set_own(local.registration_tokens(), clock.now());
-        let due = store.next().filter(|(_, due)| *due <= clock.now() && contact.has_leader());
+        let due = store.next().filter(|(_, due)| *due <= clock.now() && may_ask(&contact.status()));
         if let Some((scope, _)) = due {
             let answer = ask(&*backend, &scope, &wanted).await;
             if let Err(error @ RpcError::Rejected(_)) = &answer
@@ -74,7 +75,7 @@ pub(super) async fn run(
                 Some(next) => clock.sleep_until(next).await,
                 None => pending().await,
             }
-            contact.until_leader().await;
+            contact.until(may_ask).await;
         };
         let services_changed = async {
             let _ = local_changes.changed().await;
@@ -92,6 +93,11 @@ pub(super) async fn run(
             () = time => {}
         }
     }
+}
+
+/// Servers that wait for a restore know none of the tokens, and have another key.
+fn may_ask(status: &ContactStatus) -> bool {
+    status.link.leader_known && status.phase != ContactPhase::Replaced
 }
 
 async fn ask(
