@@ -1,7 +1,7 @@
 //! [`PeerHandle`]: the handle through which the parts of an agent share the core.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -60,6 +60,8 @@ pub struct Subscription {
     peers: Arc<PeerHandle>,
     subject: DiscoverySubject,
     changes: watch::Receiver<()>,
+    /// The index of the subscriber's own rows at the last call of [`Self::shared_rows`].
+    own_index: AtomicU64,
 }
 
 impl PeerHandle {
@@ -98,7 +100,7 @@ impl PeerHandle {
             followed.subscriptions += 1;
             Some(followed.changes.subscribe())
         })?;
-        Some(Subscription { peers: Arc::clone(self), subject, changes })
+        Some(Subscription { peers: Arc::clone(self), subject, changes, own_index: 0.into() })
     }
 
     /// Replaces what clients of Nacos and Eureka have changed in a service through this agent. The
@@ -205,9 +207,15 @@ impl Subscription {
     }
 
     /// Returns the newest rows that any subscription to the subject has shared, with their index.
-    pub fn shared_rows(&self) -> (LogIndex, Arc<[CatalogInstance]>) {
-        let subjects = &rt::lock(&self.peers.state).subjects;
-        subjects.get(&self.subject).map(|followed| followed.rows.clone()).unwrap_or_default()
+    /// `own_index` is that of the caller's own rows. If it has gone back, the servers have been
+    /// replaced, and the shared rows are dropped: their index cannot be compared with new ones.
+    pub fn shared_rows(&self, own_index: LogIndex) -> (LogIndex, Arc<[CatalogInstance]>) {
+        let subjects = &mut rt::lock(&self.peers.state).subjects;
+        let Some(followed) = subjects.get_mut(&self.subject) else { return Default::default() };
+        if own_index.0 < self.own_index.swap(own_index.0, Ordering::Relaxed) {
+            followed.rows = Default::default();
+        }
+        followed.rows.clone()
     }
 
     /// Returns a receiver that is notified whenever the report changes from now on. Get it before the

@@ -226,7 +226,7 @@ impl<'a> RowMerger<'a> {
             subscription.share_rows(self.known_index, known);
         }
         // Another question about the service may have got rows that no server has now.
-        let (index, shared) = subscription.shared_rows();
+        let (index, shared) = subscription.shared_rows(self.known_index);
         (self.report, merged) = if shared.iter().any(|it| it.rows.latest_index() > self.known_index)
         {
             self.reader.correct(&shared, index)

@@ -4,6 +4,7 @@ mod evidence;
 mod merging;
 mod messages;
 mod protocol;
+mod sharing;
 
 use std::time::Duration;
 
