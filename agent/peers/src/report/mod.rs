@@ -271,8 +271,15 @@ impl NodeReport {
 
     /// Returns the checks of the node itself, with `serfHealth`.
     fn node_checks(&self, claims: &VerifiedStatement, old: &[Arc<CheckV1>]) -> Vec<Arc<CheckV1>> {
-        let status =
-            if self.presence == NodeLiveness::Failed { Status::Critical } else { Status::Passing };
+        let status = match self.presence {
+            NodeLiveness::Failed => Status::Critical,
+            // The statement may be older than the leader's verdict.
+            NodeLiveness::Unknown => {
+                let known = old.iter().find(|check| &*check.id == SERF_HEALTH);
+                known.map_or(Status::Passing, |check| check.status)
+            }
+            NodeLiveness::Alive | NodeLiveness::Gone => Status::Passing,
+        };
         let mut checks = claims.content.node_checks.clone();
         checks.push(Arc::new(serf_health::check(&self.member.name, status)));
         check_rows(&checks, old)
