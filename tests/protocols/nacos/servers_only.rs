@@ -66,7 +66,7 @@ fn until_outage(server: &Muster) {
 }
 
 #[test]
-fn server_that_may_be_cut_off_sends_each_client_away_once() {
+fn server_that_may_be_cut_off_sends_each_client_away_and_serves_it_when_it_returns() {
     let cluster = start(&[]);
     let (server, others) = cluster.servers.split_first().expect("three");
     let (nacos, provider) = (HttpClient::of(server), JavaClient::of(server));

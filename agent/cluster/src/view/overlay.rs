@@ -22,7 +22,8 @@ use crate::merge::{DiscoveryMode, MergedBody, PeerReader, PeerSource, is_empty, 
 /// How long a new question waits for peers after an outage, before it gets the servers' rows alone.
 const RETURN_PATIENCE: Duration = Duration::from_secs(1);
 
-/// The same once an outage has lasted for [`OUTDATED_AFTER`]. It is enough to ask a second directory.
+/// How long it waits once an outage has lasted for [`OUTDATED_AFTER`]. This is enough to ask a second
+/// directory.
 const OUTDATED_PATIENCE: Duration = Duration::from_millis(700);
 
 /// Length of an outage after which the servers' rows are likely to be wrong.

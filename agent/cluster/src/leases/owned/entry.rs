@@ -40,6 +40,9 @@ const REMEMBERED_MAX: Duration = owners::CLIENTS_MOVE_TIME.saturating_sub(Durati
 /// How long peers still learn of a change after the catalog has it, because their rows may lag.
 pub(super) const LINGER: Duration = Duration::from_secs(5);
 
+/// The same for a removal that the catalog had already.
+const REPEATED_REMOVAL_LINGER: Duration = Duration::from_secs(1);
+
 /// Number of heartbeats without a gap after which a client no longer seems to use other agents too.
 const STEADY_HEARTBEATS: u8 = 12;
 
@@ -288,7 +291,9 @@ impl OwnedRegistration {
         match &mut self.accepted {
             Some(accepted) if is_applied => accepted.end = Some(now + LINGER),
             // The same removal of another agent may have come first, and readers may not have it yet.
-            Some(accepted) if self.rows.is_empty() => accepted.end = Some(now + LINGER / 5),
+            Some(accepted) if self.rows.is_empty() => {
+                accepted.end = Some(now + REPEATED_REMOVAL_LINGER)
+            }
             _ => self.accepted = None,
         }
     }
@@ -424,6 +429,8 @@ impl OwnedRegistration {
         }
         let (ttl, silence) = (self.ttl(), now - self.heard);
         let is_interrupted = watch == LeaseWatch::Interrupted;
+        // The rows of readers may not have the client's move yet.
+        let is_just_resumed = matches!(watch, LeaseWatch::Resumed(since) if now < since + LINGER);
         // The client of a provisional instance has then registered through the leader, or has ended.
         let is_superseded = |patience| {
             let is_over = |since: Instant| now >= since.max(self.heard) + patience;
@@ -437,7 +444,7 @@ impl OwnedRegistration {
             ClientLiveness::Remembered if is_superseded(ttl / 2) => return false,
             ClientLiveness::Beating | ClientLiveness::SentAway if silence < ttl => {}
             ClientLiveness::Remembered if silence < ttl.min(REMEMBERED_MAX) => {}
-            ClientLiveness::SentAway if is_cut_off && silence < AWAY_MIN => {}
+            ClientLiveness::SentAway if (is_cut_off || is_just_resumed) && silence < AWAY_MIN => {}
             ClientLiveness::Beating | ClientLiveness::SentAway | ClientLiveness::Remembered => {
                 self.liveness =
                     if is_interrupted { ClientLiveness::Silent } else { ClientLiveness::Dormant };

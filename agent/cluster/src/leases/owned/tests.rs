@@ -7,7 +7,7 @@ use model::instance::{
 };
 use model::row::ClientKindV1;
 
-use super::entry::CatalogNeed;
+use super::entry::{CatalogNeed, LINGER};
 use super::*;
 use crate::contact::{ContactPhase, OutageCause};
 use crate::leases::{ChangeTarget, ClientScope, OpenConnection};
@@ -391,7 +391,8 @@ fn end_of_a_partition_does_not_report_a_client_that_was_sent_away_as_silent() {
     owner.table.on_sent_away(&scope("secret"), "web", 1);
     assert_eq!(owner.run(TTL * 2), (1, 0));
     owner.table.on_status(ContactPhase::Returning, false, true, owner.now.instant);
-    assert_eq!(owner.run(TICK), (0, 0));
+    assert_eq!(owner.run(TICK), (1, 0), "readers may not have the client's move yet");
+    assert_eq!(owner.run(LINGER), (0, 0));
 }
 
 #[test]
