@@ -293,14 +293,20 @@ fn a_removed_instance_stays_out_after_its_agent_has_forgotten_the_removal() {
     assert_eq!(answer(&mut network, &known, SECOND * 2), "running stopped");
 }
 
-#[test]
-fn an_agent_with_a_leader_and_without_gossip_follows_the_catalog() {
+/// Returns agents of which agent 0 has learned of `old` in an outage, and now has a leader but no gossip.
+fn deaf_after_outage() -> Network {
     let mut network = clients(6, false);
     begin_outage(&mut network);
     offer(&mut network, 1, &[owned_instance("old", &[1])], &[]);
     assert_eq!(answer(&mut network, &[], SECOND * 45), "old");
     network.set_link(0, true, true);
     network.core(0).set_deaf(true);
+    network
+}
+
+#[test]
+fn an_agent_with_a_leader_and_without_gossip_follows_the_catalog() {
+    let mut network = deaf_after_outage();
     assert_eq!(answer(&mut network, &[], SECOND), "old");
     assert_eq!(answer(&mut network, &[owned_instance("new", &[1])], SECOND * 5), "new");
 }
@@ -317,12 +323,7 @@ fn an_isolated_client_agent_gives_up_the_instances_that_only_it_has_owned() {
 
 #[test]
 fn a_deaf_agent_does_not_return_to_outdated_statements_in_the_next_outage() {
-    let mut network = clients(6, false);
-    begin_outage(&mut network);
-    offer(&mut network, 1, &[owned_instance("old", &[1])], &[]);
-    assert_eq!(answer(&mut network, &[], SECOND * 45), "old");
-    network.set_link(0, true, true);
-    network.core(0).set_deaf(true);
+    let mut network = deaf_after_outage();
     network.run(SECOND * 6);
     network.set_link(0, false, false);
     assert_eq!(answer(&mut network, &[owned_instance("new", &[1])], SECOND * 5), "new");
