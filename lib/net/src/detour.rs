@@ -4,6 +4,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::BoxFuture;
@@ -39,12 +40,11 @@ const TEST_PAUSE: Duration = Duration::from_secs(3);
 /// The byte with which the other agent says that it has reached the server.
 const CONNECTED: u8 = 1;
 
-/// Unstarted attempts to open a connection that another agent gives to
-/// [`Pool::pass_on`](crate::Pool::pass_on).
-pub type DetourAttempts = Vec<BoxFuture<'static, io::Result<TcpStream>>>;
+/// Opens a connection that a certain other agent gives to [`Pool::pass_on`](crate::Pool::pass_on).
+pub type Detour = Arc<dyn Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync>;
 
-/// Returns the attempts for the server at an address.
-pub(crate) type FindDetours = dyn Fn(SocketAddr) -> DetourAttempts + Send + Sync;
+/// Returns the detours to try for the server at an address.
+pub(crate) type FindDetours = dyn Fn(SocketAddr) -> Vec<Detour> + Send + Sync;
 
 /// What the connections of a pool tell each other, and their users, about silent servers.
 #[derive(Default)]
@@ -55,17 +55,17 @@ pub(crate) struct SilenceSignals {
     blocked: Notify,
 }
 
-/// Connects to a server, directly if possible. Also returns whether the connection is a detour.
+/// Connects to a server, directly if possible. Also returns the detour, if it has needed one.
 pub(crate) async fn connect(
     address: SocketAddr,
     detours: Option<&FindDetours>,
-) -> io::Result<(TcpStream, bool)> {
-    let mut direct = pin!(async { TcpStream::connect(address).await.map(|it| (it, false)) });
+) -> io::Result<(TcpStream, Option<Detour>)> {
+    let mut direct = pin!(async { TcpStream::connect(address).await.map(|it| (it, None)) });
     let Some(find) = detours else { return direct.await };
     let detour = async {
-        for attempt in find(address) {
-            if let Ok(Some(socket)) = timeout(AGENT_TIME, confirmed(attempt)).await {
-                return Some((socket, true));
+        for detour in find(address) {
+            if let Ok(Ok(socket)) = timeout(AGENT_TIME, open(&detour)).await {
+                return Some((socket, Some(detour)));
             }
         }
         None
@@ -81,9 +81,13 @@ pub(crate) async fn connect(
     }
 }
 
-async fn confirmed(attempt: BoxFuture<'static, io::Result<TcpStream>>) -> Option<TcpStream> {
-    let mut socket = attempt.await.ok()?;
-    (socket.read_u8().await.ok()? == CONNECTED).then_some(socket)
+/// Returns a connection once the other agent has continued it to the server.
+async fn open(detour: &Detour) -> io::Result<TcpStream> {
+    let mut socket = detour().await?;
+    match socket.read_u8().await? {
+        CONNECTED => Ok(socket),
+        _ => Err(io::ErrorKind::InvalidData.into()),
+    }
 }
 
 /// Reports unanswered calls, and returns when the connection needs one of the `detours` instead. A server
@@ -102,7 +106,7 @@ pub(crate) async fn until_blocked(
             () = signals.blocked.notified(), if detours.is_some() => {}
         }
         if detours.is_some()
-            && matches!(timeout(TEST_PAUSE, connect(address, detours)).await, Ok(Ok((_, true))))
+            && matches!(timeout(TEST_PAUSE, connect(address, detours)).await, Ok(Ok((_, Some(_)))))
         {
             return signals.blocked.notify_waiters();
         }
@@ -120,13 +124,18 @@ pub(crate) async fn until_reachable(address: SocketAddr, rng: &Rng) {
     }
 }
 
-/// Copies bytes between another agent and a server, until the connection ends.
+/// Copies bytes between another agent and a server, until the connection ends. `detour` is that of this
+/// agent's own connection. Detours cannot form a circle, because an agent carries none while it connects.
 pub(crate) async fn carry(
     mut agent: TcpStream,
     server: SocketAddr,
+    detour: Option<Detour>,
     limits: &Limits,
 ) -> io::Result<()> {
-    let mut server = timeout(AGENT_TIME, TcpStream::connect(server)).await??;
+    let mut server = match &detour {
+        Some(detour) => timeout(AGENT_TIME, open(detour)).await??,
+        None => timeout(AGENT_TIME, TcpStream::connect(server)).await??,
+    };
     for side in [&agent, &server] {
         socket::prepare(side, limits.silence_max, limits.client_keepalive)?;
     }

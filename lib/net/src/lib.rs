@@ -62,7 +62,7 @@ use serde::{Deserialize, Serialize};
 
 pub use answer::exchange;
 pub use client::Client;
-pub use detour::DetourAttempts;
+pub use detour::Detour;
 pub use error::{HandshakeRefusal, NetError};
 pub use ledger::{OpenWriteGuard, RetryLedger};
 pub use limits::Limits;

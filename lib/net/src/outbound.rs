@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::codec::FramedRead;
 
 use crate::connection::Connection;
-use crate::detour::{self, FindDetours};
+use crate::detour::{self, Detour, FindDetours};
 use crate::flow::{IncomingStream, SendCredit, StreamInbox, decode_error, pump};
 use crate::frame::{Frame, FrameDecoder, HEADER_BYTES_MAX, read_bytes};
 use crate::handshake::HandshakeError;
@@ -41,8 +41,8 @@ pub(crate) struct OutboundConnection {
     pub(crate) node_id: NodeId,
     /// Version of the protocol that both sides speak.
     pub(crate) version: u8,
-    /// Whether the connection leads through another agent.
-    pub(crate) is_detour: bool,
+    /// Set if the connection leads through another agent.
+    pub(crate) detour: Option<Detour>,
     outbox: Arc<Outbox>,
     pending: Mutex<PendingCalls>,
     /// Notified when `pending` gets a time for `unanswered_since`.
@@ -110,14 +110,14 @@ pub(crate) async fn connect(
     detours: Option<&FindDetours>,
 ) -> Result<(Arc<OutboundConnection>, Connection), NetError> {
     let failed = |cause: io::Error| NetError::Connect { address, cause: Arc::new(cause) };
-    let mut is_detour = false;
+    let mut detour = None;
     let connecting = async {
         #[cfg(any(test, feature = "sim"))]
         if let Some(network) = crate::sim::network() {
             return crate::sim::open(&*network, address, us, channel).await.map_err(failed);
         }
         let socket;
-        (socket, is_detour) = detour::connect(address, detours).await.map_err(failed)?;
+        (socket, detour) = detour::connect(address, detours).await.map_err(failed)?;
         let keepalive = limits.keepalive(channel, us.role);
         socket::prepare(&socket, limits.silence(channel), keepalive).map_err(failed)?;
         match secure::open(socket, us, channel, datacenter, tls).await {
@@ -134,7 +134,7 @@ pub(crate) async fn connect(
         address,
         node_id: accepted.node_id,
         version: accepted.version,
-        is_detour,
+        detour,
         outbox: Arc::new(Outbox::new(limits.unwritten_bytes_max)),
         pending: Mutex::default(),
         asked: Notify::new(),

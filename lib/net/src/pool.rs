@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, broadcast, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::detour::{self, DetourAttempts, FindDetours, SilenceSignals};
+use crate::detour::{self, Detour, FindDetours, SilenceSignals};
 use crate::outbound::{CleanClose, OutboundConnection, connect};
 use crate::{Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole};
 
@@ -156,7 +156,7 @@ impl Pool {
     /// connection fails. Only the first call has an effect.
     pub fn find_detours_with(
         &self,
-        find: impl Fn(SocketAddr) -> DetourAttempts + Send + Sync + 'static,
+        find: impl Fn(SocketAddr) -> Vec<Detour> + Send + Sync + 'static,
     ) {
         let _ = self.0.find_detours.set(Box::new(find));
     }
@@ -166,7 +166,7 @@ impl Pool {
         let slots = rt::lock(&self.0.slots);
         let found = slots
             .iter()
-            .filter(|(_, slot)| matches!(&*slot.borrow(), State::Ready(it) if it.is_detour));
+            .filter(|(_, slot)| matches!(&*slot.borrow(), State::Ready(it) if it.detour.is_some()));
         found.map(|((address, _), _)| *address).collect()
     }
 
@@ -178,17 +178,19 @@ impl Pool {
     }
 
     /// Continues the connection of another agent to a server. Closes it instead unless this pool has
-    /// a direct connection to that server, so that no other address can be reached in this way.
+    /// a connection to that server, so that no other address can be reached in this way.
     pub fn pass_on(&self, agent: rt::net::DetachedStream, server: SocketAddr) {
         let slot = rt::lock(&self.0.slots).get(&(server, Channel::Rpc)).cloned();
-        if !slot.is_some_and(|slot| matches!(&*slot.borrow(), State::Ready(it) if !it.is_detour)) {
-            return;
-        }
+        let Some(slot) = slot else { return };
+        let detour = match &*slot.borrow() {
+            State::Ready(own) => own.detour.clone(),
+            _ => return,
+        };
         let inner = Arc::clone(&self.0);
         self.0.tasks.spawn_until_stop("rpc detour", async move {
             let Ok(_permit) = inner.carried.try_acquire() else { return };
             let Ok(agent) = TcpStream::from_std(agent) else { return };
-            if let Err(error) = detour::carry(agent, server, &inner.limits).await {
+            if let Err(error) = detour::carry(agent, server, detour, &inner.limits).await {
                 tracing::debug!(%server, %error, "another agent's connection to a server broke");
             }
         });
@@ -450,7 +452,7 @@ impl PoolInner {
                 tracing::debug!(%address, %channel, node = %outbound.node_id,
                     "connected to a server");
                 slot.send_replace(State::Ready(Arc::clone(&outbound)));
-                if outbound.is_detour {
+                if outbound.detour.is_some() {
                     self.new_detour.notify_one();
                     tracing::warn!(%address, "cannot reach a server directly; connected through \
                         another agent. Check the network and firewalls");
@@ -484,11 +486,11 @@ impl PoolInner {
         address: SocketAddr,
         detours: Option<&FindDetours>,
     ) {
-        let detours = detours.filter(|_| !outbound.is_detour);
+        let detours = detours.filter(|_| outbound.detour.is_none());
         tokio::select! {
             biased;
             () = detour::until_blocked(outbound, address, detours, &self.silence) => {}
-            () = detour::until_reachable(address, &self.rng), if outbound.is_detour => {
+            () = detour::until_reachable(address, &self.rng), if outbound.detour.is_some() => {
                 tracing::info!(%address, "a server can be reached directly again");
             }
         }

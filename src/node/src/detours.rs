@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use gossip::{Gossip, TunnelRequest};
+use model::NodeId;
 use model::gossip::members::Membership as _;
 use rt::{Rng, Tasks};
 
@@ -27,7 +28,10 @@ pub(crate) fn start(pool: &net::Pool, gossip: &Arc<Gossip>, rng: &Rng, tasks: &T
         // Servers come last, because they have more to do. Another server uses them as its relay instead.
         agents.retain(|it| it.rpc_address() != Some(server) && !(is_server && it.is_server()));
         agents.sort_by_key(|it| it.is_server());
-        let asked = agents.into_iter().take(ASKED_MAX);
-        asked.map(|via| gossip.open_tunnel(via.id, server)).collect()
+        let through = |via: NodeId| -> net::Detour {
+            let gossip = Arc::clone(&gossip);
+            Arc::new(move || gossip.open_tunnel(via, server))
+        };
+        agents.into_iter().take(ASKED_MAX).map(|via| through(via.id)).collect()
     });
 }

@@ -1,6 +1,7 @@
 //! Tests connections that lead through another agent.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,29 +21,41 @@ async fn tunnel(carrier: Pool, server: SocketAddr) -> std::io::Result<TcpStream>
     Ok(socket)
 }
 
-#[tokio::test]
-async fn an_agent_passes_connections_on_only_to_its_own_servers() {
-    let (tasks, server, closed) =
-        (Tasks::new(), Server::start(echo()).await, Server::start(echo()).await);
-    closed.stop().await;
-    let [carrier, cut_off] =
-        [2, 3].map(|n| pool_as(identity(n, NodeRole::Client), Limits::default(), &tasks));
-    let address = server.address;
-    let mut refused = tunnel(carrier.clone(), address).await.expect("a socket");
-    assert!(refused.read_u8().await.is_err(), "the carrier does not know this address");
+/// Returns the pool of an agent that asks `carrier` for a way to the address `server`.
+fn pool_behind(carrier: &Pool, server: SocketAddr, number: u8, tasks: &Tasks) -> Pool {
+    let pool = pool_as(identity(number, NodeRole::Client), Limits::default(), tasks);
+    let carrier = carrier.clone();
+    let detour: net::Detour = Arc::new(move || Box::pin(tunnel(carrier.clone(), server)));
+    pool.find_detours_with(move |_| vec![Arc::clone(&detour)]);
+    pool
+}
 
-    carrier.connect(address, Channel::Rpc, LONG).await.expect("connected");
-    // The closed port stands for the server behind a firewall.
-    cut_off.find_detours_with(move |_| vec![Box::pin(tunnel(carrier.clone(), address))]);
+/// Waits until a large request to this address comes back.
+async fn expect_echo(pool: &Pool, address: SocketAddr) {
     let body = Bytes::from(vec![7; 1 << 20]);
     let calling = async {
         loop {
-            match cut_off.call(closed.address, Channel::Rpc, method::ASK, body.clone(), LONG).await
-            {
+            match pool.call(address, Channel::Rpc, method::ASK, body.clone(), LONG).await {
                 Ok(answer) => return answer,
                 Err(_) => sleep(Duration::from_millis(20)).await,
             }
         }
     };
     assert!(timeout(LONG, calling).await.expect("a detour") == body);
+}
+
+#[tokio::test]
+async fn an_agent_passes_connections_on_only_to_its_own_servers_and_through_its_own_detour() {
+    let (tasks, server, closed) =
+        (Tasks::new(), Server::start(echo()).await, Server::start(echo()).await);
+    closed.stop().await;
+    let carrier = pool_as(identity(2, NodeRole::Client), Limits::default(), &tasks);
+    let mut refused = tunnel(carrier.clone(), server.address).await.expect("a socket");
+    assert!(refused.read_u8().await.is_err(), "the carrier does not know this address");
+
+    carrier.connect(server.address, Channel::Rpc, LONG).await.expect("connected");
+    // The closed port stands for the server behind a firewall.
+    let cut_off = pool_behind(&carrier, server.address, 3, &tasks);
+    expect_echo(&cut_off, closed.address).await;
+    expect_echo(&pool_behind(&cut_off, closed.address, 4, &tasks), closed.address).await;
 }
