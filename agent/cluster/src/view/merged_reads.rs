@@ -119,12 +119,10 @@ impl View {
         Ok(Arc::new(counted(answer)))
     }
 
-    /// Reads the definition of a prepared query that a client has just run, unless that was done
-    /// recently. The last known answers then have it for an outage.
-    pub fn keep_definition(&self, op: &Op, token: &Name, namespace: &Name) {
-        let (Op::PreparedQueryExecute(execution), Some(source), Some(_)) =
-            (op, self.peers(), self.last_known())
-        else {
+    /// Prepares to run a query without a leader, unless that was done recently: reads its definition,
+    /// and follows its service. A server that lags then cannot bring back older instances.
+    pub fn keep_query_inputs(&self, op: &Op, token: &Name, namespace: &Name) {
+        let (Op::PreparedQueryExecute(execution), Some(source)) = (op, self.peers()) else {
             return;
         };
         let (name, now_ms) = (Name::clone(&execution.query), self.table.now_ms());
@@ -139,7 +137,8 @@ impl View {
                 return;
             }
         }
-        let (table, source) = (Arc::clone(&self.table), Arc::clone(source));
+        let view = Self { table: Arc::clone(&self.table), tasks: self.tasks.clone() };
+        let (source, connect) = (Arc::clone(source), execution.connect);
         let question = explanation(&name, token, namespace);
         self.tasks.spawn_until_stop("query definition", async move {
             // A refusal would get a line in the audit log.
@@ -150,14 +149,22 @@ impl View {
                 Some(caller) if !is_id && !caller.allows(Resource::Query, Access::Read, &name) => {
                     caller.is_checked()
                 }
-                Some(_) => match table.ask(&question, ASK_HOLD).await {
-                    Ok(answer) => answer.into_reply().meta.known_leader,
+                Some(_) => match view.table.ask(&question, ASK_HOLD).await {
+                    Ok(answer) => {
+                        let reply = answer.into_reply();
+                        if let Some(PreparedQueryV1 { service, .. }) = definition_in(&reply) {
+                            let connect = connect || service.connect;
+                            let all = instances_of(&service.service, connect, &question);
+                            _ = view.hold(all, ASK_HOLD).await;
+                        }
+                        reply.meta.known_leader
+                    }
                     Err(error) => !is_unanswered(&error),
                 },
             };
             if !is_done {
                 // The next execution tries again.
-                rt::lock(&table.definitions).1.remove(&key);
+                rt::lock(&view.table.definitions).1.remove(&key);
             }
         });
     }
@@ -188,10 +195,7 @@ impl View {
             }
         };
         let (known, explained) = tokio::join!(self.execute_query(&execute, hold), explaining);
-        let definition = match explained.as_ref().map(|reply| &reply.body) {
-            Some(Body::PreparedQueries(rows)) => rows.first().map(|row| &**row),
-            _ => None,
-        };
+        let definition = explained.as_ref().and_then(definition_in);
         let (known, has_result) = match (known, definition.zip(explained.as_ref())) {
             (Err(error), Some((query, reply))) if is_unanswered(&error) => {
                 (Reply { meta: reply.meta, body: empty_result(query) }, false)
@@ -211,13 +215,8 @@ impl View {
             ..QueryOutcome::clone(outcome)
         };
         // This entry keeps the subscription from one execution to the next.
-        let op = Op::HealthService {
-            service: Name::clone(&outcome.service),
-            tags: Vec::new(),
-            meta: NameMap::new(),
-            connect: execution.connect || definition.is_some_and(|query| query.service.connect),
-        };
-        let of_service = ViewQuery { op, ..stale(question) };
+        let connect = execution.connect || definition.is_some_and(|query| query.service.connect);
+        let of_service = instances_of(&outcome.service, connect, question);
         let all = self.hold(of_service.clone(), hold);
         let patience = if has_result && !source.is_resuming() { PATIENCE * 2 } else { hold };
         let all = tokio::time::timeout(patience, all).await.ok().and_then(Result::ok);
@@ -290,6 +289,20 @@ fn explanation(query: &Name, token: &Name, namespace: &Name) -> ViewQuery {
         token: Name::clone(token),
         namespace: Name::clone(namespace),
         ..ViewQuery::new(Op::PreparedQueryExplain { query: Name::clone(query) })
+    }
+}
+
+/// Returns the question for all instances of a service, with the token and namespace of `question`.
+fn instances_of(service: &Name, connect: bool, question: &ViewQuery) -> ViewQuery {
+    let service = Name::clone(service);
+    let op = Op::HealthService { service, tags: Vec::new(), meta: NameMap::new(), connect };
+    ViewQuery { op, ..stale(question) }
+}
+
+fn definition_in(explained: &Reply) -> Option<&PreparedQueryV1> {
+    match &explained.body {
+        Body::PreparedQueries(rows) => rows.first().map(|row| &**row),
+        _ => None,
     }
 }
 

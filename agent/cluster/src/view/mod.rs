@@ -252,7 +252,7 @@ impl View {
                 self.table.ask(&question, hold).await?.into_reply()
             };
         if question.dc.is_empty() && reply.meta.known_leader {
-            self.keep_definition(&question.op, &question.token, &question.namespace);
+            self.keep_query_inputs(&question.op, &question.token, &question.namespace);
         }
         let answer = Arc::new(ViewAnswer::of_servers(reply));
         self.update_cached(question, &answer);

@@ -37,7 +37,7 @@ impl Call {
                 biased;
                 answer = self.discover_at_servers(options, op.clone()) => {
                     if matches!(answer, Ok((_, CacheStatus::Servers))) {
-                        self.context.view.keep_definition(&op, &options.token, &options.namespace);
+                        self.context.view.keep_query_inputs(&op, &options.token, &options.namespace);
                     }
                     return answer;
                 }
