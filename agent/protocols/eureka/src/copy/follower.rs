@@ -119,7 +119,13 @@ impl CatalogFollower {
         patience_end: Instant,
     ) -> Result<(), RpcError> {
         let cluster = &self.context.agent.cluster;
-        self.check_token().await?;
+        let is_first = !self.has_catalog() && self.context.clock.now() < patience_end;
+        tokio::select! {
+            biased;
+            checked = self.check_token() => checked?,
+            // The request that has created the copy has just had these permissions.
+            () = sleep_until(patience_end), if is_first => {}
+        }
         let is_late = self.context.clock.now() >= patience_end;
         if !self.has_catalog() && (is_late || !cluster.view.contact().has_leader()) {
             return self.load(Consistency::Stale).await;
