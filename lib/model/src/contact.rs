@@ -255,6 +255,7 @@ impl ContactTracker {
         match (self.status.has_had_leader, self.status.link.connected) {
             // The last run has ended in an outage, which probably goes on.
             (false, _) if self.status.phase == ContactPhase::Returning => LEADERLESS_MAX,
+            (false, _) if self.status.link.is_behind => LEADERLESS_MAX,
             (false, _) => START_MAX,
             _ if self.status.link.is_behind => Duration::ZERO,
             (true, false) => DISCONNECTED_MAX,
@@ -322,6 +323,14 @@ mod tests {
     #[test]
     fn agent_that_restarts_in_an_outage_waits_only_for_an_election() {
         play(&[(0, "doubted", Returning), (1_999, "", Returning), (2_000, "", Lost(NoServer))]);
+    }
+
+    #[test]
+    fn server_that_starts_with_no_leader_in_sight_waits_only_for_an_election() {
+        let mut tracker = ContactTracker::new(Duration::ZERO);
+        let link = ServerLinkState { is_behind: true, ..ServerLinkState::new(true, false) };
+        tracker.on_link(Duration::ZERO, link);
+        assert_eq!(tracker.deadline(), Some(Duration::from_secs(2)));
     }
 
     #[test]

@@ -32,8 +32,9 @@ const ROUND_PAUSE: Duration = Duration::from_millis(500);
 const QUESTION_MAX: Duration = Duration::from_secs(1);
 
 /// Time after the start in which no relay is used. The leader normally connects sooner, and the
-/// service manager must not take a server for ready that has yet to catch up.
-const START_TIME: Duration = Duration::from_secs(3);
+/// service manager must not take a server for ready that has yet to catch up. The agent declares an
+/// outage after three seconds, and needs the relay before that.
+const START_TIME: Duration = Duration::from_millis(1_500);
 
 /// The state of the search, shared by its task and the endpoint.
 #[derive(Debug, Default)]
