@@ -48,14 +48,21 @@ impl fmt::Debug for Interner {
 impl Interner {
     /// Replaces the name by an equal one from the pool, or adds it to the pool.
     pub(crate) fn name(&self, name: &mut Name) {
+        // A new name has two references: from its command and from its row. One with more was taken
+        // from another row, so it is shared already.
+        if name.is_empty() || Arc::strong_count(name) <= 2 {
+            self.copied_name(name);
+        }
+    }
+
+    /// Like [`Interner::name`], for a new name that its command has already copied into keys.
+    pub(crate) fn copied_name(&self, name: &mut Name) {
         if name.is_empty() {
             // All empty names share one allocation.
             *name = Name::default();
             return;
         }
-        // A new name has two references: from its command and from its row. One with more was taken
-        // from another row, so it is shared already.
-        if name.len() > NAME_BYTES_MAX || Arc::strong_count(name) > 2 {
+        if name.len() > NAME_BYTES_MAX {
             return;
         }
         let mut hash = RunningHash::new(0);

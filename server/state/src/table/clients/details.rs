@@ -101,9 +101,9 @@ impl TableRecord for Arc<InstanceDetailsV1> {
 
     fn intern(&mut self, names: &Interner) {
         let row = Arc::make_mut(self);
-        for name in [&mut row.key.node, &mut row.key.id, &mut row.service] {
-            names.name(name);
-        }
+        names.copied_name(&mut row.key.node);
+        names.copied_name(&mut row.service);
+        names.name(&mut row.key.id);
         names.map(&mut row.metadata);
     }
 

@@ -138,7 +138,7 @@ impl TableRecord for Arc<RegistrationVersionV1> {
     fn intern(&mut self, names: &Interner) {
         let RegistrationVersionV1 { service, owners, writer, .. } = Arc::make_mut(self);
         for name in owners.iter_mut().chain(writer).chain([service]) {
-            names.name(name);
+            names.copied_name(name);
         }
     }
 
