@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Name;
-use model::catalog::blocked_gossip::is_blocked;
+use model::catalog::blocked_gossip::is_on_blocked_node;
 use model::catalog::serf_health;
 use model::instance::{CatalogInstance, owners};
 use model::row::{InstanceKeyV1, SERF_HEALTH, Status};
@@ -61,7 +61,7 @@ impl RowCorrections {
         for check in failed.flat_map(|it| &mut it.rows.checks).filter(|it| &*it.id == SERF_HEALTH) {
             *check = Arc::new(serf_health::check(&check.node, Status::Critical));
         }
-        let blocked = known.iter().filter(|it| it.rows.checks.iter().any(|it| is_blocked(it)));
+        let blocked = known.iter().filter(|it| is_on_blocked_node(&it.rows));
         rows.extend(blocked.map(|it| (it.key(), it.clone())));
         rows.into_values().collect()
     }

@@ -116,9 +116,7 @@ impl PeerReport {
         let mut merged: BTreeMap<InstanceId, CatalogInstance> = BTreeMap::new();
         let mut spoken_for: BTreeMap<InstanceId, &Instance> = BTreeMap::new();
         // The leader has better evidence than gossip about a node whose gossip is blocked.
-        let is_blocked = |old: &&CatalogInstance| {
-            old.rows.checks.iter().any(|check| blocked_gossip::is_blocked(check))
-        };
+        let is_blocked = |old: &&CatalogInstance| blocked_gossip::is_on_blocked_node(&old.rows);
         let mut blocked: BTreeSet<Name> =
             known.iter().filter(is_blocked).map(|old| fold(&old.rows.node.name)).collect();
         // In an outage, its last word holds until the node is heard again.

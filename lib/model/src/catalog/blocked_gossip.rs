@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use super::serf_health;
 use crate::id::Name;
 use crate::row::{CheckV1, SERF_HEALTH, ServiceV1, Status};
+use crate::rpc::Instance;
 
 /// Beginning of the output of `serfHealth`. Servers and agents of all releases recognise the state
 /// by it, so it never changes.
@@ -21,6 +22,11 @@ pub fn health(node: &Name, gossip: SocketAddr) -> CheckV1 {
 /// Whether this is a check that [`health`] has returned.
 pub fn is_blocked(check: &CheckV1) -> bool {
     &*check.id == SERF_HEALTH && check.output.starts_with(BLOCKED)
+}
+
+/// Whether the gossip of an instance's node is blocked.
+pub fn is_on_blocked_node(instance: &Instance) -> bool {
+    instance.checks.iter().any(|check| is_blocked(check))
 }
 
 /// Returns the check of an instance to which the leader cannot connect.
