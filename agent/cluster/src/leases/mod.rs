@@ -46,7 +46,7 @@ pub struct ClientScope {
 pub struct ChangeTarget {
     /// Name of the service in the catalog.
     pub service: Name,
-    /// The instances that the lease of a registration has had so far.
+    /// The instances that the lease has had so far, in case this agent is not its owner.
     pub replaced: Vec<InstanceKeyV1>,
     /// The connection for which the lease lasts, if it needs no heartbeats.
     pub connection: Option<Weak<OpenConnection>>,

@@ -15,6 +15,9 @@ use crate::leases::{ChangeTarget, ClientScope};
 /// Maximum size of the accepted changes, in bytes. Further ones are refused.
 const ACCEPTED_BYTES_MAX: usize = 32 << 20;
 
+/// Difference between the clocks of agents that is allowed for, in milliseconds.
+const CLOCK_SKEW_MS: u64 = 5_000;
+
 /// Returns the registration that a change replaces. `None` for changes that only the servers can make.
 pub(in crate::leases) fn entry_key(
     scope: &ClientScope,
@@ -108,10 +111,8 @@ impl OwnedTable {
         );
         entry.roaming = old.map_or(entry.roaming, |old| old.roaming.max(entry.roaming));
         let mut removed: Vec<InstanceKeyV1> = old.into_iter().flat_map(|old| old.keys()).collect();
-        // The adapter does not know the keys that a repair or the leader has chosen, nor whether the next
-        // connection of a client has taken over the instances.
-        let is_closed = target.connection.as_ref().is_some_and(|it| it.strong_count() == 0);
-        if removed.is_empty() && !is_closed {
+        // The adapter does not know the keys that a repair or the leader has chosen.
+        if removed.is_empty() {
             removed.clone_from(&target.replaced);
             if matches!(change, InstanceChangeV1::EndLease(_)) {
                 removed.retain(|instance| !self.is_registered(&key.0, instance));
@@ -141,16 +142,11 @@ impl OwnedTable {
             removed.retain(|key| seen.insert(key.folded()));
         }
         let unwritten = old_change.filter(|_| old.is_some_and(OwnedRegistration::is_unwritten));
-        let of_connection = old.filter(|old| {
-            target.connection.is_some() || matches!(old.liveness, ClientLiveness::Connected(_))
-        });
-        let details = of_connection.iter().flat_map(|old| &old.rows).flat_map(|row| &row.details);
-        let connected_ms = details.map(|details| details.updated_ms).max();
         entry.accepted = Some(Box::new(AcceptedChange {
             service: Name::clone(&target.service),
             accepted_ms: now.wall_ms,
             removed,
-            removed_ms: connected_ms.unwrap_or(now.wall_ms),
+            removed_ms: removal_ms(old, target, now.wall_ms),
             taken_over_ms: unwritten
                 .filter(|_| matches!(key.1, RegistrationSubjectV1::Lease(_)))
                 .map(|it| it.taken_over_ms.unwrap_or(it.accepted_ms)),
@@ -163,7 +159,7 @@ impl OwnedTable {
     /// Whether any registration has an instance, as that of a client's next connection does.
     fn is_registered(&self, service: &ServiceKey, instance: &InstanceKeyV1) -> bool {
         let entries = self.services.get(service).into_iter().flat_map(BTreeMap::values);
-        entries.flat_map(OwnedRegistration::keys).any(|key| key.folded() == instance.folded())
+        entries.flat_map(|entry| entry.keys()).any(|key| key.folded() == instance.folded())
     }
 
     /// Lets the other registrations of a service follow a change of their instances: those with a lease
@@ -198,5 +194,22 @@ impl OwnedTable {
                 !had_rows || !other.rows.is_empty()
             });
         }
+    }
+}
+
+/// Returns the time that peers get for the removal of instances from a registration. A connection removes
+/// only what it has registered itself, so a later registration through another one must stay.
+fn removal_ms(old: Option<&OwnedRegistration>, target: &ChangeTarget, wall_ms: u64) -> u64 {
+    let of_connection = old.filter(|old| {
+        target.connection.is_some() || matches!(old.liveness, ClientLiveness::Connected(_))
+    });
+    let details = of_connection.iter().flat_map(|old| &old.rows).flat_map(|row| &row.details);
+    match details.map(|details| details.updated_ms).max() {
+        // The client's earlier connections are over, even if their agents' clocks are ahead.
+        Some(time) if target.connection.as_ref().is_some_and(|it| it.strong_count() > 0) => {
+            (time + CLOCK_SKEW_MS).min(wall_ms).max(time)
+        }
+        Some(time) => time,
+        None => wall_ms,
     }
 }

@@ -1,22 +1,17 @@
 //! One registration that this agent owns: what its client wants, whether that client still runs, and
 //! whether the catalog agrees (no I/O).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::Duration;
 
-use model::instance::names::{nacos_alias, nacos_second_key};
-use model::instance::{
-    CatalogInstance, CatalogRegistration, InstanceChangeV1, InstanceLeaseV1,
-    InstanceRegistrationV1, InstanceStatementV1, StatementContentV1, owners,
-};
-use model::row::{ClientKindV1, InstanceKeyV1, RegistrationSubjectV1};
+use model::instance::{CatalogInstance, CatalogRegistration, InstanceLeaseV1, owners};
+use model::row::{ClientKindV1, InstanceKeyV1};
 use model::{LogIndex, Name, wire};
 use peers::{ClientOffer, RemovedInstance};
 use tokio::time::Instant;
 
 use super::Moment;
-use super::rows;
 use crate::leases::OpenConnection;
 
 /// Time beyond its TTL after which a new leader has expired a lease, with a margin.
@@ -156,7 +151,7 @@ pub(super) struct OwnedRegistration {
     /// Changes whenever the client changes the registration, so that late replies are recognised.
     pub(super) number: u64,
     /// The number of the client's own changes that are on their way to the leader.
-    pub(super) live_writes: u32,
+    pub(super) live_writes: u16,
     pub(super) bytes: usize,
 }
 
@@ -323,6 +318,7 @@ impl OwnedRegistration {
             let is_heard = self.is_running() && now.instant - self.heard < self.ttl();
             if !(is_heard && owners::is_overdue(&first.rows)) || self.rows.is_empty() {
                 self.rows = stored.instances;
+                self.rows.shrink_to_fit();
             }
         } else if self.need == Some(CatalogNeed::Confirmation) && !self.rows.is_empty() {
             // The lease has expired for lack of a leader. A client that has missed its latest heartbeats
@@ -339,7 +335,7 @@ impl OwnedRegistration {
     }
 
     /// Has the rows written again, as a change at this time.
-    fn state_again(&mut self, accepted_ms: u64) {
+    pub(super) fn state_again(&mut self, accepted_ms: u64) {
         let Some(first) = self.rows.first() else { return };
         self.accepted = Some(Box::new(AcceptedChange {
             service: Name::clone(first.service()),
@@ -350,42 +346,6 @@ impl OwnedRegistration {
             end: None,
         }));
         self.needs_writing();
-    }
-
-    /// Prepares to register the instances of a connection again. `stored` has the rows that the catalog
-    /// has under their keys. An instance whose row belongs to another lease gets a key of its own, because
-    /// that client is running too. Returns the changes that copy the overrides of such rows.
-    pub(super) fn repair(
-        &mut self,
-        stored: &[CatalogInstance],
-        node: &Name,
-        wall_ms: u64,
-    ) -> Vec<InstanceChangeV1> {
-        let Some(mut registration) = self.registration() else { return Vec::new() };
-        let lease = self.terms.map(|terms| terms.id);
-        let stored: BTreeMap<_, _> = stored.iter().map(|row| (row.key().folded(), row)).collect();
-        let is_own =
-            |row: &&CatalogInstance| row.details.as_ref().is_some_and(|it| it.lease == lease);
-        let mut copies = Vec::new();
-        for instance in &mut registration.instances {
-            let Some(taken) = stored.get(&instance.key.folded()).filter(|row| !is_own(row)) else {
-                continue;
-            };
-            // The leader has chosen the second key itself.
-            if stored.get(&nacos_second_key(&instance.key, true).folded()).is_some_and(is_own) {
-                continue;
-            }
-            instance.key = nacos_alias(&instance.key, lease.unwrap_or(0));
-            let edits =
-                rows::override_edits(taken).filter(|_| *taken.service() == registration.service);
-            copies.extend(
-                edits.map(|it| InstanceChangeV1::PrepareOverride(instance.key.clone(), it)),
-            );
-        }
-        // A missing instance gets its override from the catalog, which keeps that for a minute.
-        self.rows = rows::expected_rows(self.kind, &registration, node, &self.rows, wall_ms);
-        self.state_again(wall_ms);
-        copies
     }
 
     /// Follows the time. Returns false if the registration can be forgotten.
@@ -503,65 +463,6 @@ impl OwnedRegistration {
                 removed_ms: *removed_ms,
             }));
         }
-    }
-
-    /// Returns the registration that leads to the rows, if there are any.
-    fn registration(&self) -> Option<InstanceRegistrationV1> {
-        let service = Name::clone(&self.rows.first()?.details.as_ref()?.service);
-        let instances = self.rows.iter().filter_map(rows::registered).collect();
-        Some(InstanceRegistrationV1 { service, lease: self.terms, instances })
-    }
-
-    /// Returns the change that makes the catalog equal to the accepted state.
-    pub(super) fn change(&self, subject: &RegistrationSubjectV1) -> Option<InstanceChangeV1> {
-        let service = Name::clone(&self.accepted.as_ref()?.service);
-        Some(match (self.registration(), subject, self.terms) {
-            (Some(registration), ..) => InstanceChangeV1::Register(registration),
-            (None, RegistrationSubjectV1::Instance(key), _) => {
-                InstanceChangeV1::Deregister(key.clone())
-            }
-            (None, RegistrationSubjectV1::Lease(lease), None) => {
-                InstanceChangeV1::EndLease(lease.id)
-            }
-            // The lease goes on with the instances of other services.
-            (None, RegistrationSubjectV1::Lease(_), lease) => {
-                InstanceChangeV1::Register(InstanceRegistrationV1 {
-                    service,
-                    lease,
-                    instances: Vec::new(),
-                })
-            }
-        })
-    }
-
-    /// Returns the statements for the catalog: the change first, and the overrides that an expired lease
-    /// has taken along.
-    pub(super) fn statements(
-        &self,
-        subject: &RegistrationSubjectV1,
-        owner: Option<&Name>,
-        wall_ms: u64,
-    ) -> Vec<InstanceStatementV1> {
-        let Some((accepted, change)) = self.accepted.as_deref().zip(self.change(subject)) else {
-            return Vec::new();
-        };
-        let statement = |content, time_ms: u64| InstanceStatementV1 {
-            service: Name::clone(&accepted.service),
-            content,
-            owner: owner.cloned(),
-            age_ms: Some(wall_ms.saturating_sub(time_ms)),
-        };
-        let edits = self
-            .rows
-            .iter()
-            .filter_map(|row| Some(InstanceChangeV1::Edit(row.key(), rows::override_edits(row)?)));
-        let changes = std::iter::once(change).chain(edits).map(StatementContentV1::Change);
-        let mut all: Vec<_> = changes.map(|it| statement(it, accepted.accepted_ms)).collect();
-        if let Some(taken_over_ms) = accepted.taken_over_ms {
-            let removals = accepted.removed.iter().cloned().map(StatementContentV1::RemoveLeased);
-            all.extend(removals.map(|it| statement(it, taken_over_ms)));
-        }
-        all
     }
 
     /// Gives up the instances that another registration has taken over or removed.

@@ -10,6 +10,7 @@
 //! | `table` | all of them (no I/O) |
 //! | `changes` | what the requests of clients change in it (no I/O) |
 //! | `rows` | translates between registrations and rows (no I/O) |
+//! | `statements` | what the catalog must be told about one registration (no I/O) |
 //! | `saved` | the part that outlasts a restart (no I/O) |
 //! | `reconcile` | makes the catalog agree with the table |
 //! | `follower` | brings the changes of others into the table |
@@ -20,6 +21,7 @@ mod follower;
 mod reconcile;
 mod rows;
 mod saved;
+mod statements;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -33,6 +33,9 @@ pub(in crate::leases) type ServiceKey = (Name, Name);
 /// Identifies a registration. The key of an instance is in lower case.
 pub(in crate::leases) type EntryKey = (ServiceKey, RegistrationSubjectV1);
 
+/// The registrations of one service. They are boxed, because a map reserves room for many more.
+type Registrations = BTreeMap<RegistrationSubjectV1, Box<OwnedRegistration>>;
+
 pub(in crate::leases) fn service_key(scope: &ClientScope, service: &str) -> ServiceKey {
     (Name::clone(&scope.namespace), fold_str(service))
 }
@@ -55,7 +58,7 @@ pub(in crate::leases) enum HeartbeatEffect {
 pub(in crate::leases) struct OwnedTable {
     /// Name of this agent's node.
     pub(super) node: Name,
-    pub(super) services: BTreeMap<ServiceKey, BTreeMap<RegistrationSubjectV1, OwnedRegistration>>,
+    pub(super) services: BTreeMap<ServiceKey, Registrations>,
     /// The registrations for which a request is due. Some of them may no longer need it.
     pub(super) due: BTreeSet<(CatalogNeed, EntryKey)>,
     /// The services whose offers may have changed.
@@ -141,7 +144,7 @@ impl OwnedTable {
     }
 
     pub(super) fn get(&self, (service, subject): &EntryKey) -> Option<&OwnedRegistration> {
-        self.services.get(service)?.get(subject)
+        self.services.get(service)?.get(subject).map(|entry| &**entry)
     }
 
     /// Records that a change of the client is on its way to the leader, or no longer is. Meanwhile, this
@@ -478,7 +481,7 @@ impl OwnedTable {
         if let Some(need) = entry.need.filter(|_| !self.phase.is_lost()) {
             self.due.insert((need, key.clone()));
         }
-        if let Some(old) = self.services.entry(key.0).or_default().insert(key.1, entry) {
+        if let Some(old) = self.services.entry(key.0).or_default().insert(key.1, Box::new(entry)) {
             self.totals.remove(&old);
         }
     }

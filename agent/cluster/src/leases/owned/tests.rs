@@ -357,14 +357,20 @@ fn client_that_ended_before_the_catalog_had_it_is_not_kept_once_there_is_a_leade
 }
 
 #[test]
-fn late_end_of_a_connection_removes_no_instance_that_it_has_lost_to_the_next_one() {
-    let (mut owner, end) = (OwnerFixture::new(), InstanceChangeV1::EndLease(1));
+fn deregistration_also_ends_an_earlier_connection_to_an_agent_whose_clock_is_ahead() {
+    let (mut owner, open) = (OwnerFixture::new(), Arc::new(OpenConnection));
+    let (connection, registered_ms) = (Some(Arc::downgrade(&open)), owner.now.wall_ms);
+    let target = ChangeTarget { service: "Web".into(), connection, ..ChangeTarget::default() };
+    let removal = InstanceRegistrationV1 { instances: Vec::new(), ..registration("a", 1) };
     owner.enter(LOST);
-    let (replaced, connection) = (vec![new_instance("a").key], Some(std::sync::Weak::new()));
-    let target = ChangeTarget { service: "Web".into(), replaced, connection };
-    let made = ClientChange { key: &key(&end), scope: &scope(""), change: &end, target: &target };
-    owner.table.accept(&made, owner.now).expect("room");
-    assert_eq!(owner.run(TICK), (0, 0));
+    for change in &[add("a", 1), InstanceChangeV1::Register(removal)] {
+        let made = ClientChange { key: &key(change), scope: &scope(""), change, target: &target };
+        owner.table.accept(&made, owner.now).expect("room");
+        owner.now.wall_ms += 60_000;
+    }
+    let (_, offer) = owner.table.take_offers().pop().expect("an offer");
+    let times = Vec::from_iter(offer.removed.iter().map(|it| it.removed_ms - registered_ms));
+    assert_eq!(times, [5_000]);
 }
 
 #[test]

@@ -15,7 +15,6 @@ use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use model::Name;
 use model::appconfig::AppClient;
 use model::instance::{InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1};
-use model::row::InstanceKeyV1;
 use model::text::case::fold;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -86,8 +85,8 @@ struct SessionState {
 /// service, so a second spelling gets a second lease.
 struct SessionLease {
     sender: Sender,
-    /// By the name of the service in lower case.
-    services: BTreeMap<Name, HeldRegistration>,
+    /// The services that have instances, by their names in lower case. The registrar knows the instances.
+    services: BTreeMap<Name, Name>,
     /// Stops the renewals.
     renewals: Option<AbortHandle>,
 }
@@ -96,7 +95,7 @@ struct SessionLease {
 pub(super) struct HeldRegistration {
     service: Name,
     lease_id: u64,
-    keys: Vec<InstanceKeyV1>,
+    has_instances: bool,
 }
 
 impl HeldRegistration {
@@ -104,7 +103,7 @@ impl HeldRegistration {
         Self {
             service: Name::clone(&registration.service),
             lease_id: registration.lease.map_or(0, |lease| lease.id),
-            keys: registration.instances.iter().map(|instance| instance.key.clone()).collect(),
+            has_instances: !registration.instances.is_empty(),
         }
     }
 }
@@ -169,7 +168,7 @@ impl GrpcSession {
         rt::lock(&self.state).last_heard
     }
 
-    /// Returns the registration of these instances, and what it replaces. From now on, the end of the
+    /// Returns the registration of these instances, and its target. From now on, the end of the
     /// session ends its lease.
     pub(super) fn registration(
         &self,
@@ -181,11 +180,11 @@ impl GrpcSession {
         let connection = Some(connection.as_ref().map(Arc::downgrade).unwrap_or_default());
         let folded = fold(service);
         let own = leases.iter().filter(|((namespace, _), _)| *namespace == sender.namespace);
-        let spellings: Vec<_> = own.filter_map(|(_, lease)| lease.services.get(&folded)).collect();
-        let old = spellings.iter().find(|held| held.service == *service);
-        let (mut id, replaced) =
-            old.map_or((self.lease_id, Vec::new()), |old| (old.lease_id, old.keys.clone()));
-        while old.is_none() && spellings.iter().any(|held| held.lease_id == id) {
+        let spellings: BTreeMap<&Name, u64> =
+            own.filter_map(|((_, id), lease)| Some((lease.services.get(&folded)?, *id))).collect();
+        let old = spellings.get(service).copied();
+        let mut id = old.unwrap_or(self.lease_id);
+        while old.is_none() && spellings.values().any(|taken| *taken == id) {
             id = id.wrapping_add(1);
         }
         let key = (Name::clone(&sender.namespace), id);
@@ -199,19 +198,20 @@ impl GrpcSession {
             renewals: None,
         });
         let lease = Some(InstanceLeaseV1 { id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 });
-        let target = ChangeTarget { service: Name::clone(service), replaced, connection };
+        let target =
+            ChangeTarget { service: Name::clone(service), replaced: Vec::new(), connection };
         Ok((InstanceRegistrationV1 { service: Name::clone(service), lease, instances }, target))
     }
 
-    /// Records which instances of a service the session has now, and renews its lease while it
+    /// Records whether the session has instances of a service now, and renews its lease while it
     /// has any.
     pub(super) fn on_registered(&self, sender: &Sender, held: HeldRegistration) {
         let (mut state, id) = (rt::lock(&self.state), held.lease_id);
         let key = (Name::clone(&sender.namespace), id);
         let Some(mut lease) = state.leases.remove(&key) else { return };
-        match held.keys.is_empty() {
-            true => lease.services.remove(&fold(&held.service)),
-            false => lease.services.insert(fold(&held.service), held),
+        match held.has_instances {
+            true => lease.services.insert(fold(&held.service), held.service),
+            false => lease.services.remove(&fold(&held.service)),
         };
         let is_outdated = lease.services.is_empty() || lease.sender.token != sender.token;
         if let Some(renewals) = lease.renewals.take_if(|_| is_outdated) {
@@ -336,9 +336,9 @@ impl GrpcSession {
             return;
         }
         for ((_, id), SessionLease { sender, services, .. }) in leases {
-            let target = |HeldRegistration { service, keys, .. }| ChangeTarget {
+            let target = |service| ChangeTarget {
                 service,
-                replaced: keys,
+                replaced: Vec::new(),
                 connection: Some(Weak::new()),
             };
             let targets = services.into_values().map(target).collect();
