@@ -19,7 +19,7 @@ use crate::roles::reader::SubscriberRole;
 use crate::roles::{NEVER, RETURN_TIME, RoleContext};
 use crate::roster::{MemberRing, position};
 use crate::topic::{DiscoverySubject, Topic};
-use crate::wire::{self, MessagePart, Outbox};
+use crate::wire::{self, Forwarding, MessagePart, Outbox};
 
 /// Minimum time between two turns. Together with the budget of a turn, it limits each role to 6,400
 /// datagrams or 13 MB per second.
@@ -100,6 +100,7 @@ impl PeerCore {
             needs_evidence: settings.needs_evidence,
             credentials: GrantKeys::default(),
             outbox: Outbox::default(),
+            forwarding: Forwarding::default(),
             rng,
         };
         Self {
@@ -272,29 +273,43 @@ impl PeerCore {
 
     /// Handles a message of another agent. Parts that cannot be decoded are skipped.
     pub fn on_message(&mut self, from: NodeId, message: &[u8]) {
-        let ctx = &mut self.ctx;
+        let own = self.ctx.own;
         for part in wire::decode(message) {
             match part {
-                MessagePart::Alarm => self.is_alarmed = true,
-                MessagePart::Publish { statement, .. } if statement.owner != from => {}
-                MessagePart::Publish { topic, statement, lease_ms } => {
-                    let lease = Duration::from_millis(lease_ms.into());
-                    self.directory.on_publish(ctx, topic, statement, lease);
+                MessagePart::Forward { to, message } if to != own => {
+                    self.ctx.outbox.push(to, &MessagePart::Forwarded { from, message });
                 }
-                MessagePart::Stored { topic, version } => {
-                    self.owner.on_stored(from, &topic, version)
+                MessagePart::Forwarded { from: sender, message } if sender != own => {
+                    self.ctx.forwarding.on_forwarded(sender, from, self.ctx.now);
+                    wire::decode(&message).for_each(|part| self.on_part(sender, part));
                 }
-                MessagePart::Ask { topic } => self.owner.on_ask(ctx, from, topic),
-                MessagePart::Subscribe { topic, request } => {
-                    self.directory.on_subscribe(ctx, from, &topic, request);
-                }
-                MessagePart::Update { topic, update } => {
-                    self.reader.on_update(ctx, from, topic, update)
-                }
-                MessagePart::Unsubscribe { topic } => {
-                    self.directory.on_unsubscribe(ctx.now, from, &topic)
-                }
+                part => self.on_part(from, part),
             }
+        }
+    }
+
+    fn on_part(&mut self, from: NodeId, part: MessagePart) {
+        let ctx = &mut self.ctx;
+        match part {
+            MessagePart::Alarm => self.is_alarmed = true,
+            MessagePart::Publish { statement, .. } if statement.owner != from => {}
+            MessagePart::Publish { topic, statement, lease_ms } => {
+                let lease = Duration::from_millis(lease_ms.into());
+                self.directory.on_publish(ctx, topic, statement, lease);
+            }
+            MessagePart::Stored { topic, version } => self.owner.on_stored(from, &topic, version),
+            MessagePart::Ask { topic } => self.owner.on_ask(ctx, from, topic),
+            MessagePart::Subscribe { topic, request } => {
+                self.directory.on_subscribe(ctx, from, &topic, request);
+            }
+            MessagePart::Update { topic, update } => {
+                self.reader.on_update(ctx, from, topic, update)
+            }
+            MessagePart::Unsubscribe { topic } => {
+                self.directory.on_unsubscribe(ctx.now, from, &topic)
+            }
+            // A message is forwarded only once.
+            MessagePart::Forward { .. } | MessagePart::Forwarded { .. } => {}
         }
     }
 
@@ -329,8 +344,10 @@ impl PeerCore {
             self.ctx.failed_since.clear();
         }
         let own = self.ctx.own;
-        let (to_self, to_others): (Vec<_>, Vec<_>) =
+        let (to_self, mut to_others): (Vec<_>, Vec<_>) =
             self.ctx.outbox.take().into_iter().partition(|(to, _)| *to == own);
+        let RoleContext { forwarding, roster, rng, now, .. } = &mut self.ctx;
+        to_others.extend(forwarding.copies(&to_others, own, roster, rng, *now));
         for (_, message) in to_self {
             self.on_message(own, &message);
         }

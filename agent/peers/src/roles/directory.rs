@@ -21,6 +21,10 @@ use crate::wire::{
     DirectoryUpdate, MISSING_MAX, MessagePart, Statement, SubscribeRequest, TopicCursor, digest,
 };
 
+/// A subscriber gets an update without changes when this much of its lease is left. It has then missed
+/// two renewals, and its acknowledgement may find a way through another agent.
+const REMIND_BEFORE: Duration = Duration::from_secs(20);
+
 /// Time in which owners notice an outage or a change of the members, and reach their directories.
 const SETTLE_TIME: Duration = Duration::from_millis(1_500);
 
@@ -340,8 +344,7 @@ impl TopicEntry {
         self.questions.retain(|owner, _| ctx.roster.peer(*owner).is_some());
         for (owner, retry) in &mut self.questions {
             if ctx.may_send(*retry) {
-                let bytes = ctx.outbox.push(*owner, &MessagePart::Ask { topic: topic.clone() });
-                retry.on_sent(ctx.now, bytes);
+                ctx.request(*owner, &MessagePart::Ask { topic: topic.clone() }, retry);
             }
             due = due.min(retry.due);
         }
@@ -353,7 +356,9 @@ impl TopicEntry {
         let head = self.head.sequence;
         let next_update = |ctx: &RoleContext, id: &NodeId, it: &Subscriber| {
             let lacks = it.acknowledged < head || !it.wanted.is_empty();
-            if lacks && ctx.roster.peer(*id).is_some() { it.retry.due } else { NEVER }
+            let earliest =
+                if lacks { Duration::ZERO } else { it.lease_end.saturating_sub(REMIND_BEFORE) };
+            if ctx.roster.peer(*id).is_some() { it.retry.due.max(earliest) } else { NEVER }
         };
         let times = self.subscribers.iter().map(|(id, it)| (id, next_update(ctx, id, it)));
         for id in due_first(times, ctx.now) {
@@ -365,8 +370,8 @@ impl TopicEntry {
             subscriber.sent = update.cursor.sequence;
             // If this update is lost, the reader names these owners again.
             subscriber.wanted = Vec::new();
-            let bytes = ctx.outbox.push(id, &MessagePart::Update { topic: topic.clone(), update });
-            subscriber.retry.on_sent(ctx.now, bytes);
+            let part = MessagePart::Update { topic: topic.clone(), update };
+            ctx.request(id, &part, &mut subscriber.retry);
             self.subscribers.insert(id, subscriber);
         }
         let times =

@@ -27,7 +27,7 @@ use crate::mode::DiscoveryMode;
 use crate::planted::{Bug, planted};
 use crate::roster::MemberRing;
 use crate::topic::Topic;
-use crate::wire::{Outbox, Statement};
+use crate::wire::{Forwarding, MessagePart, Outbox, Statement};
 
 /// A deadline that never comes.
 pub(crate) const NEVER: Duration = Duration::MAX;
@@ -47,6 +47,9 @@ const STORED_BYTES_MAX: usize = 128 << 20;
 
 /// Time to wait for a response. It begins to grow after three retries.
 const RETRY: Backoff = Backoff::from_millis(400, 5_000);
+
+/// Number of attempts without a response after which a request also goes through other agents.
+const DIRECT_ATTEMPTS: u32 = 2;
 
 /// Time after an outage in which gossip finds the other members, and their statements arrive.
 pub(crate) const RETURN_TIME: Duration = Duration::from_secs(5);
@@ -82,6 +85,7 @@ pub(crate) struct RoleContext {
     pub(crate) needs_evidence: bool,
     pub(crate) credentials: GrantKeys,
     pub(crate) outbox: Outbox,
+    pub(crate) forwarding: Forwarding,
     pub(crate) rng: Rng,
 }
 
@@ -137,6 +141,14 @@ impl RoleContext {
     /// Whether a request is due, and the budget of this turn allows it.
     fn may_send(&self, retry: Retry) -> bool {
         retry.due <= self.now && self.outbox.has_room()
+    }
+
+    /// Sends a part that needs a response, and schedules the next attempt.
+    fn request(&mut self, to: NodeId, part: &MessagePart, retry: &mut Retry) {
+        if retry.attempts >= DIRECT_ATTEMPTS {
+            self.forwarding.on_unanswered(to);
+        }
+        retry.on_sent(self.now, self.outbox.push(to, part));
     }
 }
 

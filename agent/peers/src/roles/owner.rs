@@ -310,10 +310,8 @@ impl Publication {
         for target in &mut self.targets {
             if target.retry.due <= ctx.now {
                 let (topic, statement) = (topic.clone(), statement.clone());
-                let bytes = ctx
-                    .outbox
-                    .push(target.node, &MessagePart::Publish { topic, statement, lease_ms });
-                target.retry.on_sent(ctx.now, bytes);
+                let part = MessagePart::Publish { topic, statement, lease_ms };
+                ctx.request(target.node, &part, &mut target.retry);
             }
         }
     }

@@ -488,12 +488,12 @@ impl Source {
             missing = Vec::new();
         }
         let request = SubscribeRequest { cursor: self.cursor, digest, missing };
-        let bytes =
-            ctx.outbox.push(self.node, &MessagePart::Subscribe { topic: topic.clone(), request });
+        let part = MessagePart::Subscribe { topic: topic.clone(), request };
+        ctx.request(self.node, &part, &mut self.retry);
         match (self.is_current, lacks) {
             (true, false) => self.retry = Retry::at(ctx.now + RENEW_EVERY),
             (true, true) if is_early => self.retry = Retry::at(self.missing_from),
-            _ => self.retry.on_sent(ctx.now, bytes),
+            _ => {}
         }
     }
 }

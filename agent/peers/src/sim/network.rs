@@ -34,6 +34,8 @@ pub struct Network {
     pub now: Duration,
     /// The share of the messages that are lost. As many arrive twice.
     pub loss: f64,
+    /// The senders and receivers between which all messages are lost, without an effect on gossip.
+    pub cuts: BTreeSet<(usize, usize)>,
     pub(super) rng: Rng,
     needs_evidence: bool,
     membership: Membership,
@@ -80,6 +82,7 @@ impl Network {
         let mut network = Self {
             now: Duration::ZERO,
             loss: 0.0,
+            cuts: BTreeSet::new(),
             rng: Rng::from_seed(seed),
             needs_evidence,
             membership: Membership::new(),
@@ -354,7 +357,10 @@ impl Network {
 
     fn deliver(&mut self, from: usize, to: usize, body: &[u8]) {
         let is_member = self.agents[to].roster.by_id(node_id(from)).is_some();
-        if !is_member || !self.membership.are_connected(from, to, self.now) {
+        if !is_member
+            || self.cuts.contains(&(from, to))
+            || !self.membership.are_connected(from, to, self.now)
+        {
             return;
         }
         self.agents[to].traffic += body.len() as u64 + HEADER_BYTES;

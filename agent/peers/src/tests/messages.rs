@@ -43,6 +43,11 @@ fn the_format_does_not_change() {
     assert_eq!(parts[1].encode(), b"\0\0\0\x14\x0a\x01\x02\0\x07default\x03web\0\x01\xac\x02");
     let all: Vec<u8> = parts.iter().flat_map(MessagePart::encode).collect();
     assert_eq!((all.len(), crate::topic::hash(&[&all])), (1_254, 9_531_216_525_323_106_564));
+    let (node, message) = (model::NodeId([7; 16]), bytes::Bytes::from_static(b"hi"));
+    let forward = MessagePart::Forward { to: node, message: message.clone() };
+    for (kind, part) in [(7, forward), (8, MessagePart::Forwarded { from: node, message })] {
+        assert_eq!(part.encode(), [&[0, 0, 0, 22, 10, 1, kind][..], &[7; 16], b"\x02hi"].concat());
+    }
     assert_eq!(Topic::of(web()).position(), 0xbf13_91bd_2c91_b722);
 }
 

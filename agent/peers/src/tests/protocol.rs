@@ -69,6 +69,22 @@ fn changes_arrive_although_the_directories_die_one_after_the_other() {
 }
 
 #[test]
+fn changes_arrive_through_a_server_while_the_reader_is_cut_off_from_all_other_directories() {
+    for is_incoming in [true, false] {
+        let roles = [Role::Client, Role::Client, Role::Client, Role::Server];
+        let mut network = Network::new(1, &roles, false);
+        begin_outage(&mut network);
+        network.cuts = [1, 2].map(|other| if is_incoming { (other, 0) } else { (0, other) }).into();
+        for (id, pause) in [("a", 0), ("b", 300)] {
+            network.run(SECOND * pause);
+            network.services(1).clear();
+            register(&mut network, 1, id);
+            assert_eq!(answer(&mut network, &[], SECOND * 3), id);
+        }
+    }
+}
+
+#[test]
 fn changes_arrive_after_all_other_agents_have_restarted() {
     let mut network = clients(8, false);
     begin_outage(&mut network);

@@ -2,6 +2,7 @@
 //!
 //! A message is a list of independent parts. The transport may lose, repeat and reorder messages.
 
+mod forwarding;
 mod outbox;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use model::acl::SignedGrant;
 use model::wire::{self, WireKind};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::forwarding::Forwarding;
 pub(crate) use self::outbox::Outbox;
 use crate::topic::{Topic, hash};
 
@@ -42,6 +44,10 @@ pub(crate) enum MessagePart {
     Update { topic: Topic, update: DirectoryUpdate },
     /// A reader ends a subscription.
     Unsubscribe { topic: Topic },
+    /// The sender asks that a message be passed on to an agent that it may not reach itself.
+    Forward { to: NodeId, message: Bytes },
+    /// The sender passes on the message of another agent.
+    Forwarded { from: NodeId, message: Bytes },
 }
 
 /// Orders the statements of one owner.
@@ -101,7 +107,7 @@ pub(crate) struct DirectoryUpdate {
 impl MessagePart {
     pub(crate) fn topic(&self) -> Option<&Topic> {
         match self {
-            Self::Alarm => None,
+            Self::Alarm | Self::Forward { .. } | Self::Forwarded { .. } => None,
             Self::Publish { topic, .. }
             | Self::Stored { topic, .. }
             | Self::Ask { topic }
