@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use model::contact::ContactStatus;
 use model::gossip::members::MemberState;
+use model::text::case::fold;
 use model::{Name, NodeId};
 use rt::Rng;
 
@@ -94,6 +95,7 @@ impl PeerCore {
             cut_off_changed: Duration::ZERO,
             doubt_end: None,
             roster: Arc::default(),
+            servers: Arc::default(),
             live_server_since: None,
             failed_since: BTreeMap::new(),
             awaited: BTreeMap::new(),
@@ -204,13 +206,18 @@ impl PeerCore {
         std::mem::take(&mut self.is_alarmed)
     }
 
+    /// Replaces the node names of all servers. After a restart, gossip does not know those that are down.
+    pub fn set_servers(&mut self, names: &[Name]) {
+        self.ctx.servers = Arc::new(names.iter().map(fold).collect());
+    }
+
     /// Replaces the members.
     pub fn set_roster(&mut self, roster: Arc<MemberRing>) {
         let (now, before) = (self.ctx.now, std::mem::take(&mut self.ctx.awaited));
         for (id, wait) in &roster.awaited {
-            // The core gets no members before an outage, which this very failure may have caused.
-            let was_alive = self.ctx.roster.by_id(self.ctx.own).is_none()
-                || self.ctx.roster.by_id(*id).is_some_and(|it| it.state == MemberState::Alive);
+            // The first news of a member may be its failure, as at the start of an outage or of this agent.
+            let was_alive =
+                self.ctx.roster.by_id(*id).is_none_or(|it| it.state == MemberState::Alive);
             let end = if was_alive { Some(now + *wait) } else { before.get(id).copied() };
             self.ctx.awaited.extend(end.filter(|end| now < *end).map(|end| (*id, end)));
         }

@@ -42,8 +42,8 @@ const MISSING_DELAY: Duration = Duration::from_secs(1);
 /// Time that an agent needs to test its own clients, after it has found that it may be cut off.
 const CONFIRM_TIME: Duration = Duration::from_secs(10);
 
-/// A change that is this old when a running subscription gets it has come from beyond a partition.
-const LATE_AGE: Duration = Duration::from_secs(10);
+/// A change that is this old when a running subscription gets it may have come from beyond a partition.
+const LATE_AGE: Duration = Duration::from_secs(2);
 
 /// Time in which its agent learns whether the catalog has a later change, and takes it back.
 const LATE_WAIT: Duration = Duration::from_secs(3);
@@ -235,8 +235,9 @@ impl SubscriberRole {
         report.is_outage = ctx.mode == DiscoveryMode::Outage;
         report.may_miss_clients = ctx.may_miss_clients() || ctx.doubt_end.is_some();
         report.is_cut_off_server = ctx.may_be_cut_off;
-        report.is_last_server =
-            report.is_outage && !ctx.may_be_cut_off && ctx.now >= ctx.cut_off_changed + RETURN_TIME;
+        if report.is_outage && !ctx.may_be_cut_off && ctx.now >= ctx.cut_off_changed + RETURN_TIME {
+            report.leaderless_servers = Arc::clone(&ctx.servers);
+        }
         report.awaits_owners = report.may_miss_clients && ctx.is_just_back();
         for topic in subject.topics() {
             let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };
