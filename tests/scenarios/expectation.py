@@ -7,7 +7,7 @@ from itertools import accumulate
 from math import inf
 
 from history import Answer, Change
-from knowledge import SETTLE, Knowledge
+from knowledge import COMMIT, SETTLE, Knowledge
 from spans import Span, Spans
 
 ADDING = ("start", "register", "publish")
@@ -105,6 +105,14 @@ class Expectation:
 
     def is_late(self, value: str, answer: Answer) -> bool:
         return value in self.late and self.late[value].overlaps(answer.asked, answer.received)
+
+    def is_unnoticed(self, value: str, answer: Answer) -> bool:
+        """Returns true if the only agent of a crashed instance is in reach, and its check still passes."""
+        program = self.crashed.get(value)
+        if program is None or (client := self.knowledge.history.clients[program]).moves != "never":
+            return False
+        in_reach = self.knowledge.topology.connected(client.agents[0], answer.agent)
+        return answer.asked < self.knowledge.check_end(program) + COMMIT and in_reach.overlaps(answer.asked, answer.received)
 
     def is_out_of_sight(self, value: str, answer: Answer) -> bool:
         """Returns true if the heartbeats of an instance could go to agents that this one cannot reach."""

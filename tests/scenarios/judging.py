@@ -221,7 +221,7 @@ class Checker:
         for value in answer.values:
             if not expected.has_begun(value, answer):
                 yield "unknown", value
-            elif expected.is_late(value, answer):
+            elif expected.is_late(value, answer) or expected.is_unnoticed(value, answer):
                 conversation.gone.pop(value, None)
             elif self.has_returned(value, answer, conversation, expected):
                 yield "returned", value

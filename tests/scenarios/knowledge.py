@@ -249,6 +249,15 @@ class Knowledge:
         # The leader may be new, and give the lease its full time.
         return Spans((time, time + lease + LEADER_EXTRA + SETTLE) for time in thaws if time is not None)
 
+    def check_end(self, name: str) -> float:
+        """Returns when the check of a program fails at its only agent. A restart gives a passing check its full TTL."""
+        client, beats = self.history.clients[name], self.heartbeats[name]
+        end = max((beat.received for beat in beats if beat.error is None), default=-inf) + client.lease
+        for start, back in self.topology.restarts(client.agents[0]):
+            if start < end < inf and back < inf:
+                end = max(end, back + client.lease)
+        return end
+
     def thaw(self, agent: str, start: float, end: float) -> float | None:
         """Returns when an agent goes on that was frozen during a request. It cannot see how old the request is."""
         frozen = self.topology.having(agent, "frozen").first_overlap(start, end)

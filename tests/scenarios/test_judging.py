@@ -159,6 +159,12 @@ class ValuesTest(TestCase):
         story = Story(*down("killed", "a2", 20, 40)).program("old", "stop", 19)
         self.assertEqual(story.broken({15: "old", 38: "", 42: "old"}), ["returned"])
 
+    def test_restart_of_its_agent_gives_a_crashed_instance_one_more_ttl(self) -> None:
+        story = Story(*down("killed", "a2", 20, 60)).program("old", "crash", 19).signal("a2", 18)
+        self.assertEqual(story.broken({70: "old"}), [])
+        self.assertEqual(story.broken({55: "old"}), ["dead"])
+        self.assertEqual(story.broken({80: "old"}), ["dead"])
+
     def test_instance_may_be_missing_only_if_no_source_was_in_reach_since_the_first_question(self) -> None:
         story = Story(*down("killed", "s1 s2 s3"), *cut("a1", "a2")).program("new", "start", 25, "a1")
         self.assertEqual(story.broken({50: "new", 60: "new"}), [])
