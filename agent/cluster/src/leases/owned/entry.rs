@@ -249,10 +249,10 @@ impl OwnedRegistration {
         }
     }
 
-    /// Takes a client that has had other owners for one behind a load balancer. After a restart, this
-    /// agent no longer knows the gaps between its earlier heartbeats.
+    /// Takes a client that has had other owners, or is silent, for one behind a load balancer. After a
+    /// restart, this agent no longer knows the gaps between its earlier heartbeats.
     pub(super) fn assume_roaming(&mut self, node: &str) {
-        if !self.is_only_owner(node) {
+        if self.is_silent() || !self.is_only_owner(node) {
             self.roaming = STEADY_HEARTBEATS;
         }
     }

@@ -135,9 +135,9 @@ impl OwnedTable {
                 OwnedRegistration::new(kind, token.cloned(), Name::clone(&service.1), now.instant);
             (entry.terms, entry.rows) = (Some(terms), rows);
             entry.need = Some(CatalogNeed::Confirmation);
-            entry.assume_roaming(&self.node);
             entry.liveness =
                 if is_silent { ClientLiveness::Missed } else { ClientLiveness::Remembered };
+            entry.assume_roaming(&self.node);
             let subject = RegistrationSubjectV1::Lease(LeaseKeyV1 { kind, id: terms.id });
             self.insert((service, subject), entry);
             self.watch = LeaseWatch::Resumed(now.instant);

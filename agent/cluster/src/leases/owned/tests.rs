@@ -310,10 +310,11 @@ fn restarted_agent_only_remembers_its_clients_until_their_next_heartbeat() {
 }
 
 #[test]
-fn restarted_agent_takes_a_client_with_another_owner_for_one_behind_a_load_balancer() {
-    for (node, is_roaming) in [("own", false), ("other", true)] {
+fn restarted_agent_takes_a_shared_or_silent_client_for_one_behind_a_load_balancer() {
+    for (node, silence, is_roaming) in [("own", 0, false), ("other", 0, true), ("own", 2, true)] {
         let mut owner = OwnerFixture::with_lease();
         owner.enter(LOST);
+        owner.run(TTL * silence);
         let mut restarted = OwnerFixture { now: owner.now, ..OwnerFixture::new() };
         restarted.table.node = node.into();
         let saved = owner.table.to_save(owner.now.wall_ms);
