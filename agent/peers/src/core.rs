@@ -34,6 +34,9 @@ const ALARM_TIMES: [Duration; 2] = [Duration::ZERO, Duration::from_millis(1_100)
 /// statements.
 const REUNION_TIME: Duration = Duration::from_secs(4);
 
+/// Time in which the leader's verdict about a failed member arrives. Only its gossip may be blocked.
+const VERDICT_TIME: Duration = Duration::from_secs(1);
+
 /// The settings of the protocol on one agent.
 #[derive(Debug, Clone, Copy)]
 pub struct PeerSettings {
@@ -214,7 +217,10 @@ impl PeerCore {
     /// Replaces the members.
     pub fn set_roster(&mut self, roster: Arc<MemberRing>) {
         let (now, before) = (self.ctx.now, std::mem::take(&mut self.ctx.awaited));
-        for (id, wait) in &roster.awaited {
+        let is_led = self.ctx.mode == DiscoveryMode::Returning;
+        let known = |id: &NodeId| is_led && self.ctx.roster.by_id(*id).is_some();
+        let for_leader = Vec::from_iter(roster.failed().filter(known).map(|id| (id, VERDICT_TIME)));
+        for (id, wait) in for_leader.iter().chain(&roster.awaited) {
             // The first news of a member may be its failure, as at the start of an outage or of this agent.
             let was_alive =
                 self.ctx.roster.by_id(*id).is_none_or(|it| it.state == MemberState::Alive);
