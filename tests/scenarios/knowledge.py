@@ -37,6 +37,7 @@ class Knowledge:
         for signal in sorted((*history.signals, *registrations), key=lambda signal: signal.asked):
             if signal.kind == "heartbeat":
                 self.heartbeats[signal.client].append(signal)
+        self.crashes = {change.client: change.time for change in history.changes if change.action == "crash"}
         self.absences: dict[tuple[str, str], Spans] = {}
         # For each client agent and subject, the time up to which the agent has never had its data.
         self.blind_until = defaultdict[tuple[str, str], float](lambda: -inf)
@@ -242,10 +243,12 @@ class Knowledge:
         lease = self.history.clients[name].lease
         beats = self.heartbeats[name]
         thaws = {self.thaw(beat.agent, beat.asked, beat.received) for beat in beats}
-        if beats and beats[-1].error is not None:
+        if beats:
             # The program may have ended during its next request, which no history has.
-            last = beats[-1].received
-            thaws |= {self.thaw(agent, last, last) for agent in self.history.clients[name].agents}
+            has_failed, client = beats[-1].error is not None, self.history.clients[name]
+            last = beats[-1].received + (0 if has_failed else client.interval)
+            if has_failed or self.crashes.get(name, -inf) >= last:
+                thaws |= {self.thaw(agent, last, last) for agent in client.agents}
         # The leader may be new, and give the lease its full time.
         return Spans((time, time + lease + LEADER_EXTRA + SETTLE) for time in thaws if time is not None)
 

@@ -153,6 +153,11 @@ class ValuesTest(TestCase):
         self.assertEqual(story.signal("s2", 21, error="timed out").broken(answers), [])
         self.assertEqual(story.broken({140: "old"}), ["dead"])
 
+    def test_last_heartbeat_of_a_crashed_program_may_wait_in_a_frozen_server(self) -> None:
+        for last, rules in ((27, []), (29, ["returned"])):
+            story = servers_only(*down("frozen", "s2", 20, 100)).program("old", "crash", 30).signal("s1", last)
+            self.assertEqual(story.broken({25: "old", 60: "", 101: "old"}), rules)
+
     def test_crashed_instance_may_show_again_with_its_agent_until_its_check_fails(self) -> None:
         story = Story(*down("killed", "a2", 20, 40)).program("old", "crash", 35)
         self.assertEqual(story.broken({15: "old", 38: "", 42: "old"}), [])

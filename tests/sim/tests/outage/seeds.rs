@@ -13,10 +13,10 @@ const SEEDS: u64 = 40;
 /// Seeds that break a rule, and whose causes are still open. They run only if `SEEDS` is set.
 const OPEN_SEEDS: [u64; 1] = [29];
 /// Further seeds, each of which has shown a fault.
-const FIXED_SEEDS: [u64; 34] = [
+const FIXED_SEEDS: [u64; 41] = [
     181, 202, 224, 1049, 5028, 5094, 5102, 5112, 5138, 5146, 5396, 5532, 6065, 6111, 6340, 6696,
     6781, 7079, 7105, 7552, 8526, 8845, 8916, 8927, 7732, 8635, 11_268, 11_398, 12_432, 14_777,
-    15_428, 16_742, 20_292, 20_439,
+    15_428, 16_742, 20_292, 20_439, 14_349, 21_012, 21_033, 22_401, 22_510, 32_233, 32_658,
 ];
 
 fn number(name: &str) -> Option<u64> {
