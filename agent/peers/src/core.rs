@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use model::contact::ContactStatus;
 use model::gossip::members::MemberState;
-use model::text::case::fold;
 use model::{Name, NodeId};
 use rt::Rng;
 
@@ -98,7 +97,6 @@ impl PeerCore {
             cut_off_changed: Duration::ZERO,
             doubt_end: None,
             roster: Arc::default(),
-            servers: Arc::default(),
             live_server_since: None,
             failed_since: BTreeMap::new(),
             awaited: BTreeMap::new(),
@@ -207,11 +205,6 @@ impl PeerCore {
     /// Returns whether a peer has lost the servers since the last call.
     pub fn take_alarm(&mut self) -> bool {
         std::mem::take(&mut self.is_alarmed)
-    }
-
-    /// Replaces the node names of all servers. After a restart, gossip does not know those that are down.
-    pub fn set_servers(&mut self, names: &[Name]) {
-        self.ctx.servers = Arc::new(names.iter().map(fold).collect());
     }
 
     /// Replaces the members.

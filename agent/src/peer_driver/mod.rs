@@ -115,7 +115,7 @@ impl Driver {
 
     /// Passes on what has happened, and sends the core's messages. Returns the core's deadline.
     async fn round(&mut self) -> Option<Duration> {
-        let PeerDependencies { gossip, backend, contact, local, instances, .. } = &self.sources;
+        let PeerDependencies { gossip, contact, local, instances, .. } = &self.sources;
         let members = gossip.members();
         let has_failed = || members.list.iter().any(|it| it.state == MemberState::Failed);
         let failures = match self.members_given != Some(members.sequence) && has_failed() {
@@ -141,7 +141,6 @@ impl Driver {
             core.set_deaf(is_deaf && core.is_active());
             if core.is_active() && self.members_given != Some(members.sequence) {
                 self.members_given = Some(members.sequence);
-                core.set_servers(&backend.server_names());
                 core.set_roster(Arc::new(MemberRing::new(members, &failures)));
             }
             if core.is_active()

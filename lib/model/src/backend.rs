@@ -10,7 +10,6 @@ use std::pin::Pin;
 use bytes::Bytes;
 use futures_core::Stream;
 
-use crate::id::Name;
 use crate::rpc::{Reply, Request, RpcError, RpcResult};
 
 /// A boxed future, the return type of the traits `Backend` and `Membership`. Dropping it cancels
@@ -50,11 +49,6 @@ pub trait Backend: Send + Sync + 'static {
     /// A client does nothing.
     fn resign(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
-    }
-
-    /// Returns the node names of the servers in the Raft configuration. A client does not know them.
-    fn server_names(&self) -> Vec<Name> {
-        Vec::new()
     }
 
     /// Statistics for operators (`/v1/agent/self`, `muster info`), by group and name.

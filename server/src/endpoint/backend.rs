@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::NodeId;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
-use model::{Name, NodeId};
 use net::{OpenWriteGuard, RetryLedger};
 use tokio::time::timeout;
 
@@ -160,11 +160,6 @@ impl Backend for LocalBackend {
     fn resign(&self) -> BoxFuture<'static, ()> {
         let this = self.clone();
         Box::pin(async move { this.hand_over().await })
-    }
-
-    fn server_names(&self) -> Vec<Name> {
-        let (_, servers) = self.0.endpoint.parts.consensus.configuration();
-        servers.into_iter().map(|server| server.node).collect()
     }
 
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
-use model::Name;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Reply, Request, RpcError, RpcResult};
 use net::{Channel, Handler, NetError, Peer};
@@ -64,10 +63,6 @@ impl Backend for HostedService<dyn Backend> {
     fn resign(&self) -> BoxFuture<'static, ()> {
         let inner = Arc::clone(&self.inner);
         Box::pin(self.host.run(async move { inner.resign().await }))
-    }
-
-    fn server_names(&self) -> Vec<Name> {
-        self.inner.server_names()
     }
 
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {

@@ -93,10 +93,6 @@ impl Backend for GuardedBackend {
         self.servers.leave()
     }
 
-    fn server_names(&self) -> Vec<Name> {
-        self.servers.server_names()
-    }
-
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {
         self.servers.stats()
     }

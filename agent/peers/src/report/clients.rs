@@ -233,7 +233,7 @@ impl PeerReport {
             let known = hearing.known(id, instance);
             let is_sure = !self.may_miss_clients && (self.is_outage || known.is_provisional())
                 || hearing.ended.contains(id)
-                || self.is_best_agent(hearing.owners(id, instance));
+                || self.is_only_own(hearing.owners(id, instance));
             if (is_sure || may_presume) && self.is_unheard(hearing, id, instance) {
                 if !is_sure && self.is_cut_off_server && !given_up.contains_key(id) {
                     presumed.insert(id.clone());
@@ -258,13 +258,12 @@ impl PeerReport {
         }
     }
 
-    /// Whether the clients of these owners have no better agent to turn to than this one.
-    fn is_best_agent<'a>(&self, owners: impl Iterator<Item = &'a str>) -> bool {
-        let mut owners = owners.map(fold_str).peekable();
-        owners.peek().is_some()
-            && owners.all(|owner| {
-                self.leaderless_servers.contains(&owner)
-                    || self.nodes.get(&owner).is_some_and(|it| it.is_own && !it.member.is_server())
+    /// Whether this agent is the only one of these owners, and its clients have no better one to turn to.
+    fn is_only_own<'a>(&self, owners: impl Iterator<Item = &'a str>) -> bool {
+        let mut nodes = owners.map(|owner| self.nodes.get(&fold_str(owner))).peekable();
+        nodes.peek().is_some()
+            && nodes.all(|node| {
+                node.is_some_and(|it| it.is_own && (!it.member.is_server() || self.is_last_server))
             })
     }
 

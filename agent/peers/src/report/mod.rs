@@ -52,8 +52,8 @@ pub struct PeerReport {
     /// Whether this is a server, and the other servers may have a leader. Its clients use these too, so
     /// it sees only a part of their changes.
     pub is_cut_off_server: bool,
-    /// The names of all servers in lower case, if this is one, and for some seconds none could have had a leader.
-    pub(crate) leaderless_servers: Arc<BTreeSet<Name>>,
+    /// Whether there is no leader, and for some seconds the other servers could not have had one either.
+    pub(crate) is_last_server: bool,
     /// Whether clients may be talking to agents that this one cannot hear.
     pub(crate) may_miss_clients: bool,
     /// Whether the catalog is back after a partition, and the owners on the other side have yet to speak.

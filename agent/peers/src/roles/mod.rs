@@ -15,11 +15,11 @@ pub(crate) mod owner;
 mod presence;
 pub(crate) mod reader;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Name, NodeId};
+use model::NodeId;
 use rt::{Backoff, Rng};
 
 use crate::evidence::{GrantKeys, VerifiedStatement};
@@ -76,8 +76,6 @@ pub(crate) struct RoleContext {
     /// Until when the silence of owners proves nothing, although this agent has found other members again.
     pub(crate) doubt_end: Option<Duration>,
     pub(crate) roster: Arc<MemberRing>,
-    /// On a server, the names of all servers in lower case.
-    pub(crate) servers: Arc<BTreeSet<Name>>,
     /// Since when some server is alive, so that the clients of dead ones have somewhere to go.
     pub(crate) live_server_since: Option<Duration>,
     /// Since when each failed member has been so, without a time in which this client agent was isolated.

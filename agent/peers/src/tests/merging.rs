@@ -209,18 +209,6 @@ fn a_client_that_has_left_a_failed_owner_gets_time_to_return_to_a_restarted_one(
 }
 
 #[test]
-fn the_last_server_gives_up_the_last_instance_if_only_servers_have_owned_it() {
-    let mut network = Network::new(1, &[Role::Server, Role::Server, Role::Client], false);
-    let known = [owned_instance("of-client", &[2]), owned_instance("of-server", &[1])];
-    network.stop(1, false);
-    network.stop(2, false);
-    begin_outage(&mut network);
-    network.core(0).set_servers(&[0, 1].map(|agent| node_row(agent).name.clone()));
-    assert_eq!(answer(&mut network, &known, SECOND * 20), "of-client of-server");
-    assert_eq!(answer(&mut network, &known, SECOND * 45), "of-client");
-}
-
-#[test]
 fn a_silent_instance_that_the_catalog_never_had_is_not_shown() {
     let mut network = clients(6, false);
     begin_outage(&mut network);
