@@ -116,8 +116,9 @@ fn spread(pause: Duration, cluster_size: usize) -> Duration {
 
 impl ClientInner {
     pub(super) fn update_servers(&self, members: &Members) -> bool {
-        let datacenter = &self.pool.identity().datacenter;
-        let changed = self.with_servers(|servers| servers.update(members, datacenter, &self.rng));
+        let (datacenter, indirect) = (&self.pool.identity().datacenter, self.pool.detours());
+        let changed =
+            self.with_servers(|servers| servers.update(members, datacenter, &indirect, &self.rng));
         if changed {
             self.found.send_modify(|count| *count += 1);
             self.link_now();
@@ -133,6 +134,8 @@ impl ClientInner {
         });
         if let Some(server) = lost {
             self.gossip.probe_now(server.id);
+            // Only its connection may have kept the server in the list.
+            self.update_servers(&self.gossip.members());
         }
         self.link_now()
     }

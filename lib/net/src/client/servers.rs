@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use model::NodeId;
-use model::gossip::members::Members;
+use model::gossip::members::{MemberState, Members};
 use rt::Rng;
 
 /// Number of servers to which a client agent keeps a connection.
@@ -52,10 +52,22 @@ pub(super) struct KnownServers {
 }
 
 impl KnownServers {
-    /// Updates the list from the members of gossip. Returns true if it has changed.
-    pub(super) fn update(&mut self, members: &Members, datacenter: &str, rng: &Rng) -> bool {
+    /// Updates the list from the members of gossip. Returns true if it has changed. The servers in `indirect`
+    /// are connected through another agent. They stay although they are marked failed, because gossip may
+    /// have no such way.
+    pub(super) fn update(
+        &mut self,
+        members: &Members,
+        datacenter: &str,
+        indirect: &BTreeSet<SocketAddr>,
+        rng: &Rng,
+    ) -> bool {
+        let failed = members.list.iter().filter(|it| it.state == MemberState::Failed);
+        let connected =
+            failed.filter(|it| it.rpc_address().is_some_and(|at| indirect.contains(&at)));
         let mut now: Vec<KnownServer> = members
             .alive()
+            .chain(connected)
             .filter(|member| member.tag("dc") == datacenter)
             .filter_map(|member| {
                 member.rpc_address().map(|address| KnownServer { id: member.id, address })
@@ -224,7 +236,7 @@ mod tests {
     fn servers(count: u8) -> KnownServers {
         let list = (1..=count).map(|n| member(n, "consul", "dc1", MemberState::Alive)).collect();
         let mut servers = KnownServers::default();
-        servers.update(&Members { sequence: 1, list }, "dc1", &Rng::from_seed(1));
+        servers.update(&Members { sequence: 1, list }, "dc1", &BTreeSet::new(), &Rng::from_seed(1));
         servers
     }
 
@@ -242,9 +254,21 @@ mod tests {
         ];
         let mut servers = KnownServers::default();
         let members = Members { sequence: 1, list };
-        assert!(servers.update(&members, "dc1", &Rng::from_seed(1)));
+        assert!(servers.update(&members, "dc1", &BTreeSet::new(), &Rng::from_seed(1)));
         assert_eq!(servers.list(), [KnownServer { id: NodeId([1; 16]), address: address(1) }]);
-        assert!(!servers.update(&members, "dc1", &Rng::from_seed(1)), "nothing changed");
+        assert!(
+            !servers.update(&members, "dc1", &BTreeSet::new(), &Rng::from_seed(1)),
+            "nothing changed"
+        );
+    }
+
+    #[test]
+    fn a_failed_server_stays_while_a_detour_leads_to_it() {
+        let states = [(1, MemberState::Failed), (2, MemberState::Failed), (3, MemberState::Left)];
+        let list = states.map(|(n, state)| member(n, "consul", "dc1", state)).into();
+        let (mut servers, indirect) = (servers(3), [address(2), address(3)].into());
+        servers.update(&Members { sequence: 2, list }, "dc1", &indirect, &Rng::from_seed(1));
+        assert_eq!(servers.list(), [KnownServer { id: NodeId([2; 16]), address: address(2) }]);
     }
 
     #[test]
@@ -257,7 +281,7 @@ mod tests {
             .filter(|n| address(*n) != gone.address)
             .map(|n| member(n, "consul", "dc1", MemberState::Alive))
             .collect();
-        servers.update(&Members { sequence: 2, list }, "dc1", &Rng::from_seed(2));
+        servers.update(&Members { sequence: 2, list }, "dc1", &BTreeSet::new(), &Rng::from_seed(2));
         let kept: Vec<_> = before.iter().filter(|server| **server != gone).copied().collect();
         assert_eq!(servers.list()[..4], kept);
         assert_eq!(servers.list()[4].address, address(6));
