@@ -81,6 +81,11 @@ pub(crate) trait Peers: Send + Sync + 'static {
 
     /// Like [`Peers::info`] without a promise, and tells why a server does not answer.
     fn status(&self, server: SocketAddr, limit: Duration) -> BoxFuture<'static, ServerStatus>;
+
+    /// Returns the servers that this one reaches only through another agent.
+    fn indirect(&self) -> Vec<SocketAddr> {
+        Vec::new()
+    }
 }
 
 /// The result of [`Peers::status`].
@@ -244,6 +249,10 @@ impl Peers for NetPeers {
                 Err(_) => ServerStatus::Silent,
             }
         })
+    }
+
+    fn indirect(&self) -> Vec<SocketAddr> {
+        self.0.indirect()
     }
 }
 

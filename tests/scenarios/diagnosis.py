@@ -16,8 +16,8 @@ OUTAGE = ("no-servers", "no-leader")
 CAUSES = {
     **dict.fromkeys(("servers-killed", "servers-frozen", "servers-off"), OUTAGE),
     **dict.fromkeys(("two-killed", "two-frozen", "two-off", "one-restarted"), OUTAGE),
-    **dict.fromkeys(("servers-cut", "provider-cut", "caller-cut"), (*OUTAGE, "servers-blocked")),
-    **dict.fromkeys(("server-deaf", "server-mute", "leader-cut"), OUTAGE),
+    **dict.fromkeys(("servers-cut", "provider-cut", "caller-cut", "leader-cut"), (*OUTAGE, "servers-blocked")),
+    **dict.fromkeys(("server-deaf", "server-mute"), OUTAGE),
     **dict.fromkeys(("disks-low", "disks-full"), ("disk-full",)),
     "servers-emptied": ("servers-emptied",),
     "dc2-killed": ("datacenter-down",),

@@ -21,9 +21,17 @@ pub const SYNC_SERVICE: &str = "muster-sync";
 pub const SYNC_KEY_PREFIX: &str = "muster-sync/";
 /// Begins the key with the last state of each sync, and is followed by the name of the sync.
 pub const SYNC_RECORD_PREFIX: &str = "muster-sync/.status/";
-/// The statistic of a client agent that lists the servers which it reaches only through another agent. It
+/// The statistic of an agent that lists the servers which it reaches only through another agent. It
 /// is in the group `consul`, and missing if there is none.
 pub const INDIRECT_SERVERS: &str = "indirect_servers";
+
+/// Returns the name and the value of the statistic [`INDIRECT_SERVERS`], unless there are no such servers.
+pub fn indirect_servers(
+    servers: impl IntoIterator<Item = std::net::SocketAddr>,
+) -> Option<(String, String)> {
+    let addresses: Vec<String> = servers.into_iter().map(|it| it.to_string()).collect();
+    (!addresses.is_empty()).then(|| (INDIRECT_SERVERS.to_owned(), addresses.join(", ")))
+}
 
 /// A request for facts. Any server answers it, also without a leader. In the mode `consistent`, the
 /// server first tries to catch up with the leader, and uses no cached facts.

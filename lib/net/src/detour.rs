@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::outbound::OutboundConnection;
-use crate::{Limits, socket};
+use crate::{Channel, Limits, socket};
 
 /// Time for which only the direct connection is tried.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -43,8 +43,8 @@ const CONNECTED: u8 = 1;
 /// Opens a connection that a certain other agent gives to [`Pool::pass_on`](crate::Pool::pass_on).
 pub type Detour = Arc<dyn Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync>;
 
-/// Returns the detours to try for the server at an address.
-pub(crate) type FindDetours = dyn Fn(SocketAddr) -> Vec<Detour> + Send + Sync;
+/// Returns the detours to try for a channel to the server at an address.
+pub(crate) type FindDetours = dyn Fn(SocketAddr, Channel) -> Vec<Detour> + Send + Sync;
 
 /// What the connections of a pool tell each other, and their users, about silent servers.
 #[derive(Default)]
@@ -58,12 +58,13 @@ pub(crate) struct SilenceSignals {
 /// Connects to a server, directly if possible. Also returns the detour, if it has needed one.
 pub(crate) async fn connect(
     address: SocketAddr,
+    channel: Channel,
     detours: Option<&FindDetours>,
 ) -> io::Result<(TcpStream, Option<Detour>)> {
     let mut direct = pin!(async { TcpStream::connect(address).await.map(|it| (it, None)) });
     let Some(find) = detours else { return direct.await };
     let detour = async {
-        for detour in find(address) {
+        for detour in find(address, channel) {
             if let Ok(Ok(socket)) = timeout(AGENT_TIME, open(&detour)).await {
                 return Some((socket, Some(detour)));
             }
@@ -90,12 +91,10 @@ async fn open(detour: &Detour) -> io::Result<TcpStream> {
     }
 }
 
-/// Reports unanswered calls, and returns when the connection needs one of the `detours` instead. A server
-/// that is only slow still accepts connections. A firewall usually blocks several servers, so the others
-/// are then tested too.
+/// Reports unanswered calls, and returns when the connection needs another way. A firewall usually blocks
+/// several servers, so the other connections are then tested too.
 pub(crate) async fn until_blocked(
     connection: &OutboundConnection,
-    address: SocketAddr,
     detours: Option<&FindDetours>,
     signals: &SilenceSignals,
 ) {
@@ -105,12 +104,25 @@ pub(crate) async fn until_blocked(
             () = connection.until_unanswered(UNANSWERED_TIME) => signals.unanswered.notify_one(),
             () = signals.blocked.notified(), if detours.is_some() => {}
         }
-        if detours.is_some()
-            && matches!(timeout(TEST_PAUSE, connect(address, detours)).await, Ok(Ok((_, Some(_)))))
+        if let Some(find) = detours
+            && timeout(TEST_PAUSE, needs_other_way(connection, find)).await == Ok(true)
         {
             return signals.blocked.notify_waiters();
         }
         sleep(TEST_PAUSE).await;
+    }
+}
+
+/// Whether the way of a connection no longer leads to the server, while another one does. A server that is
+/// only slow still accepts connections.
+async fn needs_other_way(connection: &OutboundConnection, find: &FindDetours) -> bool {
+    let connecting = connect(connection.address, connection.channel, Some(find));
+    match &connection.detour {
+        None => matches!(connecting.await, Ok((_, Some(_)))),
+        Some(own) => {
+            let (old, new) = tokio::join!(timeout(AGENT_TIME, open(own)), connecting);
+            new.is_ok() && !matches!(old, Ok(Ok(_)))
+        }
     }
 }
 

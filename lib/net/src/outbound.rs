@@ -37,7 +37,7 @@ const PROMPT_CALL_MAX: Duration = Duration::from_secs(10);
 
 /// An open connection.
 pub(crate) struct OutboundConnection {
-    address: SocketAddr,
+    pub(crate) address: SocketAddr,
     pub(crate) node_id: NodeId,
     /// Version of the protocol that both sides speak.
     pub(crate) version: u8,
@@ -47,7 +47,7 @@ pub(crate) struct OutboundConnection {
     pending: Mutex<PendingCalls>,
     /// Notified when `pending` gets a time for `unanswered_since`.
     asked: Notify,
-    channel: Channel,
+    pub(crate) channel: Channel,
     read_bytes: usize,
     limits: Limits,
 }
@@ -117,7 +117,7 @@ pub(crate) async fn connect(
             return crate::sim::open(&*network, address, us, channel).await.map_err(failed);
         }
         let socket;
-        (socket, detour) = detour::connect(address, detours).await.map_err(failed)?;
+        (socket, detour) = detour::connect(address, channel, detours).await.map_err(failed)?;
         let keepalive = limits.keepalive(channel, us.role);
         socket::prepare(&socket, limits.silence(channel), keepalive).map_err(failed)?;
         match secure::open(socket, us, channel, datacenter, tls).await {

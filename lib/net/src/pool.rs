@@ -156,13 +156,13 @@ impl Pool {
     /// connection fails. Only the first call has an effect.
     pub fn find_detours_with(
         &self,
-        find: impl Fn(SocketAddr) -> Vec<Detour> + Send + Sync + 'static,
+        find: impl Fn(SocketAddr, Channel) -> Vec<Detour> + Send + Sync + 'static,
     ) {
         let _ = self.0.find_detours.set(Box::new(find));
     }
 
     /// Returns the servers whose connections lead through another agent.
-    pub(crate) fn detours(&self) -> std::collections::BTreeSet<SocketAddr> {
+    pub fn detours(&self) -> std::collections::BTreeSet<SocketAddr> {
         let slots = rt::lock(&self.0.slots);
         let found = slots
             .iter()
@@ -180,7 +180,10 @@ impl Pool {
     /// Continues the connection of another agent to a server. Closes it instead unless this pool has
     /// a connection to that server, so that no other address can be reached in this way.
     pub fn pass_on(&self, agent: rt::net::DetachedStream, server: SocketAddr) {
-        let slot = rt::lock(&self.0.slots).get(&(server, Channel::Rpc)).cloned();
+        // A server may be carrying Raft's log, which must not take the way of its requests through a client agent.
+        let is_server = self.0.identity.role == NodeRole::Server;
+        let channel = if is_server { Channel::RaftControl } else { Channel::Rpc };
+        let slot = rt::lock(&self.0.slots).get(&(server, channel)).cloned();
         let Some(slot) = slot else { return };
         let detour = match &*slot.borrow() {
             State::Ready(own) => own.detour.clone(),
@@ -426,9 +429,8 @@ impl PoolInner {
             _ => 0,
         };
         let datacenter = self.datacenter(address, channel);
-        // Raft's log must not pass through other agents, and these reach no other datacenter.
-        let may_detour = self.identity.role == NodeRole::Client
-            || channel == Channel::Rpc && datacenter == self.identity.datacenter;
+        // Other agents reach no other datacenter.
+        let may_detour = datacenter == self.identity.datacenter;
         let detours = self.find_detours.get().filter(|_| may_detour).map(|find| &**find);
         let connected = {
             let tls = Arc::clone(&self.tls.borrow());
@@ -454,7 +456,7 @@ impl PoolInner {
                 slot.send_replace(State::Ready(Arc::clone(&outbound)));
                 if outbound.detour.is_some() {
                     self.new_detour.notify_one();
-                    tracing::warn!(%address, "cannot reach a server directly; connected through \
+                    tracing::warn!(%address, %channel, "cannot reach a server directly; connected through \
                         another agent. Check the network and firewalls");
                 }
                 let end = tokio::select! {
@@ -486,10 +488,9 @@ impl PoolInner {
         address: SocketAddr,
         detours: Option<&FindDetours>,
     ) {
-        let detours = detours.filter(|_| outbound.detour.is_none());
         tokio::select! {
             biased;
-            () = detour::until_blocked(outbound, address, detours, &self.silence) => {}
+            () = detour::until_blocked(outbound, detours, &self.silence) => {}
             () = detour::until_reachable(address, &self.rng), if outbound.detour.is_some() => {
                 tracing::info!(%address, "a server can be reached directly again");
             }

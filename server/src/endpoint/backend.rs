@@ -175,7 +175,8 @@ impl Backend for LocalBackend {
             ("leader_addr", leader),
             ("server", "true".to_owned()),
         ];
-        let consul = consul.map(|(key, value)| (key.to_owned(), value)).into();
+        let mut consul = BTreeMap::from(consul.map(|(key, value)| (key.to_owned(), value)));
+        consul.extend(model::diagnosis::indirect_servers(parts.peers.indirect()));
         let raft = parts.consensus.stats().into_iter().collect();
         BTreeMap::from([("consul".to_owned(), consul), ("raft".to_owned(), raft)])
     }

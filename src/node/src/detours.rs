@@ -21,13 +21,15 @@ pub(crate) fn start(pool: &net::Pool, gossip: &Arc<Gossip>, rng: &Rng, tasks: &T
     });
     let (gossip, rng, own) = (Arc::clone(gossip), rng.clone(), pool.identity().node_id);
     let is_server = pool.identity().role == net::NodeRole::Server;
-    pool.find_detours_with(move |server| {
+    pool.find_detours_with(move |server, channel| {
         let members = gossip.members();
         let mut agents: Vec<_> = members.alive().filter(|it| it.id != own).collect();
         rng.shuffle(&mut agents);
-        // Servers come last, because they have more to do. Another server uses them as its relay instead.
-        agents.retain(|it| it.rpc_address() != Some(server) && !(is_server && it.is_server()));
-        agents.sort_by_key(|it| it.is_server());
+        // Raft's log has all secrets of the cluster, so it passes only through servers.
+        let is_raft = is_server && channel != net::Channel::Rpc;
+        agents.retain(|it| it.rpc_address() != Some(server) && (it.is_server() || !is_raft));
+        // Servers prefer each other. Client agents ask them last, because they have more to do.
+        agents.sort_by_key(|it| it.is_server() != is_server);
         let through = |via: NodeId| -> net::Detour {
             let gossip = Arc::clone(&gossip);
             Arc::new(move || gossip.open_tunnel(via, server))

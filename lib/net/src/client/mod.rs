@@ -614,11 +614,7 @@ impl Backend for Client {
         let known = self.0.with_servers(|servers| servers.list().len());
         let consul = [("known_servers", known.to_string()), ("server", "false".to_owned())];
         let mut consul = BTreeMap::from(consul.map(|(key, value)| (key.to_owned(), value)));
-        let indirect: Vec<String> =
-            self.0.pool.detours().iter().map(SocketAddr::to_string).collect();
-        if !indirect.is_empty() {
-            consul.insert(model::diagnosis::INDIRECT_SERVERS.to_owned(), indirect.join(", "));
-        }
+        consul.extend(model::diagnosis::indirect_servers(self.0.pool.detours()));
         BTreeMap::from([("consul".to_owned(), consul)])
     }
 }

@@ -26,7 +26,7 @@ fn pool_behind(carrier: &Pool, server: SocketAddr, number: u8, tasks: &Tasks) ->
     let pool = pool_as(identity(number, NodeRole::Client), Limits::default(), tasks);
     let carrier = carrier.clone();
     let detour: net::Detour = Arc::new(move || Box::pin(tunnel(carrier.clone(), server)));
-    pool.find_detours_with(move |_| vec![Arc::clone(&detour)]);
+    pool.find_detours_with(move |_, _| vec![Arc::clone(&detour)]);
     pool
 }
 
@@ -58,4 +58,15 @@ async fn an_agent_passes_connections_on_only_to_its_own_servers_and_through_its_
     let cut_off = pool_behind(&carrier, server.address, 3, &tasks);
     expect_echo(&cut_off, closed.address).await;
     expect_echo(&pool_behind(&cut_off, closed.address, 4, &tasks), closed.address).await;
+}
+
+#[tokio::test]
+async fn a_server_passes_connections_on_only_along_the_way_of_raft() {
+    let (tasks, server) = (Tasks::new(), Server::start(echo()).await);
+    let carrier = pool_as(identity(2, NodeRole::Server), Limits::default(), &tasks);
+    for (channel, is_carried) in [(Channel::Rpc, false), (Channel::RaftControl, true)] {
+        carrier.connect(server.address, channel, LONG).await.expect("connected");
+        let mut socket = tunnel(carrier.clone(), server.address).await.expect("a socket");
+        assert_eq!(socket.read_u8().await.is_ok(), is_carried, "{channel}");
+    }
 }

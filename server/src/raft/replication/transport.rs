@@ -78,6 +78,11 @@ pub trait RaftTransport: Send + Sync + 'static {
     /// shared threads of the process send them. Does nothing if the transport has no connections.
     /// See [`Pool::run_raft_on`].
     fn run_raft_on(&self, _threads: &Handle) {}
+
+    /// Returns the servers whose connections lead through another agent. See [`Pool::detours`].
+    fn indirect(&self) -> Vec<SocketAddr> {
+        Vec::new()
+    }
 }
 
 impl RaftTransport for Pool {
@@ -115,5 +120,9 @@ impl RaftTransport for Pool {
 
     fn run_raft_on(&self, threads: &Handle) {
         Pool::run_raft_on(self, threads.clone());
+    }
+
+    fn indirect(&self) -> Vec<SocketAddr> {
+        self.detours().into_iter().collect()
     }
 }

@@ -119,6 +119,16 @@ fn a_server_that_lacks_only_the_leader_stays_current() {
 }
 
 #[test]
+fn a_server_that_lacks_only_the_leader_has_all_writes_on_its_disk() {
+    let halts = [S1, S2, S3].map(|server| Halt(server, How::Kill));
+    let writes = [Wait(10), Register(S1, 2), Remove(S1, 1), Wait(15)];
+    let alone =
+        [Revive(S3), Wait(6), Call(CallerKind::Dns, Subject::Persistent, only(S3)), Wait(15)];
+    let cut = Step::partition(&[S3], &[S1]);
+    assert_passes(0, false, &[&[Register(S1, 1), Wait(15)], &cut, &writes, &halts, &alone]);
+}
+
+#[test]
 fn a_server_that_is_cut_off_sends_its_subscribers_away() {
     let start = Start(ProviderKind::Nacos, using(&[S2, S1, S3]));
     let call = Call(CallerKind::NacosGrpc, NACOS, using(&[S3, S1, S2]));
