@@ -83,6 +83,8 @@ pub(crate) struct SharedState {
     pub(crate) coordinates: Mutex<Arc<BTreeMap<NodeId, CoordinateV1>>>,
     /// See [`Membership::deafness`].
     pub(crate) is_deaf: watch::Sender<bool>,
+    /// Notified when a datagram arrives while this node knows no live member.
+    pub(crate) sought: Notify,
     /// See [`Membership::join_failure`].
     pub(crate) join_failure: Mutex<Option<String>>,
     /// See [`Membership::wrong_keys`]. Each address has the time of its last attempt.

@@ -24,6 +24,8 @@ const PARALLEL: usize = 8;
 /// Time after which the members of a run that has left are tried, although the configured addresses
 /// may still answer.
 const FORMER_AFTER: Duration = Duration::from_secs(2);
+/// The first pause between two attempts.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Pause between attempts while a live node seems to have our name or id. Meanwhile, the members
 /// check whether that node is alive. Once it is marked as failed, this node can join.
 const TAKEN_PAUSE: Duration = Duration::from_secs(1);
@@ -126,8 +128,19 @@ async fn search(
         let soon = attempt.taken && taken <= TAKEN_PAUSES;
         let pause = if soon { TAKEN_PAUSE.min(settings.interval) } else { next_pause() };
         tracing::warn!(error = %last, retry_in = ?pause, "join failed, will retry");
-        tokio::time::sleep(pause).await;
+        tokio::select! {
+            biased;
+            () = tokio::time::sleep(pause) => {}
+            // A limited number of attempts must last for as long as the operator expects.
+            () = until_sought(gossip), if settings.attempts_max == 0 && !attempt.taken => {}
+        }
     }
+}
+
+/// Waits for a datagram, and at least for [`PAUSE_MIN`]. Members keep sending some to the last run of this
+/// node, so the first one that gets through shows that a partition has ended.
+async fn until_sought(gossip: &Gossip) {
+    tokio::join!(gossip.link.sought.notified(), tokio::time::sleep(PAUSE_MIN));
 }
 
 /// Like [`attempt`]. Without `peers`, also contacts the `former` members if no address answers soon.
@@ -266,7 +279,7 @@ async fn until(gossip: &Gossip, mut most: usize, wanted: impl Fn(usize, usize) -
 fn pauses(longest: Duration, rng: &Rng) -> impl FnMut() -> Duration {
     let mut pause = Duration::ZERO;
     move || {
-        pause = Backoff { first: Duration::from_secs(1), longest }.after(pause);
+        pause = Backoff { first: PAUSE_MIN, longest }.after(pause);
         rng.spread(pause)
     }
 }

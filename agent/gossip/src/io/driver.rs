@@ -264,6 +264,9 @@ impl Driver {
                     match self.buffer.get(..length) {
                         Some(bytes) if length <= PACKET_MAX => {
                             self.core.on_datagram(now, arrived, bytes);
+                            if self.core.context.others() == 0 {
+                                self.link.sought.notify_waiters();
+                            }
                         }
                         _ => dropped("length"),
                     }
