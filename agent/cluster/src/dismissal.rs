@@ -23,6 +23,8 @@ use crate::contact::{Contact, ContactStatus};
 /// of Eureka send a request every 30 s.
 const ABSENCE_MAX: Duration = Duration::from_secs(120);
 
+/// The same for a client whose connection was closed. It tries the other servers at once, each for 3 s.
+const RECONNECT_MAX: Duration = Duration::from_secs(20);
 /// Length of the first round. Each further one is twice as long as the one before, up to [`ROUND_MAX`].
 const FIRST_ROUND: Duration = Duration::from_secs(30);
 
@@ -50,6 +52,8 @@ enum Refusal {
     First,
     Second,
     EverySecond,
+    /// Like `First`, for a client with a lasting connection.
+    Connection,
 }
 
 /// The clients of one outage (no I/O). Times are durations since its start.
@@ -102,7 +106,7 @@ impl ClientDismissal {
 
     /// Returns when a connection that opens now should be closed, so that its client tries other servers.
     pub async fn until_dismissed(&self, client: IpAddr) {
-        let is_due = || self.admit(|| ((Some(client), 0), Refusal::First)).is_err();
+        let is_due = || self.admit(|| ((Some(client), 0), Refusal::Connection)).is_err();
         let status = self.contact.status();
         if is_due() {
             sleep(CONNECTION_GRACE).await;
@@ -148,7 +152,10 @@ impl SeenClients {
         if self.seen.len() >= CLIENTS_MAX && !self.seen.contains_key(&key) {
             return false;
         }
-        let known = self.seen.get(&key).filter(|known| now < known.latest + ABSENCE_MAX);
+        let known = self.seen.get(&key).filter(|known| {
+            let was_closed = known.was_refused && refusal == Refusal::Connection;
+            now < known.latest + if was_closed { RECONNECT_MAX } else { ABSENCE_MAX }
+        });
         let served_until = known.map_or(Duration::ZERO, |known| known.served_until);
         let is_refused = known.map_or(refusal != Refusal::Second, |known| {
             !known.was_refused && (now >= served_until || refusal == Refusal::EverySecond)
@@ -176,7 +183,7 @@ mod tests {
     #[test]
     fn client_that_comes_back_is_served() {
         let mut clients = SeenClients::default();
-        use Refusal::{EverySecond, First, Second};
+        use Refusal::{Connection, EverySecond, First, Second};
         // Columns: the outage, the second within it, the client, its rule, the result.
         for (outage, second, client, refusal, is_refused) in [
             (1, 0, 1, First, true),
@@ -199,6 +206,9 @@ mod tests {
             (1, 440, 1, First, false),
             (1, 450, 1, First, true),
             (2, 0, 1, First, true),
+            (2, 0, 2, Connection, true),
+            (2, 25, 2, Connection, true),
+            (2, 41, 2, Connection, false),
         ] {
             let (outage, now) = (Duration::from_secs(outage), Duration::from_secs(second));
             let found = clients.dismisses(outage, now, (None, client), refusal);

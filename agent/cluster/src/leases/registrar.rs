@@ -211,6 +211,10 @@ impl InstanceRegistrar {
             let now = this.owned.writer.keeper.clock.now();
             if this.owned.change(|table| table.has_just_stalled(now)) {
                 sleep(RECONNECT_TIME).await;
+                // This server would not see the new registration, so the client counts as one that was sent away.
+                if this.owned.contact.status().may_be_cut_off() {
+                    return;
+                }
             }
             let mut has_ended = false;
             for target in targets {

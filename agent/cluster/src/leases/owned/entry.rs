@@ -69,7 +69,7 @@ pub(super) enum ClientLiveness {
     Remembered,
     /// Its heartbeats have stopped while no leader could notice that.
     Silent,
-    /// The same at a server that was cut off, and that the client may only have left.
+    /// The same at an agent that was cut off or down, and that the client may only have left.
     Missed,
     /// Nothing: its heartbeats have stopped, and the leader decides.
     Dormant,
@@ -361,9 +361,10 @@ impl OwnedRegistration {
             (self.has_come_back, self.roaming) = (true, 0);
         }
         let was_silent = self.is_silent();
-        let was_sent_away = matches!(self.liveness, ClientLiveness::SentAway);
+        let had_to_leave =
+            matches!(self.liveness, ClientLiveness::SentAway | ClientLiveness::Remembered);
         let stays = self.follow_liveness(now, watch, cut_off_since.is_some(), node);
-        let may_have_left = was_sent_away || cut_off_since.is_some() && !self.is_stranded();
+        let may_have_left = had_to_leave || cut_off_since.is_some() && !self.is_stranded();
         if self.is_silent() && !was_silent && may_have_left {
             self.liveness = ClientLiveness::Missed;
         }
@@ -401,7 +402,7 @@ impl OwnedRegistration {
             ClientLiveness::Connected(_) => {}
             _ if self.rows.is_empty() => return silence < DORMANT_MAX,
             ClientLiveness::SentAway if is_superseded(MOVE_TIME) => return false,
-            ClientLiveness::Remembered if is_superseded(ttl / 2) => return false,
+            ClientLiveness::Remembered if is_superseded(self.return_time()) => return false,
             ClientLiveness::Beating | ClientLiveness::SentAway if silence < ttl => {}
             ClientLiveness::Remembered if silence < ttl.min(REMEMBERED_MAX) => {}
             ClientLiveness::SentAway if (is_cut_off || is_just_resumed) && silence < AWAY_MIN => {}
@@ -428,6 +429,13 @@ impl OwnedRegistration {
             }
         }
         true
+    }
+
+    /// Returns the time in which a running client comes back after a restart of this agent. A lease of
+    /// Nacos without a grace period belongs to a connection, which returns without waiting for a heartbeat.
+    fn return_time(&self) -> Duration {
+        let has_grace = self.terms.is_some_and(|terms| terms.grace_ms > 0);
+        if self.kind == ClientKindV1::Nacos && !has_grace { MOVE_TIME } else { self.ttl() / 2 }
     }
 
     fn is_only_owner(&self, node: &str) -> bool {
