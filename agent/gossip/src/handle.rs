@@ -180,6 +180,8 @@ pub(crate) enum DriverCommand {
     AnnounceRestart,
     /// See [`Membership::failures`].
     Failures { done: oneshot::Sender<BTreeMap<NodeId, FailureKind>> },
+    /// See [`Gossip::failure_ages`].
+    FailureAges { done: oneshot::Sender<BTreeMap<NodeId, Duration>> },
     /// See [`Membership::leave`].
     Leave { done: oneshot::Sender<()> },
     /// See [`Membership::inspect`].
@@ -262,6 +264,11 @@ impl Gossip {
     /// Subscribes to the events that arrive from now on.
     pub fn events(&self) -> broadcast::Receiver<DeliveredEvent> {
         self.events.subscribe()
+    }
+
+    /// Returns how long ago each failed member was marked, unless this node was isolated then.
+    pub async fn failure_ages(&self) -> BTreeMap<NodeId, Duration> {
+        self.ask(|done| DriverCommand::FailureAges { done }).await.unwrap_or_default()
     }
 
     /// Returns a receiver that says whether this node is [deaf](Membership::deafness).

@@ -51,6 +51,14 @@ impl Core {
         failed.filter_map(|(node, entry)| Some((*node, kind(entry)?))).collect()
     }
 
+    /// Returns how long ago each failed member was marked, unless this node was isolated then.
+    pub(crate) fn failure_ages(&self, now: Duration) -> BTreeMap<NodeId, Duration> {
+        let age = |node| Some((node, now.saturating_sub(self.context.table.other(&node)?.since())));
+        let observed =
+            self.failures().into_iter().filter(|(_, kind)| *kind != FailureKind::Isolation);
+        observed.filter_map(|(node, _)| age(node)).collect()
+    }
+
     /// Returns for how long this member has not answered, and which members noticed that. `None` if
     /// this node does not suspect the member.
     fn suspicion(&self, now: Duration, node: &NodeId) -> Option<(Duration, Vec<Name>)> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use model::contact::ContactStatus;
 use model::gossip::members::MemberState;
+use model::text::case::fold;
 use model::{Name, NodeId};
 use rt::Rng;
 
@@ -17,7 +18,7 @@ use crate::roles::directory::DirectoryRole;
 use crate::roles::owner::InstancePublisher;
 use crate::roles::reader::SubscriberRole;
 use crate::roles::{NEVER, RETURN_TIME, RoleContext};
-use crate::roster::{MemberRing, position};
+use crate::roster::{CRASH_MAX, MemberRing, position};
 use crate::topic::{DiscoverySubject, Topic};
 use crate::wire::{self, Forwarding, MessagePart, Outbox};
 
@@ -33,6 +34,9 @@ const ALARM_TIMES: [Duration; 2] = [Duration::ZERO, Duration::from_millis(1_100)
 /// statements.
 const REUNION_TIME: Duration = Duration::from_secs(4);
 
+/// At most this much of a failure from before an outage counts. An owner may only lack gossip, and the rest of
+/// the 40 s that its clients get lets its instances outlast a short outage.
+const FAILURE_AGE_MAX: Duration = Duration::from_secs(25);
 /// Time in which the leader's verdict about a failed member arrives. Only its gossip may be blocked.
 const VERDICT_TIME: Duration = Duration::from_secs(1);
 
@@ -94,9 +98,11 @@ impl PeerCore {
             deaf_since: None,
             outdated_until: Duration::ZERO,
             may_be_cut_off: false,
-            cut_off_changed: Duration::ZERO,
             doubt_end: None,
+            reunion_end: Duration::ZERO,
             roster: Arc::default(),
+            stopped_servers: BTreeSet::new(),
+            stopped_since: Duration::ZERO,
             live_server_since: None,
             failed_since: BTreeMap::new(),
             awaited: BTreeMap::new(),
@@ -150,8 +156,6 @@ impl PeerCore {
         let before = std::mem::replace(&mut self.ctx.mode, mode);
         let was_cut_off = std::mem::replace(&mut self.ctx.may_be_cut_off, contact.may_be_cut_off());
         if was_cut_off != self.ctx.may_be_cut_off || before != mode {
-            self.ctx.cut_off_changed = now;
-            self.report_changes.insert(now + RETURN_TIME);
             self.reader.change_all();
             self.reader.review(now);
         }
@@ -160,6 +164,7 @@ impl PeerCore {
         }
         self.alarms.clear();
         self.ctx.mode_since = now;
+        self.report_changes.insert(now + RETURN_TIME);
         match mode {
             DiscoveryMode::Outage => {
                 self.alarms.extend(ALARM_TIMES.iter().rev().map(|delay| now + *delay));
@@ -207,25 +212,37 @@ impl PeerCore {
         std::mem::take(&mut self.is_alarmed)
     }
 
+    /// Replaces the node names of the other servers, which are given only while none of them runs. After a
+    /// restart, gossip does not know them.
+    pub fn set_stopped_servers(&mut self, names: &[Name]) {
+        let names = names.iter().map(fold).collect();
+        if self.ctx.stopped_servers != names {
+            (self.ctx.stopped_servers, self.ctx.stopped_since) = (names, self.ctx.now);
+            self.report_changes.insert(self.ctx.now + RETURN_TIME);
+            self.reader.change_all();
+        }
+    }
+
+    /// Records how long ago members have failed, while the core was not active. Must precede the first members.
+    pub fn set_failure_ages(&mut self, ages: &BTreeMap<NodeId, Duration>) {
+        let since = |age: &Duration| self.ctx.now.saturating_sub(FAILURE_AGE_MAX.min(*age));
+        self.ctx.failed_since = ages.iter().map(|(id, age)| (*id, since(age))).collect();
+    }
+
     /// Replaces the members.
     pub fn set_roster(&mut self, roster: Arc<MemberRing>) {
-        let (now, before) = (self.ctx.now, std::mem::take(&mut self.ctx.awaited));
-        let is_led = self.ctx.mode == DiscoveryMode::Returning;
-        let known = |id: &NodeId| is_led && self.ctx.roster.by_id(*id).is_some();
-        let for_leader = Vec::from_iter(roster.failed().filter(known).map(|id| (id, VERDICT_TIME)));
-        for (id, wait) in for_leader.iter().chain(&roster.awaited) {
-            // The first news of a member may be its failure, as at the start of an outage or of this agent.
-            let was_alive =
-                self.ctx.roster.by_id(*id).is_none_or(|it| it.state == MemberState::Alive);
-            let end = if was_alive { Some(now + *wait) } else { before.get(id).copied() };
-            self.ctx.awaited.extend(end.filter(|end| now < *end).map(|end| (*id, end)));
-        }
+        let now = self.ctx.now;
+        let ends = roster.failed().filter_map(|id| Some((id, self.wait_end(&roster, id)?)));
+        self.ctx.awaited = ends.filter(|(_, end)| now < *end).collect();
         let since = self.ctx.live_server_since.unwrap_or(now);
         self.ctx.live_server_since = roster.has_live_server().then_some(since);
         if roster.may_be_cut_off() != self.ctx.roster.may_be_cut_off() {
             self.reader.change_all();
         }
         self.prolong_doubt();
+        if self.ctx.roster.may_be_cut_off() {
+            self.ctx.reunion_end = now + REUNION_TIME;
+        }
         self.ctx.roster = roster;
         let before = std::mem::take(&mut self.ctx.failed_since);
         if self.ctx.is_server() || !self.ctx.roster.is_isolated() {
@@ -235,6 +252,19 @@ impl PeerCore {
         self.owner.review(now);
         self.directory.review(now);
         self.reader.review(now);
+    }
+
+    /// Returns until when the services of a member stay in use, which the new `roster` has as failed.
+    fn wait_end(&self, roster: &MemberRing, id: NodeId) -> Option<Duration> {
+        let usual = match self.ctx.roster.by_id(id).map(|it| it.state) {
+            Some(MemberState::Alive) => VERDICT_TIME,
+            Some(_) => return self.ctx.awaited.get(&id).copied(),
+            // After a restart, this agent does not learn how a member has failed.
+            None => CRASH_MAX,
+        };
+        let has_current_rows = self.ctx.mode == DiscoveryMode::Returning;
+        let wait = roster.awaited.get(&id).copied().or(has_current_rows.then_some(usual))?;
+        Some(self.ctx.now + wait)
     }
 
     /// Replaces the services and checks of this node.

@@ -42,7 +42,7 @@ pub use self::evidence::GrantKeys;
 pub use self::handle::{PeerHandle, Subscription};
 pub use self::mode::DiscoveryMode;
 pub use self::offer::{ClientOffer, LocalOffer, LocalService, RemovedInstance};
-pub use self::report::PeerReport;
+pub use self::report::{InstanceSummary, PeerReport};
 pub use self::roster::{MemberRing, TAG};
 pub use self::topic::DiscoverySubject;
 pub use self::wire::{DATAGRAM_MAX, MESSAGE_MAX};

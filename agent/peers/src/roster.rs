@@ -24,7 +24,7 @@ const ALIVE_SHARE: usize = 5;
 const RESTART_MAX: Duration = Duration::from_secs(10);
 
 /// How long they stay in use after only the agent's process has ended.
-const CRASH_MAX: Duration = Duration::from_secs(5);
+pub(crate) const CRASH_MAX: Duration = Duration::from_secs(5);
 
 /// The members at one moment, with indexes by id and by position on the ring.
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub struct MemberRing {
     /// second the servers.
     rings: [Vec<(u64, usize)>; 2],
     /// The failed members that are probably back soon, and how long to wait for each.
-    pub(crate) awaited: Vec<(NodeId, Duration)>,
+    pub(crate) awaited: BTreeMap<NodeId, Duration>,
     /// For how long failed members had been silent when they were marked.
     silences: BTreeMap<NodeId, Duration>,
     alive: usize,
@@ -46,7 +46,7 @@ pub struct MemberRing {
 impl MemberRing {
     /// Arranges the members. `failures` says how gossip has noticed that members failed.
     pub fn new(members: Arc<Members>, failures: &BTreeMap<NodeId, FailureKind>) -> Self {
-        let (mut rings, mut awaited) = ([Vec::new(), Vec::new()], Vec::new());
+        let (mut rings, mut awaited) = ([Vec::new(), Vec::new()], BTreeMap::new());
         let (mut alive, mut failed) = (0, 0);
         for (at, member) in members.list.iter().enumerate() {
             alive += usize::from(matches!(member.state, MemberState::Alive | MemberState::Leaving));
@@ -54,9 +54,9 @@ impl MemberRing {
             if member.state == MemberState::Alive && is_peer(member) {
                 rings[usize::from(member.is_server())].push((position(member.id), at));
             } else if member.state == MemberState::Failed && member.is_restarting() {
-                awaited.push((member.id, RESTART_MAX));
+                awaited.insert(member.id, RESTART_MAX);
             } else if failures.get(&member.id) == Some(&FailureKind::Process) {
-                awaited.push((member.id, CRASH_MAX));
+                awaited.insert(member.id, CRASH_MAX);
             }
         }
         for ring in &mut rings {

@@ -9,7 +9,6 @@
 mod grant_store;
 mod grants;
 
-use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -115,12 +114,12 @@ impl Driver {
 
     /// Passes on what has happened, and sends the core's messages. Returns the core's deadline.
     async fn round(&mut self) -> Option<Duration> {
-        let PeerDependencies { gossip, contact, local, instances, .. } = &self.sources;
+        let PeerDependencies { gossip, backend, contact, local, instances, .. } = &self.sources;
         let members = gossip.members();
         let has_failed = || members.list.iter().any(|it| it.state == MemberState::Failed);
-        let failures = match self.members_given != Some(members.sequence) && has_failed() {
-            true => gossip.failures().await,
-            false => BTreeMap::new(),
+        let (failures, ages) = match self.members_given != Some(members.sequence) && has_failed() {
+            true => tokio::join!(gossip.failures(), gossip.failure_ages()),
+            false => Default::default(),
         };
         if self.local_changes.has_changed().unwrap_or(false) {
             self.local_changes.mark_unchanged();
@@ -136,11 +135,14 @@ impl Driver {
         }
         // A statement that lacks an instance says that this agent does not hear it, so they come first.
         instances.set_asked(self.peers.drive(|core| core.is_active()));
-        let is_deaf = *self.is_deaf.borrow_and_update();
+        let (is_deaf, stopped) = (*self.is_deaf.borrow_and_update(), backend.stopped_servers());
         let (messages, is_active, deadline) = self.peers.drive(|core| {
             core.set_deaf(is_deaf && core.is_active());
+            core.set_stopped_servers(&stopped);
             if core.is_active() && self.members_given != Some(members.sequence) {
-                self.members_given = Some(members.sequence);
+                if self.members_given.replace(members.sequence).is_none() {
+                    core.set_failure_ages(&ages);
+                }
                 core.set_roster(Arc::new(MemberRing::new(members, &failures)));
             }
             if core.is_active()

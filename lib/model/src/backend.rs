@@ -10,6 +10,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use futures_core::Stream;
 
+use crate::id::Name;
 use crate::rpc::{Reply, Request, RpcError, RpcResult};
 
 /// A boxed future, the return type of the traits `Backend` and `Membership`. Dropping it cancels
@@ -49,6 +50,12 @@ pub trait Backend: Send + Sync + 'static {
     /// A client does nothing.
     fn resign(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::ready(()))
+    }
+
+    /// Returns the node names of the other servers, if this is a server and they all refuse connections.
+    /// Their clients can then only come here.
+    fn stopped_servers(&self) -> Vec<Name> {
+        Vec::new()
     }
 
     /// Statistics for operators (`/v1/agent/self`, `muster info`), by group and name.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::NodeId;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
+use model::{Name, NodeId};
 use net::{OpenWriteGuard, RetryLedger};
 use tokio::time::timeout;
 
@@ -160,6 +160,15 @@ impl Backend for LocalBackend {
     fn resign(&self) -> BoxFuture<'static, ()> {
         let this = self.clone();
         Box::pin(async move { this.hand_over().await })
+    }
+
+    fn stopped_servers(&self) -> Vec<Name> {
+        let parts = &self.0.endpoint.parts;
+        if !parts.search.result().is_only_server {
+            return Vec::new();
+        }
+        let (_, servers) = parts.consensus.configuration();
+        servers.into_iter().filter(|it| it.id != parts.config.node_id).map(|it| it.node).collect()
     }
 
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {

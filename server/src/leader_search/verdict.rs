@@ -27,6 +27,8 @@ pub(crate) struct SearchResult {
     pub(crate) may_be_cut_off: bool,
     /// Whether a relay has been used since this server last had all that was committed.
     pub(crate) has_relayed: bool,
+    /// Whether all other servers certainly do not run.
+    pub(crate) is_only_server: bool,
 }
 
 /// The answers of the other servers in one round.
@@ -110,6 +112,8 @@ impl ServerAnswers {
         SearchResult {
             relay: None,
             has_relayed: false,
+            is_only_server: !self.stopped.is_empty()
+                && self.stopped.len() + 1 == self.servers.len(),
             is_last_resort: searched >= patience,
             may_be_cut_off: has_leader
                 || is_majority(&|id| !answers(id) && !self.stopped.contains(id)),
@@ -175,7 +179,13 @@ mod tests {
             ("NXSS", true, false),
             ("", false, false),
         ] {
-            let wanted = SearchResult { is_last_resort, may_be_cut_off, ..SearchResult::default() };
+            let is_only_server = others == "XX";
+            let wanted = SearchResult {
+                is_last_resort,
+                may_be_cut_off,
+                is_only_server,
+                ..SearchResult::default()
+            };
             assert_eq!(answers(others).without_relay(Duration::ZERO), wanted, "{others}");
             assert!(answers(others).without_relay(LEADER_PATIENCE).is_last_resort, "{others}");
         }

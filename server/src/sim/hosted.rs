@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use model::Name;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Reply, Request, RpcError, RpcResult};
 use net::{Channel, Handler, NetError, Peer};
@@ -63,6 +64,10 @@ impl Backend for HostedService<dyn Backend> {
     fn resign(&self) -> BoxFuture<'static, ()> {
         let inner = Arc::clone(&self.inner);
         Box::pin(self.host.run(async move { inner.resign().await }))
+    }
+
+    fn stopped_servers(&self) -> Vec<Name> {
+        self.inner.stopped_servers()
     }
 
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {

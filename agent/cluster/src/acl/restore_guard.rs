@@ -93,6 +93,10 @@ impl Backend for GuardedBackend {
         self.servers.leave()
     }
 
+    fn stopped_servers(&self) -> Vec<Name> {
+        self.servers.stopped_servers()
+    }
+
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {
         self.servers.stats()
     }

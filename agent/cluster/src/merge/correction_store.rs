@@ -43,6 +43,8 @@ pub(super) struct CorrectionStore {
 struct CorrectionTables {
     /// Those of the last run, as far as they still apply.
     inherited: SubjectCorrections,
+    /// When the last run has saved them, in Unix milliseconds.
+    saved_ms: u64,
     /// Those for the next run.
     current: SubjectCorrections,
     /// Number of rows in `current`.
@@ -64,7 +66,7 @@ impl CorrectionStore {
         if !current.is_empty() && clock.wall_ms().abs_diff(saved_ms) <= rt::millis(AGE_MAX) {
             let rows = current.values().map(RowCorrections::rows).sum();
             *rt::lock(&store.tables) =
-                CorrectionTables { inherited: current.clone(), current, rows };
+                CorrectionTables { inherited: current.clone(), saved_ms, current, rows };
             store.is_resuming.store(true, Ordering::Relaxed);
             contact.on_catalog_doubted();
             tasks.spawn_until_stop("corrections", Arc::clone(&store).resume(Arc::clone(&peers)));
@@ -102,10 +104,14 @@ impl CorrectionStore {
     pub(super) fn pass_removals(
         &self,
         subject: &DiscoverySubject,
-        report: &PeerReport,
+        report: &mut PeerReport,
         known: &[CatalogInstance],
     ) {
-        if let Some(inherited) = rt::lock(&self.tables).inherited.get(subject) {
+        let tables = rt::lock(&self.tables);
+        if let Some(inherited) = tables.inherited.get(subject) {
+            if self.is_resuming() {
+                report.keep_undone(&inherited.removed, tables.saved_ms);
+            }
             report.give_up(&inherited.removed, known);
         }
     }
@@ -119,8 +125,11 @@ impl CorrectionStore {
         known: &[CatalogInstance],
         merged: &[CatalogInstance],
     ) {
-        let CorrectionTables { inherited, current, rows } = &mut *rt::lock(&self.tables);
-        if !current.contains_key(subject) && known == merged {
+        let CorrectionTables { inherited, current, rows, .. } = &mut *rt::lock(&self.tables);
+        if !current.contains_key(subject)
+            && known == merged
+            && report.own_persistent().next().is_none()
+        {
             if current.is_empty() && report.is_outage {
                 current.insert(subject.clone(), RowCorrections::default());
                 self.unsaved.notify_one();
@@ -130,6 +139,7 @@ impl CorrectionStore {
         let old = current.remove(subject).unwrap_or_default();
         let mut new = old.clone();
         new.stated = report.preview(inherited.get(subject).map_or(&[][..], |it| &it.stated[..]));
+        new.removed.extend(report.own_persistent().map(CatalogInstance::key));
         new.on_merge(known, merged);
         *rows -= old.rows();
         if *rows + new.rows() > ROWS_MAX {

@@ -24,7 +24,7 @@ use model::instance::{CatalogInstance, owners};
 use model::row::Status;
 use model::rpc::{Body, Instance, RpcError};
 use model::{LogIndex, Name};
-use peers::{DiscoverySubject, PeerHandle, PeerReport};
+use peers::{DiscoverySubject, InstanceSummary, PeerHandle, PeerReport};
 use rt::{Clock, Tasks};
 use tokio::sync::watch;
 
@@ -239,9 +239,11 @@ impl PeerReader {
         let store =
             self.corrections.as_ref().filter(|_| self.peers.mode() != DiscoveryMode::Normal);
         if let Some(store) = store {
-            store.pass_removals(&self.subject, &report, known);
+            store.pass_removals(&self.subject, &mut report, known);
         }
         let merged = report.merge(&base);
+        tracing::trace!(subject = ?self.subject, %known_index, known = %InstanceSummary(&base), %report,
+            merged = %InstanceSummary(&merged), "instances merged with the statements of peers");
         if let Some(store) = store {
             store.on_merge(&self.subject, &report, known, &merged);
         }

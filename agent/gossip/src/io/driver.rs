@@ -438,6 +438,9 @@ impl Driver {
             DriverCommand::Failures { done } => {
                 let _ = done.send(self.core.failures());
             }
+            DriverCommand::FailureAges { done } => {
+                let _ = done.send(self.core.failure_ages(now));
+            }
             DriverCommand::Leave { done } => {
                 if self.left {
                     let _ = done.send(());

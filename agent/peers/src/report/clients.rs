@@ -213,6 +213,29 @@ impl PeerReport {
         }
     }
 
+    /// Returns the persistent instances that this agent has accepted, whether or not they still count.
+    pub fn own_persistent(&self) -> impl Iterator<Item = &CatalogInstance> {
+        let own = self.nodes.values().filter(|it| it.is_own).flat_map(|it| &it.claims);
+        own.flat_map(|claims| &claims.content.clients.instances).filter(|it| !has_lease(it))
+    }
+
+    /// Records that an earlier run of this agent has seen other agents remove these instances. Its own
+    /// registrations from before `saved_ms` then do not count.
+    pub fn keep_undone(&mut self, keys: &BTreeSet<InstanceKeyV1>, saved_ms: u64) {
+        let undone = self
+            .own_persistent()
+            .filter(|it| updated_ms(it) <= saved_ms && keys.contains(&it.key()));
+        let undone: Vec<_> =
+            undone.map(|it| (instance_id(&it.rows.service), updated_ms(it))).collect();
+        for (id, time) in undone {
+            raise(
+                &mut Arc::make_mut(&mut self.seen).times,
+                (id, ChangeKind::Removal),
+                time.saturating_add(1),
+            );
+        }
+    }
+
     fn remove_unheard(
         &self,
         hearing: &Hearing<'_>,
@@ -233,7 +256,7 @@ impl PeerReport {
             let known = hearing.known(id, instance);
             let is_sure = !self.may_miss_clients && (self.is_outage || known.is_provisional())
                 || hearing.ended.contains(id)
-                || self.is_only_own(hearing.owners(id, instance));
+                || self.sees_clients_of(hearing.owners(id, instance));
             if (is_sure || may_presume) && self.is_unheard(hearing, id, instance) {
                 if !is_sure && self.is_cut_off_server && !given_up.contains_key(id) {
                     presumed.insert(id.clone());
@@ -258,12 +281,16 @@ impl PeerReport {
         }
     }
 
-    /// Whether this agent is the only one of these owners, and its clients have no better one to turn to.
-    fn is_only_own<'a>(&self, owners: impl Iterator<Item = &'a str>) -> bool {
-        let mut nodes = owners.map(|owner| self.nodes.get(&fold_str(owner))).peekable();
-        nodes.peek().is_some()
-            && nodes.all(|node| {
-                node.is_some_and(|it| it.is_own && (!it.member.is_server() || self.is_last_server))
+    /// Whether the clients of these owners can only be at agents that this one hears.
+    fn sees_clients_of<'a>(&self, owners: impl Iterator<Item = &'a str>) -> bool {
+        let mut owners = owners.map(fold_str).peekable();
+        owners.peek().is_some()
+            && owners.all(|owner| match self.nodes.get(&owner) {
+                Some(node) if !node.member.is_server() => {
+                    node.is_own || self.is_outage && node.presence == NodeLiveness::Alive
+                }
+                Some(node) if node.is_own => !self.stopped_servers.is_empty(),
+                _ => self.stopped_servers.contains(&owner),
             })
     }
 

@@ -13,6 +13,7 @@
 //! `clients` has the rules for the instances of Nacos, Eureka and Polaris.
 
 mod clients;
+mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use model::text::case::{self, fold};
 use model::{LogIndex, Name};
 
 pub(crate) use self::clients::{GivenUpInstances, OwnerState, SeenChanges, has_confirmed};
+pub use self::summary::InstanceSummary;
 use crate::evidence::VerifiedStatement;
 use crate::offer::{LocalService, same_result};
 
@@ -52,8 +54,8 @@ pub struct PeerReport {
     /// Whether this is a server, and the other servers may have a leader. Its clients use these too, so
     /// it sees only a part of their changes.
     pub is_cut_off_server: bool,
-    /// Whether there is no leader, and for some seconds the other servers could not have had one either.
-    pub(crate) is_last_server: bool,
+    /// The names of the other servers in lower case, if this is a server and none of them has run for some seconds.
+    pub(crate) stopped_servers: BTreeSet<Name>,
     /// Whether clients may be talking to agents that this one cannot hear.
     pub(crate) may_miss_clients: bool,
     /// Whether the catalog is back after a partition, and the owners on the other side have yet to speak.

@@ -15,11 +15,11 @@ pub(crate) mod owner;
 mod presence;
 pub(crate) mod reader;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::NodeId;
+use model::{Name, NodeId};
 use rt::{Backoff, Rng};
 
 use crate::evidence::{GrantKeys, VerifiedStatement};
@@ -71,11 +71,15 @@ pub(crate) struct RoleContext {
     pub(crate) outdated_until: Duration,
     /// Whether this is a server in an outage, and the other servers may have a leader.
     pub(crate) may_be_cut_off: bool,
-    /// When that or the mode last changed.
-    pub(crate) cut_off_changed: Duration,
     /// Until when the silence of owners proves nothing, although this agent has found other members again.
     pub(crate) doubt_end: Option<Duration>,
+    /// Until when gossip may still find the members that it has marked failed while this agent was isolated.
+    pub(crate) reunion_end: Duration,
     pub(crate) roster: Arc<MemberRing>,
+    /// The names of the other servers in lower case, if this is a server and none of them runs.
+    pub(crate) stopped_servers: BTreeSet<Name>,
+    /// When these last changed.
+    pub(crate) stopped_since: Duration,
     /// Since when some server is alive, so that the clients of dead ones have somewhere to go.
     pub(crate) live_server_since: Option<Duration>,
     /// Since when each failed member has been so, without a time in which this client agent was isolated.

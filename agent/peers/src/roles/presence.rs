@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::NodeId;
 use model::gossip::members::{Member, MemberState};
 use model::instance::names::NODE_PREFIX;
 use model::instance::owners::CLIENTS_MOVE_TIME;
@@ -19,6 +18,8 @@ const CERTAIN_AFTER: Duration = Duration::from_secs(15);
 
 /// Time in which gossip usually detects a silent member. It needs longer if many fail at once.
 const USUAL_SILENCE: Duration = Duration::from_secs(4);
+/// Difference between the clocks of agents that is allowed for.
+const CLOCK_SKEW: Duration = Duration::from_secs(5);
 
 /// A node that has instances of a topic, or had some.
 #[derive(Debug, Clone, Default)]
@@ -32,7 +33,8 @@ pub(super) struct NodeEntry {
     /// Until when a member that is back after its failure still counts as failed, unless its present run has
     /// spoken. Its programs may have ended meanwhile.
     pub(super) returned_until: Option<Duration>,
-    absent_since: Option<Duration>,
+    /// Since when gossip does not have the member as alive, whether or not that is believed.
+    unseen_since: Option<Duration>,
     /// The generation of the member, or `None` while it is absent; and since when that is so.
     run: Option<(Option<u64>, Duration)>,
 }
@@ -42,10 +44,15 @@ impl NodeEntry {
     pub(super) fn refresh(&mut self, ctx: &RoleContext, name: &str) -> Duration {
         let member = ctx.roster.by_name(name);
         let awaited = member.and_then(|it| ctx.awaited.get(&it.id)).filter(|end| ctx.now < **end);
-        let is_certain = self.absent_since.is_some_and(|since| since + CERTAIN_AFTER <= ctx.now);
+        let is_unseen =
+            member.is_none_or(|it| !matches!(it.state, MemberState::Alive | MemberState::Leaving));
+        self.unseen_since = is_unseen.then(|| self.unseen_since.unwrap_or(ctx.now));
+        let is_certain = self.is_absent()
+            && self.unseen_since.is_some_and(|since| since + CERTAIN_AFTER <= ctx.now);
+        let reunion_end = Some(ctx.reunion_end).filter(|end| ctx.now < *end);
         // An agent that is cut off marks one member after the other as failed, until it is isolated.
         let is_doubtful = ctx.is_isolated() && !is_certain
-            || ctx.deaf_since.is_some() && self.absent_since.is_none();
+            || (ctx.deaf_since.is_some() || reunion_end.is_some()) && !self.is_absent();
         if self.presence == NodeLiveness::Failed && member.is_some_and(|it| is_peer(it)) {
             self.returned_until = Some(ctx.now + SETTLE_MAX);
         }
@@ -63,38 +70,34 @@ impl NodeEntry {
         if let Some(member) = member {
             self.member = Some(Arc::clone(member));
         }
-        let is_absent = matches!(self.presence, NodeLiveness::Failed | NodeLiveness::Gone);
-        self.absent_since = is_absent.then(|| self.absent_since.unwrap_or(ctx.now));
-        let clients_due = self.refresh_clients(ctx, name, is_absent, is_first_look);
-        awaited.copied().unwrap_or(NEVER).min(clients_due)
+        let clients_due = self.refresh_clients(ctx, name, is_first_look);
+        awaited.copied().into_iter().chain(reunion_end).fold(clients_due, Duration::min)
+    }
+
+    fn is_absent(&self) -> bool {
+        matches!(self.presence, NodeLiveness::Failed | NodeLiveness::Gone)
     }
 
     /// Decides what it means if the node does not speak for an instance that it owns. Returns when that
     /// changes.
-    fn refresh_clients(
-        &mut self,
-        ctx: &RoleContext,
-        name: &str,
-        is_absent: bool,
-        is_first_look: bool,
-    ) -> Duration {
+    fn refresh_clients(&mut self, ctx: &RoleContext, name: &str, is_first_look: bool) -> Duration {
         let member = ctx.roster.by_name(name);
         // The last server must tell dead clients from live ones, although it is isolated.
         let is_out_of_sight = member.is_none_or(|it| it.state == MemberState::Failed);
         // If its network works, it knows all client agents that run.
-        let is_absent = is_absent
+        let is_absent = self.is_absent()
             || is_out_of_sight
                 && (ctx.is_server() && member.map_or(!ctx.may_be_cut_off, |it| it.is_server())
                     || member.is_none() && !ctx.roster.is_isolated());
         let generation =
             member.filter(|_| self.presence == NodeLiveness::Alive).map(|it| it.generation);
-        if name.starts_with(NODE_PREFIX) || !is_absent && generation.is_none() {
+        let has_members = ctx.roster.by_id(ctx.own).is_some();
+        if !has_members || name.starts_with(NODE_PREFIX) || !is_absent && generation.is_none() {
             (self.clients, self.run) = (OwnerState::Unknown, None);
             return NEVER;
         }
         let since = self.run.filter(|(old, _)| *old == generation).map(|(_, since)| since);
-        let since = since
-            .unwrap_or_else(|| run_start(ctx, member.map(|it| it.id), is_absent, is_first_look));
+        let since = since.unwrap_or_else(|| run_start(ctx, member, is_absent, is_first_look));
         self.run = Some((generation, since));
         // Programs that use the servers have nowhere to go while all of these are down.
         let needs_server = is_absent && self.member.as_ref().is_none_or(|it| it.is_server());
@@ -122,16 +125,20 @@ impl NodeEntry {
 /// Returns since when a member has certainly been running or absent, when a reader first finds it so.
 fn run_start(
     ctx: &RoleContext,
-    member: Option<NodeId>,
+    member: Option<&Arc<Member>>,
     is_absent: bool,
     is_first_look: bool,
 ) -> Duration {
-    let known_time = match member {
-        Some(id) if id == ctx.own => ctx.now - ctx.started.unwrap_or(ctx.now),
-        Some(id) if is_absent => {
+    let known_time = match member.map(|it| (it.id, it.generation)) {
+        Some((id, _)) if id == ctx.own => ctx.now - ctx.started.unwrap_or(ctx.now),
+        Some((id, _)) if is_absent => {
             let failed_since = ctx.failed_since.get(&id).copied().filter(|_| is_first_look);
             let failed_time = ctx.now - failed_since.unwrap_or(ctx.now);
             failed_time + ctx.roster.silence(id).saturating_sub(USUAL_SILENCE)
+        }
+        // A generation is at least the wall time at which the run has started.
+        Some((_, generation)) if is_first_look => {
+            Duration::from_millis(ctx.wall_ms.saturating_sub(generation)).saturating_sub(CLOCK_SKEW)
         }
         _ => Duration::ZERO,
     };

@@ -235,8 +235,9 @@ impl SubscriberRole {
         report.is_outage = ctx.mode == DiscoveryMode::Outage;
         report.may_miss_clients = ctx.may_miss_clients() || ctx.doubt_end.is_some();
         report.is_cut_off_server = ctx.may_be_cut_off;
-        report.is_last_server =
-            report.is_outage && !ctx.may_be_cut_off && ctx.now >= ctx.cut_off_changed + RETURN_TIME;
+        if report.is_outage && ctx.now >= ctx.stopped_since + RETURN_TIME {
+            report.stopped_servers.clone_from(&ctx.stopped_servers);
+        }
         report.awaits_owners = report.may_miss_clients && ctx.is_just_back();
         for topic in subject.topics() {
             let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };

@@ -209,6 +209,51 @@ fn a_client_that_has_left_a_failed_owner_gets_time_to_return_to_a_restarted_one(
 }
 
 #[test]
+fn the_last_server_gives_up_the_last_instance_of_servers_that_have_stopped() {
+    let mut network = Network::new(1, &[Role::Server, Role::Server, Role::Client], false);
+    let known = [owned_instance("of-client", &[2]), owned_instance("of-server", &[1])];
+    network.stop(1, false);
+    network.stop(2, false);
+    begin_outage(&mut network);
+    network.core(0).set_stopped_servers(&[node_row(1).name.clone()]);
+    assert_eq!(answer(&mut network, &known, SECOND * 20), "of-client of-server");
+    assert_eq!(answer(&mut network, &known, SECOND * 45), "of-client");
+}
+
+#[test]
+fn a_server_keeps_the_instances_that_may_have_moved_to_a_silent_one() {
+    let mut network = Network::new(1, &[Role::Server, Role::Server], false);
+    let known = [owned_instance("moved", &[0])];
+    network.split(&|agent| u8::from(agent == 0));
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &known, SECOND * 90), "moved");
+    network.core(0).set_stopped_servers(&[node_row(1).name.clone()]);
+    assert_eq!(answer(&mut network, &known, SECOND * 6), "");
+}
+
+#[test]
+fn the_time_that_an_owner_has_run_before_the_outage_counts() {
+    for (seconds, wanted) in [(10, "crashed"), (60, "")] {
+        let mut network = clients(6, false);
+        network.run(SECOND * seconds);
+        begin_outage(&mut network);
+        assert_eq!(answer(&mut network, &[owned_instance("crashed", &[1])], SECOND * 5), wanted);
+    }
+}
+
+#[test]
+fn an_own_registration_that_the_last_run_has_seen_undone_does_not_count() {
+    let mut network = clients(3, false);
+    begin_outage(&mut network);
+    let own = [client_instance("again", 80, 30), client_instance("undone", 80, 10)];
+    offer(&mut network, 0, &own, &[]);
+    assert_eq!(answer(&mut network, &[], SECOND), "again undone");
+    let mut report = network.report(0, &web(), &[]);
+    report.keep_undone(&own.iter().map(CatalogInstance::key).collect(), 20);
+    assert_eq!(healthy(&report.merge(&[])), names(&["again"]));
+}
+
+#[test]
 fn a_silent_instance_that_the_catalog_never_had_is_not_shown() {
     let mut network = clients(6, false);
     begin_outage(&mut network);
