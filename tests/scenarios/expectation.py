@@ -48,7 +48,8 @@ class Expectation:
                     allowed[state.value].append((state.time, end))
             required += self.duties(related, terms)
             soon += self.duties(related, list(self.terms(related, HANDOVER)))
-        self.crashed = {change.value: change.client for change in changes if change.action == "crash"}
+        # To the agents, a program that could not deregister has crashed.
+        self.crashed = {it.value: it.client for it in changes if it.action in ("crash", "stop") and it.done == inf}
         self.programs = {change.value: change.client for change in changes if change.action == "start"}
         self.late: dict[str, Spans] = {}
         for change in changes:

@@ -160,7 +160,9 @@ class Knowledge:
         returns = [end for one in agents for _, end in self.topology.down(one) if end < inf]
         led = self.topology.connected(agent, MAJORITY)
         servers = [one for one, role in self.history.agents.items() if role == "server"]
-        losses = [start for one in servers for start, _ in self.topology.down(one) if led.covers(start, start + 0.001)]
+        losses = [start for one in servers for start, _ in self.topology.down(one)]
+        losses += [fault.start for fault in self.history.faults if fault.agent in servers and fault.peer in servers]
+        losses = [start for start in losses if led.covers(start, start + 0.001)]
         breaks = Spans((time, time + 0.001) for time in (*returns, *losses, *(start for start, _ in led)))
         return self.in_sight(name, agent).common(usable).without(breaks)
 

@@ -170,6 +170,16 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken({55: "old"}), ["dead"])
         self.assertEqual(story.broken({80: "old"}), ["dead"])
 
+    def test_program_that_could_not_deregister_counts_as_crashed(self) -> None:
+        for done, rules in (inf, []), (19, ["dead"]):
+            story = Story(*down("killed", "a2", 20, 60)).signal("a2", 18)
+            story.history.changes.append(Change("old", "stop", "web", "old", 19, done, "a2"))
+            self.assertEqual(story.broken({70: "old"}), rules)
+
+    def test_cut_between_servers_counts_as_a_possible_election(self) -> None:
+        story = Story(*down("off", "a2"), *cut("s1", "s2 s3", 40), moves="on-error").program("old", "crash", 20)
+        self.assertEqual((story.broken({90: "old"}), story.broken({100: "old"})), ([], ["dead"]))
+
     def test_instance_may_be_missing_only_if_no_source_was_in_reach_since_the_first_question(self) -> None:
         story = Story(*down("killed", "s1 s2 s3"), *cut("a1", "a2")).program("new", "start", 25, "a1")
         self.assertEqual(story.broken({50: "new", 60: "new"}), [])
@@ -195,7 +205,7 @@ class ValuesTest(TestCase):
     def test_crashed_instance_may_stay_if_a_new_leader_cannot_ask_one_of_its_agents(self) -> None:
         story = servers_only(*cut("s3", "s1 s2", start=40)).program("old", "crash", 35).signal("s2", 34)
         self.assertEqual(story.broken({65: "old"}), ["dead"])
-        self.assertEqual((story.signal("s3", 10).broken({65: "old"}), story.broken({95: "old"})), ([], ["dead"]))
+        self.assertEqual((story.signal("s3", 10).broken({65: "old"}), story.broken({96: "old"})), ([], ["dead"]))
 
     def test_later_write_wins_when_a_partition_heals(self) -> None:
         story = servers_only(*cut("s3", "s1 s2", 20, 60)).write("register", "a", 0, "s1")
