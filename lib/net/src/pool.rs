@@ -177,12 +177,9 @@ impl Pool {
         }
     }
 
-    /// Continues the connection of another agent to a server. Closes it instead unless this pool has
-    /// a connection to that server, so that no other address can be reached in this way.
-    pub fn pass_on(&self, agent: rt::net::DetachedStream, server: SocketAddr) {
-        // A server may be carrying Raft's log, which must not take the way of its requests through a client agent.
-        let is_server = self.0.identity.role == NodeRole::Server;
-        let channel = if is_server { Channel::RaftControl } else { Channel::Rpc };
+    /// Continues the connection of another agent to a server, along the way that this pool's `channel` takes.
+    /// Closes it instead unless that channel is connected, so that no other address can be reached.
+    pub fn pass_on(&self, agent: rt::net::DetachedStream, server: SocketAddr, channel: Channel) {
         let slot = rt::lock(&self.0.slots).get(&(server, channel)).cloned();
         let Some(slot) = slot else { return };
         let detour = match &*slot.borrow() {

@@ -13,14 +13,17 @@ const ASKED_MAX: usize = 4;
 
 /// Uses detours for the connections of `pool`, and offers them to other agents.
 pub(crate) fn start(pool: &net::Pool, gossip: &Arc<Gossip>, rng: &Rng, tasks: &Tasks) {
+    let is_server = pool.identity().role == net::NodeRole::Server;
     let (mut requests, carrier) = (gossip.tunnel_requests(), pool.clone());
     tasks.spawn_until_stop("detour requests", async move {
-        while let Some(TunnelRequest { socket, server }) = requests.recv().await {
-            carrier.pass_on(socket, server);
+        while let Some(TunnelRequest { socket, server, is_from_server }) = requests.recv().await {
+            // Raft's log must not follow this server's requests through a client agent.
+            let may_be_raft = is_server && is_from_server;
+            let way = if may_be_raft { net::Channel::RaftControl } else { net::Channel::Rpc };
+            carrier.pass_on(socket, server, way);
         }
     });
     let (gossip, rng, own) = (Arc::clone(gossip), rng.clone(), pool.identity().node_id);
-    let is_server = pool.identity().role == net::NodeRole::Server;
     pool.find_detours_with(move |server, channel| {
         let members = gossip.members();
         let mut agents: Vec<_> = members.alive().filter(|it| it.id != own).collect();

@@ -19,6 +19,8 @@ pub struct TunnelRequest {
     pub socket: rt::net::DetachedStream,
     /// The address that the member has named. The receiver must check that it is a server's.
     pub server: SocketAddr,
+    /// Whether the member is a server itself.
+    pub is_from_server: bool,
 }
 
 /// Everything that is needed to open a tunnel outside of the gossip thread.
@@ -32,9 +34,12 @@ pub(crate) struct TunnelPlan {
 impl TunnelRequest {
     /// Returns `None` unless the first frame is that of a member, and is meant for this node.
     pub(crate) fn accept(ctx: &CoreContext, stream: PeerStream, first: &[u8]) -> Option<Self> {
-        let (_, rest) = sender(ctx, frame::TUNNEL, first).ok()?;
+        let (from, rest) = sender(ctx, frame::TUNNEL, first).ok()?;
         let server = str::from_utf8(rest).ok()?.parse().ok()?;
-        Some(Self { socket: stream.into_socket().into_std().ok()?, server })
+        // A member whose tags have not arrived yet may be one.
+        let is_from_server =
+            ctx.table.other(&from)?.tags().get("role").is_none_or(|role| role == "consul");
+        Some(Self { socket: stream.into_socket().into_std().ok()?, server, is_from_server })
     }
 }
 

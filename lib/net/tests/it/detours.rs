@@ -17,7 +17,7 @@ use crate::fake::{LONG, Server, echo, identity, pool_as};
 async fn tunnel(carrier: Pool, server: SocketAddr) -> std::io::Result<TcpStream> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let socket = TcpStream::connect(listener.local_addr()?).await?;
-    carrier.pass_on(listener.accept().await?.0.into_std()?, server);
+    carrier.pass_on(listener.accept().await?.0.into_std()?, server, Channel::Rpc);
     Ok(socket)
 }
 
@@ -61,10 +61,10 @@ async fn an_agent_passes_connections_on_only_to_its_own_servers_and_through_its_
 }
 
 #[tokio::test]
-async fn a_server_passes_connections_on_only_along_the_way_of_raft() {
+async fn a_connection_is_passed_on_only_along_the_way_of_the_named_channel() {
     let (tasks, server) = (Tasks::new(), Server::start(echo()).await);
     let carrier = pool_as(identity(2, NodeRole::Server), Limits::default(), &tasks);
-    for (channel, is_carried) in [(Channel::Rpc, false), (Channel::RaftControl, true)] {
+    for (channel, is_carried) in [(Channel::RaftControl, false), (Channel::Rpc, true)] {
         carrier.connect(server.address, channel, LONG).await.expect("connected");
         let mut socket = tunnel(carrier.clone(), server.address).await.expect("a socket");
         assert_eq!(socket.read_u8().await.is_ok(), is_carried, "{channel}");
