@@ -242,8 +242,8 @@ impl PeerReader {
             store.pass_removals(&self.subject, &mut report, known);
         }
         let merged = report.merge(&base);
-        tracing::trace!(subject = ?self.subject, %known_index, known = %InstanceSummary(&base), %report,
-            merged = %InstanceSummary(&merged), "instances merged with the statements of peers");
+        tracing::trace!(subject = %self.subject, %known_index, known = %InstanceSummary(&base), %report,
+            merged = %InstanceSummary(&merged), "instances merged with the reports of other agents");
         if let Some(store) = store {
             store.on_merge(&self.subject, &report, known, &merged);
         }

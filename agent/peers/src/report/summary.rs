@@ -7,6 +7,7 @@ use model::row::Status;
 
 use super::PeerReport;
 use crate::offer::RemovedInstance;
+use crate::topic::DiscoverySubject;
 
 /// Shows each instance as `node/id@index`, with its owners and whether it is critical.
 #[derive(Debug)]
@@ -21,6 +22,12 @@ impl fmt::Display for InstanceSummary<'_> {
             notes.fold(name, |text, note| text + " " + note)
         };
         write!(f, "[{}]", Vec::from_iter(self.0.iter().map(describe)).join(", "))
+    }
+}
+
+impl fmt::Display for DiscoverySubject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
     }
 }
 
