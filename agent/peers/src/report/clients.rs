@@ -332,7 +332,9 @@ impl PeerReport {
             } else if state != OwnerState::Lost || self.is_outage {
                 let is_current =
                     report.presence == NodeLiveness::Alive && state != OwnerState::Back;
-                match !is_current || is_unconfirmed && state == OwnerState::Waiting {
+                // Only a cut-off server has doubts about a client that it still hears.
+                let may_hear = self.is_outage && state != OwnerState::Waiting;
+                match !is_current || is_unconfirmed && !may_hear {
                     true => hearing.remembered.insert(id.clone()),
                     false => hearing.heard.insert(id.clone()),
                 };

@@ -137,6 +137,10 @@ impl OwnedTable {
             entry.need = Some(CatalogNeed::Confirmation);
             entry.liveness =
                 if is_silent { ClientLiveness::Missed } else { ClientLiveness::Remembered };
+            if is_silent {
+                // The silence has lasted for a TTL already, and the next leader must learn of it at once.
+                entry.heard = now.instant.checked_sub(entry.ttl()).unwrap_or(now.instant);
+            }
             entry.assume_roaming(&self.node);
             let subject = RegistrationSubjectV1::Lease(LeaseKeyV1 { kind, id: terms.id });
             self.insert((service, subject), entry);
