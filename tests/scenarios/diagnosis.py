@@ -65,6 +65,9 @@ class Doctor:
         nodes = dict.fromkeys(("provider-cut", "gossip-blocked"), {self.first_provider.name, cluster.provider.name})
         nodes |= dict.fromkeys(("caller-cut", "caller-killed"), {cluster.caller.name})
         nodes |= dict.fromkeys(("leader-cut", "server-deaf", "server-mute"), {first.name})
+        # The restart of the providers' server brings a majority back.
+        if len(down := {server.name for server in cluster.servers if server.outage}) == 1:
+            nodes |= dict.fromkeys(("two-killed", "two-frozen", "two-off", "one-restarted"), down)
         # Without client agents, no agent remembers that empty servers have had data.
         kinds = [kind for kind in kinds if kind != "servers-emptied" or cluster.scenario.has("clients")]
         # Without a leader, the outage is all that can be found.
