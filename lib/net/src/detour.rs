@@ -98,11 +98,14 @@ pub(crate) async fn until_blocked(
     detours: Option<&FindDetours>,
     signals: &SilenceSignals,
 ) {
+    // Only requests report that they are unanswered. TCP does not notice an agent that has stopped copying.
+    let needs_regular_tests = connection.detour.is_some() && connection.channel != Channel::Rpc;
     loop {
         tokio::select! {
             biased;
             () = connection.until_unanswered(UNANSWERED_TIME) => signals.unanswered.notify_one(),
             () = signals.blocked.notified(), if detours.is_some() => {}
+            () = sleep(UNANSWERED_TIME), if needs_regular_tests => {}
         }
         if let Some(find) = detours
             && timeout(TEST_PAUSE, needs_other_way(connection, find)).await == Ok(true)

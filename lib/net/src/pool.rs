@@ -459,7 +459,7 @@ impl PoolInner {
                 let end = tokio::select! {
                     biased;
                     end = outbound.run(connection) => end,
-                    () = self.until_better_way(&outbound, address, detours) => Ok(CleanClose::Closed),
+                    () = self.until_better_way(&outbound, detours) => Ok(CleanClose::Closed),
                 };
                 let reason = match &end {
                     Ok(CleanClose::Closed) => "closed by the server".to_owned(),
@@ -479,12 +479,8 @@ impl PoolInner {
     }
 
     /// Returns when a connection should be replaced: a direct one by a detour, or the other way round.
-    async fn until_better_way(
-        &self,
-        outbound: &OutboundConnection,
-        address: SocketAddr,
-        detours: Option<&FindDetours>,
-    ) {
+    async fn until_better_way(&self, outbound: &OutboundConnection, detours: Option<&FindDetours>) {
+        let address = outbound.address;
         tokio::select! {
             biased;
             () = detour::until_blocked(outbound, detours, &self.silence) => {}

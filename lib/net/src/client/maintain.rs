@@ -168,6 +168,7 @@ impl ClientInner {
             Err(_) => {
                 if set_silent(true) {
                     self.found.send_modify(|count| *count += 1);
+                    self.link_now();
                 }
                 asking.await
             }
@@ -197,6 +198,8 @@ impl ClientInner {
             _ => None,
         };
         self.set_knows_leader(server.address, leader.is_some());
+        // The server may have been silent until now.
+        self.link_now();
         Some(leader)
     }
 }

@@ -134,9 +134,11 @@ impl KnownServers {
         self.knows_leader.get(&address) == Some(&false)
     }
 
-    /// Whether a connected server knows a leader.
+    /// Whether a connected server knows a leader. The last word of silent servers counts only if all are silent.
     pub(super) fn leader_known(&self, connected: impl Fn(SocketAddr) -> bool) -> bool {
-        self.knows_leader.iter().any(|(address, knows)| *knows && connected(*address))
+        let asked = self.knows_leader.iter().filter(|(address, _)| connected(**address));
+        let best = asked.map(|(address, knows)| (!self.silent.contains(address), *knows)).max();
+        best.is_some_and(|(_, knows)| knows)
     }
 
     /// Whether a server has stayed silent until a request to it has failed. Its open connection is of no use.
