@@ -227,7 +227,7 @@ impl CatalogFollower {
         let mut unseen = BTreeSet::from_iter(rt::lock(&self.rows).keys(&InstanceKeyV1::default()));
         let was_loaded = self.has_catalog();
         let (mut after, mut is_confirmed) = (None, true);
-        let index = loop {
+        loop {
             let answer = self.page(after, consistency).await?;
             is_confirmed &= answer.reply.meta.known_leader;
             // The page of a leader that waits for a restore is unconfirmed, but not stale.
@@ -235,14 +235,18 @@ impl CatalogFollower {
                 return Err(RpcError::NoLeader);
             }
             let page = InstanceReply::of(&answer.reply.body)?;
-            self.store(&page.instances, answer.reply.meta.index, &mut unseen);
             after = page.next.clone();
             if after.is_none() {
-                break answer.reply.meta.index;
+                self.replace(unseen, &page.instances, answer.reply.meta.index);
+                break;
             }
+            let mut updates = additions(&page.instances, &mut unseen);
+            // The rows of later pages are still the old ones, and so is the index.
+            self.apply(answer.reply.meta.index, &mut |rows| {
+                rows.update(std::mem::take(&mut updates), rows.index)
+            });
             tokio::task::yield_now().await;
-        };
-        self.remove(&unseen, index);
+        }
         if !was_loaded {
             self.wait_for_peers().await;
         }
@@ -280,34 +284,27 @@ impl CatalogFollower {
                     reply => break reply?,
                 }
             };
-            let mut unseen: BTreeSet<InstanceKeyV1> = {
+            let old: BTreeSet<InstanceKeyV1> = {
                 let rows = rt::lock(&self.rows);
                 keys.iter().flat_map(|key| rows.keys(key)).collect()
             };
-            self.store(&InstanceReply::of(&reply.body)?.instances, reply.meta.index, &mut unseen);
-            self.remove(&unseen, reply.meta.index);
+            self.replace(old, &InstanceReply::of(&reply.body)?.instances, reply.meta.index);
         }
         self.copy.on_handled(writes);
         Ok(!all.is_empty())
     }
 
-    /// Stores the instances that are listed, and takes their keys out of `unseen`.
-    fn store(
+    /// Replaces the instances with the `old` keys in one step. In an outage, other readers of a service
+    /// take over these rows, and must not get a removed instance together with the new index.
+    fn replace(
         &self,
+        mut old: BTreeSet<InstanceKeyV1>,
         found: &[CatalogInstance],
         index: LogIndex,
-        unseen: &mut BTreeSet<InstanceKeyV1>,
     ) {
-        let found = || found.iter().filter(|found| found.is_application());
-        found().for_each(|instance| _ = unseen.remove(&key_of(instance)));
-        self.apply(index, &mut |rows| {
-            rows.update(found().cloned().map(RowUpdate::Put).collect(), index)
-        });
-    }
-
-    fn remove(&self, keys: &BTreeSet<InstanceKeyV1>, index: LogIndex) {
-        let removals = || keys.iter().cloned().map(RowUpdate::Remove).collect();
-        self.apply(index, &mut |rows| rows.update(removals(), index));
+        let mut updates = additions(found, &mut old);
+        updates.extend(old.into_iter().map(RowUpdate::Remove));
+        self.apply(index, &mut |rows| rows.update(std::mem::take(&mut updates), index));
     }
 
     /// Changes the rows, and passes the resulting changes on to the registry.
@@ -337,6 +334,13 @@ impl CatalogFollower {
             }
         }
     }
+}
+
+/// Returns the updates for the instances that are listed, and takes their keys out of `unseen`.
+fn additions(found: &[CatalogInstance], unseen: &mut BTreeSet<InstanceKeyV1>) -> Vec<RowUpdate> {
+    let listed = || found.iter().filter(|found| found.is_application());
+    listed().for_each(|instance| _ = unseen.remove(&key_of(instance)));
+    listed().cloned().map(RowUpdate::Put).collect()
 }
 
 /// Waits until the permissions of the token have changed. Never returns without ACLs.
