@@ -20,6 +20,7 @@
 //! | [`TlsError`] (`error`) | errors in settings and files |
 //! | [`explain`](fn@explain) | says why a handshake failed |
 //! | [`has_signed`] (`signed_text`) | verifies the signatures of requests |
+//! | [`SignedChange`] (`signed_change`) | signs one change of instances with an ACL token |
 
 pub mod authority;
 mod auto_encrypt;
@@ -35,6 +36,7 @@ mod names;
 mod provider;
 mod rpc;
 mod settings;
+mod signed_change;
 mod signed_text;
 mod subject;
 mod trusted;
@@ -50,6 +52,7 @@ pub use names::{common_name, service_identity};
 pub use provider::{is_obsolete_suite, provider};
 pub use rpc::{RpcTls, RpcTlsSource, ServerNames, current};
 pub use settings::{Settings, Version};
+pub use signed_change::SignedChange;
 pub use signed_text::has_signed;
 pub use subject::subject_name;
 pub use trusted::TrustedCertificates;

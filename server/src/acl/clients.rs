@@ -148,6 +148,11 @@ impl ClientPermissions<'_> {
         self.names().write(service)
     }
 
+    /// Whether the token may write this node, as that of its agent may.
+    pub(crate) fn speaks_for(&self, node: Option<&str>) -> bool {
+        node.is_some_and(|node| self.subject.allows(Resource::Node, Access::Write, node.as_bytes()))
+    }
+
     /// Fails unless the token may change an instance, if that exists.
     pub(crate) fn write_instance(&self, key: &InstanceKeyV1) -> Result<(), RpcError> {
         let stored = self.state.service(self.namespace, &key.node, &key.id);

@@ -17,6 +17,7 @@
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
 //! | `recheck` | tells an agent which of the tokens and namespaces that it knows have changed |
 //! | `grants` | certifies for an agent which services a token may register |
+//! | `signed_change` | lets an agent write a change that a failed one has accepted |
 //! | `login` | exchanges credentials of other systems for tokens |
 //! | `password` | hashes and checks passwords, and limits wrong ones |
 //! | `team` | lets the owners of a namespace choose its members |
@@ -43,6 +44,7 @@ mod recheck;
 pub(crate) mod remote;
 mod resolver;
 mod service_names;
+mod signed_change;
 mod subject;
 mod team;
 #[cfg(test)]
@@ -68,6 +70,7 @@ pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present, 
 pub(crate) use self::recheck::recheck;
 pub(crate) use self::resolver::{TokenHolder, TokenResolver, is_being_created};
 pub(crate) use self::service_names::ServiceNames;
+pub(crate) use self::signed_change::accept_signed_change;
 pub(crate) use self::subject::AclSubject;
 pub(crate) use self::team::Team;
 pub(crate) use self::write::{

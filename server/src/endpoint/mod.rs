@@ -373,6 +373,12 @@ impl Endpoint {
                 {
                     return answer;
                 }
+                if request.op.is_write() && tls::SignedChange::claims(&request.token).is_some() {
+                    // A new leader may not have applied the token yet.
+                    self.parts.consensus.confirm_lease().await?;
+                    let state = self.parts.consensus.state();
+                    crate::acl::accept_signed_change(request, &state, self.parts.clock.wall_ms());
+                }
                 if matches!(request.op, Op::Txn(_)) {
                     let errors = Box::pin(self.check_txn(request, confirm)).await?;
                     if !errors.is_empty() {

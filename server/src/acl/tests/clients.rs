@@ -3,7 +3,7 @@
 use model::client_lease::{LeaseOp, LeaseReply, RenewalResult};
 use model::instance::{
     InstanceChangeV1, InstanceEditV1, InstanceLeaseV1, InstanceOp, InstanceRead,
-    InstanceRegistrationV1, InstanceReply, NewInstanceV1,
+    InstanceRegistrationV1, InstanceReply, InstanceStatementV1, NewInstanceV1,
 };
 use model::range::{PutLeaseV1, RangePutV1, RangeStepV1, RangeTxnV1};
 use model::row::{ClientKindV1, LeaseKeyV1};
@@ -144,4 +144,53 @@ async fn changes_of_instances_are_checked_one_by_one_and_share_an_entry() {
             assert_eq!(found.instances.len() + found.names.len(), count, "{secret}: {found:?}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signed_change_has_the_permissions_of_its_token_and_allows_nothing_else() {
+    let (stage, kind) = (stage_with_clients(), ClientKindV1::Nacos);
+    let persistent = |service: &str| {
+        let instances = vec![instance_of(service)];
+        InstanceChangeV1::Register(InstanceRegistrationV1 {
+            service: service.into(),
+            lease: None,
+            instances,
+        })
+    };
+    let now_ms = rt::Clock::system().wall_ms();
+    let accessor = stage.consensus.state().acl().token_by_secret("a").expect("a token").accessor;
+    let sign = |secret, service, accepted_ms| {
+        let change = &persistent(service);
+        tls::SignedChange { accessor, accepted_ms, kind, namespace: "default", service, change }
+            .token(secret)
+    };
+    let state = async |token: &str, service: &str, change| {
+        let statements = vec![InstanceStatementV1::new(service.into(), change)];
+        match ask(&stage, token, InstanceOp::State(kind, statements, vec![None]).into()).await?.body
+        {
+            Body::Batch(mut results) => results.remove(0),
+            other => panic!("{other:?}"),
+        }
+    };
+    let (token, removal) =
+        (sign("a", "a", now_ms - 5_000), InstanceChangeV1::Deregister(instance_of("a").key));
+    let early = state(&token, "a", persistent("a")).await;
+    assert_eq!(early, Err(RpcError::AclNotFound), "older servers cannot order changes");
+    apply(&stage, Command::StateVersionV1(model::command::STATE_VERSION));
+    let redated = token.replace(&(now_ms - 5_000).to_string(), &now_ms.to_string());
+    for wrong in [sign("b", "a", now_ms), sign("a", "a", now_ms - 73 * 3_600_000), redated] {
+        assert_eq!(state(&wrong, "a", persistent("a")).await, Err(RpcError::AclNotFound));
+    }
+    assert_eq!(state(&token, "a", removal).await, Err(RpcError::AclNotFound));
+    assert!(is_denied(&state(&sign("a", "b", now_ms), "b", persistent("b")).await));
+    assert_eq!(state(&token, "a", persistent("a")).await, Ok(Body::Bool(true)));
+
+    let with_age = |age_ms| {
+        let statement =
+            InstanceStatementV1 { age_ms, ..InstanceStatementV1::new("a".into(), persistent("a")) };
+        Op::from(InstanceOp::State(kind, vec![statement], vec![None]))
+    };
+    let mut request = Request { token: token.into(), ..Request::new(with_age(Some(0))) };
+    crate::acl::accept_signed_change(&mut request, &stage.consensus.state(), now_ms);
+    assert_eq!(request.op, with_age(Some(5_000)), "the sender cannot make the change younger");
 }

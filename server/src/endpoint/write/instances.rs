@@ -101,7 +101,10 @@ impl Endpoint {
         let stored = judge.state.clients(namespace).registration(&statement.service, subject);
         let Some(first) = stored.instances.first() else { return };
         let mut all: Vec<&str> = owners::of(&first.rows).collect();
-        if all.is_empty() {
+        // The token of a node counts only for the leases that this node owns.
+        let may_write =
+            judge.frame.permissions(judge.state).write_service(&statement.service).is_ok();
+        if all.is_empty() || !(may_write || all.contains(&&**owner)) {
             return;
         }
         // The client has had the time to come here from owners that have died, or have restarted since.
@@ -191,6 +194,13 @@ impl StatementJudge<'_> {
                 }
                 permissions.change(kind, change, self.is_strict)?;
                 self.admit(change)?;
+            }
+            // An owner that has restarted has only its own token. It can end nothing but the time that this
+            // leader has added to the lease.
+            StatementContentV1::Unheard(_)
+                if permissions.speaks_for(statement.owner.as_deref()) =>
+            {
+                return Ok(ChangeVerdict::Unchanged.into());
             }
             StatementContentV1::Heard(_) | StatementContentV1::Unheard(_) => {
                 permissions.write_service(&statement.service)?;
