@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::contact::ContactStatus;
 use model::gossip::members::MemberState;
 use model::text::case::fold;
@@ -12,14 +13,14 @@ use rt::Rng;
 
 use crate::evidence::{GrantKeys, VerifiedStatement};
 use crate::mode::DiscoveryMode;
-use crate::offer::{ClientOffer, LocalOffer};
+use crate::offer::{ClientOffer, LocalOffer, PeerBackup};
 use crate::report::PeerReport;
 use crate::roles::directory::DirectoryRole;
 use crate::roles::owner::InstancePublisher;
 use crate::roles::reader::SubscriberRole;
 use crate::roles::{NEVER, RETURN_TIME, RoleContext};
 use crate::roster::{CRASH_MAX, MemberRing, position};
-use crate::topic::{DiscoverySubject, Topic};
+use crate::topic::{DiscoverySubject, SubjectKind, Topic};
 use crate::wire::{self, Forwarding, MessagePart, Outbox};
 
 /// Minimum time between two turns. Together with the budget of a turn, it limits each role to 6,400
@@ -33,6 +34,9 @@ const ALARM_TIMES: [Duration; 2] = [Duration::ZERO, Duration::from_millis(1_100)
 /// Time in which an agent that was cut off finds the other members after the first one, and gets their
 /// statements.
 const REUNION_TIME: Duration = Duration::from_secs(4);
+
+/// Time in which an agent notices that it has lost its leader.
+const NOTICE_TIME: Duration = Duration::from_secs(8);
 
 /// At most this much of a failure from before an outage counts. An owner may only lack gossip, and the rest of
 /// the 40 s that its clients get lets its instances outlast a short outage.
@@ -78,6 +82,11 @@ pub struct PeerCore {
     alarms: Vec<Duration>,
     /// The times at which all reports change by themselves.
     report_changes: BTreeSet<Duration>,
+    /// The messages of other agents that this one passes on. They are kept apart from its own, whose copies
+    /// may go through further agents.
+    carried: Outbox,
+    /// The backups that have arrived since [`PeerCore::take_backups`], with their owners.
+    backups: Vec<(NodeId, PeerBackup)>,
     /// Whether a peer has sent an alarm since [`PeerCore::take_alarm`].
     is_alarmed: bool,
     /// Whether an outage has begun since the last turn.
@@ -95,6 +104,7 @@ impl PeerCore {
             started: None,
             mode: DiscoveryMode::Normal,
             mode_since: Duration::ZERO,
+            led_until_ms: 0,
             deaf_since: None,
             outdated_until: Duration::ZERO,
             may_be_cut_off: false,
@@ -119,6 +129,8 @@ impl PeerCore {
             reader: SubscriberRole::default(),
             alarms: Vec::new(),
             report_changes: BTreeSet::new(),
+            carried: Outbox::default(),
+            backups: Vec::new(),
             is_alarmed: false,
             is_outage_new: false,
             next_turn: Duration::ZERO,
@@ -148,10 +160,10 @@ impl PeerCore {
     pub fn set_contact(&mut self, contact: &ContactStatus) {
         let (now, mode) = (self.ctx.now, DiscoveryMode::from(contact.phase));
         self.prolong_doubt();
-        if mode == DiscoveryMode::Normal {
-            self.ctx.outdated_until = Duration::ZERO;
-        } else if self.ctx.has_only_catalog() && self.ctx.deaf_since.is_some() {
+        if self.ctx.has_only_catalog() && self.ctx.deaf_since.is_some() {
             self.ctx.outdated_until = NEVER;
+        } else if mode == DiscoveryMode::Normal {
+            self.ctx.outdated_until = Duration::ZERO;
         }
         let before = std::mem::replace(&mut self.ctx.mode, mode);
         let was_cut_off = std::mem::replace(&mut self.ctx.may_be_cut_off, contact.may_be_cut_off());
@@ -163,8 +175,15 @@ impl PeerCore {
             return;
         }
         self.alarms.clear();
+        if mode == DiscoveryMode::Outage
+            && contact.has_had_leader
+            && now >= self.ctx.mode_since + NOTICE_TIME
+        {
+            self.ctx.led_until_ms = self.ctx.wall_ms.saturating_sub(rt::millis(NOTICE_TIME));
+        }
         self.ctx.mode_since = now;
         self.report_changes.insert(now + RETURN_TIME);
+        self.report_changes.extend(Some(self.ctx.outdated_until).filter(|end| now < *end));
         match mode {
             DiscoveryMode::Outage => {
                 self.alarms.extend(ALARM_TIMES.iter().rev().map(|delay| now + *delay));
@@ -197,7 +216,7 @@ impl PeerCore {
 
     /// Must precede each change that can end this agent's isolation.
     fn prolong_doubt(&mut self) {
-        if self.ctx.may_miss_clients() && self.ctx.roster.by_id(self.ctx.own).is_some() {
+        if self.ctx.may_miss_clients() && self.ctx.has_members() {
             self.ctx.doubt_end = Some(self.ctx.now + REUNION_TIME);
         }
     }
@@ -280,6 +299,16 @@ impl PeerCore {
         }
     }
 
+    /// Replaces the backup of this agent, whose node has this name.
+    pub fn set_backup(&mut self, node: &str, content: Bytes) {
+        self.owner.set_backup(&self.ctx, Topic::backup(node), content);
+    }
+
+    /// Returns the backups that other agents have sent since the last call.
+    pub fn take_backups(&mut self) -> Vec<(NodeId, PeerBackup)> {
+        std::mem::take(&mut self.backups)
+    }
+
     /// Replaces the keys and grants.
     pub fn set_credentials(&mut self, credentials: GrantKeys) {
         self.ctx.credentials = credentials;
@@ -313,7 +342,7 @@ impl PeerCore {
         for part in wire::decode(message) {
             match part {
                 MessagePart::Forward { to, message } if to != own => {
-                    self.ctx.outbox.push(to, &MessagePart::Forwarded { from, message });
+                    self.carried.push(to, &MessagePart::Forwarded { from, message });
                 }
                 MessagePart::Forwarded { from: sender, message } if sender != own => {
                     self.ctx.forwarding.on_forwarded(sender, from, self.ctx.now);
@@ -329,6 +358,16 @@ impl PeerCore {
         match part {
             MessagePart::Alarm => self.is_alarmed = true,
             MessagePart::Publish { statement, .. } if statement.owner != from => {}
+            MessagePart::Publish { topic, statement, .. }
+                if topic.kind() == SubjectKind::Backup =>
+            {
+                let (version, content) = (statement.version, statement.content);
+                self.backups
+                    .extend((from != ctx.own).then_some((from, PeerBackup { version, content })));
+                ctx.outbox.push(from, &MessagePart::Stored { topic, version });
+            }
+            MessagePart::Ask { topic } | MessagePart::Subscribe { topic, .. }
+                if topic.kind() == SubjectKind::Backup => {}
             MessagePart::Publish { topic, statement, lease_ms } => {
                 let lease = Duration::from_millis(lease_ms.into());
                 self.directory.on_publish(ctx, topic, statement, lease);
@@ -384,6 +423,7 @@ impl PeerCore {
             self.ctx.outbox.take().into_iter().partition(|(to, _)| *to == own);
         let RoleContext { forwarding, roster, rng, now, .. } = &mut self.ctx;
         to_others.extend(forwarding.copies(&to_others, own, roster, rng, *now));
+        to_others.extend(self.carried.take());
         for (_, message) in to_self {
             self.on_message(own, &message);
         }
@@ -415,7 +455,8 @@ impl PeerCore {
 
     /// Returns the time of the next turn; `None` if the core only waits for events.
     pub fn deadline(&self) -> Option<Duration> {
-        let has_work = !self.ctx.outbox.is_empty() || self.is_outage_new;
+        let has_work =
+            !self.ctx.outbox.is_empty() || !self.carried.is_empty() || self.is_outage_new;
         let times = [
             if has_work { Duration::ZERO } else { NEVER },
             self.alarms.last().copied().unwrap_or(NEVER),

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::contact::ContactStatus;
 use model::instance::CatalogInstance;
 use model::{LogIndex, Name};
@@ -111,6 +112,12 @@ impl PeerHandle {
     /// changes only if this agent has a grant for the service in this namespace.
     pub fn offer_clients(&self, namespace: &Name, service: &str, offer: ClientOffer) {
         self.change(|state| state.core.set_clients(namespace, service, offer));
+    }
+
+    /// Replaces what some other agents keep for this one, whose node has this name. An empty content
+    /// withdraws it.
+    pub fn offer_backup(&self, node: &str, content: Bytes) {
+        self.change(|state| state.core.set_backup(node, content));
     }
 
     /// Passes on the agent's contact with the servers.

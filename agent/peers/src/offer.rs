@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use model::Name;
 use model::catalog::compare::{IgnoredCheckFields, same_check};
 use model::instance::CatalogInstance;
 use model::row::{CheckV1, InstanceKeyV1, NodeV1, ServiceV1};
 use serde::{Deserialize, Serialize};
+
+use crate::wire::StatementVersion;
 
 /// Maximum length of a check's output in a statement, in bytes.
 const OUTPUT_BYTES_MAX: usize = 256;
@@ -55,6 +58,14 @@ pub struct RemovedInstance {
     pub removed_ms: u64,
 }
 
+/// What another agent wants this one to keep, in case it is lost before a leader is back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerBackup {
+    pub(crate) version: StatementVersion,
+    /// The bytes of [`PeerHandle::offer_backup`](crate::PeerHandle::offer_backup).
+    pub content: Bytes,
+}
+
 /// Names of services with their tags, both sorted.
 pub(crate) type ServiceNames = Vec<(Name, Vec<Name>)>;
 
@@ -92,6 +103,13 @@ impl RemovedInstance {
             service: Name::clone(instance.service()),
             removed_ms: Self::SILENT_MS,
         }
+    }
+}
+
+impl PeerBackup {
+    /// Compares two backups of the same agent.
+    pub fn is_newer_than(&self, other: &Self) -> bool {
+        self.version > other.version
     }
 }
 

@@ -25,6 +25,8 @@ pub(crate) enum SubjectKind {
     Service,
     ServiceNames,
     Node,
+    /// The unwritten changes of one agent. Its directories keep them, and it has no readers.
+    Backup,
 }
 
 /// The part of a subject that has its own directories.
@@ -88,6 +90,11 @@ impl Topic {
     /// Returns the only topic of a service or node.
     pub(crate) fn of(subject: DiscoverySubject) -> Self {
         Self { subject, shard: 0 }
+    }
+
+    /// Returns the topic for the backup of the agent on this node.
+    pub(crate) fn backup(node: &str) -> Self {
+        Self::of(DiscoverySubject { kind: SubjectKind::Backup, ..DiscoverySubject::node(node) })
     }
 
     /// Returns the part of the list of names that contains this topic's service.

@@ -96,7 +96,7 @@ pub(super) async fn run(
 }
 
 /// Servers that wait for a restore know none of the tokens, and have another key.
-fn may_ask(status: &ContactStatus) -> bool {
+pub(super) fn may_ask(status: &ContactStatus) -> bool {
     status.link.leader_known && status.phase != ContactPhase::Replaced
 }
 

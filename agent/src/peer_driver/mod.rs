@@ -3,9 +3,11 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `backups` | keeps the unwritten changes of other agents, and writes those of lost ones |
 //! | `grants` | gets grants from the servers if access control is on |
 //! | `grant_store` | decides which grants to ask for and to keep (no I/O) |
 
+mod backups;
 mod grant_store;
 mod grants;
 
@@ -16,6 +18,7 @@ use std::time::Duration;
 use cluster::acl::Authorizer;
 use cluster::contact::Contact;
 use cluster::leases::InstanceRegistrar;
+use futures_util::future::join_all;
 use gossip::{Gossip, MemberMessage};
 use model::backend::Backend;
 use model::gossip::members::MemberState;
@@ -24,6 +27,7 @@ use peers::{MemberRing, PeerCore, PeerHandle, PeerSettings};
 use rt::{Clock, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 
+use self::backups::BackupKeeper;
 use crate::config::Config;
 use crate::local::LocalRegistry;
 
@@ -32,6 +36,9 @@ const ROUND_GAP: Duration = Duration::from_millis(20);
 
 /// Maximum number of messages that are handled in one round.
 const ROUND_MESSAGES: usize = 1_024;
+
+/// Maximum number of members that [`join_after_outages`] contacts.
+const CONTACTS_MAX: usize = 8;
 
 /// The parts that the driver connects.
 #[derive(Clone)]
@@ -50,6 +57,7 @@ pub(crate) struct PeerDependencies {
 struct Driver {
     peers: Arc<PeerHandle>,
     sources: PeerDependencies,
+    backups: Arc<BackupKeeper>,
     inbox: mpsc::Receiver<MemberMessage>,
     received: Vec<MemberMessage>,
     local_changes: watch::Receiver<u64>,
@@ -90,8 +98,16 @@ pub(crate) fn start(
         let task = grants::run(Arc::clone(&peers), sources.clone(), config.node_id, path);
         tasks.spawn_until_stop("peer grants", task);
     }
+    let backups = Arc::<BackupKeeper>::default();
+    let path = config.data_dir.as_ref().map(|folder| folder.join(backups::FILE));
+    tasks.spawn_until_stop(
+        "peer backups",
+        Arc::clone(&backups).run(sources.clone(), path, tasks.clone()),
+    );
+    tasks.spawn_until_stop("peers", join_after_outages(sources.clone()));
     let driver = Driver {
         peers,
+        backups,
         inbox: sources.gossip.messages(),
         received: Vec::new(),
         local_changes: sources.local.changed(),
@@ -101,6 +117,19 @@ pub(crate) fn start(
         sources,
     };
     tasks.spawn_until_stop("peers", driver.run());
+}
+
+/// Contacts members of the last run when Raft has found a leader before gossip has found anybody. If all
+/// servers have restarted in a partition, the next regular attempt can be half a minute away.
+async fn join_after_outages(PeerDependencies { gossip, contact, .. }: PeerDependencies) {
+    loop {
+        contact.until(|status| status.phase.is_lost()).await;
+        contact.until(|status| !status.phase.is_lost()).await;
+        if gossip.members().list.len() <= 1 {
+            join_all(gossip.known_peers().iter().take(CONTACTS_MAX).map(|it| gossip.contact(*it)))
+                .await;
+        }
+    }
 }
 
 impl Driver {
@@ -117,9 +146,12 @@ impl Driver {
         let PeerDependencies { gossip, backend, contact, local, instances, .. } = &self.sources;
         let members = gossip.members();
         let has_failed = || members.list.iter().any(|it| it.state == MemberState::Failed);
-        let (failures, ages) = match self.members_given != Some(members.sequence) && has_failed() {
-            true => tokio::join!(gossip.failures(), gossip.failure_ages()),
-            false => Default::default(),
+        let (failures, ages) = match self.members_given {
+            None if has_failed() => tokio::join!(gossip.failures(), gossip.failure_ages()),
+            Some(given) if given != members.sequence && has_failed() => {
+                (gossip.failures().await, Default::default())
+            }
+            _ => Default::default(),
         };
         if self.local_changes.has_changed().unwrap_or(false) {
             self.local_changes.mark_unchanged();
@@ -129,6 +161,9 @@ impl Driver {
         for message in self.received.drain(..) {
             metrics::counter!("muster.peers.received_bytes").increment(message.body.len() as u64);
             self.peers.drive(|core| core.on_message(message.from, &message.body));
+        }
+        for (owner, backup) in self.peers.drive(PeerCore::take_backups) {
+            self.backups.store(owner, backup);
         }
         if self.peers.drive(PeerCore::take_alarm) {
             contact.on_alarm();

@@ -520,6 +520,12 @@ impl LastKnown {
         self.servers_lost(Duration::MAX) && !self.is_empty()
     }
 
+    /// Returns the index of the last known answer, if that has no rows.
+    pub(crate) fn index_of_empty(&self, read: &ReadKey) -> Option<LogIndex> {
+        let (known, _) = self.answers(read.share()).get(&read.bytes, self.clock.wall_ms())?;
+        (known.rows == 0).then_some(known.index)
+    }
+
     /// Whether there may be a last known answer.
     pub(crate) fn may_have(&self, read: &ReadKey) -> bool {
         let (keys, now_ms) = (read.with_wider(self.acl), self.clock.wall_ms());

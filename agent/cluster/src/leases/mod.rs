@@ -10,8 +10,10 @@
 //! | `writer` | registrations and other changes of instances |
 //! | `registrar` | what adapters call: has the leader commit a change, or accepts it without one |
 //! | `owned` | the registrations that this agent owns, and states to the catalog and the peers |
+//! | `backup` | the copies of its unwritten changes that other agents keep |
 //! | `queues` | the queues |
 
+mod backup;
 mod keeper;
 mod owned;
 mod queues;
@@ -26,6 +28,7 @@ use model::Name;
 use model::row::{ClientKindV1, InstanceKeyV1};
 use model::rpc::{ClientProtocol, Op, Request};
 
+pub use self::backup::BackupChange;
 pub use self::keeper::{HeldLease, LeaseKeeper, RenewalAnswer};
 pub use self::registrar::{HeartbeatAnswer, InstanceRegistrar};
 pub use self::writer::InstanceWriter;

@@ -244,14 +244,23 @@ impl InstanceRegistrar {
         let now = keeper.clock.now();
         match self.owned.change(|table| table.on_heartbeat(scope, lease, may_write, now)) {
             HeartbeatEffect::Unwritten(ttl) => HeartbeatAnswer::Kept(ttl),
+            // The next leader may not know the lease, and the client would learn that only at its next heartbeat.
+            HeartbeatEffect::Unknown if may_write && self.is_electing() => HeartbeatAnswer::Unknown,
             _ if !self.is_provisional() => HeartbeatAnswer::AskLeader,
             // A leader without disk space still keeps its timers.
             HeartbeatEffect::Owned(ttl) if keeper.renew_later(scope, id) => {
                 HeartbeatAnswer::Kept(ttl)
             }
+            HeartbeatEffect::Undelivered => HeartbeatAnswer::AskLeader,
             HeartbeatEffect::Unknown if !may_write => HeartbeatAnswer::AskLeader,
             HeartbeatEffect::Owned(_) | HeartbeatEffect::Unknown => HeartbeatAnswer::Unknown,
         }
+    }
+
+    /// Whether the agent has just lost its leader, and will accept registrations itself if none follows.
+    fn is_electing(&self) -> bool {
+        let OwnedInstances { source, contact, .. } = &*self.owned;
+        source.is_some() && !contact.has_leader() && contact.status().has_had_leader
     }
 
     /// Whether the client of this lease sends some of its heartbeats to other agents.

@@ -128,7 +128,7 @@ impl CorrectionStore {
         let CorrectionTables { inherited, current, rows, .. } = &mut *rt::lock(&self.tables);
         if !current.contains_key(subject)
             && known == merged
-            && report.own_persistent().next().is_none()
+            && report.own_provisional().next().is_none()
         {
             if current.is_empty() && report.is_outage {
                 current.insert(subject.clone(), RowCorrections::default());
@@ -139,7 +139,7 @@ impl CorrectionStore {
         let old = current.remove(subject).unwrap_or_default();
         let mut new = old.clone();
         new.stated = report.preview(inherited.get(subject).map_or(&[][..], |it| &it.stated[..]));
-        new.removed.extend(report.own_persistent().map(CatalogInstance::key));
+        new.removed.extend(report.own_provisional().map(CatalogInstance::key));
         new.on_merge(known, merged);
         *rows -= old.rows();
         if *rows + new.rows() > ROWS_MAX {

@@ -53,7 +53,14 @@ impl RowCorrections {
             let has_owners = |known: &CatalogInstance| {
                 owners::of(&known.rows).next().is_some() && !owners::is_overdue(&known.rows)
             };
-            if !(stated.is_provisional() && rows.get(&stated.key()).is_some_and(has_owners)) {
+            let is_better = |known: &CatalogInstance| match stated.is_provisional() {
+                true => has_owners(known),
+                false => {
+                    stated.details.is_some()
+                        && known.rows.latest_index() > stated.rows.latest_index()
+                }
+            };
+            if !rows.get(&stated.key()).is_some_and(is_better) {
                 rows.insert(stated.key(), stated.clone());
             }
         }

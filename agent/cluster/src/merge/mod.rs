@@ -157,6 +157,11 @@ impl PeerSource {
         }
     }
 
+    /// Returns the token with which this agent writes its own node.
+    pub(crate) fn agent_token(&self) -> Name {
+        self.authorizer.tokens().current().for_agent().0.clone()
+    }
+
     pub(crate) fn has_acls(&self) -> bool {
         self.has_acls
     }

@@ -253,15 +253,21 @@ impl<'a> RowMerger<'a> {
         // Not knowing is never an empty list: the removed instances may have successors that this
         // agent cannot show.
         let is_blind = self.is_filtered && !self.caller.is_some_and(Caller::is_checked);
-        let has_failed = |it: &CatalogInstance| node_status(&it.rows) == Some(Status::Critical);
-        if merged.is_empty() && (is_blind || self.report.has_unproven())
-            || self.report.is_cut_off_server
-                && !self.report.is_complete
-                && !merged.is_empty()
-                && merged.iter().all(has_failed)
-        {
+        if merged.is_empty() && (is_blind || self.report.has_unproven()) {
             self.report.is_complete = false;
             return known.to_vec();
+        }
+        // A server that may be cut off does not believe gossip if that leaves no instance.
+        let has_failed = |it: &CatalogInstance| node_status(&it.rows) == Some(Status::Critical);
+        if self.report.is_cut_off_server
+            && !self.report.is_complete
+            && merged.iter().all(has_failed)
+        {
+            return merged
+                .iter()
+                .filter_map(|it| by_id.get(&id_of(&it.rows)).copied())
+                .cloned()
+                .collect();
         }
         merged
     }

@@ -68,6 +68,16 @@ impl View {
         })
     }
 
+    /// Starts to merge if a reply takes this agent's node for failed, and returns whether it does. The agent
+    /// then still receives, but its own packets are lost.
+    pub fn notice_own_failure(&self, reply: &Reply) -> bool {
+        let has_failed = self.peers().is_some_and(|source| source.is_taken_for_failed(&reply.body));
+        if has_failed {
+            self.table.contact.on_catalog_doubted();
+        }
+        has_failed
+    }
+
     /// Returns the servers' rows together with what peers say. If there is a leader, the rows are as
     /// new as the question demands. Like a blocking read, waits for an index above `after`, unless
     /// that is 0.

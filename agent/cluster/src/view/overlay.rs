@@ -129,7 +129,16 @@ impl CacheEntry {
         let mut overlay = self.overlay();
         let overlay = overlay.get_or_insert_with(|| {
             table.overlays.fetch_add(1, Ordering::Relaxed);
-            let known = self.answer();
+            let mut known = self.answer();
+            // The index of an empty list grows with other services, which wakes no blocking read.
+            let index =
+                table.stored_read(&self.question).and_then(|(all, read)| all.index_of_empty(&read));
+            if let Some((answer, index)) =
+                known.as_mut().filter(|it| is_empty(&it.reply.body)).zip(index)
+            {
+                let meta = &mut Arc::make_mut(answer).reply.meta;
+                meta.index = meta.index.max(index);
+            }
             Box::new(OutageOverlay {
                 has_asked: known.is_some(),
                 known,
@@ -214,6 +223,10 @@ impl CacheEntry {
                 self.set_unknown();
                 return true;
             }
+        }
+        // Peers stop to offer what the catalog has, and its first rows are about to arrive.
+        if known.is_none() && is_empty(&merged.body) && table.has_leader() {
+            return false;
         }
         let before = shown.as_ref().map(|shown| &shown.reply).or(known);
         let is_changed = before.is_none_or(|before| before.body != merged.body);

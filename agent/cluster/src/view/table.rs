@@ -187,8 +187,11 @@ impl EntryTable {
     fn hold_in_outage(&self, question: &ViewQuery) -> Option<Duration> {
         // Peers know nothing of a prepared query that this agent has never run.
         let needs_server = self.peers_for(question).is_none() && !self.may_be_stored(question);
+        // A server that has just started has more than its peers, but first waits for an election.
+        let is_starting = self.last_known().is_some_and(|it| it.is_on_server)
+            && !self.contact.status().has_had_leader;
         let hold_ms = match self.contact.is_connected() {
-            true if needs_server => 1_500,
+            true if needs_server || is_starting => 1_500,
             true => 500,
             false => 10,
         };

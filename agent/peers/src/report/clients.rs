@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use model::instance::{CatalogInstance, owners};
 use model::row::InstanceKeyV1;
 use model::text::case::fold_str;
-use model::{LogIndex, Name};
+use model::{LogIndex, Name, NodeId};
 
 use super::{InstanceId, NodeLiveness, NodeReport, PeerReport, instance_id};
 use crate::offer::{ClientOffer, RemovedInstance};
@@ -27,7 +27,7 @@ pub(crate) enum OwnerState {
     Unknown,
     /// It runs, but its clients may not have found it yet.
     Waiting,
-    /// It has run for so long that it hears all its clients.
+    /// It has started so long ago that its statement has all its clients.
     Settled,
     /// It has been gone for so long that its clients have moved, or have ended.
     Lost,
@@ -54,6 +54,9 @@ struct Hearing<'a> {
     silent: BTreeMap<InstanceId, Vec<&'a Name>>,
     /// Those that an agent has heard, but may no longer hear. They are neither removed nor brought back.
     remembered: BTreeSet<InstanceId>,
+    /// Those that another agent hears without being sure, in a statement that may be from before a cut. They
+    /// count as heard unless they have `ended`.
+    doubted: BTreeSet<InstanceId>,
     /// The known rows that provisional ones replace.
     replaced: BTreeMap<InstanceId, CatalogInstance>,
     /// Those whose silence a running agent is sure of.
@@ -66,8 +69,9 @@ struct Hearing<'a> {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SeenChanges {
     times: BTreeMap<(InstanceId, ChangeKind), u64>,
-    /// The changes that have just arrived from beyond a partition. The catalog may have later ones.
-    late: BTreeSet<(InstanceId, ChangeKind)>,
+    /// The changes that have just arrived from beyond a partition, with their agents. The catalog may have
+    /// later ones.
+    late: BTreeMap<(InstanceId, ChangeKind), NodeId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,8 +105,7 @@ type ClientChange<'a> = (u64, InstanceId, Option<&'a CatalogInstance>);
 impl SeenChanges {
     /// Records the changes in an offer. New ones before the time `late_before_ms` are late. Returns whether
     /// there are such.
-    pub(crate) fn add(&mut self, offer: &ClientOffer, late_before_ms: u64) -> bool {
-        let count = self.late.len();
+    pub(crate) fn add(&mut self, owner: NodeId, offer: &ClientOffer, late_before_ms: u64) -> bool {
         let removed =
             offer.removed.iter().filter(|it| it.removed_ms > RemovedInstance::UNCONFIRMED_MS);
         let removals = removed.map(|it| ((id_of(&it.key), ChangeKind::Removal), it.removed_ms));
@@ -112,22 +115,26 @@ impl SeenChanges {
         for (key, time) in removals.chain(registrations) {
             let is_new = self.times.get(&key).is_none_or(|known| *known < time);
             if is_new && time < late_before_ms && self.times.len() < SEEN_CHANGES_MAX {
-                self.late.insert(key.clone());
+                self.late.insert(key.clone(), owner);
+            } else if is_new {
+                self.late.remove(&key);
             }
             raise(&mut self.times, key, time);
         }
-        self.late.len() > count
+        !self.late.is_empty()
     }
 
-    /// Lets the late changes count.
-    pub(crate) fn admit_late(&mut self) {
-        self.late.clear();
+    /// Lets the late changes of live agents count, which could have taken them back. Returns whether others
+    /// are left.
+    pub(crate) fn admit_late(&mut self, is_alive: impl Fn(NodeId) -> bool) -> bool {
+        self.late.retain(|_, owner| !is_alive(*owner));
+        !self.late.is_empty()
     }
 
     /// Whether a change of a persistent instance must wait. Nothing but the catalog would undo it.
     fn must_wait(&self, (_, id, new): &ClientChange<'_>, old: Option<&CatalogInstance>) -> bool {
         let kind = if new.is_some() { ChangeKind::Registration } else { ChangeKind::Removal };
-        self.late.contains(&(id.clone(), kind))
+        self.late.contains_key(&(id.clone(), kind))
             && new.or(old).is_some_and(|it| !has_lease(it) && owners::of(&it.rows).next().is_none())
     }
 
@@ -175,6 +182,8 @@ impl PeerReport {
         for (name, report) in &self.nodes {
             self.collect(name, report, (merged, listed), &mut hearing, &mut changes);
         }
+        hearing.heard.extend(hearing.doubted.difference(&hearing.ended).cloned());
+        hearing.remembered.append(&mut hearing.doubted);
         changes.retain(|it| {
             !self.seen.is_overtaken(it) && !self.seen.must_wait(it, merged.get(&it.1))
         });
@@ -213,26 +222,25 @@ impl PeerReport {
         }
     }
 
-    /// Returns the persistent instances that this agent has accepted, whether or not they still count.
-    pub fn own_persistent(&self) -> impl Iterator<Item = &CatalogInstance> {
+    /// Returns the instances that this agent has accepted without a leader, whether or not they still count.
+    pub fn own_provisional(&self) -> impl Iterator<Item = &CatalogInstance> {
         let own = self.nodes.values().filter(|it| it.is_own).flat_map(|it| &it.claims);
-        own.flat_map(|claims| &claims.content.clients.instances).filter(|it| !has_lease(it))
+        own.flat_map(|claims| &claims.content.clients.instances).filter(|it| it.is_provisional())
     }
 
-    /// Records that an earlier run of this agent has seen other agents remove these instances. Its own
-    /// registrations from before `saved_ms` then do not count.
+    /// Records that an earlier run of this agent has left these instances out. Its own registrations from
+    /// before `saved_ms` then do not count, unless their clients are heard again.
     pub fn keep_undone(&mut self, keys: &BTreeSet<InstanceKeyV1>, saved_ms: u64) {
-        let undone = self
-            .own_persistent()
-            .filter(|it| updated_ms(it) <= saved_ms && keys.contains(&it.key()));
-        let undone: Vec<_> =
-            undone.map(|it| (instance_id(&it.rows.service), updated_ms(it))).collect();
-        for (id, time) in undone {
-            raise(
-                &mut Arc::make_mut(&mut self.seen).times,
-                (id, ChangeKind::Removal),
-                time.saturating_add(1),
-            );
+        let is_undone =
+            |it: &&CatalogInstance| updated_ms(it) <= saved_ms && keys.contains(&it.key());
+        for undone in Vec::from_iter(self.own_provisional().filter(is_undone).cloned()) {
+            let id = instance_id(&undone.rows.service);
+            if has_lease(&undone) {
+                raise(&mut rt::lock(&self.given_up.0).unheard, id, LogIndex::ZERO);
+            } else {
+                let times = &mut Arc::make_mut(&mut self.seen).times;
+                raise(times, (id, ChangeKind::Removal), updated_ms(&undone).saturating_add(1));
+            }
         }
     }
 
@@ -256,6 +264,7 @@ impl PeerReport {
             let known = hearing.known(id, instance);
             let is_sure = !self.may_miss_clients && (self.is_outage || known.is_provisional())
                 || hearing.ended.contains(id)
+                || self.is_silent_at_all_owners(hearing, id, instance)
                 || self.sees_clients_of(hearing.owners(id, instance));
             if (is_sure || may_presume) && self.is_unheard(hearing, id, instance) {
                 if !is_sure && self.is_cut_off_server && !given_up.contains_key(id) {
@@ -265,20 +274,48 @@ impl PeerReport {
                 raise(given_up, id.clone(), known.rows.latest_index().max(self.known_index));
                 return false;
             }
-            // Newer rows are no proof while the owners have yet to speak, if they all lack the instance, or if
-            // one only remembers it and another is sure of its end.
-            let is_doubted = || match hearing.remembered.contains(id) {
-                _ if self.awaits_owners => true,
-                true => hearing.ended.contains(id),
-                false => self.weakest_verdict(hearing, id, instance) >= Some(OwnerVerdict::NotYet),
+            // Newer rows are no proof while the owners have yet to speak, or if they all lack the instance. If an
+            // agent is sure of its end, only a live owner that has not spoken can still have it.
+            let may_speak = |owner: Name| {
+                self.is_alive(&owner) && self.verdict(&owner, &[]) == OwnerVerdict::Undecided
+            };
+            let is_doubted = || match (hearing.ended.contains(id), hearing.remembered.contains(id))
+            {
+                _ if self.may_miss_clients && self.is_just_back => true,
+                (has_ended, true) => has_ended,
+                (true, false) => {
+                    let mut owners = hearing.owners(id, instance).map(fold_str).peekable();
+                    owners.peek().is_some() && !owners.any(may_speak)
+                }
+                (false, false) => {
+                    self.weakest_verdict(hearing, id, instance) >= Some(OwnerVerdict::NotYet)
+                }
             };
             given_up.get(id).is_none_or(|index| is_newer(known, Some(index)) && !is_doubted())
         };
         let gone: Vec<_> = merged.extract_if(.., |id, instance| !stays(id, instance)).collect();
         // Instances that may run are better than none.
-        if merged.is_empty() {
+        if merged.values().all(|it| owners::is_overdue(&it.rows)) {
             merged.extend(gone.into_iter().filter(|(id, _)| presumed.contains(id)));
         }
+    }
+
+    /// Whether each owner runs and reports silence, although a leader has had the time to record further
+    /// owners. After a restart, an owner lacks the token to tell that leader.
+    fn is_silent_at_all_owners(
+        &self,
+        hearing: &Hearing<'_>,
+        id: &InstanceId,
+        instance: &CatalogInstance,
+    ) -> bool {
+        let Some(silent_at) = hearing.silent.get(id) else { return false };
+        let mut owners = hearing.owners(id, instance).map(fold_str);
+        !(self.is_outage || self.is_just_back)
+            && owners.all(|it| silent_at.contains(&&it) && self.is_alive(&it))
+    }
+
+    fn is_alive(&self, node: &Name) -> bool {
+        self.nodes.get(node).is_some_and(|it| it.presence == NodeLiveness::Alive)
     }
 
     /// Whether the clients of these owners can only be at agents that this one hears.
@@ -305,6 +342,8 @@ impl PeerReport {
     ) {
         let Some((claims, _)) = report.spoken() else { return };
         let state = self.owners.get(name).copied().unwrap_or_default();
+        // The leader gets the changes of a lost agent from its backup, unless it has later ones.
+        let is_superseded = state == OwnerState::Lost && !self.is_outage && !self.is_just_back;
         let unconfirmed = marked(&claims.content.clients, RemovedInstance::UNCONFIRMED_MS);
         for gone in &claims.content.clients.removed {
             let id = id_of(&gone.key);
@@ -314,6 +353,7 @@ impl PeerReport {
                     hearing.silent.entry(id).or_default().push(name);
                 }
                 RemovedInstance::UNCONFIRMED_MS => {}
+                _ if is_superseded => {}
                 removed_ms => changes.push((removed_ms, id, None)),
             }
         }
@@ -329,23 +369,29 @@ impl PeerReport {
                 let is_needed = (report.is_own || listed.contains(&id))
                     && (self.is_outage && self.may_miss_clients || !known.contains_key(&id));
                 changes.extend(is_needed.then(|| (updated_ms(new), id, Some(new))));
-            } else if state != OwnerState::Lost || self.is_outage {
+            } else if !is_superseded {
                 let is_current =
                     report.presence == NodeLiveness::Alive && state != OwnerState::Back;
                 // Only a cut-off server has doubts about a client that it still hears.
                 let may_hear = self.is_outage && state != OwnerState::Waiting;
                 match !is_current || is_unconfirmed && !may_hear {
                     true => hearing.remembered.insert(id.clone()),
+                    false if is_unconfirmed && self.is_cut_off_server && !report.is_own => {
+                        hearing.doubted.insert(id.clone())
+                    }
                     false => hearing.heard.insert(id.clone()),
                 };
                 // Only an agent that hears the client now may know better than a catalog that has
                 // removed the instance.
+                let is_unseen_by_leader = self.is_outage
+                    && (updated_ms(new) >= self.led_until_ms || is_current && may_hear);
                 let is_removed = match known.get(&id) {
                     Some(old) => {
-                        owners::is_overdue(&old.rows) && !(new.is_provisional() && self.is_outage)
+                        owners::is_overdue(&old.rows)
+                            && !(new.is_provisional() && is_unseen_by_leader)
                     }
                     None if new.is_provisional() => {
-                        let is_doubtful = !self.is_outage || state == OwnerState::Back;
+                        let is_doubtful = !is_unseen_by_leader || state == OwnerState::Back;
                         is_doubtful && !report.is_own && !listed.contains(&id)
                     }
                     None => new.rows.latest_index() <= self.known_index,
@@ -376,11 +422,11 @@ impl PeerReport {
             Some(OwnerVerdict::Undecided) => false,
             // The client may have left an agent that has failed since for one that has just started.
             Some(OwnerVerdict::NotYet) => {
-                let is_alive = |node: &&Name| {
-                    self.nodes.get(*node).is_some_and(|it| it.presence == NodeLiveness::Alive)
-                };
                 hearing.ended.contains(id)
-                    || hearing.silent.get(id).is_some_and(|nodes| nodes.iter().any(is_alive))
+                    || hearing
+                        .silent
+                        .get(id)
+                        .is_some_and(|nodes| nodes.iter().any(|it| self.is_alive(it)))
             }
             Some(OwnerVerdict::Gone) => true,
         }

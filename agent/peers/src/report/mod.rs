@@ -56,10 +56,12 @@ pub struct PeerReport {
     pub is_cut_off_server: bool,
     /// The names of the other servers in lower case, if this is a server and none of them has run for some seconds.
     pub(crate) stopped_servers: BTreeSet<Name>,
+    /// A time up to which this run has had a leader before the outage, in Unix milliseconds; else 0.
+    pub(crate) led_until_ms: u64,
     /// Whether clients may be talking to agents that this one cannot hear.
     pub(crate) may_miss_clients: bool,
-    /// Whether the catalog is back after a partition, and the owners on the other side have yet to speak.
-    pub(crate) awaits_owners: bool,
+    /// Whether a leader is back so recently that the known rows and the statements may still be old.
+    pub(crate) is_just_back: bool,
     /// Whether this agent has been sure of one of its own clients since `may_miss_clients` became true.
     pub(crate) has_had_client: bool,
     /// What the silence of an owner means, by the name of its node in lower case.
@@ -121,10 +123,11 @@ impl PeerReport {
         let is_blocked = |old: &&CatalogInstance| blocked_gossip::is_on_blocked_node(&old.rows);
         let mut blocked: BTreeSet<Name> =
             known.iter().filter(is_blocked).map(|old| fold(&old.rows.node.name)).collect();
-        // In an outage, its last word holds until the node is heard again.
+        // In an outage and just after it, its last word holds until the node is heard again.
         let is_heard =
             |it: &NodeReport| matches!(it.presence, NodeLiveness::Alive | NodeLiveness::Gone);
-        blocked.retain(|name| !(self.is_outage && self.nodes.get(name).is_some_and(is_heard)));
+        let may_be_old = self.is_outage || self.is_just_back;
+        blocked.retain(|name| !(may_be_old && self.nodes.get(name).is_some_and(is_heard)));
         for old in known {
             let id = instance_id(&old.rows.service);
             let report = self.nodes.get(&id.0);

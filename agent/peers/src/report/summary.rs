@@ -41,7 +41,7 @@ impl fmt::Display for PeerReport {
             (self.is_cut_off_server, "cut-off"),
             (!self.stopped_servers.is_empty(), "last-server"),
             (self.may_miss_clients, "may-miss-clients"),
-            (self.awaits_owners, "awaits-owners"),
+            (self.is_just_back, "just-back"),
             (self.has_had_client, "had-client"),
         ];
         for (_, name) in conditions.iter().filter(|(holds, _)| *holds) {

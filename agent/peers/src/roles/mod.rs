@@ -65,6 +65,8 @@ pub(crate) struct RoleContext {
     pub(crate) mode: DiscoveryMode,
     /// When the mode last changed.
     pub(crate) mode_since: Duration,
+    /// See [`PeerReport::led_until_ms`](crate::PeerReport::led_until_ms).
+    pub(crate) led_until_ms: u64,
     /// Since when this agent receives no gossip, and so no statements either.
     pub(crate) deaf_since: Option<Duration>,
     /// Until when the statements may still be those from before it was deaf.
@@ -106,6 +108,11 @@ impl RoleContext {
         VerifiedStatement::of(topic, statement, verifier, self.wall_ms)
     }
 
+    /// Whether the driver has passed on the members since the core became active.
+    pub(crate) fn has_members(&self) -> bool {
+        self.roster.by_id(self.own).is_some()
+    }
+
     pub(crate) fn is_server(&self) -> bool {
         self.roster.by_id(self.own).is_some_and(|own| own.is_server())
     }
@@ -133,7 +140,7 @@ impl RoleContext {
     pub(crate) fn has_only_catalog(&self) -> bool {
         let has_lasted = |since: Duration| self.now >= since.max(self.mode_since) + RETURN_TIME;
         self.now < self.outdated_until
-            || self.mode == DiscoveryMode::Returning && self.deaf_since.is_some_and(has_lasted)
+            || self.mode != DiscoveryMode::Outage && self.deaf_since.is_some_and(has_lasted)
     }
 
     /// Whether this agent must suspect its own network, rather than the members that have failed. A

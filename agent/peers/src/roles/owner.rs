@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::row::{CheckV1, NodeV1};
 use model::{DEFAULT_NAMESPACE, Name, NodeId};
 
@@ -17,7 +18,7 @@ use crate::offer::{
 };
 use crate::planted::{Bug, planted};
 use crate::topic::{DiscoverySubject, SubjectKind, Topic};
-use crate::wire::{MessagePart, Statement, StatementVersion};
+use crate::wire::{CONTENT_MAX, MessagePart, Statement, StatementVersion};
 
 /// An owner that has lost the servers renews a lease when this much of it is left.
 const RENEW_BEFORE: Duration = Duration::from_secs(20);
@@ -41,6 +42,8 @@ pub(crate) struct InstancePublisher {
     services: BTreeMap<Topic, Vec<LocalService>>,
     clients: BTreeMap<Topic, ClientOffer>,
     names: BTreeMap<Topic, ServiceNames>,
+    /// The content for [`Topic::backup`].
+    backup: Bytes,
     publications: BTreeMap<Topic, Publication>,
     /// The topics whose content has changed since [`InstancePublisher::take_changed`].
     changed: BTreeSet<Topic>,
@@ -108,6 +111,19 @@ impl InstancePublisher {
         self.touch(ctx, topic, ctx.now);
     }
 
+    pub(crate) fn set_backup(&mut self, ctx: &RoleContext, topic: Topic, content: Bytes) {
+        if content.len() > CONTENT_MAX {
+            tracing::warn!(
+                bytes = content.len(),
+                limit = CONTENT_MAX,
+                "too many changes of instances for a backup at other agents; only this one has the latest"
+            );
+        } else if self.backup != content {
+            self.backup = content;
+            self.touch(ctx, topic, ctx.now);
+        }
+    }
+
     /// Replaces the names that this agent lists as their directory.
     pub(crate) fn set_names(&mut self, ctx: &RoleContext, names: BTreeMap<Topic, ServiceNames>) {
         let mut old = std::mem::take(&mut self.names);
@@ -158,14 +174,15 @@ impl InstancePublisher {
 
     /// Whether the owner publishes a topic without being asked.
     fn volunteers(&self, ctx: &RoleContext, topic: &Topic) -> bool {
-        ctx.mode != DiscoveryMode::Normal
-            && match topic.kind() {
-                SubjectKind::Service => {
-                    self.services.contains_key(topic) || self.clients.contains_key(topic)
-                }
-                SubjectKind::ServiceNames => self.names.contains_key(topic),
-                SubjectKind::Node => false,
+        match topic.kind() {
+            SubjectKind::Backup => !self.backup.is_empty(),
+            _ if ctx.mode == DiscoveryMode::Normal => false,
+            SubjectKind::Service => {
+                self.services.contains_key(topic) || self.clients.contains_key(topic)
             }
+            SubjectKind::ServiceNames => self.names.contains_key(topic),
+            SubjectKind::Node => false,
+        }
     }
 
     /// Returns what this agent says about a topic.
@@ -248,9 +265,13 @@ impl InstancePublisher {
         }
         self.last_number += 1;
         let version = StatementVersion { generation, number: self.last_number };
-        let mut content = self.content(topic);
-        content.shorten_outputs();
-        publication.statement = Some(ctx.credentials.statement(topic, ctx.own, version, &content));
+        publication.statement = Some(if topic.kind() == SubjectKind::Backup {
+            Statement { content: self.backup.clone(), ..Statement::empty(ctx.own, version) }
+        } else {
+            let mut content = self.content(topic);
+            content.shorten_outputs();
+            ctx.credentials.statement(topic, ctx.own, version, &content)
+        });
         publication.send_again(ctx.now);
     }
 

@@ -30,13 +30,15 @@ pub(super) struct NodeEntry {
     pub(super) clients: OwnerState,
     /// Until when the known rows of the node are left out, unless its agent speaks.
     pub(super) withheld_until: Option<Duration>,
-    /// Until when a member that is back after its failure still counts as failed, unless its present run has
-    /// spoken. Its programs may have ended meanwhile.
+    /// Until when a member that is back after its failure still counts as failed, unless it has
+    /// spoken again. Its programs may have ended meanwhile.
     pub(super) returned_until: Option<Duration>,
     /// Since when gossip does not have the member as alive, whether or not that is believed.
     unseen_since: Option<Duration>,
     /// The generation of the member, or `None` while it is absent; and since when that is so.
     run: Option<(Option<u64>, Duration)>,
+    /// When the clients of its latest run have had the time to return, even if it has failed before.
+    settled_at: Option<Duration>,
 }
 
 impl NodeEntry {
@@ -91,8 +93,8 @@ impl NodeEntry {
                     || member.is_none() && !ctx.roster.is_isolated());
         let generation =
             member.filter(|_| self.presence == NodeLiveness::Alive).map(|it| it.generation);
-        let has_members = ctx.roster.by_id(ctx.own).is_some();
-        if !has_members || name.starts_with(NODE_PREFIX) || !is_absent && generation.is_none() {
+        if !ctx.has_members() || name.starts_with(NODE_PREFIX) || !is_absent && generation.is_none()
+        {
             (self.clients, self.run) = (OwnerState::Unknown, None);
             return NEVER;
         }
@@ -106,6 +108,11 @@ impl NodeEntry {
             false => Some(since),
         };
         let due = start.map_or(NEVER, |start| start + CLIENTS_MOVE_TIME);
+        if !is_absent {
+            self.settled_at = Some(due);
+        }
+        let settled_at =
+            self.settled_at.filter(|_| self.is_absent() && start.is_some()).unwrap_or(NEVER);
         let back_end = since + SETTLE_MAX;
         let is_back =
             matches!(self.clients, OwnerState::Lost | OwnerState::Back) && ctx.now < back_end;
@@ -113,7 +120,8 @@ impl NodeEntry {
         (self.clients, next) = match (is_absent, due <= ctx.now) {
             (true, true) => (OwnerState::Lost, NEVER),
             (true, false) if self.clients == OwnerState::Lost => (OwnerState::Lost, NEVER),
-            (true, false) => (OwnerState::Unknown, due),
+            (true, false) if settled_at <= ctx.now => (OwnerState::Settled, due),
+            (true, false) => (OwnerState::Unknown, due.min(settled_at)),
             (false, true) => (OwnerState::Settled, NEVER),
             (false, false) if is_back => (OwnerState::Back, back_end),
             (false, false) => (OwnerState::Waiting, due),

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::instance::owners::CLIENTS_MOVE_TIME;
 use model::text::case::fold_str;
 use model::{Name, NodeId};
 
@@ -87,6 +88,7 @@ struct TopicWatch {
 #[derive(Debug)]
 struct HeldStatement {
     version: StatementVersion,
+    received: Duration,
     bytes: usize,
     claims: Option<Arc<VerifiedStatement>>,
 }
@@ -235,10 +237,11 @@ impl SubscriberRole {
         report.is_outage = ctx.mode == DiscoveryMode::Outage;
         report.may_miss_clients = ctx.may_miss_clients() || ctx.doubt_end.is_some();
         report.is_cut_off_server = ctx.may_be_cut_off;
+        report.led_until_ms = ctx.led_until_ms;
         if report.is_outage && ctx.now >= ctx.stopped_since + RETURN_TIME {
             report.stopped_servers.clone_from(&ctx.stopped_servers);
         }
-        report.awaits_owners = report.may_miss_clients && ctx.is_just_back();
+        report.is_just_back = ctx.is_just_back();
         for topic in subject.topics() {
             let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };
             match subject.kind {
@@ -248,7 +251,7 @@ impl SubscriberRole {
                     }
                 }
                 SubjectKind::Node => watch.expect(ctx, &subject.name),
-                SubjectKind::ServiceNames => {}
+                SubjectKind::ServiceNames | SubjectKind::Backup => {}
             }
             watch.has_answered |= watch.is_settled && !watch.nodes.is_empty();
             report.is_complete &= watch.is_complete;
@@ -264,8 +267,14 @@ impl SubscriberRole {
                 if held.is_none() && entry.withheld_until.is_some() {
                     (presence, report.is_settled) = (NodeLiveness::Gone, false);
                 }
-                let is_old = held.is_none_or(|held| held.version.generation < member.generation);
-                if is_old && entry.returned_until.is_some() && presence == NodeLiveness::Alive {
+                // A member can return without a new generation, and its statement can come just before it.
+                let is_old = |wait_end: Duration| {
+                    held.is_none_or(|held| {
+                        held.version.generation < member.generation
+                            || held.received + SETTLE_MAX * 2 < wait_end
+                    })
+                };
+                if entry.returned_until.is_some_and(is_old) && presence == NodeLiveness::Alive {
                     presence = NodeLiveness::Failed;
                 }
                 let claims = held.and_then(|held| held.claims.clone());
@@ -275,8 +284,10 @@ impl SubscriberRole {
                 |name: &str| subject.kind != SubjectKind::Node || subject.has_name(name);
             if let Some(member) = ctx.roster.by_id(ctx.own).filter(|it| is_concerned(&it.name)) {
                 let own = own(&topic);
-                watch.remember(&own, 0);
-                report.has_had_client = watch.has_had_client(ctx, &own);
+                watch.remember(ctx.own, &own, 0);
+                // The clients of the last run need time to come back.
+                report.has_had_client = watch.has_had_client(ctx, &own)
+                    && ctx.started.is_some_and(|it| ctx.now >= it + CLIENTS_MOVE_TIME);
                 report.add(&fold_str(&member.name), NodeReport::own(member, own));
             }
             (report.seen, report.given_up) = (Arc::clone(&watch.seen), watch.given_up.clone());
@@ -335,9 +346,9 @@ impl TopicWatch {
     }
 
     /// Records the changes of clients. Returns whether some are late, as [`SeenChanges::add`] does.
-    fn remember(&mut self, claims: &VerifiedStatement, late_before_ms: u64) -> bool {
+    fn remember(&mut self, owner: NodeId, claims: &VerifiedStatement, late_before_ms: u64) -> bool {
         let offer = &claims.content.clients;
-        !offer.is_empty() && Arc::make_mut(&mut self.seen).add(offer, late_before_ms)
+        !offer.is_empty() && Arc::make_mut(&mut self.seen).add(owner, offer, late_before_ms)
     }
 
     /// Stores a statement if it is newer. Returns whether it was.
@@ -365,13 +376,17 @@ impl TopicWatch {
         let claims = has_room.then(|| ctx.claims(topic, new)).flatten().map(Arc::new);
         *total = rest + bytes;
         self.digest ^= digest(owner, version) ^ old.map_or(0, |old| digest(owner, old.version));
-        let may_be_late = self.is_settled && owner != ctx.own;
-        let late_before_ms =
-            if may_be_late { ctx.wall_ms.saturating_sub(rt::millis(LATE_AGE)) } else { 0 };
-        if claims.as_ref().is_some_and(|claims| self.remember(claims, late_before_ms)) {
+        let late_before_ms = match ctx.roster.peer(owner) {
+            _ if owner == ctx.own => 0,
+            _ if self.is_settled => ctx.wall_ms.saturating_sub(rt::millis(LATE_AGE)),
+            // A leader may have had later changes since the owner has failed.
+            None => ctx.led_until_ms,
+            Some(_) => 0,
+        };
+        if claims.as_ref().is_some_and(|claims| self.remember(owner, claims, late_before_ms)) {
             self.late_until.get_or_insert(ctx.now + LATE_WAIT);
         }
-        self.statements.insert(owner, HeldStatement { version, bytes, claims });
+        self.statements.insert(owner, HeldStatement { version, received: ctx.now, bytes, claims });
         if let Some(member) = ctx.roster.by_id(owner) {
             self.expect(ctx, &member.name);
         }
@@ -383,7 +398,9 @@ impl TopicWatch {
         let started = *self.started.get_or_insert(ctx.now);
         let mut has_changed = self.nodes_due <= ctx.now && self.refresh_nodes(ctx);
         if self.late_until.take_if(|end| *end <= ctx.now).is_some() {
-            Arc::make_mut(&mut self.seen).admit_late();
+            let must_wait =
+                Arc::make_mut(&mut self.seen).admit_late(|owner| ctx.roster.peer(owner).is_some());
+            self.late_until = must_wait.then_some(ctx.now + LATE_WAIT);
             has_changed = true;
         }
         self.choose_sources(ctx, topic, started);

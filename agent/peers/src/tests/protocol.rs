@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::sim::Scenario;
+use crate::wire::MessagePart;
 
 #[test]
 fn all_answers_are_true_during_a_long_outage() {
@@ -214,4 +215,39 @@ fn an_old_catalog_brings_back_no_instance_of_a_name_that_was_first_asked_in_the_
         assert_eq!(answer(&mut network, &known, time), "b");
     }
     assert!(network.report(0, &web(), &known).is_settled);
+}
+
+#[test]
+fn a_message_that_an_agent_passes_on_is_not_forwarded_again() {
+    let mut network = clients(4, false);
+    begin_outage(&mut network);
+    let [sender, receiver, carrier] = [1, 2, 3].map(|agent| node_row(agent).id.expect("an id"));
+    let (core, message) = (network.core(0), bytes::Bytes::from_static(b"for the receiver"));
+    // Now the agent's own messages to the receiver go through the carrier too.
+    core.on_message(
+        carrier,
+        &MessagePart::Forwarded { from: receiver, message: Default::default() }.encode(),
+    );
+    core.on_message(
+        sender,
+        &MessagePart::Forward { to: receiver, message: message.clone() }.encode(),
+    );
+    core.set_time(core.deadline().expect("work"), 0);
+    let mut sent = core.turn();
+    sent.retain(|(_, bytes)| bytes.windows(message.len()).any(|part| part == message));
+    assert_eq!(Vec::from_iter(sent.iter().map(|(to, _)| *to)), [receiver]);
+}
+
+#[test]
+fn a_backup_and_its_withdrawal_reach_other_agents_over_a_bad_network() {
+    let mut network = clients(3, false);
+    begin_outage(&mut network);
+    network.loss = 0.2;
+    for content in ["changes", ""] {
+        network.core(1).set_backup("n1", content.into());
+        network.run(SECOND * 5);
+        let latest =
+            [0, 1, 2].map(|agent| network.core(agent).take_backups().pop().map(|it| it.1.content));
+        assert_eq!(latest, [Some(content.into()), None, Some(content.into())]);
+    }
 }

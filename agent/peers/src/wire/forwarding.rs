@@ -19,6 +19,9 @@ const CARRIERS: usize = 3;
 /// Time after a forwarded message in which responses take the same way back.
 const RESPONSE_TIME: Duration = Duration::from_secs(2);
 
+/// Time for which unanswered requests try that way too.
+const MEMORY_TIME: Duration = Duration::from_secs(60);
+
 /// The agents that may be out of direct reach.
 #[derive(Debug, Default)]
 pub(crate) struct Forwarding {
@@ -46,10 +49,14 @@ impl Forwarding {
         rng: &Rng,
         now: Duration,
     ) -> Vec<(NodeId, Vec<u8>)> {
-        self.ways_back.retain(|_, (_, time)| now < *time + RESPONSE_TIME);
+        self.ways_back.retain(|_, (_, time)| now < *time + MEMORY_TIME);
         let (unresponsive, mut copies) = (std::mem::take(&mut self.unresponsive), Vec::new());
         for (to, message) in messages {
-            let mut carriers = BTreeSet::from_iter(self.ways_back.get(to).map(|(via, _)| *via));
+            let way_back = self
+                .ways_back
+                .get(to)
+                .filter(|(_, time)| now < *time + RESPONSE_TIME || unresponsive.contains(to));
+            let mut carriers = BTreeSet::from_iter(way_back.map(|(via, _)| *via));
             if unresponsive.contains(to) {
                 let others = roster.following(rng.u64()).map(|member| member.id);
                 let count = if message.len() <= DATAGRAM_MAX { CARRIERS } else { 1 };

@@ -39,7 +39,13 @@ impl Call {
                     if matches!(answer, Ok((_, CacheStatus::Servers))) {
                         self.context.view.keep_query_inputs(&op, &options.token, &options.namespace);
                     }
-                    return answer;
+                    let is_doubtful = |(reply, _): &(Reply, CacheStatus)| {
+                        reply.meta.consistency != options.consistency
+                            && self.context.view.notice_own_failure(reply)
+                    };
+                    if !answer.as_ref().is_ok_and(is_doubtful) {
+                        return answer;
+                    }
                 }
                 () = source.until(|mode| mode != DiscoveryMode::Normal) => {}
             }

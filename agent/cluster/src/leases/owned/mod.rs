@@ -38,9 +38,10 @@ use tokio::time::{Instant, sleep};
 
 pub(super) use self::changes::{ClientChange, entry_key};
 use self::follower::ChangeFollowers;
-use self::saved::SavedInstances;
+use self::saved::{SavedChange, SavedInstances};
 use self::table::TICK;
 pub(super) use self::table::{EntryKey, HeartbeatEffect, OwnedTable};
+use super::BackupChange;
 use super::writer::{InstanceWriter, WriteOutcome};
 use crate::contact::Contact;
 use crate::merge::PeerSource;
@@ -49,6 +50,9 @@ use crate::record::{self, RecordSaver};
 /// Time between two looks at all registrations while nothing depends on the time, so that a look only
 /// frees memory.
 const IDLE_LOOK: Duration = Duration::from_secs(60);
+
+/// Shortest time between two backups.
+const BACKUP_PAUSE: Duration = Duration::from_millis(500);
 
 /// A time on both clocks.
 #[derive(Debug, Clone, Copy)]
@@ -76,6 +80,8 @@ pub(super) struct OwnedInstances {
     filled: Notify,
     /// Notified when the file must be written.
     unsaved: Arc<Notify>,
+    /// Notified when the backup at other agents may be outdated.
+    backup_due: Notify,
     /// Empty if there is no file.
     saver: OnceLock<RecordSaver>,
 }
@@ -98,10 +104,12 @@ impl OwnedInstances {
             work: Notify::new(),
             filled: Notify::new(),
             unsaved: Arc::default(),
+            backup_due: Notify::new(),
             saver: OnceLock::new(),
         });
         keeper.tasks.spawn_until_stop("owned instances", reconcile::run(Arc::clone(&owned)));
         keeper.tasks.spawn_until_stop("owned instances", Arc::clone(&owned).follow_time());
+        keeper.tasks.spawn_until_stop("owned instances", Arc::clone(&owned).keep_backup());
         owned
     }
 
@@ -123,13 +131,13 @@ impl OwnedInstances {
         for ((namespace, service), offer) in table.take_offers() {
             if let Some(source) = &self.source {
                 source.peers.offer_clients(&namespace, &service, offer);
-                self.unsaved.notify_one();
+                self.on_unsaved();
             }
         }
         if table.unwritten() != unwritten {
             metrics::gauge!("muster.peers.provisional").set(table.unwritten() as f64);
             self.writer.keeper.has_unwritten.store(table.unwritten() > 0, Ordering::Relaxed);
-            self.unsaved.notify_one();
+            self.on_unsaved();
         }
         if !table.due.is_empty() {
             self.work.notify_one();
@@ -138,6 +146,11 @@ impl OwnedInstances {
             self.filled.notify_one();
         }
         result
+    }
+
+    fn on_unsaved(&self) {
+        self.unsaved.notify_one();
+        self.backup_due.notify_one();
     }
 
     /// Records a change of a client that the leader has committed.
@@ -180,6 +193,22 @@ impl OwnedInstances {
     pub(super) async fn until_saved(&self) {
         if let Some(saver) = self.saver.get() {
             saver.save_now().await;
+        }
+    }
+
+    /// Gives other agents the changes that would otherwise be lost together with this one.
+    async fn keep_backup(self: Arc<Self>) {
+        let Some(source) = &self.source else { return };
+        loop {
+            self.backup_due.notified().await;
+            let (node, changes) = self.change(|table| (table.node.clone(), table.to_back_up()));
+            let mut backup = Vec::new();
+            for SavedChange { scope, service, change, accepted_ms, .. } in changes {
+                backup.push(BackupChange::new(source, scope, service, change, accepted_ms).await);
+            }
+            let content = if backup.is_empty() { Vec::new() } else { record::encode(&backup) };
+            source.peers.offer_backup(&node, content.into());
+            sleep(BACKUP_PAUSE).await;
         }
     }
 

@@ -118,7 +118,15 @@ fn begin(owned: &Arc<OwnedInstances>, table: &mut OwnedTable) -> Vec<(SentReques
             entry.need == Some(need) && may_speak && entry.live_writes == 0
         };
         let Some(entry) = table.get(&key).filter(is_due) else { continue };
-        let Some(token) = entry.token.clone() else { continue };
+        // After a restart, only a heartbeat would bring the client's token.
+        let own_token = || {
+            owned
+                .source
+                .as_ref()
+                .filter(|_| need == CatalogNeed::Silence)
+                .map(|it| it.agent_token())
+        };
+        let Some(token) = entry.token.clone().or_else(own_token) else { continue };
         let scope = ClientScope { kind: entry.kind, namespace: Name::clone(&key.0.0), token };
         let answering = match (need, &key.1) {
             (CatalogNeed::Write | CatalogNeed::Removal, subject) => {

@@ -19,7 +19,7 @@ pub(super) const FILE: &str = "provisional-instances";
 const SAVED_AGE_MAX_MS: u64 = 72 * 3_600_000;
 
 /// Age of the file up to which the next run writes saved instances without waiting for their heartbeats,
-/// in milliseconds.
+/// in milliseconds. A shorter TTL replaces it.
 const HEARD_AGE_MAX_MS: u64 = 30_000;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -31,12 +31,12 @@ pub(super) struct SavedInstances {
 
 /// A change that the catalog lacks.
 #[derive(Serialize, Deserialize)]
-struct SavedChange {
-    scope: ClientScope,
-    change: InstanceChangeV1,
-    service: Name,
+pub(super) struct SavedChange {
+    pub(super) scope: ClientScope,
+    pub(super) change: InstanceChangeV1,
+    pub(super) service: Name,
     replaced: Vec<InstanceKeyV1>,
-    accepted_ms: u64,
+    pub(super) accepted_ms: u64,
 }
 
 /// A lease whose client this agent has heard. It has no token, because the next heartbeat brings one.
@@ -58,8 +58,7 @@ impl SavedInstances {
 impl OwnedTable {
     /// Returns the unwritten changes, and as many leases as fit while peers rely on them.
     pub(super) fn to_save(&self, saved_ms: u64) -> SavedInstances {
-        let mut changes = self.changes_to_save();
-        changes.sort_by_key(|change| change.accepted_ms);
+        let changes = self.changes_to_save(|_| true);
         let mut room = RECORD_BYTES_MAX.saturating_sub(wire::encoded_length(&changes));
         let mut leases = Vec::new();
         for (service, entries) in self.services.iter().filter(|_| self.is_speaking) {
@@ -83,15 +82,21 @@ impl OwnedTable {
         SavedInstances { changes, leases, saved_ms }
     }
 
+    /// Returns the unwritten changes of single instances, the oldest first. No client repeats these, and no
+    /// lease undoes their loss.
+    pub(super) fn to_back_up(&self) -> Vec<SavedChange> {
+        self.changes_to_save(|subject| matches!(subject, RegistrationSubjectV1::Instance(_)))
+    }
+
     /// Leaves out the changes whose tokens need not be stored, because their clients will send heartbeats.
-    fn changes_to_save(&self) -> Vec<SavedChange> {
+    fn changes_to_save(&self, is_wanted: fn(&RegistrationSubjectV1) -> bool) -> Vec<SavedChange> {
         let mut saved = Vec::new();
         for ((namespace, _), entries) in self.services.iter().filter(|_| self.unwritten() > 0) {
             let unwritten = || entries.iter().filter(|(_, entry)| entry.is_unwritten());
             // The successors of removed instances must not come later than the removals.
             let is_shrinking = unwritten()
                 .any(|(_, it)| it.accepted.as_ref().is_some_and(|it| !it.removed.is_empty()));
-            for (subject, entry) in unwritten() {
+            for (subject, entry) in unwritten().filter(|(subject, _)| is_wanted(subject)) {
                 let (Some(accepted), Some(change), Some(token)) =
                     (&entry.accepted, entry.change(subject), entry.token.clone())
                 else {
@@ -114,6 +119,7 @@ impl OwnedTable {
                 }
             }
         }
+        saved.sort_by_key(|change| change.accepted_ms);
         saved
     }
 
@@ -158,7 +164,7 @@ impl OwnedTable {
                         accepted.taken_over_ms = Some(accepted_ms);
                     }
                     if matches!(entry.liveness, ClientLiveness::Beating)
-                        && age_ms > HEARD_AGE_MAX_MS
+                        && age_ms > HEARD_AGE_MAX_MS.min(rt::millis(entry.ttl()))
                     {
                         entry.liveness = ClientLiveness::Remembered;
                     }

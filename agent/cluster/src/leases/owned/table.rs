@@ -53,6 +53,9 @@ pub(in crate::leases) enum HeartbeatEffect {
     Owned(Duration),
     /// It cannot speak for the registration.
     Unknown,
+    /// The same at a server that was already cut off when it accepted the previous heartbeat. The leader must
+    /// not miss this one too, so the client is sent away before it registers here.
+    Undelivered,
 }
 
 pub(in crate::leases) struct OwnedTable {
@@ -182,6 +185,7 @@ impl OwnedTable {
             return HeartbeatEffect::Unknown;
         }
         let was_stranded = entry.is_stranded();
+        let is_first_since_cut = self.cut_off_since.is_some_and(|since| entry.heard < since);
         entry.note_arrival(now);
         (entry.heard, entry.is_awaited) = (now, false);
         let effect = match entry.terms {
@@ -189,6 +193,7 @@ impl OwnedTable {
             Some(_) if !entry.rows.iter().any(|row| owners::is_overdue(&row.rows)) => {
                 HeartbeatEffect::Owned(entry.ttl())
             }
+            None if is_first_since_cut => HeartbeatEffect::Undelivered,
             _ => HeartbeatEffect::Unknown,
         };
         // Nearly all heartbeats end here.
