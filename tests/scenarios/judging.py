@@ -240,7 +240,10 @@ class Checker:
             return False
         # A server that is cut off has only presumed the end, and now knows of no better instance.
         is_server = self.history.agents[answer.agent] == "server"
-        is_last_resort = is_server and all(other in conversation.gone for other in answer.values)
+        is_last_resort = is_server and all(
+            other in conversation.gone or other not in conversation.values and expected.is_hidden(other, answer)
+            for other in answer.values
+        )
         return not (is_last_resort and expected.is_out_of_sight(value, answer))
 
     def was_never_in_reach(self, change: Change, answer: Answer, conversation: Conversation) -> bool:

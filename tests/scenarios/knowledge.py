@@ -5,7 +5,7 @@ from collections import defaultdict
 from itertools import takewhile
 from math import inf
 
-from history import Change, History, Signal
+from history import REFUSING, SILENT, Change, History, Signal
 from spans import Span, Spans
 from topology import MAJORITY, Network, Topology
 
@@ -186,6 +186,10 @@ class Knowledge:
             for start, end in self.out_of_reach(client.agents, agent):
                 faults = self.topology.faults_of[client.agents[0]]
                 grace = min((RESTART_GRACE.get(fault.kind, 0) for fault in faults if fault.start == start), default=0)
+                # A further fault may have less grace than is left of the first one.
+                halts = (it for it in faults if it.start > start and it.kind in (*REFUSING, *SILENT))
+                later = (it.start + RESTART_GRACE.get(it.kind, 0) for it in halts)
+                grace = min(grace, min(later, default=inf) - start)
                 # An agent that is also cut off looks like a machine that was shut down.
                 if cut := self.topology.cut_off(client.agents[0]).first_overlap(start, start + grace):
                     grace = max(0, cut[0] - start)
@@ -198,7 +202,9 @@ class Knowledge:
         def holds(network: Network) -> bool:
             running = network.running.intersection(agents) - network.having("ports-blocked") - network.hidden
             usable, part = running & network.majority or running, network.part(agent)
-            if len(part) > 1 or not usable:
+            # An agent whose gossip is blocked still opens connections, and so this one is not alone.
+            blocked = network.hidden & network.running - {agent, *agents}
+            if len(part) > 1 or not usable or any({one, agent} not in network.direct_cuts for one in blocked):
                 return not (usable and usable <= part)
             # An agent that is alone must suspect itself. It can only repeat what a leader has concluded.
             return bool(network.majority) and not usable & network.majority and not usable <= part

@@ -4,6 +4,7 @@ import json
 import time
 from abc import ABC, abstractmethod
 from contextlib import suppress
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from math import inf
 from threading import Event, Thread
@@ -18,6 +19,8 @@ from wire import INTERVAL, LEASE, Client, RequestError
 
 # Seconds after which a program gives up a request, as Nacos's clients do.
 TIMEOUT = 3
+# Seconds of the lease that an agent takes for a connection of Nacos.
+CONNECTION_LEASE = 45
 
 
 class Provider(ABC):
@@ -35,6 +38,10 @@ class Provider(ABC):
     def finish(self, action: str) -> None:
         """Makes the program `stop` or `crash`."""
         self.end = self.record(action)
+
+    def vanish(self) -> None:
+        """Ends the program together with its machine."""
+        self.finish("crash")
 
     def run(self) -> None:
         while not self.is_gone():
@@ -153,6 +160,12 @@ class NacosGrpcProvider(Provider):
     """Has its instance for as long as its connection, and registers it again on each new one."""
 
     session: Session | None = None
+
+    def vanish(self) -> None:
+        # No agent sees the connection close, so its lease must run out.
+        clients = self.recorder.history.clients
+        clients[self.id] = replace(clients[self.id], lease=CONNECTION_LEASE)
+        super().vanish()
 
     def is_connected(self) -> bool:
         return self.session is not None and not self.session.is_closed

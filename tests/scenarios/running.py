@@ -96,7 +96,7 @@ class Run:
                 cluster.provider.is_lost = True
                 for provider in self.running():
                     if provider.home is cluster.provider:
-                        provider.finish("crash")
+                        provider.vanish()
                 cluster.provider = cluster.spare
             case "revocation":
                 cluster.admin.send("DELETE", f"/v1/acl/token/{cluster.accessors['revoked']}")

@@ -92,6 +92,10 @@ class ValuesTest(TestCase):
         story = Story(*down("left", "a2", 20, 23))
         self.assertEqual((story.broken({25: ""}), story.broken({36: ""})), ([], ["empty"]))
 
+    def test_leaving_ends_the_grace_of_an_earlier_restart(self) -> None:
+        story = Story(*down("stopped", "a2", 20, 23), *down("left", "a2", 25, 29))
+        self.assertEqual((story.broken({24: ""}), story.broken({27: ""})), (["empty"], []))
+
     def test_instances_that_die_with_their_agent_must_go(self) -> None:
         story = Story(*down("off", "s1 s2 s3 a2"), moves="on-error").program("old", "crash", 20)
         self.assertEqual(story.broken({100: "old"}), [], "a lone agent must suspect itself")

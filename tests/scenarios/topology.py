@@ -21,9 +21,11 @@ class Network:
         self.running = set(roles) - self.having(*REFUSING, *SILENT)
         self.servers = {agent for agent, role in roles.items() if role == "server"}
         # A connection needs packets in both directions.
-        self.cuts = {frozenset((fault.agent, fault.peer)) for fault in faults if fault.kind == "cut"}
+        self.direct_cuts = {frozenset((fault.agent, fault.peer)) for fault in faults if fault.kind == "cut"}
+        self.cuts = set(self.direct_cuts)
         # An agent that accepts no connections is no way to the servers for another one.
-        stranded = [one for one in roles if roles[one] == "client" and not self.neighbors(one) & self.servers]
+        local = (one for one in roles if roles[one] != "remote")
+        stranded = [one for one in local if not self.neighbors(one) & self.servers - {one}]
         self.cuts |= {frozenset((one, other)) for one in stranded for other in self.having("gossip-blocked") - {one}}
         voters = self.servers & self.running - self.having("disk-full", "emptied")
         leaders = [one for one in sorted(voters) if 2 * len(self.neighbors(one) & voters) > len(self.servers)]
