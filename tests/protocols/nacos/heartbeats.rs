@@ -122,3 +122,26 @@ fn instances_that_die_with_their_agent_and_the_servers_leave_the_answers() {
         found => Err(found),
     });
 }
+
+#[test]
+fn a_persistent_instance_from_an_outage_outlasts_the_agent_that_has_accepted_it() {
+    let settings = format!("{PORT}\n{ACL}");
+    let mut agents = ServerAndClient::start(&settings);
+    let mut owner = agents.another_client(3, &settings);
+    let client = HttpClient::of(&owner);
+    let add = |n| client.text(&format!("POST /v1/ns/instance?{}&ephemeral=false", instance(n)));
+    add(1);
+    agents.server.kill();
+    add(2);
+    let path = agents.dir.path().join("c2/peer-backups");
+    let has =
+        |text| String::from_utf8_lossy(&std::fs::read(&path).unwrap_or_default()).contains(text);
+    until("true", || has("10.0.0.2").to_string());
+    assert!(!has(ROOT));
+    owner.kill();
+    restart(&mut agents.client);
+    agents.server.start();
+    let nodes = || admin(&agents.client).get("/v1/catalog/nodes?consistent").text();
+    until("true", || nodes().contains("10.0.0.2").to_string());
+    until("false", || has("10.0.0.2").to_string());
+}

@@ -33,8 +33,13 @@ const DURATIONS: [(u64, u64, u64); 6] = [
 /// after a new leader has extended it.
 const AFTERMATH_SECONDS: u64 = 75;
 
+/// Seeds from this one on draw crowded scenarios: all kinds of services, more callers, more faults, and changes
+/// of several services at once. These share the cost of the cluster, and so find more faults in the same time.
+const FIRST_CROWDED_SEED: u64 = 10_000_000;
+
 struct Drawing {
     rng: Rng,
+    is_crowded: bool,
     agents: Vec<AgentId>,
     clients: Vec<AgentId>,
     subjects: Vec<Subject>,
@@ -62,6 +67,7 @@ impl OutageScenario {
         let agents = scenario.agents();
         let mut drawing = Drawing {
             rng,
+            is_crowded: seed >= FIRST_CROWDED_SEED,
             clients: agents.iter().copied().filter(|id| !id.is_server()).collect(),
             agents,
             subjects: Vec::new(),
@@ -121,7 +127,8 @@ impl Drawing {
     /// Chooses the subjects, and starts their providers and callers.
     fn begin(&mut self) {
         let kinds = self.shuffled(ProviderKind::ALL);
-        for kind in kinds.into_iter().take(2 + self.rng.below(2) as usize) {
+        let count = if self.is_crowded { kinds.len() } else { 2 + self.rng.below(2) as usize };
+        for kind in kinds.into_iter().take(count) {
             self.subjects.push(Subject::Service(kind));
             for _ in 0..=self.rng.below(2) {
                 self.start_provider(kind);
@@ -137,8 +144,9 @@ impl Drawing {
         }
         self.steps.push(Step::Wait(2));
         for subject in self.subjects.clone() {
-            self.start_caller(subject);
-            self.start_caller(subject);
+            for _ in 0..if self.is_crowded { 3 } else { 2 } {
+                self.start_caller(subject);
+            }
         }
         if self.clients.is_empty() {
             self.steps.push(Step::ProbeReadiness);
@@ -169,13 +177,18 @@ impl Drawing {
     /// Adds a fault, further faults and changes while it lasts, and the repair.
     fn outage(&mut self) {
         self.fault();
-        let shortest = self.one_in(8);
-        for _ in 0..if shortest { 0 } else { 1 + self.rng.below(4) } {
+        let events = match self.is_crowded {
+            true => 3 + self.rng.below(2),
+            false if self.one_in(8) => 0,
+            false => 1 + self.rng.below(4),
+        };
+        for _ in 0..events {
             self.wait(0, 15);
-            match self.rng.below(6) {
+            match self.rng.below(if self.is_crowded { 4 } else { 6 }) {
                 0 => self.fault(),
                 1 => self.restart(),
-                _ => self.change(),
+                _ if self.is_crowded => self.change_several(),
+                _ => self.change(self.pick(&self.subjects)),
             }
         }
         let mut share = self.rng.below(10_000);
@@ -258,9 +271,34 @@ impl Drawing {
         self.steps.push(Step::Revive(agent));
     }
 
-    fn change(&mut self) {
-        match self.pick(&self.subjects) {
-            subject if self.one_in(8) => self.start_caller(subject),
+    /// Changes most subjects side by side.
+    fn change_several(&mut self) {
+        let (first, mut timed) = (self.steps.len(), Vec::new());
+        for subject in self.subjects.clone() {
+            if !self.one_in(4) {
+                self.change(subject);
+            }
+            let mut second = 0;
+            for step in self.steps.drain(first..) {
+                match step {
+                    Step::Wait(seconds) => second += seconds,
+                    step => timed.push((second, step)),
+                }
+            }
+        }
+        // All programs start in the first second, so they keep their numbers.
+        timed.sort_by_key(|(second, _)| *second);
+        let mut now = 0;
+        for (second, step) in timed {
+            self.steps.extend((second > now).then(|| Step::Wait(second - now)));
+            self.steps.push(step);
+            now = second;
+        }
+    }
+
+    fn change(&mut self, subject: Subject) {
+        match subject {
+            _ if self.one_in(8) => self.start_caller(subject),
             Subject::File => self.steps.push(Step::Publish(self.running_agent())),
             // Opposite changes at two agents, which may be on different sides of a cut.
             Subject::Persistent => {

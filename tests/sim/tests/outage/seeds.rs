@@ -11,25 +11,18 @@ use crate::{check, variable};
 /// Number of seeds, from 1, unless the variables `SEEDS` and `FIRST` name others.
 const SEEDS: u64 = 40;
 /// Further seeds, each of which has shown a fault.
-const FIXED_SEEDS: [u64; 54] = [
+const FIXED_SEEDS: [u64; 69] = [
     181, 202, 224, 1049, 5028, 5094, 5102, 5112, 5138, 5146, 5396, 5532, 6065, 6111, 6340, 6696,
     6781, 7079, 7105, 7552, 8526, 8845, 8916, 8927, 7732, 8635, 11_268, 11_398, 12_432, 14_777,
     15_428, 16_742, 20_292, 20_439, 14_349, 21_012, 40_035, 22_401, 22_510, 32_233, 32_658, 16_543,
     21_033, 52_035, 52_348, 52_512, 53_699, 54_820, 54_873, 57_819, 57_972, 58_644, 71_382, 80_285,
+    55_001, 201_133, 201_267, 201_924, 206_168, 207_567, 212_630, 217_698, 10_000_018, 10_000_365,
+    10_001_418, 10_001_671, 10_001_895, 10_001_921, 10_003_498,
 ];
 
 fn number(name: &str) -> Option<u64> {
     let text = variable(name)?;
     Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
-}
-
-/// Returns the number of times at which faults or restarts begin.
-fn fault_count(scenario: &OutageScenario) -> u64 {
-    use Step::{BlockGossip, BlockGossipAndPorts, Cut, Halt, Wait};
-    let is_fault =
-        |it: &Step| matches!(it, Halt(..) | Cut(..) | BlockGossip(_) | BlockGossipAndPorts(_));
-    let moments = scenario.steps.split(|step| matches!(step, Wait(_)));
-    moments.filter(|steps| steps.iter().any(is_fault)).count() as u64
 }
 
 #[test]
@@ -59,9 +52,7 @@ fn drawn_scenarios_break_no_rule() {
                 println!("seed {seed} skipped: it waits for more than {longest} s");
                 continue;
             }
-            if fault_count(&scenario) < number("FAULTS_MIN").unwrap_or(0) {
-                continue;
-            }
+
             let (report, problems) = check(&scenario, &mut judge);
             let lines: String = problems.iter().map(|line| format!("\n    {line}")).collect();
             let verdict = if problems.is_empty() { "passed" } else { "FAILED" };
