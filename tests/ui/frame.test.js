@@ -120,9 +120,14 @@ test('the language and the appearance can be chosen, and are kept', async (t) =>
 });
 
 test('an unknown address and a lost connection are explained', async (t) => {
-  const page = await open(t, agent, '/ui/dc1/nothing');
+  const page = await open(t, agent, '/unused');
+  // A late answer about the visitor's permissions must not open the form to sign in.
+  const hasMoved = page.waitForURL('**/overview');
+  await page.route('**/v1/internal/acl/authorize*', (route) => hasMoved.then(() => route.fallback()));
+  await page.goto(`${agent.url}/ui/dc1/nothing`);
   await page.getByText('There is no such page').waitFor();
   await page.getByRole('link', { name: 'start page' }).click();
+  await page.getByText('service:read').waitFor();
   await page.getByRole('navigation').getByRole('link', { name: 'Services' }).click();
   await signIn(page, ROOT);
   await page.getByRole('link', { name: 'db' }).waitFor();

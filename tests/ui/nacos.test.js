@@ -18,7 +18,10 @@ async function nacos(method, path, query) {
   return response;
 }
 
-const register = (serviceName, ip, weight) => nacos('POST', 'ns/instance', { serviceName, ip, port: 80, weight });
+/** Metadata with which an instance needs no heartbeats during the tests. */
+const LASTING = 'preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000';
+
+const register = (serviceName, ip, weight) => nacos('POST', 'ns/instance', { serviceName, ip, port: 80, weight, metadata: LASTING });
 
 before(async () => {
   agent = await Agent.start('s1', { ports: { nacos: 8848 } });

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 
-const { MUSTER_BINARY, MUSTER_UI_DIR, MUSTER_UI_TOOLS, MUSTER_UI_NETWORK, CHROMIUM } = process.env;
+const { MUSTER_BINARY, MUSTER_UI_DELAY, MUSTER_UI_DIR, MUSTER_UI_TOOLS, MUSTER_UI_NETWORK, CHROMIUM } = process.env;
 const { chromium } = createRequire(`${MUSTER_UI_TOOLS}/`)('playwright-core');
 
 /** Maximum time to wait for a condition, in milliseconds. */
@@ -143,6 +143,17 @@ export async function eventually(what, look) {
   throw new Error(`not within ${PATIENCE} ms: ${what}; last seen: ${last}`);
 }
 
+/**
+ * Runs in the browser, and delays each response by a random time.
+ *
+ * @param {number} longest in milliseconds
+ */
+function delayResponses(longest) {
+  const { fetch } = globalThis;
+  const pause = () => new Promise((resolve) => setTimeout(resolve, Math.random() * longest));
+  globalThis.fetch = (...request) => fetch(...request).finally(pause);
+}
+
 let browser;
 
 /**
@@ -161,6 +172,7 @@ export async function open(test, agent, path, options = {}) {
     cleanups.push(() => browser.close());
   }
   const context = await browser.newContext({ locale: 'en-US', viewport: { width: 1400, height: 900 }, ...options });
+  if (MUSTER_UI_DELAY) await context.addInitScript(delayResponses, Number(MUSTER_UI_DELAY));
   const page = await context.newPage();
   page.setDefaultTimeout(PATIENCE);
   const errors = [];

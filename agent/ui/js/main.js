@@ -31,7 +31,7 @@ async function openPage() {
   // Before the router, because the address that the provider opens is not a page.
   await completeSignIn();
   startRouter();
-  loadAccount().then(greetVisitor);
+  greetVisitor(loadAccount());
   loadDatacenters();
   followServers(readAgain);
 }

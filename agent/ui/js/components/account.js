@@ -64,14 +64,22 @@ export async function signIn() {
   await showAgain();
 }
 
-/** Shows the form to a visitor who may read nothing without signing in. */
-export async function greetVisitor() {
+/** Whether the address is that of the start page. */
+const isStartPage = () => ['', 'overview'].includes(placeOf(location.pathname).parts[0] ?? '');
+
+/**
+ * Shows the form to a visitor who arrives at the start page, and may read nothing without signing in.
+ *
+ * @param {Promise<void>} accountLoaded
+ */
+export async function greetVisitor(accountLoaded) {
+  if (!isStartPage()) return;
+  await accountLoaded;
   if (!agent.hasAcl || secret() || token) return;
   const body = ['service', 'node', 'appconfig', 'key'].map((Resource) => ({ Resource, Segment: '', Access: 'read-some' }));
   // If the agent cannot tell, the page says why.
   const verdicts = await post('/v1/internal/acl/authorize', { body }).catch(() => undefined);
-  const isStartPage = ['', 'overview'].includes(placeOf(location.pathname).parts[0] ?? '');
-  if (isStartPage && verdicts?.data.every(({ Allow }) => !Allow) && !document.querySelector('dialog')) await signIn();
+  if (isStartPage() && verdicts?.data.every(({ Allow }) => !Allow) && !document.querySelector('dialog')) await signIn();
 }
 
 /** Changes the address if the user may read nothing in its namespace, but something in another one. */
