@@ -3,7 +3,7 @@
 counter="$(dirname "${BASH_SOURCE[0]}")/count-tests.awk"
 step_log=$(mktemp)
 trap 'rm -f "$step_log"' EXIT
-results=() skips=() all_passed=0 all_failed=0 all_skipped=0
+results=() skips=() failures=() all_passed=0 all_failed=0 all_skipped=0
 
 # A step without tests.
 check_step() { run_step check "$@"; }
@@ -24,6 +24,14 @@ logged() {
     return "${PIPESTATUS[0]}"
 }
 
+# Prints what the latest step has said about its first failed tests, or else its last lines.
+failure_excerpt() {
+    local starts='^ *not ok |^---- .* ----$|^ *FAIL[ :]|^ERROR: |FAILED'
+    {
+        grep --text --extended-regexp --max-count=2 --after-context=20 "$starts" "$step_log" || tail -n 20 "$step_log"
+    } | cut -c 1-300 | sed 's/^/    | /'
+}
+
 run_step() { # kind, name, command…
     local kind=$1 name=$2 start=$SECONDS code=0 result=passed passed failed skipped reasons reason
     logged "${@:3}" || code=$?
@@ -32,6 +40,7 @@ run_step() { # kind, name, command…
         result=skipped skipped=1 reasons=("$(tail -n 1 "$step_log")")
     elif ((code || failed)); then
         result=FAILED failed=$((failed ? failed : 1))
+        failures+=("" "failed in $name:" "$(failure_excerpt)")
     elif ((skipped)); then
         result="$passed passed, $skipped skipped"
     elif [ "$kind" != check ] && ((passed == 0)); then
@@ -46,7 +55,7 @@ run_step() { # kind, name, command…
 # Prints the results, and fails if a step has failed. With --release, it also fails after a skip.
 report() {
     local status=$((all_failed > 0))
-    printf '%s\n' "" "${results[@]}" "finished in $SECONDS s" "${skips[@]}"
+    printf '%s\n' "${failures[@]}" "" "${results[@]}" "finished in $SECONDS s" "${skips[@]}"
     if [ "${1:-}" = --release ] && ((all_skipped)); then
         echo "error: no test may be skipped for a release"
         status=1

@@ -7,13 +7,19 @@ from pathlib import Path
 CARGO = "test result: ok. 5 passed; 0 failed; 0 ignored; 0 measured; 2 filtered out\n"
 
 
-def report(output: str, code: int = 0, step: str = "test_step", option: str = "") -> tuple[int, list[str]]:
-    """Runs a step with this output and exit code. Returns the exit code of the run, and its closing lines."""
+def run(output: str, code: int = 0, step: str = "test_step", option: str = "") -> tuple[int, str]:
+    """Runs a step with this output and exit code. Returns the exit code of the run, and its further output."""
     script = f"""set -uo pipefail; source ./steps.sh
         {step} one sh -c 'echo "$0" >&2; exit {code}' "$0"; report {option}"""
     done = subprocess.run(["bash", "-c", script, output], cwd=Path(__file__).parent, capture_output=True, text=True)
     assert done.stdout.startswith(output) and not done.stderr, done
-    return done.returncode, done.stdout.split("finished in ")[1].splitlines()[1:]
+    return done.returncode, done.stdout.removeprefix(output)
+
+
+def report(output: str, code: int = 0, step: str = "test_step", option: str = "") -> tuple[int, list[str]]:
+    """Like run, but returns only the closing lines."""
+    status, rest = run(output, code, step, option)
+    return status, rest.split("finished in ")[1].splitlines()[1:]
 
 
 class StepTests(unittest.TestCase):
@@ -27,6 +33,12 @@ class StepTests(unittest.TestCase):
             "Ran 9 tests in 0.1s\n\nFAILED (failures=1, errors=1)",
         ]:
             self.assertEqual(report(output), (1, ["7 passed, 2 failed, 0 skipped"]), output)
+
+    def test_a_failure_is_repeated_at_the_end(self) -> None:
+        output = "ok 1 - first\nnot ok 2 - second\nthe cause\n" + "ok\n" * 50 + "# fail 1"
+        self.assertIn("failed in one:\n    | not ok 2 - second\n    | the cause\n", run(output)[1])
+        self.assertIn("failed in one:\n    | no compiler\n", run("no compiler", 1)[1])
+        self.assertNotIn("failed in", run(CARGO)[1])
 
     def test_skips_of_each_runner_are_listed_and_do_not_pass(self) -> None:
         for output in [
