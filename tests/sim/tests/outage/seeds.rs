@@ -1,7 +1,7 @@
 //! Runs drawn scenarios. None may break a rule.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use sim::outage::{Judge, OutageScenario, Step};
@@ -10,8 +10,8 @@ use crate::{check, variable};
 
 /// Number of seeds, from 1, unless the variables `SEEDS` and `FIRST` name others.
 const SEEDS: u64 = 40;
-/// Further seeds, each of which has shown a fault.
-const FIXED_SEEDS: [u64; 69] = [
+/// The seeds that `SEEDS=known` selects. Each of them has shown a fault.
+const KNOWN_SEEDS: &[u64] = &[
     181, 202, 224, 1049, 5028, 5094, 5102, 5112, 5138, 5146, 5396, 5532, 6065, 6111, 6340, 6696,
     6781, 7079, 7105, 7552, 8526, 8845, 8916, 8927, 7732, 8635, 11_268, 11_398, 12_432, 14_777,
     15_428, 16_742, 20_292, 20_439, 14_349, 21_012, 40_035, 22_401, 22_510, 32_233, 32_658, 16_543,
@@ -26,26 +26,23 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn seeds_that_have_shown_faults_break_no_rule() {
-    let mut judge = Judge::start().expect("a judge");
-    for seed in FIXED_SEEDS.into_iter().filter(|_| variable("SEEDS").is_none()) {
-        let (_, problems) = check(&OutageScenario::draw(seed), &mut judge);
-        assert!(problems.is_empty(), "seed {seed}:\n{}", problems.join("\n"));
+fn drawn_scenarios_break_no_rule() {
+    if variable("SEEDS").as_deref() == Some("known") {
+        return check_seeds(KNOWN_SEEDS);
     }
+    let (first, count) = (number("FIRST").unwrap_or(1), number("SEEDS").unwrap_or(SEEDS));
+    check_seeds(&Vec::from_iter(first..first + count));
 }
 
-#[test]
+/// Runs the scenarios of these seeds on all cores.
 #[expect(clippy::print_stdout, reason = "prints the result of each seed for people")]
 #[expect(clippy::disallowed_methods, reason = "measures the real time of each seed")]
-fn drawn_scenarios_break_no_rule() {
-    let (first, count) = (number("FIRST").unwrap_or(1), number("SEEDS").unwrap_or(SEEDS));
+fn check_seeds(seeds: &[u64]) {
     let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-    let (next, failed) = (AtomicU64::new(first), Mutex::new(Vec::new()));
+    let (next, failed) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     let work = || {
         let mut judge = Judge::start().expect("a judge");
-        while let seed = next.fetch_add(1, Ordering::Relaxed)
-            && seed < first + count
-        {
+        while let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
             let (began, scenario) = (Instant::now(), OutageScenario::draw(seed));
             let longest = number("WAIT_MAX").unwrap_or(u64::MAX);
             if scenario.steps.iter().any(|step| matches!(step, Step::Wait(it) if *it > longest)) {
@@ -65,7 +62,7 @@ fn drawn_scenarios_break_no_rule() {
         }
     };
     std::thread::scope(|scope| {
-        for _ in 0..number("JOBS").unwrap_or(cores).min(count) {
+        for _ in 0..number("JOBS").unwrap_or(cores).min(seeds.len() as u64) {
             scope.spawn(work);
         }
     });
