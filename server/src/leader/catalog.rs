@@ -5,6 +5,7 @@
 //! not marked as failed at once.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,13 +19,14 @@ use tokio::time::Instant;
 
 use super::NAMESPACE;
 use super::absence::FailedMemberTimers;
+use super::agent_probes::AgentProbe;
 use super::blocked_gossip::{BlockedNodes, reachable_again};
 use super::failed_node::{self, critical, health, of_machine, same_health};
 
 /// Time after which the health check of a catalog node becomes critical, if gossip does not know
 /// the node.
 const UNKNOWN_CRITICAL_AFTER: Duration = Duration::from_secs(60);
-/// The same for a server that does not answer the leader either.
+/// The same for an agent that does not answer the leader either.
 const SILENT_CRITICAL_AFTER: Duration = Duration::from_secs(8);
 /// Time after which a catalog node is deregistered, if gossip does not know the node. It is shorter
 /// if `reconnect_timeout` is shorter.
@@ -69,6 +71,8 @@ struct UnknownNode {
     /// Whether gossip knew the node in the previous pass. If so, gossip has deliberately removed
     /// the node since then, and the leader deregisters it at once.
     reaped: bool,
+    /// Whether its agent has accepted a connection. `None` until that was tried.
+    is_listening: Option<bool>,
 }
 
 impl CatalogReconcile {
@@ -108,6 +112,40 @@ impl CatalogReconcile {
         };
         let returns = self.returning.values().copied();
         self.unknown.values().flat_map(ends).chain(returns).filter(|end| *end > now).min()
+    }
+
+    /// Returns the probes of the nodes that gossip has not found in time. The catalog lacks their ports, so
+    /// there are none unless all members use the same one.
+    pub(super) fn due_probes(
+        &self,
+        members: &Members,
+        state: &State,
+        now: Instant,
+    ) -> Vec<AgentProbe> {
+        let mut addresses = members.list.iter().map(|member| member.address);
+        let Some(first) =
+            addresses.next().filter(|first| addresses.all(|it| it.port() == first.port()))
+        else {
+            return Vec::new();
+        };
+        let due = self
+            .unknown
+            .iter()
+            .filter(|(_, it)| it.is_listening.is_none() && now >= it.since + SILENT_CRITICAL_AFTER);
+        let probe = |node: &String| {
+            let ip: IpAddr = state.node(NAMESPACE, node)?.address.parse().ok()?;
+            let could_be_member = ip.is_loopback() == first.ip().is_loopback();
+            could_be_member
+                .then(|| AgentProbe { node: node.clone(), address: (ip, first.port()).into() })
+        };
+        due.filter_map(|(node, _)| probe(node)).collect()
+    }
+
+    /// Records the result of one of the [`CatalogReconcile::due_probes`].
+    pub(super) fn on_probe(&mut self, node: &str, has_connected: bool) {
+        if let Some(unknown) = self.unknown.get_mut(node) {
+            unknown.is_listening = Some(has_connected);
+        }
     }
 
     /// Returns the commands that make the catalog match gossip.
@@ -274,13 +312,14 @@ impl CatalogReconcile {
             {
                 continue;
             }
-            let fresh = UnknownNode { since: now, reaped: is_in(&before) };
+            let fresh = UnknownNode { since: now, reaped: is_in(&before), is_listening: None };
             let entry = self.unknown.get(&key).copied().unwrap_or(fresh);
             unknown.insert(key, entry);
             let age = now.saturating_duration_since(entry.since);
             if entry.reaped || age >= self.gone_after {
                 plan.push(gone(&node, state));
             } else if age >= UNKNOWN_CRITICAL_AFTER
+                || entry.is_listening == Some(false)
                 || age >= SILENT_CRITICAL_AFTER
                     && node.id.is_some_and(|id| self.silent_servers.contains(&id))
             {

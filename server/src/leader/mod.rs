@@ -27,6 +27,7 @@
 
 mod absence;
 mod acl;
+mod agent_probes;
 mod appconfig;
 mod autopilot;
 mod blocked_gossip;

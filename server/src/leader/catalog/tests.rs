@@ -237,6 +237,29 @@ async fn unknown_server_that_does_not_answer_raft_fails_sooner() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unknown_node_fails_sooner_if_its_agent_accepts_no_connection() {
+    let (start, leader) = (Instant::now(), member(1, Alive, true, &[]));
+    let state = caught_up(&[
+        Arc::clone(&leader),
+        member(2, Alive, false, &[]),
+        member(3, Alive, false, &[]),
+    ]);
+    let (alone, mut reconcile) = (members(vec![Arc::clone(&leader)]), reconcile());
+    assert_eq!(reconcile.plan(&alone, &[], &state, start), []);
+    assert_eq!(reconcile.due_probes(&alone, &state, start), []);
+
+    let later = start + SILENT_CRITICAL_AFTER;
+    let elsewhere = Member { address: (leader.address.ip(), 1).into(), ..(*leader).clone() };
+    let mixed = members(vec![leader, Arc::new(elsewhere)]);
+    assert_eq!(reconcile.due_probes(&mixed, &state, later), [], "the port is not known");
+    for probe in reconcile.due_probes(&alone, &state, later) {
+        reconcile.on_probe(&probe.node, probe.node == "n3");
+    }
+    assert_eq!(said(&reconcile.plan(&alone, &[], &state, later)), ["n2 critical"]);
+    assert_eq!(reconcile.due_probes(&alone, &state, later), []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn failed_node_with_services_stays_critical_for_a_moment_after_its_return() {
     let (now, before) = (Instant::now(), member(2, Alive, false, &[]));
     let mut state = caught_up(std::slice::from_ref(&before));
