@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use model::gossip::members::Membership as _;
 use model::rpc::Body;
 use peers::PeerBackup;
 use rt::Tasks;
+use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -38,13 +40,23 @@ const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// Number of looks after which the backup of a live agent is dropped. It repeats a current one every 40 s.
 const UNRENEWED_LOOKS_MAX: u32 = 90;
 
-/// For each agent, its backup and the number of looks since that has arrived.
-type Backups = BTreeMap<NodeId, (PeerBackup, u32)>;
+/// The backup of each agent.
+type Backups = BTreeMap<NodeId, KeptBackup>;
+
+#[derive(Clone, Serialize, Deserialize)]
+struct KeptBackup {
+    backup: PeerBackup,
+    /// The number of looks since its agent has last sent it.
+    #[serde(skip)]
+    looks: u32,
+}
 
 /// The backups of other agents.
 #[derive(Default)]
 pub(super) struct BackupKeeper {
     backups: Mutex<Backups>,
+    /// Whether a backup has found no room since there last were none.
+    is_full: AtomicBool,
     arrived: Notify,
     unsaved: Arc<Notify>,
 }
@@ -53,13 +65,20 @@ impl BackupKeeper {
     /// Stores the backup of an agent, unless there is a newer one.
     pub(super) fn store(&self, owner: NodeId, new: PeerBackup) {
         let mut backups = rt::lock(&self.backups);
-        let others = backups.iter().filter(|(id, _)| **id != owner).map(|(_, (it, _))| it);
+        if let Some(old) = backups.get_mut(&owner).filter(|old| !new.is_newer_than(&old.backup)) {
+            old.looks = 0;
+            return;
+        }
+        let others = backups.iter().filter(|(id, _)| **id != owner).map(|(_, it)| &it.backup);
         let has_room = others.clone().count() < OWNERS_MAX
             && others.chain([&new]).map(|it| it.content.len()).sum::<usize>() <= BYTES_MAX;
-        if has_room && backups.get(&owner).is_none_or(|(old, _)| !old.is_newer_than(&new)) {
-            backups.insert(owner, (new, 0));
+        if has_room {
+            backups.insert(owner, KeptBackup { backup: new, looks: 0 });
             self.unsaved.notify_one();
             self.arrived.notify_one();
+        } else if !self.is_full.swap(true, Ordering::Relaxed) {
+            tracing::warn!(%owner,
+                "no room for more copies of the changes that other agents have accepted without a leader");
         }
     }
 
@@ -72,7 +91,7 @@ impl BackupKeeper {
     ) {
         if let Some(path) = path {
             let saved: Backups = record::load(path.clone()).await.unwrap_or_default();
-            saved.into_iter().for_each(|(owner, (backup, _))| self.store(owner, backup));
+            saved.into_iter().for_each(|(owner, kept)| self.store(owner, kept.backup));
             let this = Arc::clone(&self);
             record::keep_saved(path, &self.unsaved, &tasks, move || {
                 record::encode(&*rt::lock(&this.backups))
@@ -80,18 +99,17 @@ impl BackupKeeper {
         }
         loop {
             while rt::lock(&self.backups).is_empty() {
+                self.is_full.store(false, Ordering::Relaxed);
                 self.arrived.notified().await;
             }
             // Servers that wait for a restore know no token, and would lose the changes.
             sources.contact.until(may_ask).await;
             for (owner, backup) in self.of_lost_owners(&sources) {
-                let changes: Vec<BackupChange> =
-                    record::decode(&backup.content).unwrap_or_default();
-                for change in &changes {
+                for change in &changes_in(owner, &backup) {
                     write(&sources, change).await;
                 }
                 rt::lock(&self.backups)
-                    .retain(|id, (it, _)| *id != owner || it.is_newer_than(&backup));
+                    .retain(|id, it| *id != owner || it.backup.is_newer_than(&backup));
                 self.unsaved.notify_one();
             }
             sleep(LOOK_PAUSE).await;
@@ -103,16 +121,28 @@ impl BackupKeeper {
         let (members, mut backups) = (sources.gossip.members(), rt::lock(&self.backups));
         let mut lost = backups.clone();
         for member in members.alive() {
-            let Some((backup, looks)) = lost.remove(&member.id) else { continue };
+            let Some(KeptBackup { backup, looks }) = lost.remove(&member.id) else { continue };
             if looks < UNRENEWED_LOOKS_MAX {
-                backups.insert(member.id, (backup, looks + 1));
+                backups.insert(member.id, KeptBackup { backup, looks: looks + 1 });
             } else {
                 backups.remove(&member.id);
                 self.unsaved.notify_one();
             }
         }
-        lost.into_iter().map(|(owner, (backup, _))| (owner, backup)).collect()
+        lost.into_iter().map(|(owner, kept)| (owner, kept.backup)).collect()
     }
+}
+
+/// Decodes a backup. One without content has withdrawn an earlier one.
+fn changes_in(owner: NodeId, backup: &PeerBackup) -> Vec<BackupChange> {
+    if backup.content.is_empty() {
+        return Vec::new();
+    }
+    record::decode(&backup.content).unwrap_or_else(|error| {
+        tracing::warn!(%owner, %error,
+            "cannot read the changes of instances that a failed agent has accepted without a leader");
+        Vec::new()
+    })
 }
 
 /// Sends a change until a leader has decided about it, or until it is too old.
@@ -131,5 +161,41 @@ async fn write(sources: &PeerDependencies, change: &BackupChange) {
         }
         sleep(LOOK_PAUSE).await;
         contact.until(may_ask).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn backup(number: u64, bytes: usize) -> PeerBackup {
+        let fields = ((1_u64, number), bytes::Bytes::from(vec![7; bytes]));
+        record::decode(&record::encode(&fields)).expect("a backup")
+    }
+
+    #[test]
+    fn a_backup_replaces_an_older_one_if_there_is_room() {
+        let keeper = BackupKeeper::default();
+        for (owner, number, bytes, total) in [
+            (1, 2, 10, 10),
+            (1, 1, 20, 10),
+            (2, 1, BYTES_MAX - 10, BYTES_MAX),
+            (1, 3, 11, BYTES_MAX),
+            (2, 2, 0, 10),
+            (1, 3, 11, 11),
+        ] {
+            keeper.store(NodeId([owner; 16]), backup(number, bytes));
+            let backups = rt::lock(&keeper.backups);
+            assert_eq!(backups.values().map(|it| it.backup.content.len()).sum::<usize>(), total);
+        }
+    }
+
+    #[test]
+    fn the_file_has_owner_version_and_content() {
+        let backups =
+            Backups::from([(NodeId([9; 16]), KeptBackup { backup: backup(3, 2), looks: 5 })]);
+        assert!(
+            record::encode(&backups).ends_with(&[&[1][..], &[9; 16], &[1, 3, 2, 7, 7]].concat())
+        );
     }
 }

@@ -4,12 +4,23 @@
 use model::Name;
 use model::instance::InstanceOp;
 use model::row::RegistrationVersionV1;
-use model::rpc::{Op, Request};
+use model::rpc::{Op, Request, RpcError};
 use state::State;
 use tls::SignedChange;
 
 /// Maximum age of such a change, in milliseconds. The catalog remembers later removals for longer.
 const AGE_MAX_MS: u64 = 72 * 3_600_000;
+
+/// Fails until the catalog orders changes by their times. The copy of a change could undo a later one.
+pub(crate) fn require_ordered_changes(state: &State) -> Result<(), RpcError> {
+    if state.version() < RegistrationVersionV1::STATE_VERSION {
+        return Err(RpcError::Forbidden(
+            "an agent cannot write the changes of another until all servers are upgraded"
+                .to_owned(),
+        ));
+    }
+    Ok(())
+}
 
 /// Replaces a valid stand-in by its token. Other requests stay as they are, and so have an unknown token.
 pub(crate) fn accept_signed_change(request: &mut Request, state: &State, now_ms: u64) {
@@ -21,8 +32,7 @@ pub(crate) fn accept_signed_change(request: &mut Request, state: &State, now_ms:
     let (kind, namespace, service) = (*kind, &*request.namespace, &*statement.service);
     let signed = SignedChange { accessor, accepted_ms, kind, namespace, service, change };
     let age_ms = now_ms.saturating_sub(accepted_ms);
-    let has_order = state.version() >= RegistrationVersionV1::STATE_VERSION && age_ms <= AGE_MAX_MS;
-    if has_order && signed.is_proven(&request.token, &token.secret.0) {
+    if age_ms <= AGE_MAX_MS && signed.is_proven(&request.token, &token.secret.0) {
         // The sender must not be able to repeat the change after a later one.
         statement.age_ms = statement.age_ms.max(Some(age_ms));
         request.token = Name::clone(&token.secret.0);

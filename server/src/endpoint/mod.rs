@@ -377,6 +377,7 @@ impl Endpoint {
                     // A new leader may not have applied the token yet.
                     self.parts.consensus.confirm_lease().await?;
                     let state = self.parts.consensus.state();
+                    crate::acl::require_ordered_changes(&state)?;
                     crate::acl::accept_signed_change(request, &state, self.parts.clock.wall_ms());
                 }
                 if matches!(request.op, Op::Txn(_)) {

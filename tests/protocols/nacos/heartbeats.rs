@@ -4,6 +4,7 @@ use support::{Muster, PATIENCE, eventually, http, within};
 
 use super::client::{HttpClient, JavaClient, PORT, hosts};
 use crate::harness::{ACL, ROOT, ServerAndClient, admin};
+use crate::outages::{is_stored, until_stored};
 
 fn instance(n: u8) -> String {
     format!("serviceName=web&ip=10.0.0.{n}&port=80&accessToken={ROOT}")
@@ -133,15 +134,13 @@ fn a_persistent_instance_from_an_outage_outlasts_the_agent_that_has_accepted_it(
     add(1);
     agents.server.kill();
     add(2);
-    let path = agents.dir.path().join("c2/peer-backups");
-    let has =
-        |text| String::from_utf8_lossy(&std::fs::read(&path).unwrap_or_default()).contains(text);
-    until("true", || has("10.0.0.2").to_string());
-    assert!(!has(ROOT));
+    let file = "c2/peer-backups";
+    until_stored(&agents, file, "10.0.0.2");
+    assert!(!is_stored(&agents, file, ROOT));
     owner.kill();
     restart(&mut agents.client);
     agents.server.start();
     let nodes = || admin(&agents.client).get("/v1/catalog/nodes?consistent").text();
     until("true", || nodes().contains("10.0.0.2").to_string());
-    until("false", || has("10.0.0.2").to_string());
+    until("false", || is_stored(&agents, file, "10.0.0.2").to_string());
 }

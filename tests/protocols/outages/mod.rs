@@ -73,12 +73,12 @@ fn restart(agent: &mut Muster) {
 }
 
 /// Whether a file of an agent contains a text.
-fn is_stored(agents: &ServerAndClient, file: &str, text: &str) -> bool {
+pub(crate) fn is_stored(agents: &ServerAndClient, file: &str, text: &str) -> bool {
     let stored = std::fs::read(agents.dir.path().join(file)).unwrap_or_default();
     String::from_utf8_lossy(&stored).contains(text)
 }
 
 #[track_caller]
-fn until_stored(agents: &ServerAndClient, file: &str, text: &str) {
+pub(crate) fn until_stored(agents: &ServerAndClient, file: &str, text: &str) {
     eventually(file, || is_stored(agents, file, text).then_some(()).ok_or(format!("no {text}")));
 }

@@ -1,9 +1,9 @@
 //! Copies of changes that no client repeats. Other agents write them if the agent that has accepted them
 //! without a leader is lost.
 
-use model::Name;
 use model::instance::{InstanceChangeV1, InstanceOp, InstanceStatementV1};
 use model::rpc::Request;
+use model::{AclId, Name};
 use serde::{Deserialize, Serialize};
 use tls::SignedChange;
 
@@ -17,7 +17,7 @@ const HOLD_MS: u64 = 500;
 /// The registration of a persistent instance, or the removal of an instance, as other agents get it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupChange {
-    /// Has a stand-in for the client's token, or no token.
+    /// Has a stand-in for the client's token.
     scope: ClientScope,
     service: Name,
     change: InstanceChangeV1,
@@ -26,8 +26,8 @@ pub struct BackupChange {
 }
 
 impl BackupChange {
-    /// Creates the copy of a client's change. It has no token if the agent knows no accessor for that of
-    /// `scope`.
+    /// Creates the copy of a client's change. If the agent knows no accessor for the token of `scope`, as
+    /// without ACLs, the stand-in proves nothing, and only tells the leader that this is a copy.
     pub(super) async fn new(
         source: &PeerSource,
         mut scope: ClientScope,
@@ -38,17 +38,19 @@ impl BackupChange {
         let (secret, kind, namespace) =
             (std::mem::take(&mut scope.token), scope.kind, &scope.namespace);
         let caller = source.caller(&secret, namespace).await.ok().flatten();
-        if let Some(accessor) = caller.and_then(|caller| caller.accessor()) {
-            let signed = SignedChange {
-                accessor,
-                accepted_ms,
-                kind,
-                namespace,
-                service: &service,
-                change: &change,
-            };
-            scope.token = signed.token(&secret).into();
-        }
+        let (accessor, secret) = match caller.and_then(|caller| caller.accessor()) {
+            Some(accessor) => (accessor, &*secret),
+            None => (AclId([0; 16]), ""),
+        };
+        let signed = SignedChange {
+            accessor,
+            accepted_ms,
+            kind,
+            namespace,
+            service: &service,
+            change: &change,
+        };
+        scope.token = signed.token(secret).into();
         Self { scope, service, change, accepted_ms }
     }
 
