@@ -240,11 +240,9 @@ impl CatalogFollower {
                 self.replace(unseen, &page.instances, answer.reply.meta.index);
                 break;
             }
-            let mut updates = additions(&page.instances, &mut unseen);
+            let updates = additions(&page.instances, &mut unseen);
             // The rows of later pages are still the old ones, and so is the index.
-            self.apply(answer.reply.meta.index, &mut |rows| {
-                rows.update(std::mem::take(&mut updates), rows.index)
-            });
+            self.apply(answer.reply.meta.index, |rows| rows.update(updates, rows.index));
             tokio::task::yield_now().await;
         }
         if !was_loaded {
@@ -304,14 +302,14 @@ impl CatalogFollower {
     ) {
         let mut updates = additions(found, &mut old);
         updates.extend(old.into_iter().map(RowUpdate::Remove));
-        self.apply(index, &mut |rows| rows.update(std::mem::take(&mut updates), index));
+        self.apply(index, |rows| rows.update(updates, index));
     }
 
     /// Changes the rows, and passes the resulting changes on to the registry.
     pub(super) fn apply(
         &self,
         index: LogIndex,
-        change: &mut dyn FnMut(&mut CatalogRows) -> Vec<RowUpdate>,
+        change: impl FnOnce(&mut CatalogRows) -> Vec<RowUpdate>,
     ) {
         let lists_others = self.context.settings.bool("list_other_services").unwrap_or(true);
         let updates = change(&mut rt::lock(&self.rows));

@@ -30,7 +30,7 @@ impl CatalogFollower {
                 Err(error) = self.merge_reports(source) => return error,
                 () = source.until(|mode| mode == DiscoveryMode::Normal) => {}
             }
-            self.apply(LogIndex::ZERO, &mut |rows| rows.forget_peers());
+            self.apply(LogIndex::ZERO, |rows| rows.forget_peers());
         }
     }
 
@@ -53,7 +53,7 @@ impl CatalogFollower {
                 Some(reader)
             });
             loop {
-                self.apply(LogIndex::ZERO, &mut |rows| rows.merge());
+                self.apply(LogIndex::ZERO, |rows| rows.merge());
                 if is_settled && rt::lock(&self.rows).is_settled() {
                     self.has_heard_peers.send_replace(true);
                 }
