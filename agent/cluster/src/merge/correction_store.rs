@@ -24,6 +24,9 @@ pub(super) const FILE: &str = "last-known-corrections";
 /// Time that an agent needs after its start to notice an outage and to hear its peers.
 const RESUME_TIME: Duration = Duration::from_secs(6);
 
+/// Time after an outage in which the catalog gets the changes of all agents.
+const CATCH_UP_TIME: Duration = Duration::from_secs(15);
+
 /// An older file is ignored, because the outage may have ended long ago.
 const AGE_MAX: Duration = Duration::from_secs(900);
 
@@ -75,6 +78,7 @@ impl CorrectionStore {
         record::keep_saved(path, &store.unsaved, tasks, move || {
             record::encode(&(clock.wall_ms(), &rt::lock(&saved.tables).current))
         });
+        tasks.spawn_until_stop("corrections", Arc::clone(&store).forget_stated(Arc::clone(&peers)));
         tasks.spawn_until_stop("corrections", Arc::clone(&store).follow_modes(peers));
         store
     }
@@ -162,6 +166,24 @@ impl CorrectionStore {
         _ = peers.modes().wait_for(|mode| *mode != DiscoveryMode::Outage).await;
         rt::lock(&self.tables).inherited.clear();
         peers.wake_subscriptions();
+    }
+
+    /// Forgets the instances that peers have described, each time a leader has had the time to get them. The
+    /// subjects that are still followed record theirs again; those of the others may be long gone.
+    async fn forget_stated(self: Arc<Self>, peers: Arc<PeerHandle>) {
+        let mut modes = peers.modes();
+        loop {
+            _ = modes.wait_for(|mode| *mode == DiscoveryMode::Returning).await;
+            let has_ended = |mode: &DiscoveryMode| *mode != DiscoveryMode::Returning;
+            if timeout(CATCH_UP_TIME, modes.wait_for(has_ended)).await.is_err() {
+                let CorrectionTables { current, rows, .. } = &mut *rt::lock(&self.tables);
+                current.values_mut().for_each(|corrections| corrections.stated.clear());
+                *rows = current.values().map(RowCorrections::rows).sum();
+                self.unsaved.notify_one();
+            }
+            peers.wake_subscriptions();
+            _ = modes.wait_for(has_ended).await;
+        }
     }
 
     /// Keeps the file young during each outage, and empties it afterwards.

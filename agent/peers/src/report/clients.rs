@@ -6,7 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use model::catalog::blocked_gossip::is_on_blocked_node;
 use model::instance::{CatalogInstance, owners};
 use model::row::InstanceKeyV1;
 use model::text::case::fold_str;
@@ -18,6 +20,9 @@ use crate::offer::{ClientOffer, RemovedInstance};
 /// Maximum number of [`SeenChanges`], and of [`GivenUpInstances`], of a service. Further ones count only
 /// while the statements show them.
 const SEEN_CHANGES_MAX: usize = 4_096;
+
+/// Time in which the agent of a late change learns whether the catalog has a later one, and takes it back.
+const LATE_WAIT: Duration = Duration::from_secs(3);
 
 /// The state of an agent, as far as it matters to the instances that it owns.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -61,6 +66,8 @@ struct Hearing<'a> {
     replaced: BTreeMap<InstanceId, CatalogInstance>,
     /// Those whose silence a running agent is sure of.
     ended: BTreeSet<InstanceId>,
+    /// Those of them that had registered at this agent without a leader.
+    ended_after_move: BTreeSet<InstanceId>,
 }
 
 /// The latest removal and the latest provisional registration that a reader has seen of each instance.
@@ -69,9 +76,15 @@ struct Hearing<'a> {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SeenChanges {
     times: BTreeMap<(InstanceId, ChangeKind), u64>,
-    /// The changes that have just arrived from beyond a partition, with their agents. The catalog may have
-    /// later ones.
-    late: BTreeMap<(InstanceId, ChangeKind), NodeId>,
+    /// The changes that have just arrived from beyond a partition. The catalog may have later ones.
+    late: BTreeMap<(InstanceId, ChangeKind), LateChange>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct LateChange {
+    owner: NodeId,
+    /// When it begins to count. `None` until its agent is seen alive.
+    due: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,9 +116,8 @@ struct GivenUpIndexes {
 type ClientChange<'a> = (u64, InstanceId, Option<&'a CatalogInstance>);
 
 impl SeenChanges {
-    /// Records the changes in an offer. New ones before the time `late_before_ms` are late. Returns whether
-    /// there are such.
-    pub(crate) fn add(&mut self, owner: NodeId, offer: &ClientOffer, late_before_ms: u64) -> bool {
+    /// Records the changes in an offer. New ones before the time `late_before_ms` are late.
+    pub(crate) fn add(&mut self, owner: NodeId, offer: &ClientOffer, late_before_ms: u64) {
         let removed =
             offer.removed.iter().filter(|it| it.removed_ms > RemovedInstance::UNCONFIRMED_MS);
         let removals = removed.map(|it| ((id_of(&it.key), ChangeKind::Removal), it.removed_ms));
@@ -115,20 +127,32 @@ impl SeenChanges {
         for (key, time) in removals.chain(registrations) {
             let is_new = self.times.get(&key).is_none_or(|known| *known < time);
             if is_new && time < late_before_ms && self.times.len() < SEEN_CHANGES_MAX {
-                self.late.insert(key.clone(), owner);
+                self.late.insert(key.clone(), LateChange { owner, due: None });
             } else if is_new {
                 self.late.remove(&key);
             }
             raise(&mut self.times, key, time);
         }
+    }
+
+    pub(crate) fn has_late(&self) -> bool {
         !self.late.is_empty()
     }
 
-    /// Lets the late changes of live agents count, which could have taken them back. Returns whether others
-    /// are left.
-    pub(crate) fn admit_late(&mut self, is_alive: impl Fn(NodeId) -> bool) -> bool {
-        self.late.retain(|_, owner| !is_alive(*owner));
-        !self.late.is_empty()
+    /// Lets the late changes count whose agents have been alive for long enough to take them back. Returns
+    /// whether there are such.
+    pub(crate) fn admit_late(&mut self, now: Duration, is_alive: impl Fn(NodeId) -> bool) -> bool {
+        let before = self.late.len();
+        self.late.retain(|_, late| {
+            late.due = is_alive(late.owner).then(|| late.due.unwrap_or(now + LATE_WAIT));
+            late.due.is_none_or(|due| now < due)
+        });
+        self.late.len() < before
+    }
+
+    /// Returns when the next late change begins to count.
+    pub(crate) fn next_admission(&self) -> Option<Duration> {
+        self.late.values().filter_map(|late| late.due).min()
     }
 
     /// Whether a change of a persistent instance must wait. Nothing but the catalog would undo it.
@@ -189,7 +213,7 @@ impl PeerReport {
         });
         unheard.retain(|id, _| !hearing.heard.contains(id));
         presumed.retain(|id| self.may_miss_clients && unheard.contains_key(id));
-        removed.retain(|id, _| !hearing.heard.contains(id));
+        removed.retain(|id, _| !hearing.heard.contains(id) && !self.is_alive(&id.0));
         merged.retain(|id, known| is_newer(known, removed.get(id)));
         let replaced = changes.iter().filter(|(.., new)| new.is_some_and(|it| it.is_provisional()));
         hearing.replaced =
@@ -215,10 +239,15 @@ impl PeerReport {
 
     /// Continues to leave out instances that an earlier run of this agent has removed from the `known` rows.
     pub fn give_up(&self, keys: &BTreeSet<InstanceKeyV1>, known: &[CatalogInstance]) {
-        let leased = known.iter().filter(|it| owners::of(&it.rows).next().is_some());
-        let unheard = &mut rt::lock(&self.given_up.0).unheard;
-        for instance in leased.filter(|it| keys.contains(&it.key())) {
-            raise(unheard, instance_id(&instance.rows.service), instance.rows.latest_index());
+        let GivenUpIndexes { unheard, removed, .. } = &mut *rt::lock(&self.given_up.0);
+        for CatalogInstance { rows, .. } in known.iter().filter(|it| keys.contains(&it.key())) {
+            let (id, index) = (instance_id(&rows.service), rows.latest_index());
+            if owners::of(rows).next().is_some() {
+                raise(unheard, id, index);
+            } else if rows.node.id.is_some() && !is_on_blocked_node(rows) {
+                // Its agent may not return to tell the catalog.
+                raise(removed, id, index);
+            }
         }
     }
 
@@ -264,7 +293,6 @@ impl PeerReport {
             let known = hearing.known(id, instance);
             let is_sure = !self.may_miss_clients && (self.is_outage || known.is_provisional())
                 || hearing.ended.contains(id)
-                || self.is_silent_at_all_owners(hearing, id, instance)
                 || self.sees_clients_of(hearing.owners(id, instance));
             if (is_sure || may_presume) && self.is_unheard(hearing, id, instance) {
                 if !is_sure && self.is_cut_off_server && !given_up.contains_key(id) {
@@ -300,20 +328,6 @@ impl PeerReport {
         }
     }
 
-    /// Whether each owner runs and reports silence, although a leader has had the time to record further
-    /// owners. After a restart, an owner lacks the token to tell that leader.
-    fn is_silent_at_all_owners(
-        &self,
-        hearing: &Hearing<'_>,
-        id: &InstanceId,
-        instance: &CatalogInstance,
-    ) -> bool {
-        let Some(silent_at) = hearing.silent.get(id) else { return false };
-        let mut owners = hearing.owners(id, instance).map(fold_str);
-        !(self.is_outage || self.is_just_back)
-            && owners.all(|it| silent_at.contains(&&it) && self.is_alive(&it))
-    }
-
     fn is_alive(&self, node: &Name) -> bool {
         self.nodes.get(node).is_some_and(|it| it.presence == NodeLiveness::Alive)
     }
@@ -324,7 +338,7 @@ impl PeerReport {
         owners.peek().is_some()
             && owners.all(|owner| match self.nodes.get(&owner) {
                 Some(node) if !node.member.is_server() => {
-                    node.is_own || self.is_outage && node.presence == NodeLiveness::Alive
+                    node.is_own || self.is_outage && node.presence != NodeLiveness::Unknown
                 }
                 Some(node) if node.is_own => !self.stopped_servers.is_empty(),
                 _ => self.stopped_servers.contains(&owner),
@@ -365,6 +379,9 @@ impl PeerReport {
             } else if new.is_provisional()
                 && hearing.silent.get(&id).is_some_and(|nodes| nodes.contains(&name))
             {
+                if !is_unconfirmed && report.presence == NodeLiveness::Alive {
+                    hearing.ended_after_move.insert(id.clone());
+                }
                 // The catalog has never had this row, which is needed if the instance stays.
                 let is_needed = (report.is_own || listed.contains(&id))
                     && (self.is_outage && self.may_miss_clients || !known.contains_key(&id));
@@ -440,7 +457,18 @@ impl PeerReport {
         instance: &CatalogInstance,
     ) -> Option<OwnerVerdict> {
         let silent_at = hearing.silent.get(id).map_or(&[][..], Vec::as_slice);
-        hearing.owners(id, instance).map(|owner| self.verdict(&fold_str(owner), silent_at)).min()
+        // A client that has moved in this outage has left the owners that have been gone since its start.
+        let is_left = |owner: &Name| {
+            hearing.ended_after_move.contains(id)
+                && self
+                    .nodes
+                    .get(owner)
+                    .is_some_and(|it| it.presence == NodeLiveness::Failed && it.claims.is_none())
+        };
+        let verdict = |owner: Name| {
+            if is_left(&owner) { OwnerVerdict::Gone } else { self.verdict(&owner, silent_at) }
+        };
+        hearing.owners(id, instance).map(fold_str).map(verdict).min()
     }
 
     fn verdict(&self, owner: &Name, silent_at: &[&Name]) -> OwnerVerdict {

@@ -136,6 +136,12 @@ impl RoleContext {
         self.mode == DiscoveryMode::Returning && self.now < self.mode_since + RETURN_TIME
     }
 
+    /// Whether this agent has just started, and expects a leader.
+    fn is_resuming(&self) -> bool {
+        self.mode == DiscoveryMode::Returning
+            && self.started.is_some_and(|it| self.now < it + RETURN_TIME)
+    }
+
     /// Whether the statements of others are older than what this deaf agent has had from a leader.
     pub(crate) fn has_only_catalog(&self) -> bool {
         let has_lasted = |since: Duration| self.now >= since.max(self.mode_since) + RETURN_TIME;

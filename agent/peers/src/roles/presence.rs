@@ -35,7 +35,8 @@ pub(super) struct NodeEntry {
     pub(super) returned_until: Option<Duration>,
     /// Since when gossip does not have the member as alive, whether or not that is believed.
     unseen_since: Option<Duration>,
-    /// The generation of the member, or `None` while it is absent; and since when that is so.
+    /// The generation of the member, or `None` while it is absent; and when that has been so for
+    /// [`CLIENTS_MOVE_TIME`]. It can have begun before this agent's clock.
     run: Option<(Option<u64>, Duration)>,
     /// When the clients of its latest run have had the time to return, even if it has failed before.
     settled_at: Option<Duration>,
@@ -98,22 +99,23 @@ impl NodeEntry {
             (self.clients, self.run) = (OwnerState::Unknown, None);
             return NEVER;
         }
-        let since = self.run.filter(|(old, _)| *old == generation).map(|(_, since)| since);
-        let since = since.unwrap_or_else(|| run_start(ctx, member, is_absent, is_first_look));
-        self.run = Some((generation, since));
+        let end = self.run.filter(|(old, _)| *old == generation).map(|(_, end)| end);
+        let end = end.unwrap_or_else(|| {
+            ctx.now + CLIENTS_MOVE_TIME - run_age(ctx, member, is_absent, is_first_look)
+        });
+        self.run = Some((generation, end));
         // Programs that use the servers have nowhere to go while all of these are down.
         let needs_server = is_absent && self.member.as_ref().is_none_or(|it| it.is_server());
-        let start = match needs_server {
-            true => ctx.live_server_since.map(|server_since| server_since.max(since)),
-            false => Some(since),
+        let due = match needs_server {
+            true => ctx.live_server_since.map_or(NEVER, |since| end.max(since + CLIENTS_MOVE_TIME)),
+            false => end,
         };
-        let due = start.map_or(NEVER, |start| start + CLIENTS_MOVE_TIME);
         if !is_absent {
             self.settled_at = Some(due);
         }
         let settled_at =
-            self.settled_at.filter(|_| self.is_absent() && start.is_some()).unwrap_or(NEVER);
-        let back_end = since + SETTLE_MAX;
+            self.settled_at.filter(|_| self.is_absent() && due != NEVER).unwrap_or(NEVER);
+        let back_end = (end + SETTLE_MAX).saturating_sub(CLIENTS_MOVE_TIME);
         let is_back =
             matches!(self.clients, OwnerState::Lost | OwnerState::Back) && ctx.now < back_end;
         let next;
@@ -130,8 +132,8 @@ impl NodeEntry {
     }
 }
 
-/// Returns since when a member has certainly been running or absent, when a reader first finds it so.
-fn run_start(
+/// Returns for how long a member has certainly been running or absent, when a reader first finds it so.
+fn run_age(
     ctx: &RoleContext,
     member: Option<&Arc<Member>>,
     is_absent: bool,
@@ -151,5 +153,5 @@ fn run_start(
         _ => Duration::ZERO,
     };
     // The statements of an outage that has just begun need a moment.
-    ctx.now.saturating_sub(known_time.min(CLIENTS_MOVE_TIME - SETTLE_MAX))
+    known_time.min(CLIENTS_MOVE_TIME - SETTLE_MAX)
 }

@@ -43,11 +43,9 @@ const MISSING_DELAY: Duration = Duration::from_secs(1);
 /// Time that an agent needs to test its own clients, after it has found that it may be cut off.
 const CONFIRM_TIME: Duration = Duration::from_secs(10);
 
-/// A change that is this old when a running subscription gets it may have come from beyond a partition.
+/// A change that is this old when it reaches a running subscription, or an agent that has just restarted,
+/// may have come from beyond a partition.
 const LATE_AGE: Duration = Duration::from_secs(2);
-
-/// Time in which its agent learns whether the catalog has a later change, and takes it back.
-const LATE_WAIT: Duration = Duration::from_secs(3);
 
 /// The subscriptions of this agent.
 #[derive(Debug, Default)]
@@ -66,8 +64,6 @@ struct TopicWatch {
     statements: BTreeMap<NodeId, HeldStatement>,
     digest: u64,
     seen: Arc<SeenChanges>,
-    /// When the late changes in `seen` begin to count.
-    late_until: Option<Duration>,
     given_up: GivenUpInstances,
     /// Since when this agent may miss clients.
     doubt_since: Option<Duration>,
@@ -345,10 +341,12 @@ impl TopicWatch {
         self.has_had_client
     }
 
-    /// Records the changes of clients. Returns whether some are late, as [`SeenChanges::add`] does.
-    fn remember(&mut self, owner: NodeId, claims: &VerifiedStatement, late_before_ms: u64) -> bool {
+    /// Records the changes of clients, as [`SeenChanges::add`] does.
+    fn remember(&mut self, owner: NodeId, claims: &VerifiedStatement, late_before_ms: u64) {
         let offer = &claims.content.clients;
-        !offer.is_empty() && Arc::make_mut(&mut self.seen).add(owner, offer, late_before_ms)
+        if !offer.is_empty() {
+            Arc::make_mut(&mut self.seen).add(owner, offer, late_before_ms);
+        }
     }
 
     /// Stores a statement if it is newer. Returns whether it was.
@@ -378,13 +376,15 @@ impl TopicWatch {
         self.digest ^= digest(owner, version) ^ old.map_or(0, |old| digest(owner, old.version));
         let late_before_ms = match ctx.roster.peer(owner) {
             _ if owner == ctx.own => 0,
-            _ if self.is_settled => ctx.wall_ms.saturating_sub(rt::millis(LATE_AGE)),
+            _ if self.is_settled || ctx.is_resuming() => {
+                ctx.wall_ms.saturating_sub(rt::millis(LATE_AGE))
+            }
             // A leader may have had later changes since the owner has failed.
             None => ctx.led_until_ms,
             Some(_) => 0,
         };
-        if claims.as_ref().is_some_and(|claims| self.remember(owner, claims, late_before_ms)) {
-            self.late_until.get_or_insert(ctx.now + LATE_WAIT);
+        if let Some(claims) = &claims {
+            self.remember(owner, claims, late_before_ms);
         }
         self.statements.insert(owner, HeldStatement { version, received: ctx.now, bytes, claims });
         if let Some(member) = ctx.roster.by_id(owner) {
@@ -397,11 +397,9 @@ impl TopicWatch {
     fn on_time(&mut self, ctx: &mut RoleContext, topic: &Topic) -> bool {
         let started = *self.started.get_or_insert(ctx.now);
         let mut has_changed = self.nodes_due <= ctx.now && self.refresh_nodes(ctx);
-        if self.late_until.take_if(|end| *end <= ctx.now).is_some() {
-            let must_wait =
-                Arc::make_mut(&mut self.seen).admit_late(|owner| ctx.roster.peer(owner).is_some());
-            self.late_until = must_wait.then_some(ctx.now + LATE_WAIT);
-            has_changed = true;
+        if self.seen.has_late() {
+            let is_alive = |owner| ctx.roster.peer(owner).is_some();
+            has_changed |= Arc::make_mut(&mut self.seen).admit_late(ctx.now, is_alive);
         }
         self.choose_sources(ctx, topic, started);
         for source in &mut self.sources {
@@ -413,7 +411,8 @@ impl TopicWatch {
             (self.is_settled, has_changed) = (true, true);
         }
         let settle = if self.is_settled { NEVER } else { started + SETTLE_MAX };
-        let requests = self.sources.iter().map(|source| source.retry.due).chain(self.late_until);
+        let requests =
+            self.sources.iter().map(|source| source.retry.due).chain(self.seen.next_admission());
         self.due = requests.fold(settle.min(self.nodes_due), Duration::min).max(ctx.now);
         has_changed
     }

@@ -423,3 +423,15 @@ fn a_first_question_late_in_an_outage_lacks_the_instances_of_long_dead_owners() 
     network.run(SECOND * 60);
     assert_eq!(answer(&mut network, &known, SECOND * 5), "external");
 }
+
+#[test]
+fn each_late_change_waits_for_its_full_time() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &[], SECOND * 20), "");
+    offer(&mut network, 1, &[client_instance("a", 80, 20)], &[]);
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "");
+    offer(&mut network, 2, &[client_instance("b", 80, 20)], &[]);
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "a");
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "a b");
+}
