@@ -75,10 +75,13 @@ impl FailureDetector {
     }
 
     /// Whether datagrams have stopped, although a neighbour sends one in each probe period. This is
-    /// true well before other members can mark this node as failed.
+    /// true well before other members can mark this node as failed. A node whose own datagrams are lost
+    /// still receives some, but no answers.
     pub(crate) fn is_deaf(&self, ctx: &CoreContext, now: Duration) -> bool {
         let silence = now.saturating_sub(self.datagram_heard);
-        ctx.others() > 0 && silence > ctx.config.timing.probe_period * 3 / 2
+        let is_unanswered =
+            self.unanswered_tests >= UNANSWERED_TESTS_MAX && !self.checks.is_empty();
+        ctx.others() > 0 && silence > ctx.config.timing.probe_period * 3 / 2 || is_unanswered
     }
 
     /// Records that a datagram arrived from a member.
