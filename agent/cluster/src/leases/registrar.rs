@@ -22,8 +22,9 @@ use crate::merge::PeerSource;
 /// agent that has just started needs three seconds to declare one.
 const OUTAGE_WAIT: Duration = Duration::from_secs(4);
 
-/// How long the instances of a connection stay if it has closed while this process was stalled. Its client
-/// has probably given up on this agent, and may try another silent one before it registers again.
+/// How long the instances of a connection stay if it has closed while this process was stalled, or before
+/// its registration was answered. Its client has probably given up on this agent, and may try another silent
+/// one before it registers again.
 const RECONNECT_TIME: Duration = Duration::from_secs(7);
 
 /// Changes instances, and speaks for those whose clients this agent hears.
@@ -203,13 +204,14 @@ impl InstanceRegistrar {
         mut targets: Vec<ChangeTarget>,
     ) {
         // A registration may have been stored although its client has got no answer.
-        if targets.is_empty() {
+        let may_be_unanswered = targets.is_empty();
+        if may_be_unanswered {
             targets.push(ChangeTarget::default());
         }
         let (this, end) = (Arc::clone(self), InstanceChangeV1::EndLease(id));
         self.owned.writer.keeper.tasks.spawn_until_stop("end of lease", async move {
             let now = this.owned.writer.keeper.clock.now();
-            if this.owned.change(|table| table.has_just_stalled(now)) {
+            if may_be_unanswered || this.owned.change(|table| table.has_just_stalled(now)) {
                 sleep(RECONNECT_TIME).await;
                 // This server would not see the new registration, so the client counts as one that was sent away.
                 if this.owned.contact.status().may_be_cut_off() {

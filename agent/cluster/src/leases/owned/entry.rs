@@ -239,13 +239,23 @@ impl OwnedRegistration {
         }
     }
 
-    /// Gives the client another TTL, because this process has not run for a while.
-    pub(super) fn on_stall(&mut self, now: Instant) {
-        if matches!(self.liveness, ClientLiveness::Beating) {
+    /// Gives the client more time, because this process has not run for `stall`.
+    pub(super) fn on_stall(&mut self, now: Instant, stall: Duration) {
+        if matches!(self.liveness, ClientLiveness::SentAway) {
+            self.heard = now.min(self.heard + stall);
+        } else if matches!(self.liveness, ClientLiveness::Beating) {
             if now - self.heard >= self.ttl() && self.has_lease() {
                 self.liveness = ClientLiveness::Remembered;
             }
             self.heard = now;
+        }
+    }
+
+    /// Keeps a client that was sent away for a moment, because this server reaches others again. These may
+    /// hear it, and are about to elect a leader.
+    pub(super) fn on_reunion(&mut self, now: Instant) {
+        if matches!(self.liveness, ClientLiveness::SentAway) {
+            self.heard += (now - self.heard).saturating_sub(self.ttl().saturating_sub(LINGER));
         }
     }
 
@@ -301,9 +311,15 @@ impl OwnedRegistration {
         now: Moment,
     ) -> bool {
         self.index = stored.index;
+        // An overdue lease can end before the next renewal arrives, so it counts as expired.
+        let is_ending = |first: &CatalogInstance| {
+            owners::is_overdue(&first.rows)
+                && self.need == Some(CatalogNeed::Confirmation)
+                && self.rows.first().is_some_and(|own| !owners::is_overdue(&own.rows))
+        };
         if self.is_connected() && stored.instances.len() < self.rows.len() {
             self.need = Some(CatalogNeed::Repair);
-        } else if let Some(first) = stored.instances.first() {
+        } else if let Some(first) = stored.instances.first().filter(|it| !is_ending(it)) {
             let is_owner = owners::of(&first.rows).any(|owner| owner == node);
             self.need = (!is_owner).then_some(CatalogNeed::Owner);
             self.terms = stored.lease.or(self.terms);

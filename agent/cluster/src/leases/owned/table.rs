@@ -317,6 +317,12 @@ impl OwnedTable {
     pub(super) fn set_cut_off(&mut self, is_cut_off: bool, now: Instant) {
         if self.cut_off_since.is_some() != is_cut_off {
             self.cut_off_since = is_cut_off.then_some(now);
+            if !is_cut_off && self.phase.is_lost() {
+                self.update_all(false, |entry| {
+                    entry.on_reunion(now);
+                    true
+                });
+            }
             self.changed.extend(self.services.keys().cloned());
         }
     }
@@ -395,15 +401,15 @@ impl OwnedTable {
 
     /// Looks at all registrations. Clients are not blamed for the silence during a stall.
     pub(super) fn on_time(&mut self, now: Instant) {
-        let has_stalled = self.is_overdue(now);
-        if has_stalled {
+        let stall = self.ticked.filter(|_| self.is_overdue(now)).map(|ticked| now - ticked);
+        if stall.is_some() {
             (self.ticked, self.stall_end) = (Some(now), Some(now));
         }
         let (watch, cut_off_since, node) = (self.watch, self.cut_off_since, self.node.clone());
         let mut has_awaited = false;
         self.update_all(false, |entry| {
-            if has_stalled {
-                entry.on_stall(now);
+            if let Some(stall) = stall {
+                entry.on_stall(now, stall);
             }
             let stays = entry.on_time(now, watch, cut_off_since, &node);
             has_awaited |= entry.is_awaited && !entry.is_connected();

@@ -445,3 +445,26 @@ fn provisional_client_that_was_sent_away_is_forgotten_soon_after_a_leader_is_bac
     owner.enter(ContactPhase::Returning);
     assert_eq!((owner.run(TICK * 6), owner.run(TICK)), ((1, 0), (0, 0)));
 }
+
+#[test]
+fn lease_that_is_overdue_after_an_outage_is_written_again() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.enter(LOST);
+    owner.enter(ContactPhase::Returning);
+    let (now, mut overdue) = (owner.now, stored(9));
+    Arc::make_mut(&mut overdue.instances[0].rows.checks[0]).output = owners::OVERDUE_OUTPUT.into();
+    owner.table.update(&key(&add("a", 1)), |entry| entry.on_catalog(overdue, "own", now));
+    assert_eq!((owner.run(TICK), owner.need()), ((1, 0), Some(CatalogNeed::Write)));
+}
+
+#[test]
+fn client_that_was_sent_away_outlasts_a_stall_and_the_time_for_an_election() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.table.on_status(LOST, true, true, owner.now.instant);
+    owner.table.on_sent_away(&scope("secret"), "web", 1);
+    assert_eq!(owner.run(TTL * 2), (1, 0));
+    owner.now.instant += TTL * 4;
+    assert_eq!(owner.run(TICK), (1, 0));
+    owner.table.on_status(LOST, false, true, owner.now.instant);
+    assert_eq!((owner.run(TICK), owner.run(LINGER)), ((1, 0), (0, 1)));
+}

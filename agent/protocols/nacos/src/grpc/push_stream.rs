@@ -12,7 +12,7 @@ use adapter::ClientConnection;
 use adapter::grpc::{self, EncodedMessage, GrpcCode, GrpcStatus, MessageReader};
 use adapter::http::{HttpRequest, HttpResponse};
 use futures_util::stream;
-use tokio::time::{Instant, Sleep};
+use tokio::time::Sleep;
 
 use super::GrpcApi;
 use super::payload::{GrpcMessage, push};
@@ -45,8 +45,6 @@ pub(super) struct PushStream {
     /// `None` until the client has introduced itself.
     session: Option<Arc<GrpcSession>>,
     timer: Pin<Box<Sleep>>,
-    /// When the client was last asked for a sign of life.
-    asked: Option<Instant>,
 }
 
 impl PushStream {
@@ -57,8 +55,7 @@ impl PushStream {
     ) -> HttpResponse {
         let timer = Box::pin(tokio::time::sleep(SILENCE_MAX));
         let (connection, address) = (Arc::clone(&request.connection), request.client);
-        let this =
-            Box::new(Self { api, reader, connection, address, session: None, timer, asked: None });
+        let this = Box::new(Self { api, reader, connection, address, session: None, timer });
         grpc::streaming_lists(
             request,
             stream::unfold(this, |mut this| async move {
@@ -97,7 +94,9 @@ impl PushStream {
                     let (heard, now) = (session.last_heard(), self.api.access.context.clock.now());
                     if now < heard + SILENCE_MAX {
                         self.timer.as_mut().reset(heard + SILENCE_MAX);
-                    } else if self.asked.replace(now).is_some_and(|asked| heard < asked) {
+                    } else if now >= heard + SILENCE_MAX + DETECTION_MAX {
+                        // After a stall of this process, the client has not been asked. If it still
+                        // runs, it has given up this connection, or will open another one.
                         return Err(SILENT);
                     } else {
                         self.timer.as_mut().reset(now + DETECTION_MAX);
