@@ -229,6 +229,9 @@ fn client_that_was_sent_away_has_time_to_return_and_is_not_written() {
         assert_eq!(owner.run(away), offered);
         owner.table.set_cut_off(false, owner.now.instant);
         owner.enter(ContactPhase::Returning);
+        let entry = owner.table.get(&key(&add("a", 1))).expect("an entry");
+        assert!(!entry.is_running(), "only a running client is written");
+        owner.run(LINGER);
         assert_eq!((owner.statements(), owner.table.unwritten()), (Vec::new(), 0));
     }
 }
