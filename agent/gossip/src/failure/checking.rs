@@ -69,6 +69,8 @@ pub(crate) struct LivenessCheck {
     /// Members that asked this node whether the checked member answers, and that wait for the
     /// result.
     pub(crate) askers: Vec<NodeId>,
+    /// Whether this node passes their question on to other members.
+    pub(super) passes_on: bool,
     pub(crate) refusals: ClosedPorts,
     /// Members that this node asked whether the checked member answers them, with their findings so
     /// far.
@@ -172,6 +174,7 @@ impl FailureDetector {
                 own: false,
                 reported_down: None,
                 askers: Vec::new(),
+                passes_on: false,
                 refusals: ClosedPorts::default(),
                 findings: BTreeMap::new(),
                 suspected: None,
@@ -310,6 +313,8 @@ impl FailureDetector {
             stream_ping::ping(ctx, &id, suspected);
             self.check_silent_verifiers(ctx, node);
             self.ask_others(ctx, node);
+        } else if asked == 2 {
+            self.pass_on_question(ctx, node);
         }
         self.test_reception(ctx, since);
     }

@@ -7,6 +7,9 @@
 //! The check ends as soon as one of the eight reports that the silent member is alive. The check
 //! starts again if one of them reports that the member has refuted, because the refutation may not
 //! have reached the checking node.
+//!
+//! In a small pool, each asked member passes the question on once. With several cut links, the
+//! checking node may not reach the only member that gets an answer.
 
 use bytes::BufMut as _;
 use model::NodeId;
@@ -26,6 +29,9 @@ const VERIFIERS: usize = 8;
 /// Maximum number of members that wait for this node's finding about the same silent member.
 /// Requests of further members are ignored, and these members ask again.
 const ASKERS_MAX: usize = 16;
+
+/// The last byte of a question that was passed on. Older releases ignore it.
+const PASSED_ON: u8 = 1;
 
 /// The result of checking a member, as reported to the members that asked for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +62,23 @@ impl FailureDetector {
             if let Some(check) = self.checks.get_mut(node) {
                 check.findings.entry(other.node).or_insert(None);
             }
+            ctx.send_extra(other, ExtensionKind::Verify, body.clone());
+        }
+    }
+
+    /// Passes on the question about `node` to the members that have not asked it.
+    pub(super) fn pass_on_question(&mut self, ctx: &mut CoreContext, node: &NodeId) {
+        let check = self.checks.get(node).filter(|it| it.passes_on && !it.refusals.any());
+        let Some((check, (id, incarnation))) =
+            check.zip(ctx.table.other(node).map(MemberEntry::run))
+        else {
+            return;
+        };
+        let mut body = about(&id, incarnation);
+        body.put_u8(PASSED_ON);
+        let others = ctx.table.live_others().map(MemberEntry::id);
+        let others = others.filter(|it| it.node != *node && !check.askers.contains(&it.node));
+        for other in Vec::from_iter(others) {
             ctx.send_extra(other, ExtensionKind::Verify, body.clone());
         }
     }
@@ -114,6 +137,7 @@ impl FailureDetector {
                 tell(ctx, from, &node, unanswered(refused));
             } else if check.askers.len() < ASKERS_MAX && !check.askers.contains(from) {
                 check.askers.push(*from);
+                check.passes_on |= isolation::is_small(ctx) && reader.u8().ok() != Some(PASSED_ON);
             }
         }
         Ok(())
@@ -151,8 +175,12 @@ impl FailureDetector {
         let Some(check) = self.checks.get_mut(&node) else {
             return Ok(());
         };
-        // Ignore findings of members that this node did not ask.
+        // Ignore findings of members that this node did not ask. If it has only passed on a question,
+        // only a sign of life counts.
         let Some(finding) = check.findings.get_mut(from) else {
+            if check.passes_on && !check.own && found == LivenessResult::Alive {
+                self.end_check(ctx, &node, found);
+            }
             return Ok(());
         };
         match found {
