@@ -4,8 +4,8 @@
 //! start, gossip knows only a few members. A catalog node that gossip does not know is therefore
 //! not marked as failed at once.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,15 +19,10 @@ use tokio::time::Instant;
 
 use super::NAMESPACE;
 use super::absence::FailedMemberTimers;
-use super::agent_probes::AgentProbe;
 use super::blocked_gossip::{BlockedNodes, reachable_again};
 use super::failed_node::{self, critical, health, of_machine, same_health};
+use super::unknown_nodes::{UnknownNode, UnknownNodes, typical_address};
 
-/// Time after which the health check of a catalog node becomes critical, if gossip does not know
-/// the node.
-const UNKNOWN_CRITICAL_AFTER: Duration = Duration::from_secs(60);
-/// The same for an agent that does not answer the leader either.
-const SILENT_CRITICAL_AFTER: Duration = Duration::from_secs(8);
 /// Time after which a catalog node is deregistered, if gossip does not know the node. It is shorter
 /// if `reconnect_timeout` is shorter.
 const UNKNOWN_GONE_AFTER: Duration = Duration::from_secs(600);
@@ -53,8 +48,8 @@ pub(super) struct CatalogReconcile {
     pub(super) blocked: BlockedNodes,
     /// The servers of Raft that do not answer the leader.
     pub(super) silent_servers: Vec<NodeId>,
-    /// Lower-case names of the catalog nodes that gossip does not know.
-    unknown: BTreeMap<String, UnknownNode>,
+    /// The catalog nodes that gossip does not know.
+    pub(super) unknown: UnknownNodes,
     /// Lower-case names and ids of the members that gossip knew in the previous pass.
     known: BTreeMap<String, NodeId>,
     /// Catalog nodes whose name now belongs to a live member with another id: their lower-case
@@ -63,16 +58,6 @@ pub(super) struct CatalogReconcile {
     replaced: BTreeMap<String, Instant>,
     /// The live members whose services are still out of use, each with the end of its [`RETURN_TIME`].
     returning: BTreeMap<NodeId, Instant>,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct UnknownNode {
-    since: Instant,
-    /// Whether gossip knew the node in the previous pass. If so, gossip has deliberately removed
-    /// the node since then, and the leader deregisters it at once.
-    reaped: bool,
-    /// Whether its agent has accepted a connection. `None` until that was tried.
-    is_listening: Option<bool>,
 }
 
 impl CatalogReconcile {
@@ -91,7 +76,7 @@ impl CatalogReconcile {
             absences: FailedMemberTimers::new(session_grace),
             blocked: BlockedNodes::default(),
             silent_servers: Vec::new(),
-            unknown: BTreeMap::new(),
+            unknown: UnknownNodes::default(),
             known: BTreeMap::new(),
             replaced: BTreeMap::new(),
             returning: BTreeMap::new(),
@@ -104,48 +89,11 @@ impl CatalogReconcile {
         self.replaced.keys().map(|name| name.as_str().into()).collect()
     }
 
-    /// Returns the next time after `now` at which a node that gossip does not know may become critical, or
-    /// one that has returned healthy.
+    /// Returns the next time after `now` at which a node that gossip does not know needs attention, or
+    /// one that has returned becomes healthy.
     pub(super) fn next_end(&self, now: Instant) -> Option<Instant> {
-        let ends = |it: &UnknownNode| {
-            [SILENT_CRITICAL_AFTER, UNKNOWN_CRITICAL_AFTER].map(|time| it.since + time)
-        };
-        let returns = self.returning.values().copied();
-        self.unknown.values().flat_map(ends).chain(returns).filter(|end| *end > now).min()
-    }
-
-    /// Returns the probes of the nodes that gossip has not found in time. The catalog lacks their ports, so
-    /// there are none unless all members use the same one.
-    pub(super) fn due_probes(
-        &self,
-        members: &Members,
-        state: &State,
-        now: Instant,
-    ) -> Vec<AgentProbe> {
-        let mut addresses = members.list.iter().map(|member| member.address);
-        let Some(first) =
-            addresses.next().filter(|first| addresses.all(|it| it.port() == first.port()))
-        else {
-            return Vec::new();
-        };
-        let due = self
-            .unknown
-            .iter()
-            .filter(|(_, it)| it.is_listening.is_none() && now >= it.since + SILENT_CRITICAL_AFTER);
-        let probe = |node: &String| {
-            let ip: IpAddr = state.node(NAMESPACE, node)?.address.parse().ok()?;
-            let could_be_member = ip.is_loopback() == first.ip().is_loopback();
-            could_be_member
-                .then(|| AgentProbe { node: node.clone(), address: (ip, first.port()).into() })
-        };
-        due.filter_map(|(node, _)| probe(node)).collect()
-    }
-
-    /// Records the result of one of the [`CatalogReconcile::due_probes`].
-    pub(super) fn on_probe(&mut self, node: &str, has_connected: bool) {
-        if let Some(unknown) = self.unknown.get_mut(node) {
-            unknown.is_listening = Some(has_connected);
-        }
+        let returns = self.returning.values().copied().filter(|end| *end > now);
+        returns.chain(self.unknown.next_end(now)).min()
     }
 
     /// Returns the commands that make the catalog match gossip.
@@ -197,7 +145,7 @@ impl CatalogReconcile {
         if blind {
             // Gossip is unreliable now, so forget for how long each node has been unknown to
             // gossip. This time starts from zero after gossip has recovered.
-            self.unknown.clear();
+            self.unknown = UnknownNodes::default();
         } else {
             plan.extend(self.of_unknown(&ours, state, now));
         }
@@ -299,7 +247,8 @@ impl CatalogReconcile {
         let known: BTreeMap<String, NodeId> =
             ours.iter().map(|member| (member.name.to_ascii_lowercase(), member.id)).collect();
         let before = std::mem::replace(&mut self.known, known);
-        let mut unknown = BTreeMap::new();
+        let UnknownNodes(mut unknown_before) = std::mem::take(&mut self.unknown);
+        let typical = LazyCell::new(|| typical_address(ours));
         let mut plan = Vec::new();
         for node in state.nodes(NAMESPACE) {
             let key = node.name.to_ascii_lowercase();
@@ -312,21 +261,18 @@ impl CatalogReconcile {
             {
                 continue;
             }
-            let fresh = UnknownNode { since: now, reaped: is_in(&before), is_listening: None };
-            let entry = self.unknown.get(&key).copied().unwrap_or(fresh);
-            unknown.insert(key, entry);
-            let age = now.saturating_duration_since(entry.since);
-            if entry.reaped || age >= self.gone_after {
+            let mut entry = unknown_before
+                .remove(&key)
+                .unwrap_or_else(|| UnknownNode::new(now, is_in(&before)));
+            entry.locate(&node, *typical);
+            let is_silent_server = node.id.is_some_and(|id| self.silent_servers.contains(&id));
+            if entry.reaped || now.saturating_duration_since(entry.since) >= self.gone_after {
                 plan.push(gone(&node, state));
-            } else if age >= UNKNOWN_CRITICAL_AFTER
-                || entry.is_listening == Some(false)
-                || age >= SILENT_CRITICAL_AFTER
-                    && node.id.is_some_and(|id| self.silent_servers.contains(&id))
-            {
+            } else if entry.has_failed(is_silent_server, now) {
                 plan.extend(critical(&node, state));
             }
+            self.unknown.0.insert(key, entry);
         }
-        self.unknown = unknown;
         plan
     }
 }

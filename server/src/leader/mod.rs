@@ -13,8 +13,9 @@
 //! | `client_leases/` | TTLs of the leases of etcd, Nacos, Eureka and ZooKeeper |
 //! | `instance_checks` | health checks of Nacos's persistent instances |
 //! | `znodes/` | deletes containers and expired znodes; shows Dubbo and Curator in the catalog |
-//! | `catalog`, `absence`, `failed_node`, `reconcile` | registers gossip's members in the catalog |
+//! | `catalog`, `absence`, `failed_node`, `unknown_nodes`, `reconcile` | registers gossip's members in the catalog |
 //! | `blocked_gossip/` | keeps the services of a node in use while a firewall blocks only its gossip |
+//! | `probing` | tests whether ports accept connections |
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
 //! | `schedule` | scheduled snapshots |
@@ -27,7 +28,6 @@
 
 mod absence;
 mod acl;
-mod agent_probes;
 mod appconfig;
 mod autopilot;
 mod blocked_gossip;
@@ -42,10 +42,12 @@ mod failed_node;
 mod instance_checks;
 mod lock_queue;
 mod membership;
+mod probing;
 mod reconcile;
 mod schedule;
 mod servers;
 mod timers;
+mod unknown_nodes;
 mod upkeep;
 mod znodes;
 

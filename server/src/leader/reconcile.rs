@@ -11,9 +11,8 @@ use model::{Name, NodeId};
 use state::watch_keys;
 use tokio::time::{sleep, timeout};
 
-use super::agent_probes::AgentProber;
-use super::blocked_gossip::RunningProbes;
 use super::catalog::CatalogReconcile;
+use super::probing::RunningProbes;
 use super::{LeaderContext, NAMESPACE};
 
 /// Time between two full comparisons of gossip with the catalog; 60 s as in Consul.
@@ -38,7 +37,7 @@ pub(super) async fn run(context: LeaderContext) {
         config.session_grace_period,
     );
     let mut probes = RunningProbes::new(context.duties.prober.clone());
-    let mut agent_prober = AgentProber::new(context.duties.prober.clone());
+    let mut agent_probes = RunningProbes::new(context.duties.prober.clone());
     let reports = &context.duties.deaf_reports;
     // Reports from an earlier term say nothing about the present.
     reports.take();
@@ -70,7 +69,6 @@ pub(super) async fn run(context: LeaderContext) {
         let planned = context.clock.now();
         reconcile.blocked.on_reports(reports.take(), planned);
         let plan = reconcile.plan(&members, &voters, &state, planned);
-        let due_probes = reconcile.due_probes(&members, &state, planned);
         drop(state);
         let failed = stream::iter(plan)
             .map(|command| propose(&context, command))
@@ -101,11 +99,7 @@ pub(super) async fn run(context: LeaderContext) {
             biased;
             () = registered => {}
             () = probes.run(&mut reconcile.blocked, &context.clock) => {}
-            results = agent_prober.run(due_probes) => {
-                for (node, has_connected) in results {
-                    reconcile.on_probe(&node, has_connected);
-                }
-            }
+            () = agent_probes.run(&mut reconcile.unknown, &context.clock) => {}
             _ = reported => {}
             // If nothing changes, the timeout starts the next full pass.
             _ = timeout(pause, context.gossip.changed(members.sequence)) => {}

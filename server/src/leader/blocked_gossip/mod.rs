@@ -10,15 +10,12 @@
 //! | `reports` | the reports that have arrived, and those of this server about itself |
 //! | `nodes` | decides which nodes are blocked, and what their checks are (no I/O) |
 //! | `port` | decides from the probes of one instance whether it is in use (no I/O) |
-//! | `probing` | runs the probes |
 
 mod nodes;
 mod port;
-mod probing;
 mod reports;
 
 pub(super) use self::nodes::{BlockedNodes, reachable_again};
-pub(super) use self::probing::RunningProbes;
 pub(crate) use self::reports::{DeafReports, report_own_deafness};
 
 #[cfg(test)]

@@ -13,7 +13,8 @@ use net::DEAF_REPORT_EVERY;
 use state::State;
 use tokio::time::Instant;
 
-use super::port::{PortAddress, WatchedPort};
+use super::port::WatchedPort;
+use crate::leader::probing::{PortAddress, PortProbe, ProbeSchedule};
 use crate::leader::{NAMESPACE, failed_node};
 
 /// Time after its last report for which an agent counts as talking to the servers. Gossip needs as
@@ -22,14 +23,6 @@ const REPORT_LIFE: Duration = DEAF_REPORT_EVERY.saturating_mul(4);
 /// How long an agent must have reported before a node that is out of use returns as blocked. After
 /// a partition, the reports can arrive that much earlier than gossip.
 const RETURN_AFTER: Duration = Duration::from_secs(10);
-
-/// One connection that the leader must try.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PortProbe {
-    node: NodeId,
-    service_id: Name,
-    pub(super) address: PortAddress,
-}
 
 /// The reports of one agent since their last gap.
 #[derive(Debug, Clone, Copy)]
@@ -123,9 +116,14 @@ impl BlockedNodes {
         let removed = outdated.values().map(|it| failed_node::remove_check(node, &it.id, state));
         Some(added.into_iter().chain(removed).chain(failed_node::returned(node, state)).collect())
     }
+}
 
-    /// Returns up to `limit` probes that are due, the longest waiting first, and marks them running.
-    pub(super) fn start_probes(&mut self, limit: usize, now: Instant) -> Vec<PortProbe> {
+impl ProbeSchedule for BlockedNodes {
+    /// A node, and the id of one of its services.
+    type Target = (NodeId, Name);
+
+    /// Starts the probes that have waited longest.
+    fn start_probes(&mut self, limit: usize, now: Instant) -> Vec<PortProbe<Self::Target>> {
         let mut due: Vec<_> = self
             .ports
             .iter_mut()
@@ -135,13 +133,14 @@ impl BlockedNodes {
         due.sort_by_key(|(_, _, port)| port.due);
         let start = |(node, id, port): (&NodeId, &Name, &mut WatchedPort)| {
             port.due = None;
-            PortProbe { node: *node, service_id: Name::clone(id), address: port.address.clone() }
+            PortProbe { target: (*node, Name::clone(id)), address: port.address.clone() }
         };
         due.into_iter().take(limit).map(start).collect()
     }
 
-    pub(super) fn on_result(&mut self, probe: &PortProbe, has_connected: bool, now: Instant) {
-        let port = self.ports.get_mut(&probe.node).and_then(|it| it.get_mut(&probe.service_id));
+    fn on_result(&mut self, probe: &PortProbe<Self::Target>, has_connected: bool, now: Instant) {
+        let (node, service_id) = &probe.target;
+        let port = self.ports.get_mut(node).and_then(|it| it.get_mut(service_id));
         if let Some(port) = port.filter(|port| port.address == probe.address) {
             port.on_result(has_connected, now);
         }

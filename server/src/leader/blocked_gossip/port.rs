@@ -7,6 +7,8 @@ use model::Name;
 use model::row::{NodeV1, ServiceV1};
 use tokio::time::Instant;
 
+use crate::leader::probing::PortAddress;
+
 /// Time between the end of a probe and the next one.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Number of equal results in a row that change an earlier decision.
@@ -15,14 +17,9 @@ const RESULTS_NEEDED: u8 = 3;
 /// of a probe, so it only ends if many are waiting.
 pub(super) const UNPROBED_MAX: Duration = Duration::from_secs(5);
 
-/// The host and the port to which callers of an instance connect.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PortAddress {
-    pub(super) host: Name,
-    pub(super) port: u16,
-}
-
 impl PortAddress {
+    /// Returns the address to which callers of an instance connect.
+    ///
     /// Returns `None` if a connection from the leader would prove nothing: the instance has no
     /// port, or its address would lead to the leader's own machine.
     pub(super) fn of(service: &ServiceV1, node: &NodeV1) -> Option<Self> {

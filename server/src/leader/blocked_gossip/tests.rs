@@ -2,8 +2,9 @@
 
 use tokio::time::Instant;
 
-use super::port::{PortAddress, UNPROBED_MAX, WatchedPort};
+use super::port::{UNPROBED_MAX, WatchedPort};
 use crate::endpoint::fake::rows;
+use crate::leader::probing::PortAddress;
 
 fn port(is_in_use: bool, now: Instant) -> WatchedPort {
     WatchedPort::new(PortAddress { host: "10.0.0.2".into(), port: 80 }, is_in_use, now)

@@ -7,6 +7,8 @@ use model::row::CheckV1;
 
 use super::*;
 use crate::endpoint::fake::{envelope, member, rows};
+use crate::leader::probing::ProbeSchedule as _;
+use crate::leader::unknown_nodes::{PROBE_TIMES, SILENT_CRITICAL_AFTER, UNKNOWN_CRITICAL_AFTER};
 
 fn members(list: Vec<Arc<Member>>) -> Members {
     Members { sequence: 1, list }
@@ -227,7 +229,7 @@ async fn unknown_server_that_does_not_answer_raft_fails_sooner() {
     let state = caught_up(&[member(1, Alive, true, &[]), Arc::clone(&gone)]);
     let (alone, mut reconcile) = (members(vec![member(1, Alive, true, &[])]), reconcile());
     assert_eq!(reconcile.plan(&alone, &[], &state, start), []);
-    let later = reconcile.next_end(start).expect("a time");
+    let later = reconcile.next_end(start + PROBE_TIMES[1]).expect("a time");
     assert_eq!(
         (later - start, reconcile.plan(&alone, &[], &state, later)),
         (SILENT_CRITICAL_AFTER, vec![])
@@ -246,17 +248,24 @@ async fn unknown_node_fails_sooner_if_its_agent_accepts_no_connection() {
     ]);
     let (alone, mut reconcile) = (members(vec![Arc::clone(&leader)]), reconcile());
     assert_eq!(reconcile.plan(&alone, &[], &state, start), []);
-    assert_eq!(reconcile.due_probes(&alone, &state, start), []);
+    assert_eq!(reconcile.unknown.start_probes(9, start), []);
 
-    let later = start + SILENT_CRITICAL_AFTER;
+    let [first, second] = PROBE_TIMES.map(|time| start + time);
+    assert_eq!(reconcile.next_end(start), Some(first));
     let elsewhere = Member { address: (leader.address.ip(), 1).into(), ..(*leader).clone() };
-    let mixed = members(vec![leader, Arc::new(elsewhere)]);
-    assert_eq!(reconcile.due_probes(&mixed, &state, later), [], "the port is not known");
-    for probe in reconcile.due_probes(&alone, &state, later) {
-        reconcile.on_probe(&probe.node, probe.node == "n3");
+    reconcile.plan(&members(vec![leader, Arc::new(elsewhere)]), &[], &state, first);
+    assert_eq!(reconcile.unknown.start_probes(9, first), [], "the port is not known");
+
+    for (now, listening) in [(first, ""), (second, "n3")] {
+        assert_eq!(reconcile.plan(&alone, &[], &state, now), []);
+        for probe in reconcile.unknown.start_probes(9, now) {
+            reconcile.unknown.on_result(&probe, probe.target == listening, now);
+        }
     }
+    let later = start + SILENT_CRITICAL_AFTER;
     assert_eq!(said(&reconcile.plan(&alone, &[], &state, later)), ["n2 critical"]);
-    assert_eq!(reconcile.due_probes(&alone, &state, later), []);
+    assert_eq!(reconcile.unknown.start_probes(9, later), []);
+    assert_eq!(reconcile.next_end(later), Some(start + UNKNOWN_CRITICAL_AFTER));
 }
 
 #[tokio::test(start_paused = true)]
