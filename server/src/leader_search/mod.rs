@@ -104,13 +104,12 @@ impl SearchContext {
                 sleep(ROUND_PAUSE).await;
                 false
             };
-            // The search goes on until this server has all that the agent has read at a relay.
-            let is_elected = |now: &Leadership| {
-                now.leader.is_some() && *now != before && !self.search.result().has_relayed
-            };
+            let is_elected = |now: &Leadership| now.leader.is_some() && *now != before;
             tokio::select! {
                 biased;
-                Ok(_) = leadership.until(is_elected) => return,
+                // The search goes on until this server has all that the agent has read at a relay. It begins
+                // a new round, because the running one may wait for the old leader.
+                Ok(_) = leadership.until(is_elected) => if !self.search.result().has_relayed { return },
                 is_reached = round => if is_reached { return },
             }
         }
