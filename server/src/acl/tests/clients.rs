@@ -175,7 +175,8 @@ async fn a_signed_change_has_the_permissions_of_its_token_and_allows_nothing_els
     let (token, removal) =
         (sign("a", "a", now_ms - 5_000), InstanceChangeV1::Deregister(instance_of("a").key));
     let early = state(&token, "a", persistent("a")).await;
-    assert!(early.is_err_and(|error| error.to_string().contains("until all servers are upgraded")));
+    let reason = "an agent cannot write the changes of another until all servers are upgraded";
+    assert_eq!(early, Err(RpcError::Forbidden(reason.to_owned())));
     apply(&stage, Command::StateVersionV1(model::command::STATE_VERSION));
     let redated = token.replace(&(now_ms - 5_000).to_string(), &now_ms.to_string());
     for wrong in [sign("b", "a", now_ms), sign("a", "a", now_ms - 73 * 3_600_000), redated] {
