@@ -5,6 +5,7 @@ pub(crate) mod former;
 mod servers;
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,11 +129,14 @@ async fn search(
         let soon = attempt.taken && taken <= TAKEN_PAUSES;
         let pause = if soon { TAKEN_PAUSE.min(settings.interval) } else { next_pause() };
         tracing::warn!(error = %last, retry_in = ?pause, "join failed, will retry");
+        // A limited number of attempts must last for as long as the operator expects.
+        let may_hurry = settings.attempts_max == 0 && !attempt.taken;
+        let earlier = if peers.is_empty() && attempt.ourselves == 0 { former } else { &peers };
         tokio::select! {
             biased;
             () = tokio::time::sleep(pause) => {}
-            // A limited number of attempts must last for as long as the operator expects.
-            () = until_sought(gossip), if settings.attempts_max == 0 && !attempt.taken => {}
+            () = until_sought(gossip), if may_hurry => {}
+            () = until_one_answers(gossip, earlier), if may_hurry && !earlier.is_empty() => {}
         }
     }
 }
@@ -141,6 +145,19 @@ async fn search(
 /// node, so the first one that gets through shows that a partition has ended.
 async fn until_sought(gossip: &Gossip) {
     tokio::join!(gossip.link.sought.notified(), tokio::time::sleep(PAUSE_MIN));
+}
+
+/// Contacts one of the `members` of the last run after each [`PAUSE_MIN`], until one answers. If they have
+/// restarted too, or have seen this node leave, they send it no datagrams.
+async fn until_one_answers(gossip: &Gossip, members: &[SocketAddr]) {
+    let mut members = members.to_vec();
+    gossip.rng.shuffle(&mut members);
+    let paced = stream::iter(members.into_iter().cycle()).then(|address| async move {
+        tokio::time::sleep(PAUSE_MIN).await;
+        address
+    });
+    let answers = paced.map(|address| gossip.contact(address)).buffer_unordered(PARALLEL);
+    answers.any(|answer| ready(matches!(answer, Ok(AnsweringNode::Member(_))))).await;
 }
 
 /// Like [`attempt`]. Without `peers`, also contacts the `former` members if no address answers soon.

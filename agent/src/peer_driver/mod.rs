@@ -18,7 +18,6 @@ use std::time::Duration;
 use cluster::acl::Authorizer;
 use cluster::contact::Contact;
 use cluster::leases::InstanceRegistrar;
-use futures_util::future::join_all;
 use gossip::{Gossip, MemberMessage};
 use model::backend::Backend;
 use model::gossip::members::MemberState;
@@ -36,9 +35,6 @@ const ROUND_GAP: Duration = Duration::from_millis(20);
 
 /// Maximum number of messages that are handled in one round.
 const ROUND_MESSAGES: usize = 1_024;
-
-/// Maximum number of members that [`join_after_outages`] contacts.
-const CONTACTS_MAX: usize = 8;
 
 /// The parts that the driver connects.
 #[derive(Clone)]
@@ -104,7 +100,6 @@ pub(crate) fn start(
         "peer backups",
         Arc::clone(&backups).run(sources.clone(), path, tasks.clone()),
     );
-    tasks.spawn_until_stop("peers", join_after_outages(sources.clone()));
     let driver = Driver {
         peers,
         backups,
@@ -117,19 +112,6 @@ pub(crate) fn start(
         sources,
     };
     tasks.spawn_until_stop("peers", driver.run());
-}
-
-/// Contacts members of the last run when Raft has found a leader before gossip has found anybody. If all
-/// servers have restarted in a partition, the next regular attempt can be half a minute away.
-async fn join_after_outages(PeerDependencies { gossip, contact, .. }: PeerDependencies) {
-    loop {
-        contact.until(|status| status.phase.is_lost()).await;
-        contact.until(|status| !status.phase.is_lost()).await;
-        if gossip.members().list.len() <= 1 {
-            join_all(gossip.known_peers().iter().take(CONTACTS_MAX).map(|it| gossip.contact(*it)))
-                .await;
-        }
-    }
 }
 
 impl Driver {
