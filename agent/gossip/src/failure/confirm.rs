@@ -76,9 +76,8 @@ impl FailureDetector {
         };
         let mut body = about(&id, incarnation);
         body.put_u8(PASSED_ON);
-        let others = ctx.table.live_others().map(MemberEntry::id);
-        let others = others.filter(|it| it.node != *node && !check.askers.contains(&it.node));
-        for other in Vec::from_iter(others) {
+        let is_unasked = |other: &NodeId| other != node && !check.askers.contains(other);
+        for other in some_others(ctx, ctx.table.live_others().count(), is_unasked) {
             ctx.send_extra(other, ExtensionKind::Verify, body.clone());
         }
     }
