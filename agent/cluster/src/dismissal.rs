@@ -105,7 +105,8 @@ impl ClientDismissal {
     }
 
     /// Returns when a connection that opens now should be closed, so that its client tries other servers.
-    pub async fn until_dismissed(&self, client: IpAddr) {
+    /// That also waits for `sign_of_life`.
+    pub async fn until_dismissed(&self, client: IpAddr, sign_of_life: impl Future<Output = ()>) {
         let is_due = || self.admit(|| ((Some(client), 0), Refusal::Connection)).is_err();
         let status = self.contact.status();
         if is_due() {
@@ -115,6 +116,9 @@ impl ClientDismissal {
             let served_time = round_end(now + CONNECTION_GRACE) - now;
             _ = timeout(served_time, self.contact.until(|status| !status.phase.is_lost())).await;
         }
+        self.contact.until(ContactStatus::may_be_cut_off).await;
+        sign_of_life.await;
+        // A leader may be back by now.
         self.contact.until(ContactStatus::may_be_cut_off).await;
         // The next connection from this address is that of a client which has come back.
         is_due();

@@ -48,7 +48,7 @@ pub(crate) fn responses(
     let (context, client) = (Arc::clone(&feeds.context), request.client);
     let connection = Arc::clone(&request.connection);
     let dismissal = rt::only_when_woken(Box::pin(async move {
-        context.agent.cluster.dismissal.until_dismissed(client).await;
+        context.agent.cluster.dismissal.until_dismissed(client, async {}).await;
         connection.close();
     }));
     let mut responses = Box::pin(responses.try_flatten());

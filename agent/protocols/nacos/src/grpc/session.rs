@@ -16,7 +16,7 @@ use model::Name;
 use model::appconfig::AppClient;
 use model::instance::{InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1};
 use model::text::case::fold;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use super::payload::{GrpcRequest, push};
@@ -32,6 +32,10 @@ use crate::naming::lease_scope;
 /// Time for which instances stay after their agent has gone. The client for Python registers at
 /// another agent only after up to 30 s.
 const LEASE_TTL: Duration = Duration::from_secs(45);
+
+/// A client that has been quiet for longer is sent away only after its next message. If its machine has
+/// died, its instances would otherwise stay for another [`LEASE_TTL`].
+const QUIET_MAX: Duration = Duration::from_secs(8);
 
 /// Maximum number of subscriptions of a connection.
 const SUBSCRIPTIONS_MAX: usize = 10_000;
@@ -61,6 +65,7 @@ pub(super) struct GrpcSession {
     pub(super) turn: Semaphore,
     /// Whether the connection ends so that the client looks for a server with a leader.
     is_sent_away: Arc<AtomicBool>,
+    last_heard: watch::Sender<Instant>,
     state: Mutex<SessionState>,
 }
 
@@ -78,7 +83,6 @@ struct SessionState {
     files: FileListeners,
     /// The fuzzy watches. Each yields what `sources` do.
     patterns: BTreeMap<NamePattern, BoxStream<'static, Option<EncodedMessage>>>,
-    last_heard: Instant,
 }
 
 /// The instances of a session in one namespace. A lease has one registration for all spellings of a
@@ -124,14 +128,17 @@ impl GrpcSession {
             connection: Some(Arc::default()),
             files: FileListeners::new(configs),
             patterns: BTreeMap::new(),
-            last_heard: context.clock.now(),
         };
+        let last_heard = watch::Sender::new(context.clock.now());
         let is_sent_away = Arc::new(AtomicBool::new(false));
         if context.agent.cluster.is_server {
             let dismissal = Arc::clone(&context.agent.cluster.dismissal);
             let is_sent_away = Arc::clone(&is_sent_away);
+            let (mut heard, clock) = (last_heard.subscribe(), context.clock.clone());
+            let sign_of_life =
+                async move { _ = heard.wait_for(|time| clock.now() < *time + QUIET_MAX).await };
             let dismissed = stream::once(async move {
-                dismissal.until_dismissed(address).await;
+                dismissal.until_dismissed(address, sign_of_life).await;
                 is_sent_away.store(true, Ordering::Relaxed);
                 None
             });
@@ -146,6 +153,7 @@ impl GrpcSession {
             lease_id: context.rng.u64(),
             turn: Semaphore::new(1),
             is_sent_away,
+            last_heard,
             state: Mutex::new(state),
         }
     }
@@ -161,11 +169,11 @@ impl GrpcSession {
 
     /// Records a sign of life.
     pub(super) fn touch(&self) {
-        rt::lock(&self.state).last_heard = self.context.clock.now();
+        self.last_heard.send_replace(self.context.clock.now());
     }
 
     pub(super) fn last_heard(&self) -> Instant {
-        rt::lock(&self.state).last_heard
+        *self.last_heard.borrow()
     }
 
     /// Returns the registration of these instances, and its target. From now on, the end of the
