@@ -161,8 +161,8 @@ impl Contact {
         }
     }
 
-    /// Reports that a peer has lost the servers, or that the leader has refused a registration for lack
-    /// of disk space. The agent then tests the servers.
+    /// Reports that a peer has lost the servers, that renewals do not reach the leader, or that it has refused
+    /// a registration for lack of disk space. The agent then tests the servers.
     pub fn on_alarm(&self) {
         if self.change(ContactTracker::on_alarm) {
             self.0.wants_probe.notify_one();

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::ClientScope;
 use super::queues::ScopeQueues;
 use crate::contact::Contact;
-use crate::view::is_outage;
+use crate::view::{is_outage, is_unanswered};
 
 /// Time for which renewals in the background are collected.
 const COLLECT_TIME: Duration = Duration::from_millis(100);
@@ -259,7 +259,17 @@ impl LeaseKeeper {
         let count = ids.len();
         let request = scope.request(LeaseOp::Renew(scope.kind, ids).into());
         let hold_ms = hold_ms.unwrap_or(request.hold_ms);
-        let reply = self.backend.ask(Request { hold_ms, ..request }).await?;
+        let began = self.clock.now();
+        let reply =
+            self.backend.ask(Request { hold_ms, ..request }).await.inspect_err(|error| {
+                // A server whose own packets are lost still hears the leader for a while. Its leases are
+                // running out, so it must not also wait for an election.
+                if is_unanswered(error)
+                    && rt::millis(self.clock.now() - began) >= BACKGROUND_HOLD_MS
+                {
+                    self.contact.on_alarm();
+                }
+            })?;
         match LeaseReply::try_from(reply.body)? {
             LeaseReply::Renewed(results) if results.len() == count => {
                 Ok((reply.meta.index, results))

@@ -22,9 +22,8 @@ use crate::merge::PeerSource;
 /// agent that has just started needs three seconds to declare one.
 const OUTAGE_WAIT: Duration = Duration::from_secs(4);
 
-/// How long the instances of a connection stay if it has closed while this process was stalled, or before
-/// its registration was answered. Its client has probably given up on this agent, and may try another silent
-/// one before it registers again.
+/// How long the instances of a connection stay if it has closed while this process was stalled. Its client
+/// has probably given up on this agent, and may try another silent one before it registers again.
 const RECONNECT_TIME: Duration = Duration::from_secs(7);
 
 /// Changes instances, and speaks for those whose clients this agent hears.
@@ -204,14 +203,13 @@ impl InstanceRegistrar {
         mut targets: Vec<ChangeTarget>,
     ) {
         // A registration may have been stored although its client has got no answer.
-        let may_be_unanswered = targets.is_empty();
-        if may_be_unanswered {
+        if targets.is_empty() {
             targets.push(ChangeTarget::default());
         }
         let (this, end) = (Arc::clone(self), InstanceChangeV1::EndLease(id));
         self.owned.writer.keeper.tasks.spawn_until_stop("end of lease", async move {
             let now = this.owned.writer.keeper.clock.now();
-            if may_be_unanswered || this.owned.change(|table| table.has_just_stalled(now)) {
+            if this.owned.change(|table| table.has_just_stalled(now)) {
                 sleep(RECONNECT_TIME).await;
                 // This server would not see the new registration, so the client counts as one that was sent away.
                 if this.owned.contact.status().may_be_cut_off() {
@@ -259,10 +257,10 @@ impl InstanceRegistrar {
         }
     }
 
-    /// Whether the agent has just lost its leader, and will accept registrations itself if none follows.
+    /// Whether the agent has no leader, and will accept registrations itself if none follows.
     fn is_electing(&self) -> bool {
         let OwnedInstances { source, contact, .. } = &*self.owned;
-        source.is_some() && !contact.has_leader() && contact.status().has_had_leader
+        source.is_some() && !contact.has_leader()
     }
 
     /// Whether the client of this lease sends some of its heartbeats to other agents.

@@ -34,7 +34,7 @@ use std::time::Duration;
 use model::Name;
 use model::instance::owners;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 pub(super) use self::changes::{ClientChange, entry_key};
 use self::follower::ChangeFollowers;
@@ -76,8 +76,6 @@ pub(super) struct OwnedInstances {
     is_asked: AtomicBool,
     /// Notified when a request is due.
     work: Notify,
-    /// Notified when the table gets its first registration.
-    filled: Notify,
     /// Notified when the file must be written.
     unsaved: Arc<Notify>,
     /// Notified when the backup at other agents may be outdated.
@@ -102,7 +100,6 @@ impl OwnedInstances {
             followers: ChangeFollowers::default(),
             is_asked: AtomicBool::new(false),
             work: Notify::new(),
-            filled: Notify::new(),
             unsaved: Arc::default(),
             backup_due: Notify::new(),
             saver: OnceLock::new(),
@@ -121,7 +118,7 @@ impl OwnedInstances {
     /// Reads or changes the table, and passes on what has changed.
     pub(super) fn change<T>(&self, act: impl FnOnce(&mut OwnedTable) -> T) -> T {
         let table = &mut *rt::lock(&self.table);
-        let (was_empty, unwritten) = (table.services.is_empty(), table.unwritten());
+        let unwritten = table.unwritten();
         let (status, now) = (self.contact.status(), self.writer.keeper.clock.now());
         let phase = status.phase;
         let is_speaking =
@@ -141,9 +138,6 @@ impl OwnedInstances {
         }
         if !table.due.is_empty() {
             self.work.notify_one();
-        }
-        if was_empty && !table.services.is_empty() {
-            self.filled.notify_one();
         }
         result
     }
@@ -217,21 +211,15 @@ impl OwnedInstances {
         let mut look_due = clock.now() + IDLE_LOOK;
         loop {
             let (phase, now) = (self.contact.phase(), clock.now());
-            let is_empty = self.change(|table| {
+            self.change(|table| {
                 if now >= look_due {
                     look_due = now + IDLE_LOOK;
                     table.on_time(now);
                     self.followers.retain(&table.scopes());
                 }
                 table.on_tick(now);
-                table.services.is_empty()
             });
-            tokio::select! {
-                biased;
-                _ = self.contact.until(|status| status.phase != phase) => {}
-                () = self.filled.notified(), if is_empty => {}
-                () = sleep(if is_empty { IDLE_LOOK } else { TICK }) => {}
-            }
+            _ = timeout(TICK, self.contact.until(|status| status.phase != phase)).await;
         }
     }
 }

@@ -72,7 +72,7 @@ pub(in crate::leases) struct OwnedTable {
     /// Since when this is a server whose clients may do better at other servers.
     cut_off_since: Option<Instant>,
     pub(super) watch: LeaseWatch,
-    /// When the process was last known to run. `None` if the table was empty then.
+    /// When the process was last known to run. `None` before the first tick.
     ticked: Option<Instant>,
     /// When the latest stall was noticed.
     stall_end: Option<Instant>,
@@ -391,12 +391,12 @@ impl OwnedTable {
     }
 
     /// Records that the process runs, and follows the time if anything depends on it. Must be called
-    /// regularly while the table has registrations, and once after it has lost the last one.
+    /// regularly, also while the table is empty: its first registration may have waited through a stall.
     pub(super) fn on_tick(&mut self, now: Instant) {
         if self.is_busy() || self.is_overdue(now) {
             self.on_time(now);
         }
-        self.ticked = (!self.services.is_empty()).then_some(now);
+        self.ticked = Some(now);
     }
 
     /// Looks at all registrations. Clients are not blamed for the silence during a stall.
