@@ -54,6 +54,16 @@ struct CorrectionTables {
     rows: usize,
 }
 
+impl CorrectionTables {
+    /// Forgets the instances that peers have described in this run. Returns whether there were any.
+    fn clear_stated(&mut self) -> bool {
+        let cleared: usize =
+            self.current.values_mut().map(|it| std::mem::take(&mut it.stated).len()).sum();
+        self.rows -= cleared;
+        cleared > 0
+    }
+}
+
 impl CorrectionStore {
     /// Reads the file. If the last run has ended in an outage, the agent uses its peers at once.
     pub(super) async fn open(
@@ -175,13 +185,11 @@ impl CorrectionStore {
         loop {
             _ = modes.wait_for(|mode| *mode == DiscoveryMode::Returning).await;
             let has_ended = |mode: &DiscoveryMode| *mode != DiscoveryMode::Returning;
-            if timeout(CATCH_UP_TIME, modes.wait_for(has_ended)).await.is_err() {
-                let CorrectionTables { current, rows, .. } = &mut *rt::lock(&self.tables);
-                current.values_mut().for_each(|corrections| corrections.stated.clear());
-                *rows = current.values().map(RowCorrections::rows).sum();
+            let has_lasted = timeout(CATCH_UP_TIME, modes.wait_for(has_ended)).await.is_err();
+            if has_lasted && rt::lock(&self.tables).clear_stated() {
                 self.unsaved.notify_one();
+                peers.wake_subscriptions();
             }
-            peers.wake_subscriptions();
             _ = modes.wait_for(has_ended).await;
         }
     }

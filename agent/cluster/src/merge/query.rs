@@ -36,9 +36,7 @@ pub(crate) fn keep_listed(
     index: Option<LogIndex>,
 ) {
     let ids: BTreeSet<_> = listed.iter().map(id_of).collect();
-    // The index of merged rows can be ahead of the log, so the rows must confirm it.
-    let latest = listed.iter().map(Instance::latest_index).max().unwrap_or_default();
-    let may_be_new = |row: &Instance| index.is_some_and(|it| row.latest_index() > it.min(latest));
+    let may_be_new = |row: &Instance| index.is_some_and(|index| row.latest_index() > index);
     instances.retain(|row| ids.contains(&id_of(row)) || may_be_new(row));
 }
 

@@ -337,6 +337,11 @@ impl EntryHandle {
         same.then_some(version)
     }
 
+    /// Returns the index of the servers' last rows, or 0. That of merged rows can be ahead of the log.
+    pub(super) fn servers_index(&self) -> LogIndex {
+        self.entry.servers_answer().map_or(LogIndex::ZERO, |answer| answer.reply.meta.index)
+    }
+
     /// Records that the answer was used, which keeps it in the cache.
     #[inline]
     pub fn touch(&self) {

@@ -10,6 +10,7 @@ use model::query::{QueryExecution, QueryOutcome};
 use model::row::{NameMap, PreparedQueryV1};
 use model::rpc::{Body, Consistency, Op, Reply, RpcError};
 use model::{LogIndex, Name, QueryId};
+use tokio::time::Instant;
 
 use super::table::PATIENCE;
 use super::{ASK_HOLD, View, ViewAnswer, ViewError, ViewQuery, is_unanswered};
@@ -80,10 +81,11 @@ impl View {
 
     /// Returns the servers' rows together with what peers say. If there is a leader, the rows are as
     /// new as the question demands. Like a blocking read, waits for an index above `after`, unless
-    /// that is 0.
+    /// that is 0. The request has arrived at the time `began`.
     pub async fn ask_merged(
         &self,
         question: ViewQuery,
+        began: Instant,
         hold: Duration,
         after: LogIndex,
         wait: Duration,
@@ -91,13 +93,12 @@ impl View {
         if let (Op::PreparedQueryExecute(execution), Some(source)) = (&question.op, self.peers()) {
             return self.run_query(source, &question, execution, hold).await.map(Arc::new);
         }
-        let began = self.table.clock.now();
         let held = match after {
             LogIndex::ZERO => self.hold(stale(&question), hold).await,
             after => self.hold_after(stale(&question), hold, after, wait).await,
         };
         if self.table.has_leader() {
-            // A first question may already have waited for a silent server.
+            // The request may already have waited for a silent server.
             let waited = if after == LogIndex::ZERO {
                 self.table.clock.now() - began
             } else {
@@ -230,6 +231,9 @@ impl View {
         let all = self.hold(of_service.clone(), hold);
         let patience = if has_result && !source.is_resuming() { PATIENCE * 2 } else { hold };
         let all = tokio::time::timeout(patience, all).await.ok().and_then(Result::ok);
+        let servers_index = all.as_ref().map_or(LogIndex::ZERO, |(entry, answer)| {
+            entry.servers_index().min(answer.reply.meta.index)
+        });
         // Silent servers must not delay the answer. `all` has the new rows that the token may read.
         let checking = tokio::time::timeout(PATIENCE, source.caller(token, namespace));
         let caller = checking.await.unwrap_or(Ok(None))?;
@@ -242,8 +246,8 @@ impl View {
             _ => &[],
         };
         // A server that lags has run the query on older rows than the cache has.
-        if let Some(reply) = all.filter(|reply| !reply.meta.filtered) {
-            let index = (!self.table.contact.is_behind()).then_some(reply.meta.index);
+        if all.is_some_and(|reply| !reply.meta.filtered) {
+            let index = (!self.table.contact.is_behind()).then_some(servers_index);
             keep_listed(&mut local.instances, others, index);
         }
         let rerun = QueryRerun {

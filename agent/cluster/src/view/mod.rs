@@ -239,7 +239,9 @@ impl View {
             return self.hold(question, hold).await.map(|(_, answer)| answer);
         }
         if self.is_merged(&question) {
-            return Box::pin(self.ask_merged(question, hold, LogIndex::ZERO, Duration::ZERO)).await;
+            let now = self.table.clock.now();
+            return Box::pin(self.ask_merged(question, now, hold, LogIndex::ZERO, Duration::ZERO))
+                .await;
         }
         if self.outage() && !self.table.may_be_stored(&question) {
             return Err(ViewError::Outage);

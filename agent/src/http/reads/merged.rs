@@ -85,7 +85,8 @@ impl Call {
         let waited = self.context.clock.now() - began;
         let wait = (options.wait + self.jitter(options)).saturating_sub(waited);
         let view = &self.context.view;
-        let answer = view.ask_merged(question, options.hold, options.min_index, wait).await?;
+        let answer =
+            view.ask_merged(question, began, options.hold, options.min_index, wait).await?;
         let ViewAnswer { reply, is_from_peers } = Arc::unwrap_or_clone(answer);
         let age = Duration::from_millis(reply.meta.last_contact_ms);
         // The rows of instances without an agent are as old as the servers' answer.
