@@ -108,6 +108,7 @@ impl PeerCore {
             deaf_since: None,
             outdated_until: Duration::ZERO,
             may_be_cut_off: false,
+            has_no_server: false,
             doubt_end: None,
             reunion_end: Duration::ZERO,
             roster: Arc::default(),
@@ -167,7 +168,9 @@ impl PeerCore {
         }
         let before = std::mem::replace(&mut self.ctx.mode, mode);
         let was_cut_off = std::mem::replace(&mut self.ctx.may_be_cut_off, contact.may_be_cut_off());
-        if was_cut_off != self.ctx.may_be_cut_off || before != mode {
+        let has_no_server = contact.phase.is_lost() && !contact.link.connected;
+        let had_no_server = std::mem::replace(&mut self.ctx.has_no_server, has_no_server);
+        if (was_cut_off, had_no_server, before) != (self.ctx.may_be_cut_off, has_no_server, mode) {
             self.reader.change_all();
             self.reader.review(now);
         }

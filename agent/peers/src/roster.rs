@@ -115,9 +115,9 @@ impl MemberRing {
         !self.rings[1].is_empty()
     }
 
-    /// Whether a client agent that speaks this protocol is alive.
-    pub(crate) fn has_live_client(&self) -> bool {
-        !self.rings[0].is_empty()
+    /// Whether a client agent other than `own` is alive and speaks this protocol.
+    pub(crate) fn has_live_client(&self, own: NodeId) -> bool {
+        self.rings[0].iter().any(|(_, at)| self.members.list[*at].id != own)
     }
 
     /// Whether more than a twentieth of the live members are new since an earlier roster, as after a

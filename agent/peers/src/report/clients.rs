@@ -59,6 +59,8 @@ struct Hearing<'a> {
     silent: BTreeMap<InstanceId, Vec<&'a Name>>,
     /// Those that an agent has heard, but may no longer hear. They are neither removed nor brought back.
     remembered: BTreeSet<InstanceId>,
+    /// Those of which a live agent has not been sure since its recent start or return.
+    awaited: BTreeSet<InstanceId>,
     /// Those that another agent hears without being sure, in a statement that may be from before a cut. They
     /// count as heard unless they have `ended`.
     doubted: BTreeSet<InstanceId>,
@@ -302,24 +304,27 @@ impl PeerReport {
                 raise(given_up, id.clone(), known.rows.latest_index().max(self.known_index));
                 return false;
             }
-            // Newer rows are no proof while the owners have yet to speak, or if they all lack the instance. If an
-            // agent is sure of its end, only a live owner that has not spoken can still have it.
+            let Some(index) = given_up.get_mut(id) else { return true };
             let may_speak = |owner: Name| {
                 self.is_alive(&owner) && self.verdict(&owner, &[]) == OwnerVerdict::Undecided
             };
-            let is_doubted = || match (hearing.ended.contains(id), hearing.remembered.contains(id))
-            {
+            let mut owners = hearing.owners(id, instance).map(fold_str).peekable();
+            let have_all_spoken = owners.peek().is_some() && !owners.any(may_speak);
+            // The rows are from before the restart of an agent that still waits for the client.
+            if have_all_spoken && hearing.awaited.contains(id) {
+                *index = known.rows.latest_index().max(*index);
+            }
+            // Newer rows are no proof while the owners have yet to speak, or if they all lack the instance. If an
+            // agent is sure of its end, only a live owner that has not spoken can still have it.
+            let is_doubted = match (hearing.ended.contains(id), hearing.remembered.contains(id)) {
                 _ if self.may_miss_clients && self.is_just_back => true,
                 (has_ended, true) => has_ended,
-                (true, false) => {
-                    let mut owners = hearing.owners(id, instance).map(fold_str).peekable();
-                    owners.peek().is_some() && !owners.any(may_speak)
-                }
+                (true, false) => have_all_spoken,
                 (false, false) => {
                     self.weakest_verdict(hearing, id, instance) >= Some(OwnerVerdict::NotYet)
                 }
             };
-            given_up.get(id).is_none_or(|index| is_newer(known, Some(index)) && !is_doubted())
+            is_newer(known, Some(index)) && !is_doubted
         };
         let gone: Vec<_> = merged.extract_if(.., |id, instance| !stays(id, instance)).collect();
         // Instances that may run are better than none.
@@ -391,6 +396,9 @@ impl PeerReport {
                     report.presence == NodeLiveness::Alive && state != OwnerState::Back;
                 // Only a cut-off server has doubts about a client that it still hears.
                 let may_hear = self.is_outage && state != OwnerState::Waiting;
+                if is_unconfirmed && matches!(state, OwnerState::Waiting | OwnerState::Back) {
+                    hearing.awaited.insert(id.clone());
+                }
                 match !is_current || is_unconfirmed && !may_hear {
                     true => hearing.remembered.insert(id.clone()),
                     false if is_unconfirmed && self.is_cut_off_server && !report.is_own => {
@@ -437,14 +445,8 @@ impl PeerReport {
             // Any agent that still reaches the leader may hear an instance without owners.
             None => is_silent && (self.is_outage || instance.is_provisional()),
             Some(OwnerVerdict::Undecided) => false,
-            // The client may have left an agent that has failed since for one that has just started.
-            Some(OwnerVerdict::NotYet) => {
-                hearing.ended.contains(id)
-                    || hearing
-                        .silent
-                        .get(id)
-                        .is_some_and(|nodes| nodes.iter().any(|it| self.is_alive(it)))
-            }
+            // The client may have left the silent agent for one that has just started.
+            Some(OwnerVerdict::NotYet) => hearing.ended.contains(id),
             Some(OwnerVerdict::Gone) => true,
         }
     }

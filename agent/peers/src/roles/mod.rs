@@ -73,6 +73,8 @@ pub(crate) struct RoleContext {
     pub(crate) outdated_until: Duration,
     /// Whether this is a server in an outage, and the other servers may have a leader.
     pub(crate) may_be_cut_off: bool,
+    /// Whether this is a client agent in an outage that reaches no server.
+    pub(crate) has_no_server: bool,
     /// Until when the silence of owners proves nothing, although this agent has found other members again.
     pub(crate) doubt_end: Option<Duration>,
     /// Until when gossip may still find the members that it has marked failed while this agent was isolated.
@@ -149,10 +151,11 @@ impl RoleContext {
             || self.mode != DiscoveryMode::Outage && self.deaf_since.is_some_and(has_lasted)
     }
 
-    /// Whether this agent must suspect its own network, rather than the members that have failed. A
-    /// server knows that before gossip has tried each of the others.
+    /// Whether this agent must suspect its own network, rather than the members that have failed. It
+    /// knows that the servers are out of reach before gossip has tried each of them.
     fn is_isolated(&self) -> bool {
-        self.roster.is_isolated() || self.may_be_cut_off && !self.roster.has_live_client()
+        self.roster.is_isolated()
+            || (self.may_be_cut_off || self.has_no_server) && !self.roster.has_live_client(self.own)
     }
 
     /// Whether a request is due, and the budget of this turn allows it.

@@ -38,6 +38,8 @@ pub(super) struct NodeEntry {
     /// The generation of the member, or `None` while it is absent; and when that has been so for
     /// [`CLIENTS_MOVE_TIME`]. It can have begun before this agent's clock.
     run: Option<(Option<u64>, Duration)>,
+    /// When [`OwnerState::Back`] ends, if the member was lost before it was last found alive.
+    back_end: Duration,
     /// When the clients of its latest run have had the time to return, even if it has failed before.
     settled_at: Option<Duration>,
 }
@@ -69,11 +71,11 @@ impl NodeEntry {
             None if self.member.is_some() => NodeLiveness::Gone,
             None => NodeLiveness::Unknown,
         };
-        let is_first_look = self.member.is_none();
+        let last_generation = self.member.as_ref().map(|it| it.generation);
         if let Some(member) = member {
             self.member = Some(Arc::clone(member));
         }
-        let clients_due = self.refresh_clients(ctx, name, is_first_look);
+        let clients_due = self.refresh_clients(ctx, name, last_generation);
         awaited.copied().into_iter().chain(reunion_end).fold(clients_due, Duration::min)
     }
 
@@ -83,7 +85,12 @@ impl NodeEntry {
 
     /// Decides what it means if the node does not speak for an instance that it owns. Returns when that
     /// changes.
-    fn refresh_clients(&mut self, ctx: &RoleContext, name: &str, is_first_look: bool) -> Duration {
+    fn refresh_clients(
+        &mut self,
+        ctx: &RoleContext,
+        name: &str,
+        last_generation: Option<u64>,
+    ) -> Duration {
         let member = ctx.roster.by_name(name);
         // The last server must tell dead clients from live ones, although it is isolated.
         let is_out_of_sight = member.is_none_or(|it| it.state == MemberState::Failed);
@@ -101,7 +108,12 @@ impl NodeEntry {
         }
         let end = self.run.filter(|(old, _)| *old == generation).map(|(_, end)| end);
         let end = end.unwrap_or_else(|| {
-            ctx.now + CLIENTS_MOVE_TIME - run_age(ctx, member, is_absent, is_first_look)
+            self.back_end = ctx.now + SETTLE_MAX;
+            let left =
+                CLIENTS_MOVE_TIME.saturating_sub(run_age(ctx, member, is_absent, last_generation));
+            // The statements need a moment: the owner's own, or those of the servers that its clients have moved to.
+            let needs_statements = !is_absent || member.is_none_or(|it| it.is_server());
+            ctx.now + if needs_statements { left.max(SETTLE_MAX) } else { left }
         });
         self.run = Some((generation, end));
         // Programs that use the servers have nowhere to go while all of these are down.
@@ -115,9 +127,8 @@ impl NodeEntry {
         }
         let settled_at =
             self.settled_at.filter(|_| self.is_absent() && due != NEVER).unwrap_or(NEVER);
-        let back_end = (end + SETTLE_MAX).saturating_sub(CLIENTS_MOVE_TIME);
         let is_back =
-            matches!(self.clients, OwnerState::Lost | OwnerState::Back) && ctx.now < back_end;
+            matches!(self.clients, OwnerState::Lost | OwnerState::Back) && ctx.now < self.back_end;
         let next;
         (self.clients, next) = match (is_absent, due <= ctx.now) {
             (true, true) => (OwnerState::Lost, NEVER),
@@ -125,7 +136,7 @@ impl NodeEntry {
             (true, false) if settled_at <= ctx.now => (OwnerState::Settled, due),
             (true, false) => (OwnerState::Unknown, due.min(settled_at)),
             (false, true) => (OwnerState::Settled, NEVER),
-            (false, false) if is_back => (OwnerState::Back, back_end),
+            (false, false) if is_back => (OwnerState::Back, self.back_end),
             (false, false) => (OwnerState::Waiting, due),
         };
         next
@@ -133,13 +144,18 @@ impl NodeEntry {
 }
 
 /// Returns for how long a member has certainly been running or absent, when a reader first finds it so.
+/// `last_generation` is the one that the reader has seen before, if any.
 fn run_age(
     ctx: &RoleContext,
     member: Option<&Arc<Member>>,
     is_absent: bool,
-    is_first_look: bool,
+    last_generation: Option<u64>,
 ) -> Duration {
-    let known_time = match member.map(|it| (it.id, it.generation)) {
+    let is_first_look = last_generation.is_none();
+    // The clients of a server may have left it while it was out of sight, and need time to return.
+    let has_kept_clients =
+        member.is_some_and(|it| !it.is_server() && last_generation == Some(it.generation));
+    match member.map(|it| (it.id, it.generation)) {
         Some((id, _)) if id == ctx.own => ctx.now - ctx.started.unwrap_or(ctx.now),
         Some((id, _)) if is_absent => {
             let failed_since = ctx.failed_since.get(&id).copied().filter(|_| is_first_look);
@@ -147,11 +163,9 @@ fn run_age(
             failed_time + ctx.roster.silence(id).saturating_sub(USUAL_SILENCE)
         }
         // A generation is at least the wall time at which the run has started.
-        Some((_, generation)) if is_first_look => {
+        Some((_, generation)) if is_first_look || has_kept_clients => {
             Duration::from_millis(ctx.wall_ms.saturating_sub(generation)).saturating_sub(CLOCK_SKEW)
         }
         _ => Duration::ZERO,
-    };
-    // The statements of an outage that has just begun need a moment.
-    known_time.min(CLIENTS_MOVE_TIME - SETTLE_MAX)
+    }
 }

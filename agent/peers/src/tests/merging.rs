@@ -435,3 +435,61 @@ fn each_late_change_waits_for_its_full_time() {
     assert_eq!(answer(&mut network, &[], SECOND * 2), "a");
     assert_eq!(answer(&mut network, &[], SECOND * 2), "a b");
 }
+
+#[test]
+fn rows_that_arrive_late_in_an_outage_do_not_bring_instances_of_long_dead_owners() {
+    let mut network = clients(6, false);
+    network.stop(1, false);
+    begin_outage(&mut network);
+    network.run(SECOND * 60);
+    assert_eq!(answer(&mut network, &[owned_instance("dead", &[1])], Duration::ZERO), "");
+}
+
+#[test]
+fn an_owner_that_has_just_started_gets_time_unless_another_is_sure_of_the_silence() {
+    for (marks, wanted) in [(&[("a", 0), ("a", 1)][..], "a"), (&[("a", 0)], "")] {
+        let mut network = clients(6, false);
+        begin_outage(&mut network);
+        offer(&mut network, 1, &[], marks);
+        assert_eq!(answer(&mut network, &[owned_instance("a", &[1, 2])], SECOND * 5), wanted);
+    }
+}
+
+#[test]
+fn newer_rows_do_not_bring_back_an_instance_that_its_restarted_owner_only_remembers() {
+    let mut network = clients(6, false);
+    let mut known = [owned_instance("ended", &[1])];
+    network.stop(1, false);
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &known, SECOND * 60), "");
+    network.restart(1);
+    Arc::make_mut(&mut known[0].rows.service).modify_index = LogIndex(5);
+    offer(&mut network, 1, &known, &[("ended", RemovedInstance::UNCONFIRMED_MS)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 10), "");
+    offer(&mut network, 1, &known, &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "ended");
+}
+
+#[test]
+fn the_only_client_agent_without_a_server_suspects_its_own_network() {
+    for (is_connected, wanted) in [(true, ""), (false, "a")] {
+        let mut network = Network::new(1, &[Role::Client, Role::Client, Role::Server], false);
+        let known = [register(&mut network, 1, "a")];
+        begin_outage(&mut network);
+        network.set_link(0, is_connected, false);
+        network.split(&|agent| u8::from(agent == 1));
+        assert_eq!(answer(&mut network, &known, SECOND * 20), wanted);
+    }
+}
+
+#[test]
+fn a_client_agent_that_returns_from_a_partition_needs_no_time_to_find_its_clients() {
+    let mut network = clients(6, false);
+    let known = [owned_instance("stopped", &[1])];
+    network.run(SECOND * 60);
+    network.split(&|agent| u8::from(agent == 1));
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &known, SECOND * 20), "stopped");
+    network.split(&|_| 0);
+    assert_eq!(answer(&mut network, &known, SECOND * 15), "");
+}
