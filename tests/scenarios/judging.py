@@ -21,6 +21,8 @@ START_TIME = {"client": 1, "server": 5, "remote": 5}
 REFUSAL_TIME = {"heartbeat": SETTLE, "readiness": 2 * SETTLE}
 # Seconds in which an agent finds that servers are silent, and not only slow.
 NOTICE_TIME = 5
+# Seconds for which a source must outlast a question in order to answer it.
+ROUND_TRIP = 0.01
 # Seconds after which an agent forgets a question that nobody has asked again.
 IDLE_TIME = 300
 
@@ -251,7 +253,8 @@ class Checker:
         sources = [self.topology.connected_with_server(answer.agent, answer.agent)]
         if not self.knowledge.needs_server(change):
             sources.append(self.topology.connected(change.agent, answer.agent))
-        return all(source.lasted(SETTLE, conversation.began - SETTLE) > answer.asked for source in sources)
+        answered = (source.lasted(SETTLE + ROUND_TRIP, conversation.began - SETTLE) for source in sources)
+        return all(time > answer.asked + 2 * ROUND_TRIP for time in answered)
 
     def has_stayed_away(self, start: Change, answer: Answer) -> bool:
         """Returns true if a program could have come to a server without a leader, as a listed one has."""

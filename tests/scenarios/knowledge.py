@@ -83,8 +83,8 @@ class Knowledge:
         wait = max(ORPHAN_TIME, client.lease + LEADER_EXTRA) + SETTLE
         count, expired = bisect_right(beats, end.time, key=lambda beat: beat.asked), end.time + client.lease
         # Others do not know that the program had ended before its agent was lost.
-        lost = count and self.topology.down(beats[count - 1].agent).first_overlap(end.time, expired)
-        since = max(end.time, lost[0] if lost else -inf, self.blind_until[agent, end.subject])
+        lost = self.lost_at(beats[count - 1].agent, agent, end.time, expired) if count else -inf
+        since = max(end.time, lost, self.blind_until[agent, end.subject])
         times = [self.undisturbed(end.client, agent).lasted(wait, since)]
         if client.moves == "never":
             owner = client.agents[0]
@@ -104,6 +104,13 @@ class Knowledge:
             elif remembers and self.came_back(last):
                 times.append(self.stranded_end(last, beats[:count], agent, expired))
         return min(times)
+
+    def lost_at(self, owner: str, agent: str, start: float, end: float) -> float:
+        """Returns when in this time an owner has died, or was cut off from an agent, to which both look the same."""
+        if down := self.topology.down(owner).first_overlap(start, end):
+            return down[0]
+        link = self.topology.connected(owner, agent).first_overlap(start, start)
+        return link[1] if link and link[1] <= end else -inf
 
     def cannot_tell(self, earlier: str, agent: str, start: float, end: float) -> bool:
         """Returns true if an earlier agent of a program cannot say that it has had no heartbeats either.
@@ -190,8 +197,10 @@ class Knowledge:
                 halts = (it for it in faults if it.start > start and it.kind in (*REFUSING, *SILENT))
                 later = (it.start + RESTART_GRACE.get(it.kind, 0) for it in halts)
                 grace = min(grace, min(later, default=inf) - start)
-                # An agent that is also cut off looks like a machine that was shut down.
-                if cut := self.topology.cut_off(client.agents[0]).first_overlap(start, start + grace):
+                # An agent that is also cut off, or whose gossip is blocked, looks like a machine that was shut down.
+                blocked = self.topology.having(client.agents[0], "gossip-blocked")
+                unheard = Spans((*self.topology.cut_off(client.agents[0]), *blocked))
+                if cut := unheard.first_overlap(start, start + grace):
                     grace = max(0, cut[0] - start)
                 if start + grace < end:
                     spans.append((start + grace, end + client.interval + SETTLE))

@@ -107,6 +107,20 @@ class ValuesTest(TestCase):
         story.history.agents["a3"] = "client"
         self.assertEqual((story.broken({80: "old"}), story.broken({90: "old"})), ([], ["dead"]))
 
+    def test_agent_that_is_cut_off_before_the_lease_ends_counts_as_one_that_has_died(self) -> None:
+        story = Story(*down("off", "s1 s2 s3"), *cut("a2", "a1 a3", 30), moves="on-error")
+        story.program("old", "crash", 20).signal("a2", 19).history.agents["a3"] = "client"
+        self.assertEqual((story.broken({80: "old"}), story.broken({90: "old"})), ([], ["dead"]))
+
+    def test_services_of_an_agent_with_blocked_gossip_last_only_while_it_runs(self) -> None:
+        story = Story(*down("gossip-blocked", "a2", 0), *down("stopped", "a2"))
+        self.assertEqual((story.broken({19: ""}), story.broken({25: ""})), (["empty"], []))
+
+    def test_first_question_gets_nothing_from_servers_that_die_at_that_moment(self) -> None:
+        story = Story(*down("killed", "s1 s2 s3")).program("new", "start", -50, "s1")
+        story.history.clients["new"] = Client(SERVERS, "on-error", interval=2, lease=12)
+        self.assertEqual((story.broken({19: "old"}), story.broken({20: "old"})), (["missing"], []))
+
     def test_blocked_gossip_takes_services_out_only_with_their_ports(self) -> None:
         self.assertEqual(Story(*down("gossip-blocked", "a2")).broken({30: ""}), ["empty"])
         self.assertEqual(Story(*down("gossip-blocked", "a2"), *down("ports-blocked", "a2")).broken({30: ""}), [])
