@@ -490,6 +490,6 @@ fn a_client_agent_that_returns_from_a_partition_needs_no_time_to_find_its_client
     network.split(&|agent| u8::from(agent == 1));
     begin_outage(&mut network);
     assert_eq!(answer(&mut network, &known, SECOND * 20), "stopped");
-    network.split(&|_| 0);
+    network.heal();
     assert_eq!(answer(&mut network, &known, SECOND * 15), "");
 }
