@@ -154,8 +154,9 @@ impl RoleContext {
     /// Whether this agent must suspect its own network, rather than the members that have failed. It
     /// knows that the servers are out of reach before gossip has tried each of them.
     fn is_isolated(&self) -> bool {
-        self.roster.is_isolated()
-            || (self.may_be_cut_off || self.has_no_server) && !self.roster.has_live_client(self.own)
+        let reaches_nobody =
+            (self.may_be_cut_off || self.has_no_server) && !self.roster.has_live_client(self.own);
+        self.roster.is_isolated() || reaches_nobody && !planted(Bug::IsolationIgnored)
     }
 
     /// Whether a request is due, and the budget of this turn allows it.
