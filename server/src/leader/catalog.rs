@@ -247,7 +247,7 @@ impl CatalogReconcile {
         let known: BTreeMap<String, NodeId> =
             ours.iter().map(|member| (member.name.to_ascii_lowercase(), member.id)).collect();
         let before = std::mem::replace(&mut self.known, known);
-        let UnknownNodes(mut unknown_before) = std::mem::take(&mut self.unknown);
+        let mut unknown_before = std::mem::take(&mut self.unknown);
         let typical = LazyCell::new(|| typical_address(ours));
         let mut plan = Vec::new();
         for node in state.nodes(NAMESPACE) {
@@ -271,7 +271,7 @@ impl CatalogReconcile {
             } else if entry.has_failed(is_silent_server, now) {
                 plan.extend(critical(&node, state));
             }
-            self.unknown.0.insert(key, entry);
+            self.unknown.insert(key, entry);
         }
         plan
     }

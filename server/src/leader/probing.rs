@@ -49,10 +49,11 @@ impl<S: ProbeSchedule> RunningProbes<S> {
         Self { prober, running: FuturesUnordered::new() }
     }
 
-    /// Runs the probes that are due, and records their results. Never returns. Dropping the future
-    /// keeps the running probes for the next call.
+    /// Runs the probes that are due, and records their results. Returns after the last result, and never
+    /// if there is none. Dropping the future keeps the running probes for the next call.
     pub(super) async fn run(&mut self, schedule: &mut S, clock: &Clock) {
         let Some(prober) = &self.prober else { return pending().await };
+        let mut has_results = false;
         loop {
             // Looking for due probes visits all ports, so start many at a time.
             if self.running.len() <= RUNNING_MAX / 2 {
@@ -60,10 +61,12 @@ impl<S: ProbeSchedule> RunningProbes<S> {
                     self.running.push(Box::pin(connect(Arc::clone(prober), probe)));
                 }
             }
-            let Some((probe, has_connected)) = self.running.next().await else {
-                return pending().await;
-            };
+            let Some((probe, has_connected)) = self.running.next().await else { break };
             schedule.on_result(&probe, has_connected, clock.now());
+            has_results = true;
+        }
+        if !has_results {
+            pending().await
         }
     }
 }

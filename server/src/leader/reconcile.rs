@@ -95,10 +95,15 @@ pub(super) async fn run(context: LeaderContext) {
                 }
             })
         };
+        // The results for blocked nodes wait for the next pass, which comes soon anyway.
+        let probing = async {
+            probes.run(&mut reconcile.blocked, &context.clock).await;
+            std::future::pending().await
+        };
         tokio::select! {
             biased;
             () = registered => {}
-            () = probes.run(&mut reconcile.blocked, &context.clock) => {}
+            () = probing => {}
             () = agent_probes.run(&mut reconcile.unknown, &context.clock) => {}
             _ = reported => {}
             // If nothing changes, the timeout starts the next full pass.

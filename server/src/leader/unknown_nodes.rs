@@ -15,15 +15,14 @@ use super::probing::{PortAddress, PortProbe, ProbeSchedule};
 pub(super) const UNKNOWN_CRITICAL_AFTER: Duration = Duration::from_secs(60);
 /// The same for an agent that does not answer the leader either.
 pub(super) const SILENT_CRITICAL_AFTER: Duration = Duration::from_secs(8);
-/// The times after which an agent is probed, unless it has accepted a connection. It is silent if all
-/// these probes fail.
-pub(super) const PROBE_TIMES: [Duration; 2] = [Duration::from_secs(4), Duration::from_secs(7)];
-/// Time between two looks at a node whose probes are late.
-const RESULT_PAUSE: Duration = Duration::from_secs(1);
+/// Time after which the agent of an unknown node is first probed.
+pub(super) const FIRST_PROBE_AFTER: Duration = Duration::from_secs(4);
+/// Minimum time between the starts of the two probes that must fail.
+pub(super) const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The unknown nodes, by their names in lower case.
 #[derive(Debug, Default)]
-pub(super) struct UnknownNodes(pub(super) BTreeMap<String, UnknownNode>);
+pub(super) struct UnknownNodes(BTreeMap<String, UnknownNode>);
 
 #[derive(Debug)]
 pub(super) struct UnknownNode {
@@ -33,24 +32,36 @@ pub(super) struct UnknownNode {
     pub(super) reaped: bool,
     /// Where its agent would listen for gossip. `None` if that is not known.
     address: Option<PortAddress>,
-    started_probes: usize,
-    failed_probes: usize,
-    is_listening: bool,
+    probe: ProbeState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ProbeState {
+    Waiting { due: Instant, is_second: bool },
+    Running { started: Instant, is_second: bool },
+    Listening,
+    Silent,
 }
 
 impl UnknownNodes {
+    pub(super) fn insert(&mut self, name: String, node: UnknownNode) {
+        self.0.insert(name, node);
+    }
+
+    pub(super) fn remove(&mut self, name: &str) -> Option<UnknownNode> {
+        self.0.remove(name)
+    }
+
     /// Returns the next time after `now` at which a probe is due, or a node may become critical.
     pub(super) fn next_end(&self, now: Instant) -> Option<Instant> {
         let ends = |node: &UnknownNode| {
-            let is_probed = node.address.is_some() && !node.is_listening && !node.is_silent();
-            let is_late = is_probed
-                && now >= node.since + SILENT_CRITICAL_AFTER
-                && !node.has_failed(false, now);
+            let probe = match node.probe {
+                ProbeState::Waiting { due, .. } if node.address.is_some() => Some(due),
+                _ => None,
+            };
             let verdicts =
                 [SILENT_CRITICAL_AFTER, UNKNOWN_CRITICAL_AFTER].map(|it| node.since + it);
-            let probes =
-                PROBE_TIMES.map(|it| node.since + it).into_iter().filter(move |_| is_probed);
-            probes.chain(verdicts).chain(is_late.then(|| now + RESULT_PAUSE))
+            probe.into_iter().chain(verdicts)
         };
         self.0.values().flat_map(ends).filter(|end| *end > now).min()
     }
@@ -61,32 +72,33 @@ impl ProbeSchedule for UnknownNodes {
 
     fn start_probes(&mut self, limit: usize, now: Instant) -> Vec<PortProbe<String>> {
         let start = |(name, node): (&String, &mut UnknownNode)| {
-            let is_due = now >= node.since + *PROBE_TIMES.get(node.started_probes)?;
-            let address = node.address.clone().filter(|_| is_due && !node.is_listening)?;
-            node.started_probes += 1;
+            let ProbeState::Waiting { due, is_second } = node.probe else { return None };
+            let address = node.address.clone().filter(|_| due <= now)?;
+            node.probe = ProbeState::Running { started: now, is_second };
             Some(PortProbe { target: name.clone(), address })
         };
         self.0.iter_mut().filter_map(start).take(limit).collect()
     }
 
     fn on_result(&mut self, probe: &PortProbe<String>, has_connected: bool, _: Instant) {
-        if let Some(node) = self.0.get_mut(&probe.target) {
-            node.is_listening |= has_connected;
-            node.failed_probes += usize::from(!has_connected);
+        if let Some(node) = self.0.get_mut(&probe.target)
+            && let ProbeState::Running { started, is_second } = node.probe
+        {
+            node.probe = match (has_connected, is_second) {
+                (true, _) => ProbeState::Listening,
+                (false, true) => ProbeState::Silent,
+                (false, false) => {
+                    ProbeState::Waiting { due: started + PROBE_INTERVAL, is_second: true }
+                }
+            };
         }
     }
 }
 
 impl UnknownNode {
     pub(super) fn new(since: Instant, reaped: bool) -> Self {
-        Self {
-            since,
-            reaped,
-            address: None,
-            started_probes: 0,
-            failed_probes: 0,
-            is_listening: false,
-        }
+        let probe = ProbeState::Waiting { due: since + FIRST_PROBE_AFTER, is_second: false };
+        Self { since, reaped, address: None, probe }
     }
 
     /// Sets the address of the node's agent from its row and from the [`typical_address`].
@@ -103,12 +115,8 @@ impl UnknownNode {
     /// Whether the node's health check must be critical. Raft knows of a silent server also if the
     /// port of its gossip is not known.
     pub(super) fn has_failed(&self, is_silent_server: bool, now: Instant) -> bool {
-        let is_silent = is_silent_server || self.is_silent();
+        let is_silent = is_silent_server || self.probe == ProbeState::Silent;
         now >= self.since + if is_silent { SILENT_CRITICAL_AFTER } else { UNKNOWN_CRITICAL_AFTER }
-    }
-
-    fn is_silent(&self) -> bool {
-        self.failed_probes >= PROBE_TIMES.len()
     }
 }
 

@@ -8,7 +8,9 @@ use model::row::CheckV1;
 use super::*;
 use crate::endpoint::fake::{envelope, member, rows};
 use crate::leader::probing::ProbeSchedule as _;
-use crate::leader::unknown_nodes::{PROBE_TIMES, SILENT_CRITICAL_AFTER, UNKNOWN_CRITICAL_AFTER};
+use crate::leader::unknown_nodes::{
+    FIRST_PROBE_AFTER, PROBE_INTERVAL, SILENT_CRITICAL_AFTER, UNKNOWN_CRITICAL_AFTER,
+};
 
 fn members(list: Vec<Arc<Member>>) -> Members {
     Members { sequence: 1, list }
@@ -229,7 +231,7 @@ async fn unknown_server_that_does_not_answer_raft_fails_sooner() {
     let state = caught_up(&[member(1, Alive, true, &[]), Arc::clone(&gone)]);
     let (alone, mut reconcile) = (members(vec![member(1, Alive, true, &[])]), reconcile());
     assert_eq!(reconcile.plan(&alone, &[], &state, start), []);
-    let later = reconcile.next_end(start + PROBE_TIMES[1]).expect("a time");
+    let later = reconcile.next_end(start + FIRST_PROBE_AFTER).expect("a time");
     assert_eq!(
         (later - start, reconcile.plan(&alone, &[], &state, later)),
         (SILENT_CRITICAL_AFTER, vec![])
@@ -250,7 +252,8 @@ async fn unknown_node_fails_sooner_if_its_agent_accepts_no_connection() {
     assert_eq!(reconcile.plan(&alone, &[], &state, start), []);
     assert_eq!(reconcile.unknown.start_probes(9, start), []);
 
-    let [first, second] = PROBE_TIMES.map(|time| start + time);
+    let first = start + FIRST_PROBE_AFTER;
+    let second = first + PROBE_INTERVAL;
     assert_eq!(reconcile.next_end(start), Some(first));
     let elsewhere = Member { address: (leader.address.ip(), 1).into(), ..(*leader).clone() };
     reconcile.plan(&members(vec![leader, Arc::new(elsewhere)]), &[], &state, first);
@@ -266,6 +269,23 @@ async fn unknown_node_fails_sooner_if_its_agent_accepts_no_connection() {
     assert_eq!(said(&reconcile.plan(&alone, &[], &state, later)), ["n2 critical"]);
     assert_eq!(reconcile.unknown.start_probes(9, later), []);
     assert_eq!(reconcile.next_end(later), Some(start + UNKNOWN_CRITICAL_AFTER));
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_probes_of_an_unknown_node_keep_their_distance() {
+    let (start, leader) = (Instant::now(), member(1, Alive, true, &[]));
+    let state = caught_up(&[Arc::clone(&leader), member(2, Alive, false, &[])]);
+    let (alone, mut reconcile) = (members(vec![leader]), reconcile());
+    reconcile.plan(&alone, &[], &state, start);
+
+    let late = start + SILENT_CRITICAL_AFTER * 2;
+    let first = reconcile.unknown.start_probes(9, late).remove(0);
+    assert_eq!(reconcile.unknown.start_probes(9, late), [], "the first one still runs");
+    reconcile.unknown.on_result(&first, false, late);
+    assert_eq!(reconcile.unknown.start_probes(9, late), []);
+    reconcile.unknown.on_result(&first, false, late);
+    assert_eq!(reconcile.plan(&alone, &[], &state, late), [], "only a running probe counts");
+    assert_eq!(reconcile.next_end(late), Some(late + PROBE_INTERVAL));
 }
 
 #[tokio::test(start_paused = true)]
