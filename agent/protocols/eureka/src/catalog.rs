@@ -31,6 +31,8 @@ pub(crate) struct ListedInstance {
     pub(crate) origin: InstanceOrigin,
     /// The status that its client gave.
     pub(crate) own_status: InstanceStatusV1,
+    /// Whether only an agent has accepted it, so that the leader may have no lease for it.
+    pub(crate) is_provisional: bool,
     pub(crate) instance: Arc<Instance>,
 }
 
@@ -70,7 +72,8 @@ impl ListedInstance {
         }
         instance.dirty_ms = details.map_or(instance.updated_ms, |details| details.version);
         let key = folded_key(&found.rows.service.node, &found.rows.service.id);
-        Self { key, origin, own_status, instance: Arc::new(instance) }
+        let is_provisional = found.is_provisional();
+        Self { key, origin, own_status, is_provisional, instance: Arc::new(instance) }
     }
 
     /// Whether a renewal must be refused, so that the client sends its record again. `dirty_ms` is

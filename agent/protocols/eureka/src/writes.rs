@@ -105,7 +105,7 @@ impl InstanceCall<'_> {
                 let is_kept = answer != HeartbeatAnswer::Unknown && !is_outdated;
                 return if is_kept { Ok(()) } else { Err(EurekaError::NOT_FOUND) };
             }
-            Some(listed) if is_valid(&listed) => {}
+            Some(listed) if is_valid(&listed) && !listed.is_provisional => {}
             // A registration would fail anyway.
             _ if !has_leader => {}
             // The client may have registered through another agent a moment ago.

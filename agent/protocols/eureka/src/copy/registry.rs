@@ -238,6 +238,7 @@ mod tests {
             key,
             origin: InstanceOrigin::Eureka,
             own_status: status,
+            is_provisional: false,
             instance: instance.into(),
         }
     }
