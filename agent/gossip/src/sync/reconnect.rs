@@ -20,6 +20,8 @@ use crate::wire::identity::Id;
 use crate::wire::question::LivenessQuestion;
 use crate::wire::{Malformed, WireReader};
 
+/// Maximum number of failed members that a node tries to reach in an ordinary round.
+const TRIES_MAX: usize = 4;
 /// Number of failed members that each node tries to reach per round while failed members are
 /// returning.
 const HEAL_TRIES: usize = 2;
@@ -86,11 +88,13 @@ impl TableSync {
             failed.map(|(node, entry)| (ctx.now.saturating_sub(entry.since()), *node)).collect();
         let youngest = failed.iter().map(|(age, _)| *age).min();
         ctx.rng.shuffle(&mut failed);
-        // Like serf, contact one failed member with the probability failed / alive. So all members
-        // together make about one attempt per failed member and round.
-        let probability = failed.len() as f64 / (ctx.others() + 1).max(1) as f64;
+        // All members together make about one attempt per failed member and round.
+        let share = failed.len() as f64 / (ctx.others() + 1) as f64;
         let healing = self.is_healing(ctx);
-        let tries = if healing { HEAL_TRIES } else { usize::from(ctx.rng.unit() < probability) };
+        let tries = match healing {
+            true => HEAL_TRIES,
+            false => TRIES_MAX.min(share as usize + usize::from(ctx.rng.unit() < share.fract())),
+        };
         for (_, node) in failed.iter().take(tries) {
             if ctx.now >= self.next_stream {
                 self.next_stream = ctx.now + STREAM_EVERY;

@@ -1,6 +1,7 @@
 //! Tests that the pool recovers after network partitions.
 
 use gossip::sim::Sim;
+use model::gossip::members::MemberState;
 
 use crate::{SECOND, say, seeds, variable};
 
@@ -38,6 +39,20 @@ fn two_and_three_members() {
     seeds("healing::two_and_three_members", 20, |seed| {
         heal(seed, 2, 60);
         heal(seed, 3, 60);
+    });
+}
+
+#[test]
+fn two_members_among_dead_ones() {
+    seeds("healing::two_members_among_dead_ones", 20, |seed| {
+        let mut sim = Sim::settled(seed, 5);
+        (2..5).for_each(|index| sim.kill_machine(index));
+        sim.cut = (0..1).collect();
+        sim.run(SECOND * 120);
+        sim.cut.clear();
+        let has_found = |sim: &Sim| sim.state(0, 1) == Some(MemberState::Alive);
+        assert!(!has_found(&sim));
+        sim.run_until(SECOND * 3, "found in the first round", has_found);
     });
 }
 
