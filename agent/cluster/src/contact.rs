@@ -2,6 +2,7 @@
 //!
 //! [`ContactTracker`] decides. This module gives it the events, and tells the rest of the agent.
 
+use std::convert::Infallible;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -167,6 +168,14 @@ impl Contact {
         if self.change(ContactTracker::on_alarm) {
             self.0.wants_probe.notify_one();
         }
+    }
+
+    /// Raises an alarm if a request still waits at this time. Having waited for a silent server, it must not
+    /// also wait for a whole election.
+    pub async fn alarm_at(&self, time: Instant) -> Infallible {
+        self.0.clock.sleep_until(time).await;
+        self.on_alarm();
+        pending().await
     }
 
     /// Reports that rows of a server were older than what the peers say.

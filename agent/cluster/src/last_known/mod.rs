@@ -494,6 +494,10 @@ impl LastKnown {
                     "no server can be reached: answering requests for services and nodes from the \
                      last known data"
                 );
+                // After a start, the outage would begin later, and peers would not correct these answers.
+                if self.contact.phase() == ContactPhase::Electing {
+                    self.contact.on_alarm();
+                }
             }
             self.contact.until_leader().await;
             if is_used {

@@ -94,12 +94,7 @@ impl QueryRerun<'_> {
         self.limit(&mut rows, wanted);
         let protected = !rows.iter().all(|row| wanted.is_healthy(row));
         let outcome = QueryOutcome { instances: rows, protected, ..known.clone() };
-        Some(MergedBody {
-            body: Body::PreparedQueryOutcome(Box::new(outcome)),
-            is_filtered: merger.is_filtered,
-            is_complete: merger.report.is_complete,
-            is_settled: merger.report.is_settled,
-        })
+        Some(merger.finish(Body::PreparedQueryOutcome(Box::new(outcome))))
     }
 
     /// Returns a definition that accepts the checks of the known result as they were.

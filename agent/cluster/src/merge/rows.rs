@@ -86,6 +86,8 @@ pub(crate) struct MergedBody {
     pub(crate) is_complete: bool,
     /// See [`PeerReport::is_settled`].
     pub(crate) is_settled: bool,
+    /// Whether the merge began with rows of the servers, which may be those of another question.
+    pub(crate) has_server_rows: bool,
 }
 
 impl PeerReader {
@@ -105,13 +107,7 @@ impl PeerReader {
         {
             sort_like(Arc::make_mut(rows), known);
         }
-        let RowMerger { report, is_filtered, .. } = merger;
-        MergedBody {
-            body,
-            is_filtered,
-            is_complete: report.is_complete,
-            is_settled: report.is_settled,
-        }
+        merger.finish(body)
     }
 }
 
@@ -132,6 +128,17 @@ impl<'a> RowMerger<'a> {
         caller: Option<&'a Caller>,
     ) -> Self {
         Self { reader, known_index, caller, report: PeerReport::default(), is_filtered: false }
+    }
+
+    /// Returns a merged body together with what the last merge has found.
+    pub(super) fn finish(self, body: Body) -> MergedBody {
+        MergedBody {
+            body,
+            is_filtered: self.is_filtered,
+            is_complete: self.report.is_complete,
+            is_settled: self.report.is_settled,
+            has_server_rows: self.report.known_index > LogIndex::ZERO,
+        }
     }
 
     fn body(&mut self, op: &Op, known: Option<&Body>) -> Body {

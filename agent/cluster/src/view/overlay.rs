@@ -198,7 +198,13 @@ impl CacheEntry {
             (Some(reader), _) => reader.merge(&self.question.op, known, parts.caller.as_deref()),
             (None, Some(body)) => {
                 let body = body.clone();
-                MergedBody { body, is_filtered: false, is_complete: false, is_settled: true }
+                MergedBody {
+                    body,
+                    is_filtered: false,
+                    is_complete: false,
+                    is_settled: true,
+                    has_server_rows: true,
+                }
             }
             (None, None) => return false,
         };
@@ -214,7 +220,8 @@ impl CacheEntry {
                 (is_refusing || may_return) && is_empty(&merged.body)
                     || source.is_resuming() && !parts.has_checked_token
             });
-            let has_rows = known.is_some() || parts.is_overdue && !is_empty(&merged.body);
+            let has_rows = known.is_some()
+                || (parts.is_overdue || merged.has_server_rows) && !is_empty(&merged.body);
             if !is_settled && (!has_rows || !parts.is_impatient || must_wait) {
                 return false;
             }

@@ -4,8 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::SILENCE_MAX;
 use cluster::merge::{DiscoveryMode, PeerSource};
 use cluster::view::{ViewAnswer, ViewQuery};
+use model::LogIndex;
 use model::rpc::{Consistency, Op, Reply, RpcError};
 use tokio::time::Instant;
 
@@ -48,6 +50,8 @@ impl Call {
                     }
                 }
                 () = source.until(|mode| mode != DiscoveryMode::Normal) => {}
+                never = self.context.view.contact().alarm_at(began + SILENCE_MAX),
+                    if options.min_index == LogIndex::ZERO => match never {},
             }
         }
         // Box this future: it is rarely needed, and a request that waits for a change should use
