@@ -12,6 +12,7 @@ use cluster::record;
 use cluster::view::is_outage;
 use model::NodeId;
 use model::gossip::members::Membership as _;
+use model::instance::owners::CHANGE_AGE_MAX_MS;
 use model::rpc::Body;
 use peers::PeerBackup;
 use rt::Tasks;
@@ -30,9 +31,6 @@ const BYTES_MAX: usize = 12 << 20;
 
 /// Maximum number of agents with a backup.
 const OWNERS_MAX: usize = 4_096;
-
-/// Age from which a change is dropped, in milliseconds. Its own agent would drop it too.
-const AGE_MAX_MS: u64 = 72 * 3_600_000;
 
 /// Time between two looks at the backups while there is a leader.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
@@ -148,7 +146,7 @@ fn changes_in(owner: NodeId, backup: &PeerBackup) -> Vec<BackupChange> {
 /// Sends a change until a leader has decided about it, or until it is too old.
 async fn write(sources: &PeerDependencies, change: &BackupChange) {
     let PeerDependencies { backend, contact, clock, .. } = sources;
-    while clock.wall_ms().saturating_sub(change.accepted_ms) <= AGE_MAX_MS {
+    while clock.wall_ms().saturating_sub(change.accepted_ms) <= CHANGE_AGE_MAX_MS {
         let error = match backend.ask(change.request(clock.wall_ms())).await.map(|it| it.body) {
             Ok(Body::Batch(results)) => results.into_iter().find_map(Result::err),
             other => other.err(),

@@ -3,13 +3,11 @@
 
 use model::Name;
 use model::instance::InstanceOp;
+use model::instance::owners::CHANGE_AGE_MAX_MS;
 use model::row::RegistrationVersionV1;
 use model::rpc::{Op, Request, RpcError};
 use state::State;
 use tls::SignedChange;
-
-/// Maximum age of such a change, in milliseconds. The catalog remembers later removals for longer.
-const AGE_MAX_MS: u64 = 72 * 3_600_000;
 
 /// Fails until the catalog orders changes by their times. The copy of a change could undo a later one.
 pub(crate) fn require_ordered_changes(state: &State) -> Result<(), RpcError> {
@@ -32,7 +30,7 @@ pub(crate) fn accept_signed_change(request: &mut Request, state: &State, now_ms:
     let (kind, namespace, service) = (*kind, &*request.namespace, &*statement.service);
     let signed = SignedChange { accessor, accepted_ms, kind, namespace, service, change };
     let age_ms = now_ms.saturating_sub(accepted_ms);
-    if age_ms <= AGE_MAX_MS && signed.is_proven(&request.token, &token.secret.0) {
+    if age_ms <= CHANGE_AGE_MAX_MS && signed.is_proven(&request.token, &token.secret.0) {
         // The sender must not be able to repeat the change after a later one.
         statement.age_ms = statement.age_ms.max(Some(age_ms));
         request.token = Name::clone(&token.secret.0);

@@ -49,8 +49,8 @@ pub trait Membership: Send + Sync + 'static {
         Box::pin(std::future::ready(BTreeMap::new()))
     }
 
-    /// Waits until this node is deaf: it has other members, but their datagrams have stopped, so
-    /// they may soon mark it failed. Returns at once while that lasts.
+    /// Waits until this node is deaf: it has other members, but their datagrams, or their answers to
+    /// its own, have stopped. They may soon mark it failed. Returns at once while that lasts.
     fn deafness(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }

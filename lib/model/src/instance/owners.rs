@@ -18,6 +18,13 @@ pub const OWNERS_MAX: usize = 8;
 /// at least five more to notice a failure.
 pub const CLIENTS_MOVE_TIME: Duration = Duration::from_secs(40);
 
+/// Difference between the clocks of owners that is allowed for.
+pub const CLOCK_SKEW: Duration = Duration::from_secs(5);
+
+/// For how long a change that an owner has accepted without a leader may still reach the catalog, in
+/// milliseconds. The catalog remembers later removals for longer.
+pub const CHANGE_AGE_MAX_MS: u64 = 72 * 3_600_000;
+
 /// Maximum size of the name of an owner, in bytes.
 const NAME_BYTES_MAX: usize = 256;
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Name;
+use model::instance::owners::CLOCK_SKEW;
 use model::instance::{CatalogRegistration, InstanceChangeV1};
 use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
 use model::rpc::RpcError;
@@ -14,9 +15,6 @@ use crate::leases::{ChangeTarget, ClientScope};
 
 /// Maximum size of the accepted changes, in bytes. Further ones are refused.
 const ACCEPTED_BYTES_MAX: usize = 32 << 20;
-
-/// Difference between the clocks of agents that is allowed for, in milliseconds.
-const CLOCK_SKEW_MS: u64 = 5_000;
 
 /// Returns the registration that a change replaces. `None` for changes that only the servers can make.
 pub(in crate::leases) fn entry_key(
@@ -207,7 +205,7 @@ fn removal_ms(old: Option<&OwnedRegistration>, target: &ChangeTarget, wall_ms: u
     match details.map(|details| details.updated_ms).max() {
         // The client's earlier connections are over, even if their agents' clocks are ahead.
         Some(time) if target.connection.as_ref().is_some_and(|it| it.strong_count() > 0) => {
-            (time + CLOCK_SKEW_MS).min(wall_ms).max(time)
+            (time + rt::millis(CLOCK_SKEW)).min(wall_ms).max(time)
         }
         Some(time) => time,
         None => wall_ms,

@@ -1,5 +1,6 @@
 //! What a restart during an outage must not lose: the file `provisional-instances` (no I/O).
 
+use model::instance::owners::CHANGE_AGE_MAX_MS;
 use model::instance::{CatalogInstance, InstanceChangeV1, InstanceLeaseV1};
 use model::row::{ClientKindV1, InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
 use model::{Name, wire};
@@ -14,9 +15,6 @@ use crate::record::RECORD_BYTES_MAX;
 
 /// Name of the file in the data directory. It has one record: [`SavedInstances`].
 pub(super) const FILE: &str = "provisional-instances";
-
-/// Age from which a saved file is dropped at the start, in milliseconds.
-const SAVED_AGE_MAX_MS: u64 = 72 * 3_600_000;
 
 /// Age of the file up to which the next run writes saved instances without waiting for their heartbeats,
 /// in milliseconds. A shorter TTL replaces it.
@@ -132,7 +130,7 @@ impl OwnedTable {
         now: Moment,
     ) -> bool {
         let age_ms = now.wall_ms.saturating_sub(saved.saved_ms);
-        if age_ms >= SAVED_AGE_MAX_MS {
+        if age_ms >= CHANGE_AGE_MAX_MS {
             return false;
         }
         let has_leases = !saved.leases.is_empty();
