@@ -316,7 +316,8 @@ impl PeerReport {
             }
             // Newer rows are no proof while the owners have yet to speak, or if they all lack the instance. If an
             // agent is sure of its end, only a live owner that has not spoken can still have it.
-            let is_doubted = match (hearing.ended.contains(id), hearing.remembered.contains(id)) {
+            let is_doubted = || match (hearing.ended.contains(id), hearing.remembered.contains(id))
+            {
                 _ if self.may_miss_clients && self.is_just_back => true,
                 (has_ended, true) => has_ended,
                 (true, false) => have_all_spoken,
@@ -324,7 +325,7 @@ impl PeerReport {
                     self.weakest_verdict(hearing, id, instance) >= Some(OwnerVerdict::NotYet)
                 }
             };
-            is_newer(known, Some(index)) && !is_doubted
+            is_newer(known, Some(index)) && !is_doubted()
         };
         let gone: Vec<_> = merged.extract_if(.., |id, instance| !stays(id, instance)).collect();
         // Instances that may run are better than none.
@@ -379,6 +380,7 @@ impl PeerReport {
         for new in &claims.content.clients.instances {
             let id = instance_id(&new.rows.service);
             let is_unconfirmed = unconfirmed.contains(&id);
+            let is_after_leader = updated_ms(new) >= self.led_until_ms;
             if has_lease(new) && state == OwnerState::Lost {
                 hearing.silent.entry(id).or_default().push(name);
             } else if new.is_provisional()
@@ -387,9 +389,11 @@ impl PeerReport {
                 if !is_unconfirmed && report.presence == NodeLiveness::Alive {
                     hearing.ended_after_move.insert(id.clone());
                 }
-                // The catalog has never had this row, which is needed if the instance stays.
+                // The catalog has never had this row, which is needed if the instance stays. It does not
+                // replace rows about which a leader has decided since.
+                let may_replace = self.is_outage && self.may_miss_clients && is_after_leader;
                 let is_needed = (report.is_own || listed.contains(&id))
-                    && (self.is_outage && self.may_miss_clients || !known.contains_key(&id));
+                    && (may_replace || !known.contains_key(&id));
                 changes.extend(is_needed.then(|| (updated_ms(new), id, Some(new))));
             } else if !is_superseded {
                 let is_current =
@@ -399,17 +403,16 @@ impl PeerReport {
                 if is_unconfirmed && matches!(state, OwnerState::Waiting | OwnerState::Back) {
                     hearing.awaited.insert(id.clone());
                 }
+                let is_doubted = is_unconfirmed && self.is_cut_off_server && !report.is_own;
                 match !is_current || is_unconfirmed && !may_hear {
                     true => hearing.remembered.insert(id.clone()),
-                    false if is_unconfirmed && self.is_cut_off_server && !report.is_own => {
-                        hearing.doubted.insert(id.clone())
-                    }
+                    false if is_doubted => hearing.doubted.insert(id.clone()),
                     false => hearing.heard.insert(id.clone()),
                 };
                 // Only an agent that hears the client now may know better than a catalog that has
                 // removed the instance.
-                let is_unseen_by_leader = self.is_outage
-                    && (updated_ms(new) >= self.led_until_ms || is_current && may_hear);
+                let is_unseen_by_leader =
+                    self.is_outage && (is_after_leader || is_current && may_hear && !is_doubted);
                 let is_removed = match known.get(&id) {
                     Some(old) => {
                         owners::is_overdue(&old.rows)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::gossip::members::{Member, MemberState};
 use model::instance::names::NODE_PREFIX;
-use model::instance::owners::CLIENTS_MOVE_TIME;
+use model::instance::owners::{CLIENTS_MOVE_TIME, CLOCK_SKEW};
 
 use super::{NEVER, RoleContext, SETTLE_MAX};
 use crate::planted::{Bug, planted};
@@ -18,8 +18,6 @@ const CERTAIN_AFTER: Duration = Duration::from_secs(15);
 
 /// Time in which gossip usually detects a silent member. It needs longer if many fail at once.
 const USUAL_SILENCE: Duration = Duration::from_secs(4);
-/// Difference between the clocks of agents that is allowed for.
-const CLOCK_SKEW: Duration = Duration::from_secs(5);
 
 /// A node that has instances of a topic, or had some.
 #[derive(Debug, Clone, Default)]
@@ -77,6 +75,13 @@ impl NodeEntry {
         }
         let clients_due = self.refresh_clients(ctx, name, last_generation);
         awaited.copied().into_iter().chain(reunion_end).fold(clients_due, Duration::min)
+    }
+
+    /// Believes the next statement of a returning owner at once, because the reader has no old one.
+    pub(super) fn skip_return(&mut self) {
+        if self.clients == OwnerState::Back {
+            self.clients = OwnerState::Waiting;
+        }
     }
 
     fn is_absent(&self) -> bool {

@@ -376,6 +376,8 @@ impl TopicWatch {
         self.digest ^= digest(owner, version) ^ old.map_or(0, |old| digest(owner, old.version));
         let late_before_ms = match ctx.roster.peer(owner) {
             _ if owner == ctx.own => 0,
+            // The leader gets the changes of a failed owner from its backup, and knows which ones are outdated.
+            None if ctx.mode == DiscoveryMode::Returning => u64::MAX,
             _ if self.is_settled || ctx.is_resuming() => {
                 ctx.wall_ms.saturating_sub(rt::millis(LATE_AGE))
             }
@@ -447,6 +449,11 @@ impl TopicWatch {
         for (name, entry) in &mut self.nodes {
             let before = state(entry);
             self.nodes_due = self.nodes_due.min(entry.refresh(ctx, name));
+            let has_spoken =
+                entry.member.as_ref().is_some_and(|it| self.statements.contains_key(&it.id));
+            if before.2 == OwnerState::Lost && !has_spoken {
+                entry.skip_return();
+            }
             let after = state(entry);
             has_changed |= after != before;
             for until in [&mut entry.withheld_until, &mut entry.returned_until] {

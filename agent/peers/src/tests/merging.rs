@@ -493,3 +493,32 @@ fn a_client_agent_that_returns_from_a_partition_needs_no_time_to_find_its_client
     network.heal();
     assert_eq!(answer(&mut network, &known, SECOND * 15), "");
 }
+
+#[test]
+fn a_silent_registration_does_not_replace_rows_that_a_leader_has_had_since() {
+    let known = [owned_instance("a", &[1])];
+    let mut silent = owned_instance("a", &[0]);
+    Arc::make_mut(&mut silent.rows.service).port = 81;
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(&mut network, 0, &[silent], &[("a", 0), ("a", 1)]);
+    merged(&mut network, &known, SECOND * 5);
+    for (led_until_ms, port) in [(5, 81), (20, 80)] {
+        let mut report = network.report(0, &web(), &known);
+        (report.may_miss_clients, report.led_until_ms) = (true, led_until_ms);
+        assert_eq!(report.merge(&known)[0].rows.service.port, port);
+    }
+}
+
+#[test]
+fn a_cut_off_server_adds_no_doubtful_registration_that_its_leader_lacked() {
+    for (is_cut_off, count) in [(false, 1), (true, 0)] {
+        let mut network = clients(6, false);
+        begin_outage(&mut network);
+        offer(&mut network, 1, &[owned_instance("a", &[1])], &[("a", 1)]);
+        network.run(SECOND * 60);
+        let mut report = network.report(0, &web(), &[]);
+        (report.is_cut_off_server, report.led_until_ms) = (is_cut_off, 20);
+        assert_eq!(report.merge(&[]).len(), count);
+    }
+}
