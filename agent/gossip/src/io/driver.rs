@@ -322,9 +322,11 @@ impl Driver {
             return self.steps.push(relay::answer(stream, from, change, asked, permit, limit));
         }
         if hello.first() == Some(&frame::MESSAGE) {
-            return match messages::sender(&self.core.context, frame::MESSAGE, &hello) {
-                Ok((sender, _)) => self.steps.push(messages::read(stream, from, sender, limit)),
-                Err(_) => dropped("message"),
+            return match messages::read_header(&self.core.context, frame::MESSAGE, &hello) {
+                Ok(header) if header.is_for_this_run => {
+                    self.steps.push(messages::read(stream, from, header.from, limit));
+                }
+                _ => dropped("message"),
             };
         }
         if hello.first() == Some(&frame::TUNNEL) {

@@ -129,20 +129,28 @@ pub(crate) fn header(ctx: &CoreContext, kind: u8, to: &Id) -> Vec<u8> {
     header
 }
 
-/// Returns the sender and the rest of such a frame, if it is from a member and for this run of this
-/// node.
-pub(crate) fn sender<'a>(
+/// Such a frame, as its receiver sees it.
+pub(crate) struct StreamHeader<'a> {
+    pub(crate) from: NodeId,
+    /// Whether it is addressed to this run of this node.
+    pub(crate) is_for_this_run: bool,
+    pub(crate) rest: &'a [u8],
+}
+
+/// Reads such a frame. Fails unless it is from a member.
+pub(crate) fn read_header<'a>(
     ctx: &CoreContext,
     kind: u8,
     header: &'a [u8],
-) -> Result<(NodeId, &'a [u8]), Malformed> {
+) -> Result<StreamHeader<'a>, Malformed> {
     let mut reader = WireReader(header);
-    let is_ours = reader.u8()? == kind
-        && reader.u8()? == VERSION
-        && reader.take(8)? == ctx.label.0
-        && reader.u64()? == addressee(&ctx.own());
+    let is_ours = reader.u8()? == kind && reader.u8()? == VERSION && reader.take(8)? == ctx.label.0;
+    let is_for_this_run = reader.u64()? == addressee(&ctx.own());
     let from = reader.node()?;
-    if is_ours && ctx.table.other(&from).is_some() { Ok((from, reader.0)) } else { Err(Malformed) }
+    if !is_ours || ctx.table.other(&from).is_none() {
+        return Err(Malformed);
+    }
+    Ok(StreamHeader { from, is_for_this_run, rest: reader.0 })
 }
 
 async fn write(

@@ -9,7 +9,7 @@ use rt::net::TcpStream;
 
 use crate::context::CoreContext;
 use crate::io::channel::{HandshakeParams, PeerStream};
-use crate::io::messages::{header, sender};
+use crate::io::messages::{StreamHeader, header, read_header};
 use crate::wire::exchange::frame;
 
 /// A member's request to be connected with a server.
@@ -32,13 +32,19 @@ pub(crate) struct TunnelPlan {
 }
 
 impl TunnelRequest {
-    /// Returns `None` unless the first frame is that of a member, and is meant for this node.
+    /// Returns `None` unless the first frame is that of a member.
     pub(crate) fn accept(ctx: &CoreContext, stream: PeerStream, first: &[u8]) -> Option<Self> {
-        let (from, rest) = sender(ctx, frame::TUNNEL, first).ok()?;
+        let StreamHeader { from, is_for_this_run, rest } =
+            read_header(ctx, frame::TUNNEL, first).ok()?;
         let server = str::from_utf8(rest).ok()?.parse().ok()?;
         // A member whose tags have not arrived yet may be one.
         let is_from_server =
             ctx.table.other(&from)?.tags().get("role").is_none_or(|role| role == "consul");
+        // A client agent whose gossip is blocked does not learn of restarts, and any member can carry its
+        // requests. A server must know who gets Raft's log.
+        if is_from_server && !is_for_this_run {
+            return None;
+        }
         Some(Self { socket: stream.into_socket().into_std().ok()?, server, is_from_server })
     }
 }

@@ -54,6 +54,19 @@ fn without_faults_each_caller_finds_each_kind_of_instance() {
 }
 
 #[test]
+fn an_agent_without_gossip_connects_again_through_one_that_has_restarted() {
+    let before = [
+        Start(ProviderKind::Nacos, using(&[C2])),
+        Wait(2),
+        Call(CallerKind::Dns, NACOS, only(S1)),
+        Wait(10),
+    ];
+    let during =
+        [Wait(15), BlockGossip(C2), Wait(10), Halt(C1, How::Kill), Wait(1), Revive(C1), Wait(45)];
+    assert_passes(2, false, &[&before, &Step::partition(&[C2], &[S1, S2, S3]), &during]);
+}
+
+#[test]
 fn the_later_change_counts_when_a_partition_heals() {
     let before = [
         Register(S1, 5),
