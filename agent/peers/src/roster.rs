@@ -10,6 +10,10 @@ use model::gossip::members::{FailureKind, Member, MemberState, Members};
 use crate::planted::{Bug, planted};
 use crate::topic::{SubjectKind, Topic, hash};
 
+/// A restart raises the generation of a member by at least this much. A member that was wrongly marked as
+/// failed raises it by one.
+pub(crate) const RESTART_GENERATIONS: u64 = 1_024;
+
 /// Name and value of the gossip tag of agents that speak this protocol.
 pub const TAG: (&str, &str) = ("ft_peers", "1");
 

@@ -108,7 +108,7 @@ struct GivenUpIndexes {
     /// Those that their clients have removed. An agent forgets a removal once the catalog has it, but the
     /// known rows may not follow.
     removed: BTreeMap<InstanceId, LogIndex>,
-    /// The provisional instances that the reader has listed, and so may have to keep when they fall silent.
+    /// The provisional or awaited instances that the reader has listed, and so may have to keep.
     listed: BTreeSet<InstanceId>,
     /// Those of `unheard` that may still be heard by agents out of sight.
     presumed: BTreeSet<InstanceId>,
@@ -235,8 +235,10 @@ impl PeerReport {
             }
         }
         self.remove_unheard(&hearing, (unheard, presumed), merged);
-        let provisional = merged.iter().filter(|(_, it)| it.is_provisional());
-        *listed = provisional.map(|(id, _)| id.clone()).collect();
+        let unsure = merged.iter().filter(|(id, it)| {
+            it.is_provisional() || hearing.awaited.contains(*id) && !owners::is_overdue(&it.rows)
+        });
+        *listed = unsure.map(|(id, _)| id.clone()).collect();
     }
 
     /// Continues to leave out instances that an earlier run of this agent has removed from the `known` rows.
@@ -413,7 +415,13 @@ impl PeerReport {
                 // removed the instance.
                 let is_unseen_by_leader =
                     self.is_outage && (is_after_leader || is_current && may_hear && !is_doubted);
+                // A leader that is just back has missed the heartbeats from before a client agent's restart.
+                let is_kept = self.is_just_back
+                    && is_current
+                    && !report.member.is_server()
+                    && listed.contains(&id);
                 let is_removed = match known.get(&id) {
+                    Some(_) if is_kept => false,
                     Some(old) => {
                         owners::is_overdue(&old.rows)
                             && !(new.is_provisional() && is_unseen_by_leader)

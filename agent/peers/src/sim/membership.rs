@@ -12,7 +12,7 @@ use model::gossip::tags::Tags;
 
 use super::rows::{node_id, node_name};
 use crate::roles::NEVER;
-use crate::roster::{MemberRing, TAG};
+use crate::roster::{MemberRing, RESTART_GENERATIONS, TAG};
 
 /// Time after which the first agents consider a silent member failed.
 pub(super) const DETECTION: Duration = Duration::from_secs(4);
@@ -75,7 +75,7 @@ impl Membership {
             && time < self.healed.saturating_add(HEALING);
         let mut list = Vec::new();
         for (agent, history) in self.members.iter().enumerate() {
-            let generation = history.starts.iter().filter(|start| **start <= time).count() as u64;
+            let runs = history.starts.iter().filter(|start| **start <= time).count() as u64;
             let is_silent = history.stopped.saturating_add(DETECTION) <= time
                 || is_split && history.side != side;
             let state = match (history.has_left && history.stopped <= time, is_silent) {
@@ -83,10 +83,10 @@ impl Membership {
                 (false, true) => MemberState::Failed,
                 (false, false) => MemberState::Alive,
             };
-            if generation > 0 {
+            if runs > 0 {
                 list.push(Arc::new(Member {
                     id: node_id(agent),
-                    generation,
+                    generation: runs * RESTART_GENERATIONS,
                     name: node_name(agent),
                     address: SocketAddr::from(([10, 0, (agent / 256) as u8, agent as u8], 8301)),
                     tags: by_role[history.role as usize].clone(),

@@ -15,7 +15,7 @@ use crate::core::{PeerCore, PeerSettings};
 use crate::offer::{LocalOffer, LocalService};
 use crate::report::PeerReport;
 use crate::roles::NEVER;
-use crate::roster::MemberRing;
+use crate::roster::{MemberRing, RESTART_GENERATIONS};
 use crate::topic::DiscoverySubject;
 
 /// Pause between two rounds of a driver.
@@ -343,7 +343,8 @@ impl Network {
         self.agents[from].traffic += body.len() as u64 + HEADER_BYTES;
         // Gossip drops a message that is addressed to an earlier run.
         let addressed = self.agents[from].roster.by_id(node_id(to)).map(|it| it.generation);
-        let current = self.membership.members.get(to).map(|it| it.starts.len() as u64);
+        let current =
+            self.membership.members.get(to).map(|it| it.starts.len() as u64 * RESTART_GENERATIONS);
         let draw = self.rng.unit();
         if addressed.is_none() || addressed != current || draw < self.loss {
             return;

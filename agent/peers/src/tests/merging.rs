@@ -522,3 +522,21 @@ fn a_cut_off_server_adds_no_doubtful_registration_that_its_leader_lacked() {
         assert_eq!(report.merge(&[]).len(), count);
     }
 }
+
+#[test]
+fn a_leader_that_is_just_back_does_not_end_what_a_restarted_owner_remembers() {
+    let mut healthy_rows = [owned_instance("a", &[1])];
+    Arc::make_mut(healthy_rows[0].details.as_mut().expect("details")).modify_index = LogIndex(5);
+    let mut overdue = healthy_rows.clone();
+    let check = Arc::make_mut(&mut overdue[0].rows.checks[0]);
+    (check.status, check.output) = (Status::Critical, owners::OVERDUE_OUTPUT.into());
+    for (before, count) in [(&healthy_rows, 1), (&overdue, 0)] {
+        let mut network = clients(6, false);
+        begin_outage(&mut network);
+        offer(&mut network, 1, &healthy_rows, &[("a", RemovedInstance::UNCONFIRMED_MS)]);
+        merged(&mut network, before, SECOND * 12);
+        network.set_link(0, true, true);
+        assert_eq!(healthy(&merged(&mut network, &overdue, SECOND)).len(), count);
+        assert_eq!(answer(&mut network, &overdue, SECOND * 6), "");
+    }
+}
