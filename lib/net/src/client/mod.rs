@@ -78,7 +78,7 @@ struct ClientInner {
     clock: Clock,
     servers: Mutex<KnownServers>,
     /// Number that increases when the list of servers changes, or when a server finds or loses its
-    /// leader, or falls silent.
+    /// leader, falls silent, or becomes unresponsive.
     found: watch::Sender<u64>,
     link: watch::Sender<ServerLinkState>,
     /// Tells `maintain` to ask the servers for the leader again, because the known leader may be
@@ -383,14 +383,16 @@ impl ClientInner {
         answer
     }
 
-    /// Returns as soon as it is useless to wait longer for this server's answer. There are three
+    /// Returns as soon as it is useless to wait longer for this server's answer. There are four
     /// cases:
     ///
     /// - Gossip considers the server failed. This may happen before the connection times out.
     /// - The request is a stale or blocking read, and the server is cut off from the other servers. The
     ///   read would wait for a change that never comes.
     /// - The request is a read that does not block, the server is silent, and another one is not.
-    ///   Blocking reads stay, because an overloaded cluster must not get them all again.
+    /// - The request is a blocking read, another server is not silent, and this one has been so until a
+    ///   request has failed. Blocking reads wait for that, because an overloaded cluster must not get
+    ///   them all again.
     ///
     /// `failed` contains the servers on which the request has already failed.
     async fn abandoned(&self, address: SocketAddr, request: &Request, failed: &[SocketAddr]) {
@@ -403,7 +405,8 @@ impl ClientInner {
             self.with_servers(|servers| {
                 let is_cut_off = may_be_at_follower
                     && servers.is_cut_off(address, failed, |address| self.connected(address));
-                let is_silent = is_prompt_read && servers.is_silent_among_others(address);
+                let is_silent = servers.is_silent_among_others(address)
+                    && (is_prompt_read || is_blocking && servers.is_unresponsive(address));
                 servers.at(address).is_some() && !is_cut_off && !is_silent
             })
         };
@@ -431,7 +434,14 @@ impl ClientInner {
     fn note_failure(&self, address: SocketAddr, error: &NetError) {
         // Any response, even an error, shows that the server is alive.
         if !matches!(error, NetError::Remote(_) | NetError::TooLarge { .. } | NetError::Stopping) {
-            self.with_servers(|servers| servers.failed(address));
+            let has_become_unresponsive = self.with_servers(|servers| {
+                let was_unresponsive = servers.is_unresponsive(address);
+                servers.failed(address);
+                servers.is_unresponsive(address) && !was_unresponsive
+            });
+            if has_become_unresponsive {
+                self.found.send_modify(|count| *count += 1);
+            }
         }
         self.link_now();
     }

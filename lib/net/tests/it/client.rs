@@ -388,6 +388,18 @@ async fn a_read_leaves_all_silent_servers_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_blocking_read_leaves_a_silent_server_that_gossip_still_has_alive() {
+    let cluster = TestCluster::new(2, |_, _| ready(Ok(reply(Body::Bool(true))))).await;
+    cluster.linked().await;
+    for paused in [0, 1] {
+        *cluster.paused.lock().expect("no panic") = vec![paused];
+        let request = Request { min_index: LogIndex(1), wait_ms: 120_000, ..stale(7_000) };
+        let asking = tokio::time::timeout(Duration::from_secs(15), cluster.client.ask(request));
+        asking.await.expect("in time").expect("answered by the other server");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_stale_read_takes_an_answer_without_a_leader_if_the_other_server_is_silent() {
     let mut leaderless = reply(Body::Bool(true));
     leaderless.meta.known_leader = false;
