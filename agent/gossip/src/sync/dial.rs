@@ -183,6 +183,9 @@ impl TableSync {
         admit: impl FnOnce(&mut CoreContext, &Hello) -> Result<(), HelloRefusal>,
     ) {
         let Some(pending) = self.pending.remove(&token) else { return };
+        if pending.purpose == SyncReason::Reconnect && answer.is_err() {
+            self.on_reconnect_unanswered(ctx);
+        }
         let result = answer.map_err(MembershipError::Join).and_then(|(welcome, state)| {
             self.on_answer(ctx, pending, &welcome, state.as_deref(), admit)
         });

@@ -28,7 +28,7 @@ const HEAL_TRIES: usize = 2;
 const HEAL_EVERY: Duration = Duration::from_secs(1);
 const HEAL_FOR: Duration = Duration::from_secs(30);
 /// Interval at which this node contacts one of the failed members over a stream, in case datagrams
-/// do not pass. Serf's value.
+/// do not pass, as long as these members answer. Serf's value.
 const STREAM_EVERY: Duration = Duration::from_secs(30);
 
 impl TableSync {
@@ -103,6 +103,12 @@ impl TableSync {
             knock(ctx, node);
         }
         self.schedule_reconnect(ctx, if healing { HEAL_EVERY } else { pause(youngest) });
+    }
+
+    /// Lets the next round open another stream. A member that has restarted behind a partition drops this
+    /// node's datagrams, so only a stream finds it.
+    pub(super) fn on_reconnect_unanswered(&mut self, ctx: &CoreContext) {
+        self.next_stream = ctx.now;
     }
 
     /// Schedules the next round. Timers that were set for earlier schedules are ignored.

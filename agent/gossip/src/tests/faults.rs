@@ -24,6 +24,20 @@ fn a_cut_between_two_heals() {
 }
 
 #[test]
+fn a_member_that_has_restarted_behind_a_cut_is_found_within_seconds() {
+    for seconds in (60..90).step_by(5) {
+        let mut sim = Sim::joined(1, 2);
+        sim.cut = [1].into();
+        sim.run(SECOND * 20);
+        sim.kill(1);
+        sim.restart(1);
+        sim.run(SECOND * seconds);
+        sim.cut.clear();
+        sim.run_until(SECOND * 15, "healed", Sim::all_know_all);
+    }
+}
+
+#[test]
 fn a_cut_through_ten_heals_within_seconds_of_the_first_contact() {
     for seed in 0..5 {
         let mut sim = Sim::joined(seed, 10);
