@@ -10,7 +10,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::FutureExt as _;
+use futures_util::future::{join_all, try_join};
 use model::acl::{AclRead, RecheckRequest};
 use model::rpc::Consistency;
 use model::rpc::{Op, Request};
@@ -134,12 +135,18 @@ impl SearchContext {
         may_relay: bool,
         began: Instant,
     ) -> SearchResult {
-        if let Some(relay) = relay
-            && self.reaches_leader_through(relay).await
-        {
-            return SearchResult::through(relay);
-        }
-        let answers = ask_servers(&self.config, &*self.consensus, &*self.peers).await;
+        // Requests wait for a silent relay until the round ends, so the others are asked at the same time.
+        let testing = async {
+            match relay {
+                Some(relay) if self.reaches_leader_through(relay).await => Err(relay),
+                _ => Ok(()),
+            }
+        };
+        let asking = ask_servers(&self.config, &*self.consensus, &*self.peers).map(Ok);
+        let answers = match try_join(testing, asking).await {
+            Ok(((), answers)) => answers,
+            Err(working_relay) => return SearchResult::through(working_relay),
+        };
         for candidate in answers.with_leader().into_iter().filter(|_| may_relay) {
             if self.reaches_leader_through(candidate).await {
                 return SearchResult::through(candidate);
