@@ -69,6 +69,9 @@ pub trait Consensus: Send + Sync + 'static {
     /// from the leader. [`State::log_position`] converts an index that a client has seen.
     fn applied(&self, index: LogIndex) -> BoxFuture<'static, Result<(), RpcError>>;
 
+    /// Returns the position of the last entry in this server's log, which may be uncommitted.
+    fn last_position(&self) -> LogIndex;
+
     /// Returns whether this server has caught up after its start. This means that it has applied
     /// the log that it had when it started, and everything that was committed when it first heard
     /// from a leader.

@@ -240,6 +240,10 @@ impl Consensus for FakeConsensus {
         ready(if self.state().applied() >= index { Ok(()) } else { Err(RpcError::NotReady) })
     }
 
+    fn last_position(&self) -> LogIndex {
+        LogIndex::ZERO
+    }
+
     fn ready(&self) -> bool {
         self.ready.load(Ordering::SeqCst)
     }

@@ -57,6 +57,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt as _;
 use model::backend::BoxFuture;
 use model::command::{Command, Outcome, Rejection};
 use model::gossip::event::GossipEvent;
@@ -242,9 +243,11 @@ async fn wait_for(duties: &Tasks) {
     }
 }
 
-/// Waits until the leader has applied all entries from before its election.
+/// Waits until the leader has applied all entries from before its election. A leader that has regained its
+/// quorum in the same term also waits for the entries that it could not commit meanwhile.
 async fn caught_up(context: &LeaderContext) {
-    while let Err(error) = context.consensus.read_index().await {
+    let (consensus, last) = (&context.consensus, context.consensus.last_position());
+    while let Err(error) = consensus.read_index().and_then(|_| consensus.applied(last)).await {
         tracing::debug!(%error, "new leader has not applied all earlier log entries yet; retrying");
         sleep(BARRIER_PAUSE).await;
     }

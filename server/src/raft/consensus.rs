@@ -158,6 +158,10 @@ impl Consensus for Raft {
         Box::pin(wait_applied(published, index, self.0.timing.read_timeout()))
     }
 
+    fn last_position(&self) -> LogIndex {
+        LogIndex(metrics::look(&self.0.core, |metrics| metrics.last_log_index).unwrap_or(0))
+    }
+
     fn ready(&self) -> bool {
         let applied = self.0.published.applied();
         let has_caught_up = self.0.core.is_leader() || self.0.inbound.catch_up.is_done(applied);

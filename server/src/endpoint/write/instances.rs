@@ -44,6 +44,12 @@ impl Endpoint {
         // Repeating the changes is harmless, and a retry may need others of them.
         let frame = &frame.without_retry();
         self.parts.consensus.confirm_lease().await?;
+        // An owner reports silence only once, often within milliseconds of an election.
+        let has_silence =
+            statements.iter().any(|it| matches!(it.content, StatementContentV1::Unheard(_)));
+        if has_silence && !self.parts.duties.client_leases.are_running() {
+            return Err(RpcError::NotReady);
+        }
         let state = self.parts.consensus.state();
         let has_versions = state.version() >= RegistrationVersionV1::STATE_VERSION;
         let judge = StatementJudge {

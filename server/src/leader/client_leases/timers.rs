@@ -153,6 +153,11 @@ impl LeaseTimers {
         *rt::lock(&self.running) = None;
     }
 
+    /// Whether this server leads, and has given all leases their time.
+    pub(crate) fn are_running(&self) -> bool {
+        rt::lock(&self.running).is_some()
+    }
+
     /// Restarts the timers of these leases. Returns those that are overdue or about to expire, for
     /// which the caller must propose [`ClientLeaseCommandV1::Revive`].
     pub(crate) fn renew(
