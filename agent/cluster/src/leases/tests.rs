@@ -121,3 +121,30 @@ async fn held_leases_are_renewed_together_until_they_are_dropped() {
     sleep(Duration::from_secs(60)).await;
     assert_eq!(servers.request_count(), 3);
 }
+
+#[tokio::test(start_paused = true)]
+async fn change_that_an_outage_has_taken_over_does_not_wait_for_the_next_leader() {
+    let (tasks, scope) = (Tasks::new(), fixture(&Tasks::new()).scope);
+    let is_written = Arc::new(AtomicBool::new(false));
+    let written = Arc::clone(&is_written);
+    let servers = FakeServers::delayed(
+        |_| sleep(Duration::from_secs(6)),
+        move |_| {
+            written.store(true, Ordering::Relaxed);
+            Err(RpcError::NotReady)
+        },
+    );
+    let contact = Contact::start(servers.backend(), Clock::system(), &tasks);
+    let writer =
+        InstanceWriter::new(LeaseKeeper::new(servers.backend(), contact, Clock::system(), &tasks));
+    for has_leader in [true, false] {
+        servers.set_link(true, has_leader);
+        for id in [1, 2] {
+            let statement = InstanceStatementV1::new("web".into(), InstanceChangeV1::EndLease(id));
+            drop(writer.write(&scope, None, statement));
+            sleep(Duration::from_millis(1)).await;
+        }
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(is_written.swap(false, Ordering::Relaxed), has_leader);
+    }
+}

@@ -59,7 +59,8 @@ impl InstanceWriter {
     }
 
     /// Sends a statement for the client with this address. It is queued by this call, and is sent even
-    /// if the future is dropped. The statements of a scope reach the leader in the order of the calls.
+    /// if the future is dropped, except in an outage. The statements of a scope reach the leader in the order
+    /// of the calls.
     pub(super) fn write(
         self: &Arc<Self>,
         scope: &ClientScope,
@@ -87,13 +88,23 @@ impl InstanceWriter {
 
     async fn send_all(self: Arc<Self>, scope: ClientScope) {
         let take = || rt::lock(&self.queues).take(&scope, BATCH_BYTES, |queued| queued.bytes);
-        while let Some(batch) = take() {
+        while let Some(mut batch) = take() {
+            let contact = &self.keeper.contact;
+            batch.retain(|queued| !(queued.answer.is_closed() && contact.phase().is_lost()));
+            if batch.is_empty() {
+                continue;
+            }
             let clients = batch.iter().map(|queued| queued.client).collect();
             let leases: Vec<_> =
                 batch.iter().map(|it| it.statement.change().and(it.statement.lease_id())).collect();
             let (statements, mut waiting): (Vec<_>, Vec<_>) =
                 batch.into_iter().map(|queued| (queued.statement, queued.answer)).unzip();
-            match self.send(&scope, statements, clients).await {
+            let sent = tokio::select! {
+                biased;
+                sent = self.send(&scope, statements, clients) => sent,
+                () = self.until_abandoned(&mut waiting) => continue,
+            };
+            match sent {
                 Ok(results) => {
                     for ((answer, result), lease) in waiting.into_iter().zip(results).zip(leases) {
                         if let Some(id) = lease.filter(|_| result.is_ok()) {
@@ -114,6 +125,15 @@ impl InstanceWriter {
                 }
             }
         }
+    }
+
+    /// Returns once an outage has begun, and no caller waits for these answers. The agent has then accepted
+    /// the changes itself. If the next leader got them from here, they would undo later ones.
+    async fn until_abandoned(&self, waiting: &mut [oneshot::Sender<WriteResult>]) {
+        for answer in waiting {
+            answer.closed().await;
+        }
+        self.keeper.contact.until(|status| status.phase.is_lost()).await;
     }
 
     /// Sends statements in one request, with the client of each, which the audit log names.
