@@ -232,6 +232,10 @@ impl OwnedRegistration {
     pub(super) fn note_arrival(&mut self, now: Instant) {
         if matches!(self.liveness, ClientLiveness::SentAway) {
             self.has_come_back = true;
+            // Trying the other servers takes less time than two heartbeats.
+            if now - self.heard >= self.ttl() / 3 * 2 {
+                self.roaming = STEADY_HEARTBEATS;
+            }
         } else if self.terms.is_some() {
             let has_skipped = now - self.heard > self.ttl() / 2;
             self.roaming =
@@ -256,6 +260,15 @@ impl OwnedRegistration {
     pub(super) fn on_reunion(&mut self, now: Instant) {
         if matches!(self.liveness, ClientLiveness::SentAway) {
             self.heard += (now - self.heard).saturating_sub(self.ttl().saturating_sub(LINGER));
+        }
+    }
+
+    /// Stops to count on a client that was sent away in the previous outage, because another one begins. It has
+    /// not come back, and a leader may have had news of it since.
+    pub(super) fn on_next_outage(&mut self) {
+        let is_away = matches!(self.liveness, ClientLiveness::SentAway);
+        if is_away && self.has_lease() && self.is_provisional() {
+            (self.liveness, self.accepted) = (ClientLiveness::Missed, None);
         }
     }
 

@@ -138,7 +138,8 @@ impl OwnedTable {
             let mut entry =
                 OwnedRegistration::new(kind, token.cloned(), Name::clone(&service.1), now.instant);
             (entry.terms, entry.rows) = (Some(terms), rows);
-            entry.need = Some(CatalogNeed::Confirmation);
+            // A leader may have been elected while this agent was down.
+            (entry.need, entry.is_awaited) = (Some(CatalogNeed::Confirmation), true);
             entry.liveness =
                 if is_silent { ClientLiveness::Missed } else { ClientLiveness::Remembered };
             if is_silent {

@@ -348,9 +348,13 @@ impl OwnedTable {
         self.watch =
             if is_interrupted(phase) { LeaseWatch::Interrupted } else { LeaseWatch::Resumed(now) };
         self.due.clear();
+        let is_cut_off = self.cut_off_since.is_some();
         self.update_all(true, |entry| {
             (entry.index, entry.has_come_back) = (LogIndex::ZERO, false);
             let has_lease = entry.has_lease();
+            if is_cut_off && phase.is_lost() {
+                entry.on_next_outage();
+            }
             entry.is_awaited = has_lease && !is_interrupted(phase);
             // A restore keeps only the instances with a lease.
             if entry.is_unwritten() || before == ContactPhase::Replaced && !has_lease {

@@ -471,3 +471,43 @@ fn client_that_was_sent_away_outlasts_a_stall_and_the_time_for_an_election() {
     owner.table.on_status(LOST, false, true, owner.now.instant);
     assert_eq!((owner.run(TICK), owner.run(LINGER)), ((1, 0), (0, 1)));
 }
+
+#[test]
+fn restarted_agent_reports_a_silent_client_to_a_leader_that_it_finds_at_once() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.enter(LOST);
+    owner.run(TTL * 2);
+    let mut next = OwnerFixture::new();
+    next.now = owner.now;
+    assert!(next.table.restore(owner.table.to_save(owner.now.wall_ms), None, next.now));
+    next.enter(ContactPhase::Returning);
+    next.run(TICK);
+    assert_eq!(next.need(), Some(CatalogNeed::Silence));
+}
+
+#[test]
+fn client_that_comes_back_only_after_several_heartbeats_has_used_other_servers() {
+    for (absence, is_roaming) in [(TTL / 3, false), (TTL, true)] {
+        let mut owner = OwnerFixture::with_lease();
+        owner.table.on_status(LOST, true, true, owner.now.instant);
+        owner.table.on_sent_away(&scope("secret"), "web", 1);
+        for pause in [absence, TTL / 3, TTL / 3] {
+            owner.run(pause);
+            owner.beat("secret");
+        }
+        assert_eq!(owner.table.is_roaming(&scope("secret"), "web", 1), is_roaming);
+    }
+}
+
+#[test]
+fn provisional_client_that_has_stayed_away_is_silent_in_the_next_outage() {
+    let mut owner = OwnerFixture::new();
+    owner.table.on_status(LOST, true, true, owner.now.instant);
+    owner.accept(&add("a", 1));
+    owner.table.on_sent_away(&scope("secret"), "web", 1);
+    assert_eq!(owner.run(TTL), (1, 0));
+    owner.table.on_status(ContactPhase::Returning, false, true, owner.now.instant);
+    assert_eq!(owner.run(TICK * 3), (1, 0));
+    owner.table.on_status(LOST, true, true, owner.now.instant);
+    assert_eq!(owner.run(TICK), (1, 1));
+}
