@@ -94,6 +94,11 @@ impl Contact {
         self.0.is_behind.load(Ordering::Relaxed)
     }
 
+    /// Whether an outage has just ended, and peers correct the servers' lists of instances.
+    pub(crate) fn is_corrected_by_peers(&self) -> bool {
+        self.0.peers.get().is_some() && self.phase() == ContactPhase::Returning
+    }
+
     /// Whether a server can be reached now, with or without a leader.
     pub fn is_connected(&self) -> bool {
         self.has_leader() || self.status().link.connected

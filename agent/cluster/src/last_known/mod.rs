@@ -54,6 +54,7 @@ use model::gossip::members::{Members, Membership};
 use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, RpcError, RpcResult};
 use model::{LogIndex, Name};
+use peers::TAG;
 use rt::{Clock, Tasks};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
@@ -94,6 +95,9 @@ const MEMBERS_RETURN: Duration = Duration::from_secs(30);
 
 /// Time that gossip on this node needs after an outage to find nearly all members again.
 const GOSSIP_RETURN: Duration = Duration::from_secs(10);
+
+/// Time after an outage in which most peers are found again, and speak for their instances.
+const PEERS_RETURN: Duration = Duration::from_millis(2_500);
 
 /// How long a request waits for an answer from disk.
 const FIND_MAX: Duration = Duration::from_secs(2);
@@ -301,8 +305,14 @@ impl LastKnown {
         if !has_leader {
             return has_index(&reply.body) && reply.meta.index < known.index;
         }
+        let has_peers = self.contact.is_corrected_by_peers()
+            && since_return.is_some_and(|since| since >= PEERS_RETURN);
+        let members = self.gossip.members();
+        let is_corrected = |node: &str| {
+            has_peers && members.binary_search(node).is_some_and(|it| it.tag(TAG.0) == TAG.1)
+        };
         self.may_be_better(&known, reply)
-            && is_premature(&reply.body, self.returned_members().as_deref())
+            && is_premature(&reply.body, self.returned_members().as_deref(), is_corrected)
     }
 
     /// Like [`LastKnown::is_worse`], for the result of a prepared query, which needs the known rows.

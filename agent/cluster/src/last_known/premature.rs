@@ -14,20 +14,26 @@ use model::rpc::{Body, Instance};
 /// Whether the answer possibly treats a live node as failed. `members` are the members that gossip on
 /// this node knows. It is `None` if gossip has not found all members again either. In that case, any
 /// node is assumed to be alive.
-pub(super) fn is_premature(body: &Body, members: Option<&Members>) -> bool {
+///
+/// In lists of instances, the nodes for which `is_corrected` is true do not count. Their agents speak for
+/// themselves, and refusing the list would hide the new instances of other nodes.
+pub(super) fn is_premature(
+    body: &Body,
+    members: Option<&Members>,
+    is_corrected: impl Fn(&str) -> bool,
+) -> bool {
     let may_live = liveness(members);
     let is_wrong = |check: &CheckV1| {
         [SERF_HEALTH, AGENT_ABSENT].contains(&&*check.id)
             && check.status == Status::Critical
             && may_live(&check.node)
     };
+    let stays_wrong = |row: &Instance| {
+        row.checks.iter().any(|check| is_wrong(check)) && !is_corrected(&row.node.name)
+    };
     match body {
-        Body::Instances(rows) => {
-            rows.iter().flat_map(|row| &row.checks).any(|check| is_wrong(check))
-        }
-        Body::ClientInstances(reply) => {
-            reply.instances.iter().flat_map(|it| &it.rows.checks).any(|check| is_wrong(check))
-        }
+        Body::Instances(rows) => rows.iter().any(stays_wrong),
+        Body::ClientInstances(reply) => reply.instances.iter().any(|it| stays_wrong(&it.rows)),
         Body::Checks(rows) => rows.iter().any(|check| is_wrong(check)),
         Body::FullNodes(rows) => {
             rows.iter().flat_map(|row| &row.checks).any(|check| is_wrong(check))
@@ -63,6 +69,7 @@ fn liveness(members: Option<&Members>) -> impl Fn(&str) -> bool {
 mod tests {
     use std::sync::Arc;
 
+    use model::catalog::serf_health;
     use model::gossip::members::MemberState;
     use model::query::QueryOutcome;
     use model::row::NodeV1;
@@ -85,10 +92,23 @@ mod tests {
             let check = CheckV1 { node: node.into(), id: id.into(), status, ..CheckV1::default() };
             let is_failed = id != "disk" && status == Status::Critical;
             let body = Body::Checks(vec![Arc::new(check)]);
-            assert_eq!(is_premature(&body, Some(&members)), wanted, "{node} {id} {status:?}");
-            assert_eq!(is_premature(&body, None), is_failed, "{node} {id} {status:?}");
+            assert_eq!(
+                is_premature(&body, Some(&members), |_| true),
+                wanted,
+                "{node} {id} {status:?}"
+            );
+            assert_eq!(is_premature(&body, None, |_| true), is_failed, "{node} {id} {status:?}");
         }
-        assert!(!is_premature(&Body::Nodes(Vec::new()), Some(&members)));
+        assert!(!is_premature(&Body::Nodes(Vec::new()), Some(&members), |_| false));
+    }
+
+    #[test]
+    fn a_list_of_instances_is_accepted_if_peers_correct_its_failed_nodes() {
+        let node = Arc::new(NodeV1 { name: "a".into(), ..NodeV1::default() });
+        let checks = vec![Arc::new(serf_health::check(&node.name, Status::Critical))];
+        let body = Body::Instances(vec![Instance { node, service: Arc::default(), checks }].into());
+        assert!(!is_premature(&body, None, |node| node == "a"));
+        assert!(is_premature(&body, None, |node| node == "b"));
     }
 
     #[test]
