@@ -1,7 +1,7 @@
 //! Keeps the corrections of an outage on disk, and uses those of the agent's last run.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use model::Name;
 use model::instance::CatalogInstance;
+use model::row::InstanceKeyV1;
 use peers::{DiscoveryMode, DiscoverySubject, PeerHandle, PeerReport};
 use rt::{Clock, Tasks};
 use tokio::sync::Notify;
@@ -46,6 +47,9 @@ pub(super) struct CorrectionStore {
 struct CorrectionTables {
     /// Those of the last run, as far as they still apply.
     inherited: SubjectCorrections,
+    /// The instances that the last run has removed, for the subjects that this run has not merged yet. They
+    /// outlast `inherited`, because a new leader gives their leases its full time.
+    unused_removals: BTreeMap<DiscoverySubject, BTreeSet<InstanceKeyV1>>,
     /// When the last run has saved them, in Unix milliseconds.
     saved_ms: u64,
     /// Those for the next run.
@@ -78,8 +82,11 @@ impl CorrectionStore {
             record::load(path.clone()).await.unwrap_or_default();
         if !current.is_empty() && clock.wall_ms().abs_diff(saved_ms) <= rt::millis(AGE_MAX) {
             let rows = current.values().map(RowCorrections::rows).sum();
+            let (inherited, removals) = (current.clone(), current.iter());
+            let unused_removals =
+                removals.map(|(key, it)| (key.clone(), it.removed.clone())).collect();
             *rt::lock(&store.tables) =
-                CorrectionTables { inherited: current.clone(), saved_ms, current, rows };
+                CorrectionTables { inherited, unused_removals, saved_ms, current, rows };
             store.is_resuming.store(true, Ordering::Relaxed);
             contact.on_catalog_doubted();
             tasks.spawn_until_stop("corrections", Arc::clone(&store).resume(Arc::clone(&peers)));
@@ -121,7 +128,12 @@ impl CorrectionStore {
         report: &mut PeerReport,
         known: &[CatalogInstance],
     ) {
-        let tables = rt::lock(&self.tables);
+        let mut tables = rt::lock(&self.tables);
+        if !known.is_empty()
+            && let Some(removed) = tables.unused_removals.remove(subject)
+        {
+            report.give_up(&removed, known);
+        }
         if let Some(inherited) = tables.inherited.get(subject) {
             if self.is_resuming() {
                 report.keep_undone(&inherited.removed, tables.saved_ms);
