@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use model::LogIndex;
 use model::rpc::{Consistency, Meta, Reply};
+use rt::Backoff;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::entry::{CacheEntry, OutageOverlay};
@@ -39,6 +40,9 @@ const PEERS_TIME: Duration = Duration::from_secs(1);
 
 /// Time between two looks at the permissions of the token, which can expire.
 const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The same while they are unknown, as on a server that has just started. The token then sees no new instances.
+const TOKEN_RETRY: Backoff = Backoff { first: Duration::from_millis(100), longest: TOKEN_INTERVAL };
 
 /// Merges the entry's answer in each outage. Returns only if the entry must end.
 pub(super) async fn follow_peers(guard: &EntryGuard) -> ViewError {
@@ -77,15 +81,16 @@ async fn merge_until_normal(
         }
     };
     let checking = async {
+        let mut pause = Duration::ZERO;
         loop {
-            match source.caller(&question.token, &question.namespace).await {
-                Ok(caller) => update(&|overlay| {
-                    (overlay.caller, overlay.has_checked_token) = (caller.clone(), true);
-                }),
+            let caller = match source.caller(&question.token, &question.namespace).await {
+                Ok(caller) => caller,
                 Err(error) => return error,
-            }
+            };
+            update(&|overlay| (overlay.caller, overlay.has_checked_token) = (caller.clone(), true));
+            pause = if caller.is_some() { TOKEN_INTERVAL } else { TOKEN_RETRY.after(pause) };
             match table.permissions {
-                Some(_) => sleep(TOKEN_INTERVAL).await,
+                Some(_) => sleep(pause).await,
                 None => pending().await,
             }
         }
