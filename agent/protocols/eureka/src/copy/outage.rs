@@ -54,7 +54,8 @@ impl CatalogFollower {
             });
             loop {
                 self.apply(LogIndex::ZERO, |rows| rows.merge());
-                if is_settled && rt::lock(&self.rows).is_settled() {
+                let follows_all = !loads.has_changed().unwrap_or(false);
+                if is_settled && follows_all && rt::lock(&self.rows).is_settled() {
                     self.has_heard_peers.send_replace(true);
                 }
                 tokio::select! {
@@ -73,6 +74,9 @@ impl CatalogFollower {
     /// Waits briefly until a new copy has what peers say. During an outage and just after it, the
     /// catalog may have lost the old instances of a service before it gets the new ones.
     pub(super) async fn wait_for_peers(&self) {
+        // The catalog's rows may have services that no peer has listed.
+        self.has_heard_peers.send_replace(false);
+        self.copy.progress.send_modify(|_| ());
         _ = timeout(PEER_WAIT, self.until_peers_are_heard()).await;
     }
 
