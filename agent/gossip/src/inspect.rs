@@ -53,10 +53,14 @@ impl Core {
 
     /// Returns how long ago each failed member was marked, unless this node was isolated then.
     pub(crate) fn failure_ages(&self, now: Duration) -> BTreeMap<NodeId, Duration> {
-        let age = |node| Some((node, now.saturating_sub(self.context.table.other(&node)?.since())));
-        let observed =
-            self.failures().into_iter().filter(|(_, kind)| *kind != FailureKind::Isolation);
-        observed.filter_map(|(node, _)| age(node)).collect()
+        let was_isolated = |entry: &MemberEntry| {
+            entry
+                .failure_reason()
+                .is_some_and(|reason| matches!(reason.evidence, FailureEvidence::Isolated(_)))
+        };
+        let failed =
+            self.context.table.iter().filter(|(_, it)| it.is_failed() && !was_isolated(it));
+        failed.map(|(node, entry)| (*node, now.saturating_sub(entry.since()))).collect()
     }
 
     /// Returns for how long this member has not answered, and which members noticed that. `None` if

@@ -178,11 +178,10 @@ impl PeerCore {
             return;
         }
         self.alarms.clear();
-        if mode == DiscoveryMode::Outage
-            && contact.has_had_leader
-            && now >= self.ctx.mode_since + NOTICE_TIME
-        {
-            self.ctx.led_until_ms = self.ctx.wall_ms.saturating_sub(rt::millis(NOTICE_TIME));
+        if mode == DiscoveryMode::Outage && contact.has_had_leader {
+            // There was a leader at least when the previous outage ended.
+            let unnoticed = NOTICE_TIME.min(now - self.ctx.mode_since);
+            self.ctx.led_until_ms = self.ctx.wall_ms.saturating_sub(rt::millis(unnoticed));
         }
         self.ctx.mode_since = now;
         self.report_changes.insert(now + RETURN_TIME);
@@ -242,13 +241,8 @@ impl PeerCore {
             (self.ctx.stopped_servers, self.ctx.stopped_since) = (names, self.ctx.now);
             self.report_changes.insert(self.ctx.now + RETURN_TIME);
             self.reader.change_all();
+            self.reader.review(self.ctx.now);
         }
-    }
-
-    /// Records how long ago members have failed, while the core was not active. Must precede the first members.
-    pub fn set_failure_ages(&mut self, ages: &BTreeMap<NodeId, Duration>) {
-        let since = |age: &Duration| self.ctx.now.saturating_sub(FAILURE_AGE_MAX.min(*age));
-        self.ctx.failed_since = ages.iter().map(|(id, age)| (*id, since(age))).collect();
     }
 
     /// Replaces the members.
@@ -265,10 +259,15 @@ impl PeerCore {
         if self.ctx.roster.may_be_cut_off() {
             self.ctx.reunion_end = now + REUNION_TIME;
         }
-        self.ctx.roster = roster;
+        let old = std::mem::replace(&mut self.ctx.roster, roster);
         let before = std::mem::take(&mut self.ctx.failed_since);
         if self.ctx.is_server() || !self.ctx.roster.is_isolated() {
-            let since = |id| (id, before.get(&id).copied().unwrap_or(now));
+            let since = |id| {
+                // The core has not seen a member fail if it was resting, or if this agent has restarted.
+                let age = self.ctx.roster.failure_age(id).filter(|_| old.by_id(id).is_none());
+                let failed = now.saturating_sub(FAILURE_AGE_MAX.min(age.unwrap_or_default()));
+                (id, before.get(&id).copied().unwrap_or(failed))
+            };
             self.ctx.failed_since = self.ctx.roster.failed().map(since).collect();
         }
         self.owner.review(now);
@@ -278,14 +277,17 @@ impl PeerCore {
 
     /// Returns until when the services of a member stay in use, which the new `roster` has as failed.
     fn wait_end(&self, roster: &MemberRing, id: NodeId) -> Option<Duration> {
-        let usual = match self.ctx.roster.by_id(id).map(|it| it.state) {
-            Some(MemberState::Alive) => VERDICT_TIME,
+        let rest_of_crash = match self.ctx.roster.by_id(id).map(|it| it.state) {
+            Some(MemberState::Alive) => None,
             Some(_) => return self.ctx.awaited.get(&id).copied(),
-            // After a restart, this agent does not learn how a member has failed.
-            None => CRASH_MAX,
+            // After a restart, this agent learns when a member has failed, but not how.
+            None if roster.silence(id).is_zero() => {
+                roster.failure_age(id).map(|age| CRASH_MAX.saturating_sub(age))
+            }
+            None => None,
         };
-        let has_current_rows = self.ctx.mode == DiscoveryMode::Returning;
-        let wait = roster.awaited.get(&id).copied().or(has_current_rows.then_some(usual))?;
+        let for_verdict = (self.ctx.mode == DiscoveryMode::Returning).then_some(VERDICT_TIME);
+        let wait = roster.awaited.get(&id).copied().or(rest_of_crash.max(for_verdict))?;
         Some(self.ctx.now + wait)
     }
 

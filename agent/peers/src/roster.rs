@@ -43,13 +43,20 @@ pub struct MemberRing {
     pub(crate) awaited: BTreeMap<NodeId, Duration>,
     /// For how long failed members had been silent when they were marked.
     silences: BTreeMap<NodeId, Duration>,
+    /// How long before this moment they were marked.
+    ages: BTreeMap<NodeId, Duration>,
     alive: usize,
     failed: usize,
 }
 
 impl MemberRing {
-    /// Arranges the members. `failures` says how gossip has noticed that members failed.
-    pub fn new(members: Arc<Members>, failures: &BTreeMap<NodeId, FailureKind>) -> Self {
+    /// Arranges the members. `failures` says how gossip has noticed that members failed, and `ages` how
+    /// long ago.
+    pub fn new(
+        members: Arc<Members>,
+        failures: &BTreeMap<NodeId, FailureKind>,
+        ages: BTreeMap<NodeId, Duration>,
+    ) -> Self {
         let (mut rings, mut awaited) = ([Vec::new(), Vec::new()], BTreeMap::new());
         let (mut alive, mut failed) = (0, 0);
         for (at, member) in members.list.iter().enumerate() {
@@ -72,7 +79,12 @@ impl MemberRing {
             FailureKind::Silence(time) => Some((*id, *time)),
             FailureKind::Process | FailureKind::Isolation => None,
         });
-        Self { members, by_id, rings, awaited, silences: silences.collect(), alive, failed }
+        Self { members, by_id, rings, awaited, silences: silences.collect(), ages, alive, failed }
+    }
+
+    /// Returns how long ago a member was marked as failed, if that is known.
+    pub(crate) fn failure_age(&self, id: NodeId) -> Option<Duration> {
+        self.ages.get(&id).copied()
     }
 
     /// Returns for how long a failed member had been silent when it was marked; 0 if that is not known.

@@ -128,12 +128,9 @@ impl Driver {
         let PeerDependencies { gossip, backend, contact, local, instances, .. } = &self.sources;
         let members = gossip.members();
         let has_failed = || members.list.iter().any(|it| it.state == MemberState::Failed);
-        let (failures, ages) = match self.members_given {
-            None if has_failed() => tokio::join!(gossip.failures(), gossip.failure_ages()),
-            Some(given) if given != members.sequence && has_failed() => {
-                (gossip.failures().await, Default::default())
-            }
-            _ => Default::default(),
+        let (failures, ages) = match self.members_given != Some(members.sequence) && has_failed() {
+            true => tokio::join!(gossip.failures(), gossip.failure_ages()),
+            false => Default::default(),
         };
         if self.local_changes.has_changed().unwrap_or(false) {
             self.local_changes.mark_unchanged();
@@ -157,10 +154,8 @@ impl Driver {
             core.set_deaf(is_deaf && core.is_active());
             core.set_stopped_servers(&stopped);
             if core.is_active() && self.members_given != Some(members.sequence) {
-                if self.members_given.replace(members.sequence).is_none() {
-                    core.set_failure_ages(&ages);
-                }
-                core.set_roster(Arc::new(MemberRing::new(members, &failures)));
+                self.members_given = Some(members.sequence);
+                core.set_roster(Arc::new(MemberRing::new(members, &failures, ages)));
             }
             if core.is_active()
                 && !self.is_offer_given

@@ -6,23 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use model::catalog::blocked_gossip::is_on_blocked_node;
 use model::instance::{CatalogInstance, owners};
 use model::row::InstanceKeyV1;
 use model::text::case::fold_str;
-use model::{LogIndex, Name, NodeId};
+use model::{LogIndex, Name};
 
+use super::seen::{ClientChange, SeenChanges};
 use super::{InstanceId, NodeLiveness, NodeReport, PeerReport, instance_id};
 use crate::offer::{ClientOffer, RemovedInstance};
 
 /// Maximum number of [`SeenChanges`], and of [`GivenUpInstances`], of a service. Further ones count only
 /// while the statements show them.
-const SEEN_CHANGES_MAX: usize = 4_096;
-
-/// Time in which the agent of a late change learns whether the catalog has a later one, and takes it back.
-const LATE_WAIT: Duration = Duration::from_secs(3);
+pub(super) const SEEN_CHANGES_MAX: usize = 4_096;
 
 /// The state of an agent, as far as it matters to the instances that it owns.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -72,29 +69,6 @@ struct Hearing<'a> {
     ended_after_move: BTreeSet<InstanceId>,
 }
 
-/// The latest removal and the latest provisional registration that a reader has seen of each instance.
-/// An agent stops to offer a change once the catalog has it, while another one may still offer the
-/// opposite, older change.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct SeenChanges {
-    times: BTreeMap<(InstanceId, ChangeKind), u64>,
-    /// The changes that have just arrived from beyond a partition. The catalog may have later ones.
-    late: BTreeMap<(InstanceId, ChangeKind), LateChange>,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct LateChange {
-    owner: NodeId,
-    /// When it begins to count. `None` until its agent is seen alive.
-    due: Option<Duration>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum ChangeKind {
-    Registration,
-    Removal,
-}
-
 /// The instances that a reader has removed, each with the index of its rows. They return only
 /// if an agent hears them or the rows change, and not because an owner is in doubt again. All reports of
 /// a subscription share them.
@@ -112,67 +86,6 @@ struct GivenUpIndexes {
     listed: BTreeSet<InstanceId>,
     /// Those of `unheard` that may still be heard by agents out of sight.
     presumed: BTreeSet<InstanceId>,
-}
-
-/// The time of a change, its instance, and the new rows unless it is a removal.
-type ClientChange<'a> = (u64, InstanceId, Option<&'a CatalogInstance>);
-
-impl SeenChanges {
-    /// Records the changes in an offer. New ones before the time `late_before_ms` are late.
-    pub(crate) fn add(&mut self, owner: NodeId, offer: &ClientOffer, late_before_ms: u64) {
-        let removed =
-            offer.removed.iter().filter(|it| it.removed_ms > RemovedInstance::UNCONFIRMED_MS);
-        let removals = removed.map(|it| ((id_of(&it.key), ChangeKind::Removal), it.removed_ms));
-        let provisional = offer.instances.iter().filter(|it| it.is_provisional());
-        let registrations = provisional
-            .map(|it| ((instance_id(&it.rows.service), ChangeKind::Registration), updated_ms(it)));
-        for (key, time) in removals.chain(registrations) {
-            let is_new = self.times.get(&key).is_none_or(|known| *known < time);
-            if is_new && time < late_before_ms && self.times.len() < SEEN_CHANGES_MAX {
-                self.late.insert(key.clone(), LateChange { owner, due: None });
-            } else if is_new {
-                self.late.remove(&key);
-            }
-            raise(&mut self.times, key, time);
-        }
-    }
-
-    pub(crate) fn has_late(&self) -> bool {
-        !self.late.is_empty()
-    }
-
-    /// Lets the late changes count whose agents have been alive for long enough to take them back. Returns
-    /// whether there are such.
-    pub(crate) fn admit_late(&mut self, now: Duration, is_alive: impl Fn(NodeId) -> bool) -> bool {
-        let before = self.late.len();
-        self.late.retain(|_, late| {
-            late.due = is_alive(late.owner).then(|| late.due.unwrap_or(now + LATE_WAIT));
-            late.due.is_none_or(|due| now < due)
-        });
-        self.late.len() < before
-    }
-
-    /// Returns when the next late change begins to count.
-    pub(crate) fn next_admission(&self) -> Option<Duration> {
-        self.late.values().filter_map(|late| late.due).min()
-    }
-
-    /// Whether a change of a persistent instance must wait. Nothing but the catalog would undo it.
-    fn must_wait(&self, (_, id, new): &ClientChange<'_>, old: Option<&CatalogInstance>) -> bool {
-        let kind = if new.is_some() { ChangeKind::Registration } else { ChangeKind::Removal };
-        self.late.contains_key(&(id.clone(), kind))
-            && new.or(old).is_some_and(|it| !has_lease(it) && owners::of(&it.rows).next().is_none())
-    }
-
-    /// Whether the latest change of the instance is the opposite one.
-    fn is_overtaken(&self, (time, id, new): &ClientChange<'_>) -> bool {
-        let [registered, removed] = [ChangeKind::Registration, ChangeKind::Removal]
-            .map(|kind| self.times.get(&(id.clone(), kind)).copied().unwrap_or(0));
-        match removed >= registered {
-            true => new.is_some() && removed > *time,
-            false => new.is_none() && registered > *time,
-        }
-    }
 }
 
 impl GivenUpInstances {
@@ -271,8 +184,8 @@ impl PeerReport {
             if has_lease(&undone) {
                 raise(&mut rt::lock(&self.given_up.0).unheard, id, LogIndex::ZERO);
             } else {
-                let times = &mut Arc::make_mut(&mut self.seen).times;
-                raise(times, (id, ChangeKind::Removal), updated_ms(&undone).saturating_add(1));
+                let seen: &mut SeenChanges = Arc::make_mut(&mut self.seen);
+                seen.add_removal(id, updated_ms(&undone).saturating_add(1));
             }
         }
     }
@@ -320,7 +233,7 @@ impl PeerReport {
             // agent is sure of its end, only a live owner that has not spoken can still have it.
             let is_doubted = || match (hearing.ended.contains(id), hearing.remembered.contains(id))
             {
-                _ if self.may_miss_clients && self.is_just_back => true,
+                _ if !self.is_settled || self.may_miss_clients && self.is_just_back => true,
                 (has_ended, true) => has_ended,
                 (true, false) => have_all_spoken,
                 (false, false) => {
@@ -526,7 +439,7 @@ pub(crate) fn has_confirmed(offer: &ClientOffer) -> bool {
 }
 
 /// Stores a value unless the map has a higher one, or is full.
-fn raise<K: Ord, V: Ord + Copy>(map: &mut BTreeMap<K, V>, key: K, value: V) {
+pub(super) fn raise<K: Ord, V: Ord + Copy>(map: &mut BTreeMap<K, V>, key: K, value: V) {
     if map.len() < SEEN_CHANGES_MAX || map.contains_key(&key) {
         map.entry(key).and_modify(|old| *old = value.max(*old)).or_insert(value);
     }
@@ -537,16 +450,16 @@ fn marked(offer: &ClientOffer, time: u64) -> BTreeSet<InstanceId> {
     offer.removed.iter().filter(|it| it.removed_ms == time).map(|it| id_of(&it.key)).collect()
 }
 
-fn has_lease(instance: &CatalogInstance) -> bool {
+pub(super) fn has_lease(instance: &CatalogInstance) -> bool {
     instance.details.as_ref().is_some_and(|details| details.lease.is_some())
 }
 
-fn id_of(key: &InstanceKeyV1) -> InstanceId {
+pub(super) fn id_of(key: &InstanceKeyV1) -> InstanceId {
     let InstanceKeyV1 { node, id } = key.folded();
     (node, id)
 }
 
 /// Returns the time of the latest change of an instance; 0 if it comes without its details.
-fn updated_ms(instance: &CatalogInstance) -> u64 {
+pub(super) fn updated_ms(instance: &CatalogInstance) -> u64 {
     instance.details.as_ref().map_or(0, |details| details.updated_ms)
 }

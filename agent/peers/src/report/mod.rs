@@ -5,14 +5,15 @@
 //! | has no agent, or its agent has not spoken | stay as they were |
 //! | its agent has spoken | are those of its statement |
 //! | its agent has spoken without evidence | are the known ones that it still has, with new checks |
-//! | has failed | get a critical `serfHealth` |
+//! | has failed, or has an agent that gossip does not find | get a critical `serfHealth` |
 //! | has left | are removed |
 //!
 //! A row that has not changed is the known row itself, with its indexes. Other rows have the index 0.
 //!
-//! `clients` has the rules for the instances of Nacos, Eureka and Polaris.
+//! `clients` has the rules for the instances of Nacos, Eureka and Polaris, and `seen` orders their changes.
 
 mod clients;
+mod seen;
 mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,8 @@ use model::rpc::Instance;
 use model::text::case::{self, fold};
 use model::{LogIndex, Name};
 
-pub(crate) use self::clients::{GivenUpInstances, OwnerState, SeenChanges, has_confirmed};
+pub(crate) use self::clients::{GivenUpInstances, OwnerState, has_confirmed};
+pub(crate) use self::seen::SeenChanges;
 pub use self::summary::InstanceSummary;
 use crate::evidence::VerifiedStatement;
 use crate::offer::{LocalService, same_result};
@@ -66,6 +68,8 @@ pub struct PeerReport {
     pub(crate) has_had_client: bool,
     /// What the silence of an owner means, by the name of its node in lower case.
     pub(crate) owners: BTreeMap<Name, OwnerState>,
+    /// The nodes that gossip has not found for a long time, by their names in lower case.
+    pub(crate) missing: BTreeSet<Name>,
     pub(crate) seen: Arc<SeenChanges>,
     pub(crate) given_up: GivenUpInstances,
     /// By the names of the nodes in lower case.
@@ -130,9 +134,13 @@ impl PeerReport {
         blocked.retain(|name| !(may_be_old && self.nodes.get(name).is_some_and(is_heard)));
         for old in known {
             let id = instance_id(&old.rows.service);
-            let report = self.nodes.get(&id.0);
-            let report = report.filter(|_| old.details.is_none() && !blocked.contains(&id.0));
-            match report {
+            let follows_node = old.details.is_none() && !blocked.contains(&id.0);
+            match self.nodes.get(&id.0).filter(|_| follows_node) {
+                None if follows_node && self.missing.contains(&id.0) && has_agent(&old.rows) => {
+                    let checks = with_failure(&old.rows.node.name, old.rows.checks.clone());
+                    let rows = Instance { checks, ..old.rows.clone() };
+                    merged.insert(id, CatalogInstance { rows, details: None });
+                }
                 None => drop(merged.insert(id, old.clone())),
                 Some(report) if report.presence == NodeLiveness::Gone => {}
                 Some(report) if report.speaks_for(&old.rows.service) => {
@@ -289,17 +297,28 @@ impl NodeReport {
     }
 
     /// Makes `serfHealth` critical in known checks if the member has failed.
-    fn with_presence(&self, mut checks: Vec<Arc<CheckV1>>) -> Vec<Arc<CheckV1>> {
-        if self.presence == NodeLiveness::Failed {
-            let failed = Arc::new(serf_health::check(&self.member.name, Status::Critical));
-            match checks.iter_mut().find(|check| &*check.id == SERF_HEALTH) {
-                Some(check) if check.status == Status::Critical => {}
-                Some(check) => *check = failed,
-                None => checks.insert(0, failed),
-            }
+    fn with_presence(&self, checks: Vec<Arc<CheckV1>>) -> Vec<Arc<CheckV1>> {
+        match self.presence {
+            NodeLiveness::Failed => with_failure(&self.member.name, checks),
+            _ => checks,
         }
-        checks
     }
+}
+
+/// Whether the leader has seen the node of an instance as a member.
+fn has_agent(rows: &Instance) -> bool {
+    rows.checks.iter().any(|check| &*check.id == SERF_HEALTH)
+}
+
+/// Makes `serfHealth` critical in the checks of a node.
+fn with_failure(node: &Name, mut checks: Vec<Arc<CheckV1>>) -> Vec<Arc<CheckV1>> {
+    let failed = Arc::new(serf_health::check(node, Status::Critical));
+    match checks.iter_mut().find(|check| &*check.id == SERF_HEALTH) {
+        Some(check) if check.status == Status::Critical => {}
+        Some(check) => *check = failed,
+        None => checks.insert(0, failed),
+    }
+    checks
 }
 
 fn instance_id(service: &ServiceV1) -> InstanceId {

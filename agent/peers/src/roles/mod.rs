@@ -133,6 +133,15 @@ impl RoleContext {
         }
     }
 
+    /// Whether this run of a server has refused connections. A generation is at least the wall time at which
+    /// its run has started.
+    fn is_stopped(&self, name: &str, generation: u64) -> bool {
+        let since_ms = self.wall_ms.saturating_sub(rt::millis(self.now - self.stopped_since));
+        self.mode == DiscoveryMode::Outage
+            && self.stopped_servers.contains(name)
+            && generation < since_ms
+    }
+
     /// Whether a leader is back, but the other members may not have spoken yet.
     fn is_just_back(&self) -> bool {
         self.mode == DiscoveryMode::Returning && self.now < self.mode_since + RETURN_TIME

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::NodeId;
 use model::gossip::members::{Member, MemberState};
 use model::instance::names::NODE_PREFIX;
 use model::instance::owners::{CLIENTS_MOVE_TIME, CLOCK_SKEW};
@@ -26,6 +27,9 @@ pub(super) struct NodeEntry {
     pub(super) member: Option<Arc<Member>>,
     pub(super) presence: NodeLiveness,
     pub(super) clients: OwnerState,
+    /// Whether gossip has never known the node, although its agent has had the time to join. It has then
+    /// died before all live members started.
+    pub(super) is_missing: bool,
     /// Until when the known rows of the node are left out, unless its agent speaks.
     pub(super) withheld_until: Option<Duration>,
     /// Until when a member that is back after its failure still counts as failed, unless it has
@@ -43,8 +47,14 @@ pub(super) struct NodeEntry {
 }
 
 impl NodeEntry {
-    /// Follows gossip. Returns the time at which the entry changes even if the members do not.
-    pub(super) fn refresh(&mut self, ctx: &RoleContext, name: &str) -> Duration {
+    /// Follows gossip. `has_statement` says whether the reader has a statement of an owner. Returns the time
+    /// at which the entry changes even if the members do not.
+    pub(super) fn refresh(
+        &mut self,
+        ctx: &RoleContext,
+        name: &str,
+        has_statement: impl Fn(NodeId) -> bool,
+    ) -> Duration {
         let member = ctx.roster.by_name(name);
         let awaited = member.and_then(|it| ctx.awaited.get(&it.id)).filter(|end| ctx.now < **end);
         let is_unseen =
@@ -56,7 +66,8 @@ impl NodeEntry {
         // An agent that is cut off marks one member after the other as failed, until it is isolated.
         let is_doubtful = ctx.is_isolated() && !is_certain
             || (ctx.deaf_since.is_some() || reunion_end.is_some()) && !self.is_absent();
-        if self.presence == NodeLiveness::Failed && member.is_some_and(|it| is_peer(it)) {
+        let was_failed = self.presence == NodeLiveness::Failed || self.is_missing;
+        if was_failed && member.is_some_and(|it| is_peer(it)) {
             self.returned_until = Some(ctx.now + SETTLE_MAX);
         }
         self.presence = match member.map(|member| member.state) {
@@ -73,15 +84,20 @@ impl NodeEntry {
         if let Some(member) = member {
             self.member = Some(Arc::clone(member));
         }
-        let clients_due = self.refresh_clients(ctx, name, last_generation);
-        awaited.copied().into_iter().chain(reunion_end).fold(clients_due, Duration::min)
+        let has_statement = member.is_some_and(|it| has_statement(it.id));
+        let clients_due = self.refresh_clients(ctx, name, last_generation, has_statement);
+        let missing_due = self.refresh_missing(ctx);
+        let dues = awaited.copied().into_iter().chain(reunion_end).chain(missing_due);
+        dues.fold(clients_due, Duration::min)
     }
 
-    /// Believes the next statement of a returning owner at once, because the reader has no old one.
-    pub(super) fn skip_return(&mut self) {
-        if self.clients == OwnerState::Back {
-            self.clients = OwnerState::Waiting;
-        }
+    /// Decides about `is_missing`. Returns when it will become true.
+    fn refresh_missing(&mut self, ctx: &RoleContext) -> Option<Duration> {
+        let is_unknown = self.member.is_none() && !ctx.roster.is_isolated();
+        let due = self.run.filter(|_| is_unknown).map(|(_, end)| end);
+        self.is_missing =
+            self.member.is_none() && self.is_missing || due.is_some_and(|due| due <= ctx.now);
+        due.filter(|due| ctx.now < *due)
     }
 
     fn is_absent(&self) -> bool {
@@ -95,17 +111,21 @@ impl NodeEntry {
         ctx: &RoleContext,
         name: &str,
         last_generation: Option<u64>,
+        has_statement: bool,
     ) -> Duration {
         let member = ctx.roster.by_name(name);
         // The last server must tell dead clients from live ones, although it is isolated.
         let is_out_of_sight = member.is_none_or(|it| it.state == MemberState::Failed);
         // If its network works, it knows all client agents that run.
+        // Gossip needs a minute to find failures while this server hears no member at all.
+        let is_stopped = member.is_some_and(|it| ctx.is_stopped(name, it.generation));
         let is_absent = self.is_absent()
+            || is_stopped
             || is_out_of_sight
                 && (ctx.is_server() && member.map_or(!ctx.may_be_cut_off, |it| it.is_server())
                     || member.is_none() && !ctx.roster.is_isolated());
-        let generation =
-            member.filter(|_| self.presence == NodeLiveness::Alive).map(|it| it.generation);
+        let is_alive = self.presence == NodeLiveness::Alive && !is_stopped;
+        let generation = member.filter(|_| is_alive).map(|it| it.generation);
         if !ctx.has_members() || name.starts_with(NODE_PREFIX) || !is_absent && generation.is_none()
         {
             (self.clients, self.run) = (OwnerState::Unknown, None);
@@ -116,8 +136,12 @@ impl NodeEntry {
             self.back_end = ctx.now + SETTLE_MAX;
             let left =
                 CLIENTS_MOVE_TIME.saturating_sub(run_age(ctx, member, is_absent, last_generation));
-            // The statements need a moment: the owner's own, or those of the servers that its clients have moved to.
-            let needs_statements = !is_absent || member.is_none_or(|it| it.is_server());
+            // The statements need a moment: the owner's own, or those of the servers that its clients have moved
+            // to. The reader has no old statement of an owner that it sees for the first time.
+            let needs_statements = match is_absent {
+                true => member.is_none_or(|it| it.is_server()),
+                false => last_generation.is_some(),
+            };
             ctx.now + if needs_statements { left.max(SETTLE_MAX) } else { left }
         });
         self.run = Some((generation, end));
@@ -132,8 +156,9 @@ impl NodeEntry {
         }
         let settled_at =
             self.settled_at.filter(|_| self.is_absent() && due != NEVER).unwrap_or(NEVER);
-        let is_back =
-            matches!(self.clients, OwnerState::Lost | OwnerState::Back) && ctx.now < self.back_end;
+        let has_old_statement =
+            self.clients == OwnerState::Back || self.clients == OwnerState::Lost && has_statement;
+        let is_back = has_old_statement && ctx.now < self.back_end;
         let next;
         (self.clients, next) = match (is_absent, due <= ctx.now) {
             (true, true) => (OwnerState::Lost, NEVER),

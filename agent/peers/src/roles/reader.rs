@@ -253,9 +253,14 @@ impl SubscriberRole {
             report.is_complete &= watch.is_complete;
             report.is_settled &= watch.is_settled;
             for (name, entry) in watch.nodes.iter().filter(|_| !ctx.has_only_catalog()) {
-                if entry.clients != OwnerState::Unknown {
-                    report.owners.insert(Name::clone(name), entry.clients);
-                }
+                let clients = match entry.clients {
+                    OwnerState::Unknown => None,
+                    // The agents to which its clients have moved may not have spoken yet.
+                    OwnerState::Settled if !watch.is_settled => Some(OwnerState::Waiting),
+                    clients => Some(clients),
+                };
+                report.owners.extend(clients.map(|clients| (Name::clone(name), clients)));
+                report.missing.extend(entry.is_missing.then(|| Name::clone(name)));
                 let NodeEntry { member: Some(member), mut presence, .. } = entry.clone() else {
                     continue;
                 };
@@ -316,7 +321,8 @@ impl TopicWatch {
             return;
         }
         let mut entry = NodeEntry::default();
-        self.nodes_due = self.nodes_due.min(entry.refresh(ctx, &name));
+        let has_statement = |id| self.statements.contains_key(&id);
+        self.nodes_due = self.nodes_due.min(entry.refresh(ctx, &name, has_statement));
         self.due = self.due.min(ctx.now);
         if let Some(member) =
             entry.member.as_ref().filter(|it| !self.statements.contains_key(&it.id))
@@ -444,16 +450,13 @@ impl TopicWatch {
         }
         self.nodes_due = NEVER;
         let mut has_changed = false;
-        let state =
-            |it: &NodeEntry| (it.member.as_ref().map(|member| member.id), it.presence, it.clients);
+        let state = |it: &NodeEntry| {
+            (it.member.as_ref().map(|member| member.id), it.presence, it.clients, it.is_missing)
+        };
         for (name, entry) in &mut self.nodes {
             let before = state(entry);
-            self.nodes_due = self.nodes_due.min(entry.refresh(ctx, name));
-            let has_spoken =
-                entry.member.as_ref().is_some_and(|it| self.statements.contains_key(&it.id));
-            if before.2 == OwnerState::Lost && !has_spoken {
-                entry.skip_return();
-            }
+            let has_statement = |id| self.statements.contains_key(&id);
+            self.nodes_due = self.nodes_due.min(entry.refresh(ctx, name, has_statement));
             let after = state(entry);
             has_changed |= after != before;
             for until in [&mut entry.withheld_until, &mut entry.returned_until] {
@@ -461,7 +464,7 @@ impl TopicWatch {
                 self.nodes_due = self.nodes_due.min(until.unwrap_or(NEVER));
             }
             // The directories may have forgotten an owner while it could not be reached.
-            if let (Some(id), NodeLiveness::Alive, _) = after
+            if let (Some(id), NodeLiveness::Alive, ..) = after
                 && (after.0, after.1) != (before.0, before.1)
             {
                 miss(&mut self.sources, id, ctx.now);

@@ -94,6 +94,7 @@ impl Membership {
                 }));
             }
         }
-        Arc::new(MemberRing::new(Arc::new(Members { sequence: 1, list }), &BTreeMap::new()))
+        let members = Arc::new(Members { sequence: 1, list });
+        Arc::new(MemberRing::new(members, &BTreeMap::new(), BTreeMap::new()))
     }
 }

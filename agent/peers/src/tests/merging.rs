@@ -540,3 +540,63 @@ fn a_leader_that_is_just_back_does_not_end_what_a_restarted_owner_remembers() {
         assert_eq!(answer(&mut network, &overdue, SECOND * 6), "");
     }
 }
+
+#[test]
+fn a_node_with_an_agent_that_gossip_never_finds_fails_after_some_time() {
+    let mut network = clients(4, false);
+    let local = local_service(9, "web", "dead", Status::Passing);
+    let mut external = client_instance("external", 80, 0);
+    external.details = None;
+    let known = [catalog_row(&node_row(9), &local, Status::Passing), external];
+    begin_outage(&mut network);
+    assert!(answer(&mut network, &known, SECOND * 30).contains("dead"));
+    assert_eq!(answer(&mut network, &known, SECOND * 15), "external");
+}
+
+#[test]
+fn the_first_settled_answer_lacks_what_a_long_running_owner_does_not_hear() {
+    let mut network = clients(6, false);
+    network.run(SECOND * 60);
+    for agent in 0..network.size() {
+        network.set_link(agent, false, false);
+    }
+    network.run(SECOND * 10);
+    assert!(network.core(0).watch(&web()));
+    assert_eq!(answer(&mut network, &[owned_instance("crashed", &[1])], SECOND), "");
+}
+
+#[test]
+fn newer_rows_do_not_bring_back_an_instance_before_its_new_owner_has_spoken() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(&mut network, 1, &[], &[("crashed", RemovedInstance::SILENT_MS)]);
+    assert_eq!(answer(&mut network, &[owned_instance("crashed", &[1])], SECOND * 5), "");
+    offer(&mut network, 1, &[], &[]);
+    network.run(SECOND);
+    let mut newer = [owned_instance("crashed", &[1, 2])];
+    Arc::make_mut(&mut newer[0].rows.service).modify_index = LogIndex(5);
+    assert_eq!(network.report(0, &web(), &newer).merge(&newer), []);
+}
+
+#[test]
+fn an_older_registration_does_not_return_after_a_later_one_was_removed() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(&mut network, 0, &[client_instance("a", 80, 20)], &[]);
+    assert_eq!(answer(&mut network, &[], SECOND), "a");
+    offer(&mut network, 0, &[], &[]);
+    offer(&mut network, 1, &[client_instance("a", 80, 10)], &[]);
+    assert_eq!(answer(&mut network, &[], SECOND), "");
+}
+
+#[test]
+fn a_server_that_refuses_connections_loses_its_instances_although_gossip_has_it_alive() {
+    let mut network = Network::new(1, &[Role::Server, Role::Server, Role::Client], false);
+    let known = [owned_instance("a", &[1])];
+    network.run(SECOND * 10);
+    network.cuts.extend([(1, 0), (1, 2)]);
+    begin_outage(&mut network);
+    network.core(0).set_stopped_servers(&[node_row(1).name.clone()]);
+    assert_eq!(answer(&mut network, &known, SECOND * 20), "a");
+    assert_eq!(answer(&mut network, &known, SECOND * 25), "");
+}
