@@ -220,12 +220,13 @@ class Checker:
         elif missing or expected.served.covers(answer.asked - SETTLE, answer.received):
             for change in (missing or expected.lacking(expected.successors, answer))[:1]:
                 yield "empty", f"{change.value} exists"
+        returned = {value for value in answer.values if self.has_returned(value, answer, conversation, expected)}
         for value in answer.values:
             if not expected.has_begun(value, answer):
                 yield "unknown", value
             elif expected.is_late(value, answer) or expected.is_unnoticed(value, answer):
                 conversation.gone.pop(value, None)
-            elif self.has_returned(value, answer, conversation, expected):
+            elif value in returned:
                 yield "returned", value
             elif not expected.allowed[value].overlaps(answer.asked, answer.received):
                 yield "dead", value

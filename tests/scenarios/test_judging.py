@@ -157,6 +157,14 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken({60: ""}), [])
         self.assertEqual(story.signal("s1", 42, error="503").broken({60: ""}), ["empty"])
 
+    def test_last_resort_of_a_cut_off_server_does_not_depend_on_the_order_of_its_instances(self) -> None:
+        story = servers_only(*cut("s1", "s2 s3")).program("new", "start", -50).program("old", "stop", 30)
+        story.program("third", "start", 25, "s1").history.clients["third"] = Client(SERVERS, "on-error", 2, 2, 12)
+        story.program("third", "crash", 70)
+        for values in ("new old", "old new"):
+            self.assertEqual(story.broken({22: "new old", 65: "third", 90: values}), [])
+        self.assertEqual(story.broken({22: "new old", 65: "new", 90: "new old"}), ["returned"])
+
     def test_last_server_knows_that_no_program_has_moved_to_killed_servers(self) -> None:
         self.assertEqual(
             servers_only(*down("killed", "s2 s3")).program("old", "crash", 20).broken({80: "old"}), ["dead"]
