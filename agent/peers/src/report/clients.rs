@@ -13,11 +13,11 @@ use model::row::InstanceKeyV1;
 use model::text::case::fold_str;
 use model::{LogIndex, Name};
 
-use super::seen::{ClientChange, SeenChanges};
+use super::seen::ClientChange;
 use super::{InstanceId, NodeLiveness, NodeReport, PeerReport, instance_id};
 use crate::offer::{ClientOffer, RemovedInstance};
 
-/// Maximum number of [`SeenChanges`], and of [`GivenUpInstances`], of a service. Further ones count only
+/// Maximum number of [`SeenChanges`](super::SeenChanges), and of [`GivenUpInstances`], of a service. Further ones count only
 /// while the statements show them.
 pub(super) const SEEN_CHANGES_MAX: usize = 4_096;
 
@@ -184,7 +184,7 @@ impl PeerReport {
             if has_lease(&undone) {
                 raise(&mut rt::lock(&self.given_up.0).unheard, id, LogIndex::ZERO);
             } else {
-                let seen: &mut SeenChanges = Arc::make_mut(&mut self.seen);
+                let seen = Arc::make_mut(&mut self.seen);
                 seen.add_removal(id, updated_ms(&undone).saturating_add(1));
             }
         }

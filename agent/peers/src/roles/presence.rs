@@ -116,9 +116,9 @@ impl NodeEntry {
         let member = ctx.roster.by_name(name);
         // The last server must tell dead clients from live ones, although it is isolated.
         let is_out_of_sight = member.is_none_or(|it| it.state == MemberState::Failed);
-        // If its network works, it knows all client agents that run.
         // Gossip needs a minute to find failures while this server hears no member at all.
         let is_stopped = member.is_some_and(|it| ctx.is_stopped(name, it.generation));
+        // If a server's network works, it knows all client agents that run.
         let is_absent = self.is_absent()
             || is_stopped
             || is_out_of_sight
