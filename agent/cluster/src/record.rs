@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::rpc::RpcError;
 use model::wire::{self, WireKind};
 use rt::Tasks;
 use serde::Serialize;
@@ -120,13 +121,16 @@ pub fn keep_saved(
 
 impl RecordSaver {
     /// Has the file written soon, and waits for that. A slow or failing disk delays this by at most
-    /// [`SAVE_WAIT`].
-    pub(crate) async fn save_now(&self) {
+    /// [`SAVE_WAIT`]. Fails if the agent is stopping, and has written the file for the last time.
+    pub(crate) async fn save_now(&self) -> Result<(), RpcError> {
         let mut progress = self.progress.clone();
         let end = progress.borrow().next_multiple_of(2) + 2;
         self.changed.notify_one();
         self.awaited.notify_one();
-        _ = timeout(SAVE_WAIT, progress.wait_for(|count| *count >= end)).await;
+        match timeout(SAVE_WAIT, progress.wait_for(|count| *count >= end)).await {
+            Ok(Err(_)) => Err(RpcError::Leaving),
+            Ok(Ok(_)) | Err(_) => Ok(()),
+        }
     }
 }
 
@@ -145,8 +149,17 @@ mod tests {
         let saver = keep_saved(path.clone(), &Arc::default(), &tasks, record);
         for number in 1..=3 {
             value.store(number, Ordering::Relaxed);
-            saver.save_now().await;
+            assert_eq!(saver.save_now().await, Ok(()));
             assert_eq!(load(path.clone()).await, Some(number));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_learns_that_a_stopping_agent_writes_nothing_more() {
+        let (folder, tasks) = (tempfile::tempdir().expect("a folder"), Tasks::new());
+        let saver = keep_saved(folder.path().join("record"), &Arc::default(), &tasks, Vec::new);
+        tasks.token().cancel();
+        sleep(AWAITED_PAUSE).await;
+        assert_eq!(saver.save_now().await, Err(RpcError::Leaving));
     }
 }

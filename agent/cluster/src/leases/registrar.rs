@@ -152,7 +152,7 @@ impl InstanceRegistrar {
         contact.on_catalog_doubted();
         // A client repeats only a registration with a lease if this agent crashes now.
         if !matches!(made.change, InstanceChangeV1::Register(new) if new.lease.is_some()) {
-            self.owned.until_saved().await;
+            self.owned.until_saved().await?;
         }
         Ok(true)
     }

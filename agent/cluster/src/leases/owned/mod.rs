@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use model::Name;
 use model::instance::owners;
+use model::rpc::RpcError;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -184,9 +185,10 @@ impl OwnedInstances {
     }
 
     /// Waits until the file has the table as it is now.
-    pub(super) async fn until_saved(&self) {
-        if let Some(saver) = self.saver.get() {
-            saver.save_now().await;
+    pub(super) async fn until_saved(&self) -> Result<(), RpcError> {
+        match self.saver.get() {
+            Some(saver) => saver.save_now().await,
+            None => Ok(()),
         }
     }
 
