@@ -1,7 +1,7 @@
 //! Tests of the keeper and the writer, against fake servers.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -147,4 +147,34 @@ async fn change_that_an_outage_has_taken_over_does_not_wait_for_the_next_leader(
         sleep(Duration::from_secs(20)).await;
         assert_eq!(is_written.swap(false, Ordering::Relaxed), has_leader);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_that_an_outage_has_taken_over_is_recalled_from_a_request_that_others_wait_for() {
+    let (tasks, scope) = (Tasks::new(), fixture(&Tasks::new()).scope);
+    let written = Arc::new(Mutex::new(Vec::new()));
+    let log = Arc::clone(&written);
+    let servers = FakeServers::delayed(
+        |_| sleep(Duration::from_secs(6)),
+        move |request| {
+            if let Op::ClientInstances(op) = &request.op
+                && let InstanceOp::State(_, statements, _) = &**op
+            {
+                rt::lock(&log).extend(statements.iter().filter_map(|it| it.change().cloned()));
+            }
+            Err(RpcError::NotReady)
+        },
+    );
+    let contact = Contact::start(servers.backend(), Clock::system(), &tasks);
+    let writer =
+        InstanceWriter::new(LeaseKeeper::new(servers.backend(), contact, Clock::system(), &tasks));
+    servers.set_link(true, false);
+    let [taken_over, waiting] = [1, 2].map(|id| {
+        let statement = InstanceStatementV1::new("web".into(), InstanceChangeV1::EndLease(id));
+        writer.write(&scope, None, statement)
+    });
+    sleep(Duration::from_secs(4)).await;
+    drop(taken_over);
+    assert_eq!(waiting.await, Err(RpcError::NotReady));
+    assert_eq!(*rt::lock(&written), [InstanceChangeV1::EndLease(2)]);
 }

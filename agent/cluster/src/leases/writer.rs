@@ -1,8 +1,10 @@
 //! Sends changes of instances to the leader. Many changes become one log entry, so that thousands
 //! of clients can register at the same moment.
 
+use std::future::poll_fn;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 
 use model::backend::BoxFuture;
 use model::command::Rejection;
@@ -88,51 +90,54 @@ impl InstanceWriter {
 
     async fn send_all(self: Arc<Self>, scope: ClientScope) {
         let take = || rt::lock(&self.queues).take(&scope, BATCH_BYTES, |queued| queued.bytes);
-        while let Some(mut batch) = take() {
+        let mut interrupted = None;
+        while let Some(mut batch) = interrupted.take().or_else(take) {
             let contact = &self.keeper.contact;
             batch.retain(|queued| !(queued.answer.is_closed() && contact.phase().is_lost()));
             if batch.is_empty() {
                 continue;
             }
             let clients = batch.iter().map(|queued| queued.client).collect();
-            let leases: Vec<_> =
-                batch.iter().map(|it| it.statement.change().and(it.statement.lease_id())).collect();
-            let (statements, mut waiting): (Vec<_>, Vec<_>) =
-                batch.into_iter().map(|queued| (queued.statement, queued.answer)).unzip();
+            let statements = batch.iter().map(|queued| queued.statement.clone()).collect();
             let sent = tokio::select! {
                 biased;
-                sent = self.send(&scope, statements, clients) => sent,
-                () = self.until_abandoned(&mut waiting) => continue,
+                sent = self.send(&scope, statements, clients) => Some(sent),
+                () = self.until_abandoned(&mut batch) => None,
             };
             match sent {
-                Ok(results) => {
-                    for ((answer, result), lease) in waiting.into_iter().zip(results).zip(leases) {
+                None => interrupted = Some(batch),
+                Some(Ok(results)) => {
+                    for (QueuedChange { statement, answer, .. }, result) in
+                        batch.into_iter().zip(results)
+                    {
+                        let lease = statement.change().and(statement.lease_id());
                         if let Some(id) = lease.filter(|_| result.is_ok()) {
                             self.keeper.forget_loss(&scope, id);
                         }
                         let _ = answer.send(result);
                     }
                 }
-                Err(error) => {
+                Some(Err(error)) => {
                     if error.may_retry() {
                         // The others would only wait for the same error.
-                        let others = rt::lock(&self.queues).take_all(&scope);
-                        waiting.extend(others.into_iter().map(|queued| queued.answer));
+                        batch.extend(rt::lock(&self.queues).take_all(&scope));
                     }
-                    for answer in waiting {
-                        let _ = answer.send(Err(error.clone()));
+                    for queued in batch {
+                        let _ = queued.answer.send(Err(error.clone()));
                     }
                 }
             }
         }
     }
 
-    /// Returns once an outage has begun, and no caller waits for these answers. The agent has then accepted
-    /// the changes itself. If the next leader got them from here, they would undo later ones.
-    async fn until_abandoned(&self, waiting: &mut [oneshot::Sender<WriteResult>]) {
-        for answer in waiting {
-            answer.closed().await;
-        }
+    /// Returns once an outage has begun, and one of the callers no longer waits. The agent has then accepted
+    /// that change itself. If the next leader got it from here, it would undo later ones.
+    async fn until_abandoned(&self, batch: &mut [QueuedChange]) {
+        poll_fn(|cx| {
+            let is_closed = batch.iter_mut().any(|queued| queued.answer.poll_closed(cx).is_ready());
+            if is_closed { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
         self.keeper.contact.until(|status| status.phase.is_lost()).await;
     }
 
