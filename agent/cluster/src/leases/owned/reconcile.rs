@@ -48,6 +48,8 @@ struct SentRequest {
 /// What the catalog has answered.
 enum CatalogAnswer {
     Written(WriteOutcome),
+    /// The removal of a single instance is older than the registration that the catalog has.
+    Outdated,
     /// The registration, from a server that knows no owners.
     Unowned(CatalogRegistration),
     /// The rows under the keys of a connection's instances.
@@ -158,12 +160,21 @@ fn state(
 ) -> Answering {
     let statements = entry.statements(subject, owned.owner.as_ref(), owned.now().wall_ms);
     let writes = join_all(statements.into_iter().map(|it| owned.writer.write(scope, None, it)));
+    let removed = match subject {
+        RegistrationSubjectV1::Instance(key) if entry.rows.is_empty() => vec![key.clone()],
+        _ => Vec::new(),
+    };
+    let remaining = read_rows(owned, scope, removed);
     Box::pin(async move {
         let mut results = writes.await.into_iter();
         let change = results.next().ok_or_else(RpcError::unexpected_reply)??;
         // The instances matter more than their overrides, so only an outage fails the other statements.
         match results.filter_map(Result::err).find(is_outage) {
             Some(error) => Err(error),
+            // The reply does not say whether there was nothing to remove, or a later registration.
+            None if !change.is_found && remaining.await.is_ok_and(|rows| !rows.is_empty()) => {
+                Ok(CatalogAnswer::Outdated)
+            }
             None => Ok(CatalogAnswer::Written(change)),
         }
     })
@@ -244,6 +255,16 @@ async fn read_lease(
 fn select(owned: &OwnedInstances, scope: &ClientScope, entry: &OwnedRegistration) -> Answering {
     let keys: Vec<InstanceKeyV1> =
         entry.keys().flat_map(|key| [nacos_second_key(&key, true), key]).collect();
+    let reading = read_rows(owned, scope, keys);
+    Box::pin(async move { reading.await.map(CatalogAnswer::Selected) })
+}
+
+/// Reads the rows under these keys. Nothing is sent until the future is polled.
+fn read_rows(
+    owned: &OwnedInstances,
+    scope: &ClientScope,
+    keys: Vec<InstanceKeyV1>,
+) -> BoxFuture<'static, Result<Vec<CatalogInstance>, RpcError>> {
     let (backend, scope) = (Arc::clone(&owned.writer.keeper.backend), scope.clone());
     Box::pin(async move {
         let mut found = Vec::new();
@@ -252,7 +273,7 @@ fn select(owned: &OwnedInstances, scope: &ClientScope, entry: &OwnedRegistration
                 backend.ask(scope.request(InstanceRead::Selected(keys.to_vec()).into())).await?;
             found.extend_from_slice(&InstanceReply::of(&reply.body)?.instances);
         }
-        Ok(CatalogAnswer::Selected(found))
+        Ok(found)
     })
 }
 
@@ -284,6 +305,7 @@ fn finish(
                 None => entry.accepted.is_some() || entry.need.is_some(),
             }
         }
+        Ok(CatalogAnswer::Outdated) => false,
         Ok(CatalogAnswer::Unowned(stored)) => entry.on_catalog(stored, &node, now),
         Ok(CatalogAnswer::Selected(stored)) => {
             for copy in entry.repair(&stored, &node, now.wall_ms) {
