@@ -199,7 +199,10 @@ class Knowledge:
                 grace = min(grace, min(later, default=inf) - start)
                 # An agent that is also cut off, or whose gossip is blocked, looks like a machine that was shut down.
                 blocked = self.topology.having(client.agents[0], "gossip-blocked")
-                unheard = Spans((*self.topology.cut_off(client.agents[0]), *blocked))
+                # A partition after the end of the restart has no grace either.
+                apart = self.topology.running(client.agents[0]).without(self.topology.connected(client.agents[0], agent))
+                apart = apart.common(self.topology.running(agent))
+                unheard = Spans((*self.topology.cut_off(client.agents[0]), *blocked, *apart))
                 if cut := unheard.first_overlap(start, start + grace):
                     grace = max(0, cut[0] - start)
                 if start + grace < end:
@@ -212,7 +215,7 @@ class Knowledge:
             running = network.running.intersection(agents) - network.having("ports-blocked") - network.hidden
             usable, part = running & network.majority or running, network.part(agent)
             # An agent whose gossip is blocked still opens connections, and so this one is not alone.
-            blocked = network.hidden & network.running - {agent, *agents}
+            blocked = network.having("gossip-blocked") & network.running - {agent, *agents}
             if len(part) > 1 or not usable or any({one, agent} not in network.direct_cuts for one in blocked):
                 return not (usable and usable <= part)
             # An agent that is alone must suspect itself. It can only repeat what a leader has concluded.

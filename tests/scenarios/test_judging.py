@@ -96,6 +96,19 @@ class ValuesTest(TestCase):
         story = Story(*down("stopped", "a2", 20, 23), *down("left", "a2", 25, 29))
         self.assertEqual((story.broken({24: ""}), story.broken({27: ""})), (["empty"], []))
 
+    def test_partition_ends_the_grace_of_an_earlier_restart(self) -> None:
+        others = (*cut("a1", "s1 s2 s3 a2", 25), *cut("a3", "s1 s2 s3 a2", 25))
+        story = Story(*down("stopped", "a2", 20, 23), *others)
+        story.history.agents["a3"] = "client"
+        self.assertEqual((story.broken({24: ""}), story.broken({27: ""})), (["empty"], []))
+
+    def test_agent_is_not_alone_if_one_with_blocked_gossip_can_connect_to_it(self) -> None:
+        faults = (*down("gossip-blocked", "a3"), *cut("a1", "s1 s2 s3 a2"))
+        for further, broken in (([], []), (cut("a1", "a3"), ["empty"])):
+            story = Story(*faults, *further)
+            story.history.agents["a3"] = "client"
+            self.assertEqual(story.broken({60: ""}), broken)
+
     def test_instances_that_die_with_their_agent_must_go(self) -> None:
         story = Story(*down("off", "s1 s2 s3 a2"), moves="on-error").program("old", "crash", 20)
         self.assertEqual(story.broken({100: "old"}), [], "a lone agent must suspect itself")

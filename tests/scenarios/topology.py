@@ -90,6 +90,9 @@ class Topology:
     def down(self, agent: str) -> Spans:
         return self.having(agent, *REFUSING, *SILENT)
 
+    def running(self, agent: str) -> Spans:
+        return self.when(("running", agent), lambda network: agent in network.running)
+
     def restarts(self, agent: str) -> Spans:
         return self.having(agent, *REFUSING, "off")
 
