@@ -18,7 +18,7 @@ use crate::report::PeerReport;
 use crate::roles::directory::DirectoryRole;
 use crate::roles::owner::InstancePublisher;
 use crate::roles::reader::SubscriberRole;
-use crate::roles::{NEVER, RETURN_TIME, RoleContext};
+use crate::roles::{CATCH_UP_TIME, NEVER, RETURN_TIME, RoleContext};
 use crate::roster::{CRASH_MAX, MemberRing, position};
 use crate::topic::{DiscoverySubject, SubjectKind, Topic};
 use crate::wire::{self, Forwarding, MessagePart, Outbox};
@@ -104,6 +104,8 @@ impl PeerCore {
             started: None,
             mode: DiscoveryMode::Normal,
             mode_since: Duration::ZERO,
+            outage_since: NEVER,
+            connect_end: Duration::ZERO,
             led_until_ms: 0,
             deaf_since: None,
             outdated_until: Duration::ZERO,
@@ -189,9 +191,12 @@ impl PeerCore {
         match mode {
             DiscoveryMode::Outage => {
                 self.alarms.extend(ALARM_TIMES.iter().rev().map(|delay| now + *delay));
-                self.is_outage_new = true;
+                (self.is_outage_new, self.ctx.outage_since) = (true, now);
             }
-            DiscoveryMode::Returning => self.is_outage_new |= before == DiscoveryMode::Normal,
+            DiscoveryMode::Returning => {
+                self.is_outage_new |= before == DiscoveryMode::Normal;
+                self.report_changes.insert(now + CATCH_UP_TIME);
+            }
             DiscoveryMode::Normal => {
                 self.report_changes.clear();
                 self.reader.reset(&mut self.ctx);
@@ -250,6 +255,11 @@ impl PeerCore {
         let now = self.ctx.now;
         let ends = roster.failed().filter_map(|id| Some((id, self.wait_end(&roster, id)?)));
         self.ctx.awaited = ends.filter(|(_, end)| now < *end).collect();
+        if self.ctx.has_members() && !self.ctx.roster.has_live_server() && roster.has_live_server()
+        {
+            self.ctx.connect_end = now + RETURN_TIME;
+            self.report_changes.insert(self.ctx.connect_end);
+        }
         let since = self.ctx.live_server_since.unwrap_or(now);
         self.ctx.live_server_since = roster.has_live_server().then_some(since);
         if roster.may_be_cut_off() != self.ctx.roster.may_be_cut_off() {
@@ -277,18 +287,18 @@ impl PeerCore {
 
     /// Returns until when the services of a member stay in use, which the new `roster` has as failed.
     fn wait_end(&self, roster: &MemberRing, id: NodeId) -> Option<Duration> {
-        let rest_of_crash = match self.ctx.roster.by_id(id).map(|it| it.state) {
+        let age = match self.ctx.roster.by_id(id).map(|it| it.state) {
             Some(MemberState::Alive) => None,
             Some(_) => return self.ctx.awaited.get(&id).copied(),
-            // After a restart, this agent learns when a member has failed, but not how.
-            None if roster.silence(id).is_zero() => {
-                roster.failure_age(id).map(|age| CRASH_MAX.saturating_sub(age))
-            }
-            None => None,
+            // The core was resting when the member failed, or this agent has restarted.
+            None => roster.failure_age(id),
         };
+        // After a restart, this agent learns when a member has failed, but not how.
+        let may_have_crashed = age.is_some() && roster.silence(id).is_zero();
+        let grace = roster.awaited.get(&id).copied().or(may_have_crashed.then_some(CRASH_MAX));
+        let rest = grace.map(|grace| grace.saturating_sub(age.unwrap_or_default()));
         let for_verdict = (self.ctx.mode == DiscoveryMode::Returning).then_some(VERDICT_TIME);
-        let wait = roster.awaited.get(&id).copied().or(rest_of_crash.max(for_verdict))?;
-        Some(self.ctx.now + wait)
+        Some(self.ctx.now + rest.max(for_verdict)?)
     }
 
     /// Replaces the services and checks of this node.

@@ -54,7 +54,7 @@ pub struct RemovedInstance {
     pub key: InstanceKeyV1,
     /// Name of its service.
     pub service: Name,
-    /// Time of the removal, in Unix milliseconds, or one of the two times that stand for no removal.
+    /// Time of the removal, in Unix milliseconds, or one of the three times that stand for no removal.
     pub removed_ms: u64,
 }
 
@@ -88,6 +88,14 @@ impl RemovedInstance {
     /// The time of [`RemovedInstance::unconfirmed`]. Older releases take it for a removal that the
     /// instance's offer has overtaken.
     pub(crate) const UNCONFIRMED_MS: u64 = 1;
+    /// The time of [`RemovedInstance::away`], and the last one that stands for no removal.
+    pub(crate) const AWAY_MS: u64 = 2;
+
+    /// Says of an [unconfirmed](Self::unconfirmed) instance that its client has not come back since it was
+    /// sent to other servers, or since this agent was down.
+    pub fn away(instance: &CatalogInstance) -> Self {
+        Self { removed_ms: Self::AWAY_MS, ..Self::silent(instance) }
+    }
 
     /// Says of an offered instance that this agent expects no heartbeats just now, so that it may have
     /// ended unnoticed.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use model::Name;
 use model::instance::CatalogInstance;
 use model::row::InstanceKeyV1;
-use peers::{DiscoveryMode, DiscoverySubject, PeerHandle, PeerReport};
+use peers::{CATCH_UP_TIME, DiscoveryMode, DiscoverySubject, PeerHandle, PeerReport};
 use rt::{Clock, Tasks};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -24,9 +24,6 @@ pub(super) const FILE: &str = "last-known-corrections";
 
 /// Time that an agent needs after its start to notice an outage and to hear its peers.
 const RESUME_TIME: Duration = Duration::from_secs(6);
-
-/// Time after an outage in which the catalog gets the changes of all agents.
-const CATCH_UP_TIME: Duration = Duration::from_secs(15);
 
 /// An older file is ignored, because the outage may have ended long ago.
 const AGE_MAX: Duration = Duration::from_secs(900);
@@ -111,6 +108,11 @@ impl CorrectionStore {
         tables.inherited.keys().filter_map(|subject| subject.service_in(namespace)).collect()
     }
 
+    /// Whether the last run has removed instances of a subject.
+    pub(super) fn has_inherited_removals(&self, subject: &DiscoverySubject) -> bool {
+        rt::lock(&self.tables).inherited.get(subject).is_some_and(|it| !it.removed.is_empty())
+    }
+
     /// Applies the corrections of the last run.
     pub(super) fn apply<'a>(
         &self,
@@ -166,6 +168,9 @@ impl CorrectionStore {
         let mut new = old.clone();
         new.stated = report.preview(inherited.get(subject).map_or(&[][..], |it| &it.stated[..]));
         new.removed.extend(report.own_provisional().map(CatalogInstance::key));
+        if report.is_outage && known.is_empty() {
+            new.removed.extend(old.stated.iter().map(CatalogInstance::key));
+        }
         new.on_merge(known, merged);
         *rows -= old.rows();
         if *rows + new.rows() > ROWS_MAX {

@@ -12,7 +12,7 @@ use model::catalog::blocked_gossip::is_on_blocked_node;
 use model::catalog::serf_health;
 use model::instance::{CatalogInstance, owners};
 use model::row::{InstanceKeyV1, SERF_HEALTH, Status};
-use model::rpc::Instance;
+use peers::node_status;
 use serde::{Deserialize, Serialize};
 
 /// The corrections for one service or node.
@@ -72,9 +72,4 @@ impl RowCorrections {
         rows.extend(blocked.map(|it| (it.key(), it.clone())));
         rows.into_values().collect()
     }
-}
-
-/// Returns what gossip says about the node of an instance; `None` if the rows do not tell.
-pub(super) fn node_status(instance: &Instance) -> Option<Status> {
-    instance.checks.iter().find(|check| &*check.id == SERF_HEALTH).map(|check| check.status)
 }

@@ -6,9 +6,11 @@
 //! | `rows` | merges the body of each kind of read, and leaves out what its token may not read |
 //! | `query` | runs a prepared query on merged rows |
 //! | `corrections`, `correction_store` | what peers have changed, for a restart during the outage |
+//! | `all_services` | lets a server follow the services that nobody has asked it about |
 //!
 //! The view keeps the merged answers (`view::overlay`), so its readers need no code for this.
 
+mod all_services;
 mod correction_store;
 mod corrections;
 mod query;
@@ -24,14 +26,13 @@ use model::instance::{CatalogInstance, owners};
 use model::row::Status;
 use model::rpc::{Body, Instance, RpcError};
 use model::{LogIndex, Name};
-use peers::{DiscoverySubject, InstanceSummary, PeerHandle, PeerReport};
+use peers::{DiscoverySubject, InstanceSummary, PeerHandle, PeerReport, node_status};
 use rt::{Clock, Tasks};
 use tokio::sync::watch;
 
 pub use peers::DiscoveryMode;
 
 use self::correction_store::CorrectionStore;
-use self::corrections::node_status;
 pub(crate) use self::query::{QueryRerun, definition_for, keep_listed};
 pub(crate) use self::rows::{MergedBody, is_empty, is_mergeable, subject};
 use crate::acl::{AclError, Authorizer, Caller};
@@ -71,6 +72,12 @@ impl PeerSource {
         tasks: &Tasks,
     ) -> Arc<Self> {
         tasks.spawn_until_stop("discovery mode", show_modes(peers.modes()));
+        if config.server {
+            tasks.spawn_until_stop(
+                "all services",
+                all_services::follow_in_outages(Arc::clone(&peers)),
+            );
+        }
         let is_denied = config.acl.enabled && config.acl.down_policy == DownPolicy::Deny;
         let corrections = match config.data_dir.as_ref().map(|it| it.join(correction_store::FILE)) {
             Some(path) if is_denied || config.last_known_good_max_age.is_zero() => {
@@ -221,6 +228,11 @@ impl PeerReader {
         let inherited =
             self.corrections.iter().flat_map(|it| it.services(self.subject.namespace()));
         (listed.chain(inherited).collect(), report.is_settled)
+    }
+
+    /// Whether the agent's last run has seen instances of the subject end in this outage.
+    pub(crate) fn has_inherited_removals(&self) -> bool {
+        self.corrections.as_ref().is_some_and(|it| it.has_inherited_removals(&self.subject))
     }
 
     /// Applies the corrections of the agent's last run.

@@ -16,10 +16,9 @@ use model::row::{CheckV1, NodeV1, ServiceV1, Status};
 use model::rpc::{Body, Instance, Op, Reply};
 use model::text::case;
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
-use peers::{DiscoverySubject, PeerReport};
+use peers::{DiscoverySubject, PeerReport, node_status};
 
 use super::PeerReader;
-use super::corrections::node_status;
 use crate::acl::Caller;
 
 /// The subject of a read.
@@ -88,6 +87,8 @@ pub(crate) struct MergedBody {
     pub(crate) is_settled: bool,
     /// Whether the merge began with rows of the servers, which may be those of another question.
     pub(crate) has_server_rows: bool,
+    /// See [`PeerReport::has_just_found_server`].
+    pub(crate) has_just_found_server: bool,
 }
 
 impl PeerReader {
@@ -138,6 +139,7 @@ impl<'a> RowMerger<'a> {
             is_complete: self.report.is_complete,
             is_settled: self.report.is_settled,
             has_server_rows: self.report.known_index > LogIndex::ZERO,
+            has_just_found_server: self.report.has_just_found_server,
         }
     }
 

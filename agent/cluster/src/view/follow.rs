@@ -88,6 +88,13 @@ async fn follow_servers(guard: &EntryGuard, hold: Duration) {
     let mut index = match first {
         Ok(AnswerWithOrigin::Servers(reply)) => keep(guard, LogIndex::ZERO, reply).0,
         Ok(AnswerWithOrigin::LastKnown(reply)) => {
+            let status = table.contact.status();
+            let is_starting = status.phase == ContactPhase::Electing && !status.has_had_leader;
+            if is_starting && !status.link.connected && table.peers_for(&entry.question).is_some() {
+                // The stored rows can lack the last changes of this agent's own services.
+                table.contact.on_alarm();
+                tokio::time::sleep(MERGE_START).await;
+            }
             let (_, memory) = measured(&reply.body);
             entry.set_broken(table.now_ms());
             entry.offer(table, Some(Arc::new(ViewAnswer::of_servers(reply))));

@@ -209,6 +209,7 @@ impl CacheEntry {
                     is_complete: false,
                     is_settled: true,
                     has_server_rows: true,
+                    has_just_found_server: false,
                 }
             }
             (None, None) => return false,
@@ -231,13 +232,16 @@ impl CacheEntry {
                 return false;
             }
             // The name may have instances without an agent, so an empty answer could be wrong.
-            if known.is_none() && is_empty(&merged.body) {
+            let has_seen_end =
+                parts.reader.as_ref().is_some_and(PeerReader::has_inherited_removals);
+            if known.is_none() && is_empty(&merged.body) && !has_seen_end {
                 self.set_unknown();
                 return true;
             }
         }
         // Peers stop to offer what the catalog has, and its first rows are about to arrive.
-        if known.is_none() && is_empty(&merged.body) && table.has_leader() {
+        let expects_rows = table.has_leader() || merged.has_just_found_server;
+        if known.is_none() && is_empty(&merged.body) && expects_rows {
             return false;
         }
         let before = shown.as_ref().map(|shown| &shown.reply).or(known);

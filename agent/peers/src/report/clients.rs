@@ -86,6 +86,10 @@ struct GivenUpIndexes {
     listed: BTreeSet<InstanceId>,
     /// Those of `unheard` that may still be heard by agents out of sight.
     presumed: BTreeSet<InstanceId>,
+    /// Whether any merge has had rows of the servers.
+    has_had_rows: bool,
+    /// Whether clients have had answers from peers alone in an outage, before any such merge.
+    has_answered_without_rows: bool,
 }
 
 impl GivenUpInstances {
@@ -116,20 +120,27 @@ impl PeerReport {
     /// agent hears any longer.
     pub(super) fn apply_client_changes(&self, merged: &mut BTreeMap<InstanceId, CatalogInstance>) {
         let (mut changes, mut hearing) = (Vec::new(), Hearing::default());
-        let GivenUpIndexes { unheard, removed, listed, presumed } =
-            &mut *rt::lock(&self.given_up.0);
+        let given_up = &mut *rt::lock(&self.given_up.0);
+        self.doubt_first_rows(given_up, merged);
+        // A question that still waits for its rows lists whatever is offered, but gives no answer.
+        let is_answered =
+            !(given_up.has_had_rows && merged.is_empty() && self.known_index == LogIndex::ZERO)
+                || self.is_outage;
         for (name, report) in &self.nodes {
-            self.collect(name, report, (merged, listed), &mut hearing, &mut changes);
+            self.collect(name, report, merged, given_up, &mut hearing, &mut changes);
         }
+        let GivenUpIndexes { unheard, removed, listed, presumed, .. } = given_up;
         hearing.heard.extend(hearing.doubted.difference(&hearing.ended).cloned());
         hearing.remembered.append(&mut hearing.doubted);
         changes.retain(|it| {
-            !self.seen.is_overtaken(it) && !self.seen.must_wait(it, merged.get(&it.1))
+            !self.seen.is_overtaken(it) && !self.seen.may_be_outdated(it, merged.get(&it.1))
         });
         unheard.retain(|id, _| !hearing.heard.contains(id));
         presumed.retain(|id| self.may_miss_clients && unheard.contains_key(id));
         removed.retain(|id, _| !hearing.heard.contains(id) && !self.is_alive(&id.0));
-        merged.retain(|id, known| is_newer(known, removed.get(id)));
+        merged.retain(|id, known| {
+            is_newer(known, removed.get(id)) && !self.seen.has_removed(id, known)
+        });
         let replaced = changes.iter().filter(|(.., new)| new.is_some_and(|it| it.is_provisional()));
         hearing.replaced =
             replaced.filter_map(|(_, id, _)| Some((id.clone(), merged.get(id)?.clone()))).collect();
@@ -151,7 +162,31 @@ impl PeerReport {
         let unsure = merged.iter().filter(|(id, it)| {
             it.is_provisional() || hearing.awaited.contains(*id) && !owners::is_overdue(&it.rows)
         });
-        *listed = unsure.map(|(id, _)| id.clone()).collect();
+        if is_answered {
+            *listed = unsure.map(|(id, _)| id.clone()).collect();
+        }
+    }
+
+    /// Takes the leases in the servers' first rows for given up, if clients have had answers without them.
+    /// The rows may be as old as the outage, and no peer has spoken for these instances.
+    fn doubt_first_rows(
+        &self,
+        given_up: &mut GivenUpIndexes,
+        known: &BTreeMap<InstanceId, CatalogInstance>,
+    ) {
+        if given_up.has_had_rows {
+            return;
+        }
+        let is_leased =
+            |it: &CatalogInstance| !it.is_provisional() && owners::of(&it.rows).next().is_some();
+        let mut leased = known.iter().filter(|(_, it)| is_leased(it)).peekable();
+        given_up.has_had_rows = self.known_index > LogIndex::ZERO || leased.peek().is_some();
+        if !given_up.has_had_rows {
+            given_up.has_answered_without_rows |=
+                self.is_outage && self.is_complete && self.is_settled;
+        } else if given_up.has_answered_without_rows {
+            leased.for_each(|(id, _)| raise(&mut given_up.unheard, id.clone(), LogIndex::ZERO));
+        }
     }
 
     /// Continues to leave out instances that an earlier run of this agent has removed from the `known` rows.
@@ -225,8 +260,13 @@ impl PeerReport {
             };
             let mut owners = hearing.owners(id, instance).map(fold_str).peekable();
             let have_all_spoken = owners.peek().is_some() && !owners.any(may_speak);
-            // The rows are from before the restart of an agent that still waits for the client.
-            if have_all_spoken && hearing.awaited.contains(id) {
+            let is_lacked =
+                self.weakest_verdict(hearing, id, instance) >= Some(OwnerVerdict::NotYet);
+            // The rows are from before the restart of an agent that still waits for the client, or they are
+            // the first ones.
+            if have_all_spoken && hearing.awaited.contains(id)
+                || is_lacked && *index == LogIndex::ZERO
+            {
                 *index = known.rows.latest_index().max(*index);
             }
             // Newer rows are no proof while the owners have yet to speak, or if they all lack the instance. If an
@@ -236,11 +276,14 @@ impl PeerReport {
                 _ if !self.is_settled || self.may_miss_clients && self.is_just_back => true,
                 (has_ended, true) => has_ended,
                 (true, false) => have_all_spoken,
-                (false, false) => {
-                    self.weakest_verdict(hearing, id, instance) >= Some(OwnerVerdict::NotYet)
-                }
+                (false, false) => is_lacked,
             };
-            is_newer(known, Some(index)) && !is_doubted()
+            let returns = is_newer(known, Some(index)) && !is_doubted();
+            // The doubt about the first rows ends once they have been listed.
+            if returns && *index == LogIndex::ZERO {
+                given_up.remove(id);
+            }
+            returns
         };
         let gone: Vec<_> = merged.extract_if(.., |id, instance| !stays(id, instance)).collect();
         // Instances that may run are better than none.
@@ -271,15 +314,18 @@ impl PeerReport {
         &self,
         name: &'a Name,
         report: &'a NodeReport,
-        (known, listed): (&BTreeMap<InstanceId, CatalogInstance>, &BTreeSet<InstanceId>),
+        known: &BTreeMap<InstanceId, CatalogInstance>,
+        GivenUpIndexes { unheard: given_up, listed, .. }: &GivenUpIndexes,
         hearing: &mut Hearing<'a>,
         changes: &mut Vec<ClientChange<'a>>,
     ) {
         let Some((claims, _)) = report.spoken() else { return };
         let state = self.owners.get(name).copied().unwrap_or_default();
         // The leader gets the changes of a lost agent from its backup, unless it has later ones.
-        let is_superseded = state == OwnerState::Lost && !self.is_outage && !self.is_just_back;
+        let has_leader = !self.is_outage && !self.is_just_back;
+        let is_superseded = state == OwnerState::Lost && has_leader;
         let unconfirmed = marked(&claims.content.clients, RemovedInstance::UNCONFIRMED_MS);
+        let away = marked(&claims.content.clients, RemovedInstance::AWAY_MS);
         for gone in &claims.content.clients.removed {
             let id = id_of(&gone.key);
             match gone.removed_ms {
@@ -287,7 +333,7 @@ impl PeerReport {
                     hearing.ended.extend((!unconfirmed.contains(&id)).then(|| id.clone()));
                     hearing.silent.entry(id).or_default().push(name);
                 }
-                RemovedInstance::UNCONFIRMED_MS => {}
+                RemovedInstance::UNCONFIRMED_MS | RemovedInstance::AWAY_MS => {}
                 _ if is_superseded => {}
                 removed_ms => changes.push((removed_ms, id, None)),
             }
@@ -296,6 +342,11 @@ impl PeerReport {
             let id = instance_id(&new.rows.service);
             let is_unconfirmed = unconfirmed.contains(&id);
             let is_after_leader = updated_ms(new) >= self.led_until_ms;
+            // The client of a failed agent that had already left it has registered through the leader.
+            let has_moved_on = has_leader
+                && report.presence == NodeLiveness::Failed
+                && new.is_provisional()
+                && away.contains(&id);
             if has_lease(new) && state == OwnerState::Lost {
                 hearing.silent.entry(id).or_default().push(name);
             } else if new.is_provisional()
@@ -310,7 +361,7 @@ impl PeerReport {
                 let is_needed = (report.is_own || listed.contains(&id))
                     && (may_replace || !known.contains_key(&id));
                 changes.extend(is_needed.then(|| (updated_ms(new), id, Some(new))));
-            } else if !is_superseded {
+            } else if !is_superseded && !has_moved_on {
                 let is_current =
                     report.presence == NodeLiveness::Alive && state != OwnerState::Back;
                 // Only a cut-off server has doubts about a client that it still hears.
@@ -321,6 +372,9 @@ impl PeerReport {
                 let is_doubted = is_unconfirmed && self.is_cut_off_server && !report.is_own;
                 match !is_current || is_unconfirmed && !may_hear {
                     true => hearing.remembered.insert(id.clone()),
+                    false if away.contains(&id) && given_up.contains_key(&id) => {
+                        hearing.remembered.insert(id.clone())
+                    }
                     false if is_doubted => hearing.doubted.insert(id.clone()),
                     false => hearing.heard.insert(id.clone()),
                 };

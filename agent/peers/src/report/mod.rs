@@ -7,6 +7,7 @@
 //! | its agent has spoken without evidence | are the known ones that it still has, with new checks |
 //! | has failed, or has an agent that gossip does not find | get a critical `serfHealth` |
 //! | has left | are removed |
+//! | has blocked gossip | stay as the leader had them, unless its agent has changed or removed them since |
 //!
 //! A row that has not changed is the known row itself, with its indexes. Other rows have the index 0.
 //!
@@ -56,6 +57,8 @@ pub struct PeerReport {
     /// Whether this is a server, and the other servers may have a leader. Its clients use these too, so
     /// it sees only a part of their changes.
     pub is_cut_off_server: bool,
+    /// Whether gossip has found a server a moment ago, after a time without any.
+    pub has_just_found_server: bool,
     /// The names of the other servers in lower case, if this is a server and none of them has run for some seconds.
     pub(crate) stopped_servers: BTreeSet<Name>,
     /// A time up to which this run has had a leader before the outage, in Unix milliseconds; else 0.
@@ -84,6 +87,8 @@ pub(crate) struct NodeReport {
     pub(crate) member: Arc<Member>,
     pub(crate) presence: NodeLiveness,
     pub(crate) claims: Option<Arc<VerifiedStatement>>,
+    /// Whether the statement has arrived since the latest outage began.
+    pub(crate) has_spoken_in_outage: bool,
     /// Whether the member is this agent.
     pub(crate) is_own: bool,
 }
@@ -134,9 +139,17 @@ impl PeerReport {
         blocked.retain(|name| !(may_be_old && self.nodes.get(name).is_some_and(is_heard)));
         for old in known {
             let id = instance_id(&old.rows.service);
-            let follows_node = old.details.is_none() && !blocked.contains(&id.0);
+            let follows_node = old.details.is_none();
             match self.nodes.get(&id.0).filter(|_| follows_node) {
-                None if follows_node && self.missing.contains(&id.0) && has_agent(&old.rows) => {
+                report if blocked.contains(&id.0) => {
+                    let newer = report.filter(|it| may_be_old && it.has_spoken_in_outage);
+                    let kept = newer.map_or_else(|| Some(old.clone()), |it| it.corrected(old));
+                    merged.extend(kept.map(|kept| (id, kept)));
+                }
+                None if follows_node
+                    && self.missing.contains(&id.0)
+                    && node_status(&old.rows).is_some() =>
+                {
                     let checks = with_failure(&old.rows.node.name, old.rows.checks.clone());
                     let rows = Instance { checks, ..old.rows.clone() };
                     merged.insert(id, CatalogInstance { rows, details: None });
@@ -244,7 +257,13 @@ impl PeerReport {
 impl NodeReport {
     pub(crate) fn own(member: &Arc<Member>, claims: VerifiedStatement) -> Self {
         let (member, claims) = (Arc::clone(member), Some(Arc::new(claims)));
-        Self { member, presence: NodeLiveness::Alive, claims, is_own: true }
+        Self {
+            member,
+            presence: NodeLiveness::Alive,
+            claims,
+            has_spoken_in_outage: true,
+            is_own: true,
+        }
     }
 
     /// Returns the member's statement and its node, unless it is about the node of another member.
@@ -257,6 +276,24 @@ impl NodeReport {
     /// Whether the member's statement decides about a known service.
     fn speaks_for(&self, service: &ServiceV1) -> bool {
         self.spoken().is_some() && !(&*service.id == SERVER_SERVICE && self.member.is_server())
+    }
+
+    /// Returns a known instance with the results of its checks in the member's statement, and with what the
+    /// leader has said about its node. `None` if the member no longer has it.
+    fn corrected(&self, old: &CatalogInstance) -> Option<CatalogInstance> {
+        let Some((claims, _)) = self.spoken().filter(|_| self.speaks_for(&old.rows.service)) else {
+            return Some(old.clone());
+        };
+        let is_same = |it: &&LocalService| case::same(&it.service.id, &old.rows.service.id);
+        let local = claims.content.services.iter().find(is_same)?;
+        let mut new = old.clone();
+        for check in &mut new.rows.checks {
+            let stated = local.checks.iter().find(|it| it.id == check.id);
+            if let Some(changed) = stated.filter(|it| !same_result(it, check)) {
+                *check = Arc::clone(changed);
+            }
+        }
+        Some(new)
     }
 
     /// Returns the rows for a service in the member's statement; `None` if it is not believed.
@@ -305,9 +342,9 @@ impl NodeReport {
     }
 }
 
-/// Whether the leader has seen the node of an instance as a member.
-fn has_agent(rows: &Instance) -> bool {
-    rows.checks.iter().any(|check| &*check.id == SERF_HEALTH)
+/// Returns what the rows of an instance say about its agent. `None` if its node has never been a member.
+pub fn node_status(rows: &Instance) -> Option<Status> {
+    rows.checks.iter().find(|check| &*check.id == SERF_HEALTH).map(|check| check.status)
 }
 
 /// Makes `serfHealth` critical in the checks of a node.

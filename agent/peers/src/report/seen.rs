@@ -1,6 +1,6 @@
 //! Remembers the changes of instances that peers have offered, so that an older one does not undo a later one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::NodeId;
@@ -21,6 +21,8 @@ pub(crate) struct SeenChanges {
     times: BTreeMap<(InstanceId, ChangeKind), u64>,
     /// The changes that have just arrived from beyond a partition. The catalog may have later ones.
     late: BTreeMap<(InstanceId, ChangeKind), LateChange>,
+    /// The changes about which a leader has had the time to decide.
+    decided: BTreeSet<(InstanceId, ChangeKind)>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -42,14 +44,16 @@ pub(super) type ClientChange<'a> = (u64, InstanceId, Option<&'a CatalogInstance>
 impl SeenChanges {
     /// Records the changes in an offer. New ones before the time `late_before_ms` are late.
     pub(crate) fn add(&mut self, owner: NodeId, offer: &ClientOffer, late_before_ms: u64) {
-        let removed =
-            offer.removed.iter().filter(|it| it.removed_ms > RemovedInstance::UNCONFIRMED_MS);
+        let removed = offer.removed.iter().filter(|it| it.removed_ms > RemovedInstance::AWAY_MS);
         let removals = removed.map(|it| ((id_of(&it.key), ChangeKind::Removal), it.removed_ms));
         let provisional = offer.instances.iter().filter(|it| it.is_provisional());
         let registrations = provisional
             .map(|it| ((instance_id(&it.rows.service), ChangeKind::Registration), updated_ms(it)));
         for (key, time) in removals.chain(registrations) {
             let is_new = self.times.get(&key).is_none_or(|known| *known < time);
+            if is_new {
+                self.decided.remove(&key);
+            }
             if is_new && time < late_before_ms && self.times.len() < SEEN_CHANGES_MAX {
                 self.late.insert(key.clone(), LateChange { owner, due: None });
             } else if is_new {
@@ -62,6 +66,12 @@ impl SeenChanges {
     /// Records a removal that no offer has.
     pub(super) fn add_removal(&mut self, id: InstanceId, removed_ms: u64) {
         raise(&mut self.times, (id, ChangeKind::Removal), removed_ms);
+    }
+
+    /// Records that the catalog has the changes before this time that have been seen so far, or later ones.
+    pub(crate) fn leave_to_catalog(&mut self, before_ms: u64) {
+        let old = self.times.iter().filter(|(_, time)| **time < before_ms);
+        self.decided.extend(old.map(|(key, _)| key.clone()));
     }
 
     pub(crate) fn has_late(&self) -> bool {
@@ -84,8 +94,8 @@ impl SeenChanges {
         self.late.values().filter_map(|late| late.due).min()
     }
 
-    /// Whether a change of a persistent instance must wait. Nothing but the catalog would undo it.
-    pub(super) fn must_wait(
+    /// Whether the catalog may know better than a change of a persistent instance. Nothing else would undo it.
+    pub(super) fn may_be_outdated(
         &self,
         (time, id, new): &ClientChange<'_>,
         old: Option<&CatalogInstance>,
@@ -95,8 +105,17 @@ impl SeenChanges {
         // The catalog may have had a later registration, and then its removal.
         let is_replaced = new.is_some_and(|it| it.is_provisional())
             && self.times.get(&key).is_some_and(|latest| latest > time);
-        (is_replaced || self.late.contains_key(&key))
+        (is_replaced || self.late.contains_key(&key) || self.decided.contains(&key))
             && new.or(old).is_some_and(|it| !has_lease(it) && owners::of(&it.rows).next().is_none())
+    }
+
+    /// Whether a known row is a provisional one of a persistent instance that has been removed since. Such
+    /// rows come from the agent's last run, which may have missed the removal.
+    pub(super) fn has_removed(&self, id: &InstanceId, known: &CatalogInstance) -> bool {
+        known.is_provisional()
+            && known.details.as_ref().is_some_and(|details| details.lease.is_none())
+            && !self.late.contains_key(&(id.clone(), ChangeKind::Removal))
+            && self.is_overtaken(&(updated_ms(known), id.clone(), Some(known)))
     }
 
     /// Whether the latest change of the instance is the opposite one.

@@ -54,6 +54,9 @@ const DIRECT_ATTEMPTS: u32 = 2;
 /// Time after an outage in which gossip finds the other members, and their statements arrive.
 pub(crate) const RETURN_TIME: Duration = Duration::from_secs(5);
 
+/// Time after an outage in which the catalog gets the changes of all agents, from them or from their backups.
+pub const CATCH_UP_TIME: Duration = Duration::from_secs(15);
+
 /// The state that all roles need.
 #[derive(Debug)]
 pub(crate) struct RoleContext {
@@ -65,6 +68,10 @@ pub(crate) struct RoleContext {
     pub(crate) mode: DiscoveryMode,
     /// When the mode last changed.
     pub(crate) mode_since: Duration,
+    /// When the latest outage has begun; [`NEVER`] before the first one.
+    pub(crate) outage_since: Duration,
+    /// Until when this agent is probably connecting to the first server that has returned.
+    pub(crate) connect_end: Duration,
     /// See [`PeerReport::led_until_ms`](crate::PeerReport::led_until_ms).
     pub(crate) led_until_ms: u64,
     /// Since when this agent receives no gossip, and so no statements either.

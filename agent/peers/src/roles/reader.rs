@@ -14,7 +14,8 @@ use model::{Name, NodeId};
 
 use super::presence::NodeEntry;
 use super::{
-    NEVER, RETURN_TIME, Retry, RoleContext, SETTLE_MAX, STORED_BYTES_MAX, TOPICS_MAX, due_first,
+    CATCH_UP_TIME, NEVER, RETURN_TIME, Retry, RoleContext, SETTLE_MAX, STORED_BYTES_MAX,
+    TOPICS_MAX, due_first,
 };
 use crate::evidence::VerifiedStatement;
 use crate::mode::DiscoveryMode;
@@ -238,6 +239,7 @@ impl SubscriberRole {
             report.stopped_servers.clone_from(&ctx.stopped_servers);
         }
         report.is_just_back = ctx.is_just_back();
+        report.has_just_found_server = ctx.now < ctx.connect_end;
         for topic in subject.topics() {
             let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };
             match subject.kind {
@@ -279,7 +281,10 @@ impl SubscriberRole {
                     presence = NodeLiveness::Failed;
                 }
                 let claims = held.and_then(|held| held.claims.clone());
-                report.add(name, NodeReport { member, presence, claims, is_own: false });
+                let has_spoken_in_outage = held.is_some_and(|it| it.received >= ctx.outage_since);
+                let node =
+                    NodeReport { member, presence, claims, has_spoken_in_outage, is_own: false };
+                report.add(name, node);
             }
             let is_concerned =
                 |name: &str| subject.kind != SubjectKind::Node || subject.has_name(name);
@@ -290,6 +295,10 @@ impl SubscriberRole {
                 report.has_had_client = watch.has_had_client(ctx, &own)
                     && ctx.started.is_some_and(|it| ctx.now >= it + CLIENTS_MOVE_TIME);
                 report.add(&fold_str(&member.name), NodeReport::own(member, own));
+            }
+            if ctx.mode == DiscoveryMode::Returning && ctx.now >= ctx.mode_since + CATCH_UP_TIME {
+                let before_ms = ctx.wall_ms.saturating_sub(rt::millis(CATCH_UP_TIME));
+                Arc::make_mut(&mut watch.seen).leave_to_catalog(before_ms);
             }
             (report.seen, report.given_up) = (Arc::clone(&watch.seen), watch.given_up.clone());
         }
@@ -387,9 +396,8 @@ impl TopicWatch {
             _ if self.is_settled || ctx.is_resuming() => {
                 ctx.wall_ms.saturating_sub(rt::millis(LATE_AGE))
             }
-            // A leader may have had later changes since the owner has failed.
-            None => ctx.led_until_ms,
-            Some(_) => 0,
+            // The owner could not reach the leader that this agent has had since.
+            _ => ctx.led_until_ms,
         };
         if let Some(claims) = &claims {
             self.remember(owner, claims, late_before_ms);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::LogIndex;
+use model::catalog::blocked_gossip;
 use model::catalog::overview::FullNode;
 use model::instance::names::node_name;
 use model::instance::owners;
@@ -599,4 +600,77 @@ fn a_server_that_refuses_connections_loses_its_instances_although_gossip_has_it_
     network.core(0).set_stopped_servers(&[node_row(1).name.clone()]);
     assert_eq!(answer(&mut network, &known, SECOND * 20), "a");
     assert_eq!(answer(&mut network, &known, SECOND * 25), "");
+}
+
+#[test]
+fn a_change_about_which_a_leader_has_decided_does_not_count_in_the_next_outage() {
+    let mut known = [client_instance("a", 80, 0)];
+    // Rows for Consul's API have no times.
+    known[0].details = None;
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(&mut network, 1, &[], &[("a", 20)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 10), "");
+    network.set_link(0, true, true);
+    assert_eq!(answer(&mut network, &known, SECOND * 10), "");
+    assert_eq!(answer(&mut network, &known, SECOND * 10), "a");
+    network.set_link(0, false, false);
+    assert_eq!(answer(&mut network, &known, SECOND * 10), "a");
+    offer(&mut network, 1, &[], &[("a", 30)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 5), "");
+}
+
+#[test]
+fn a_provisional_row_of_the_last_run_stays_out_after_its_removal_is_no_longer_offered() {
+    let inherited = [client_instance("a", 80, 10)];
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(&mut network, 0, &[], &[("a", 20)]);
+    assert_eq!(answer(&mut network, &inherited, SECOND), "");
+    offer(&mut network, 0, &[], &[]);
+    assert_eq!(answer(&mut network, &inherited, SECOND), "");
+}
+
+#[test]
+fn a_client_that_is_away_does_not_bring_back_an_instance_that_was_given_up() {
+    let known = [owned_instance("a", &[1])];
+    let unconfirmed = ("a", RemovedInstance::UNCONFIRMED_MS);
+    let mut network = clients(6, false);
+    network.stop(1, false);
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &known, SECOND * 60), "");
+    offer(&mut network, 2, &known, &[unconfirmed, ("a", RemovedInstance::AWAY_MS)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 5), "");
+    offer(&mut network, 2, &known, &[unconfirmed]);
+    assert_eq!(answer(&mut network, &known, SECOND * 5), "a");
+}
+
+#[test]
+fn the_first_rows_of_an_outage_add_no_instance_that_its_restarted_owner_lacks() {
+    let mut known = [owned_instance("crashed", &[1]), client_instance("external", 80, 0)];
+    Arc::make_mut(&mut known[0].rows.service).modify_index = LogIndex(5);
+    let mut network = clients(6, false);
+    network.stop(1, false);
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &[], SECOND * 60), "");
+    network.restart(1);
+    network.run(SECOND * 2);
+    assert_eq!(answer(&mut network, &known, SECOND * 3), "external");
+    offer(&mut network, 1, &known[..1], &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "crashed external");
+}
+
+#[test]
+fn an_agent_with_blocked_gossip_can_remove_its_services_in_an_outage() {
+    let mut network = clients(6, false);
+    let mut known = ["kept", "removed"].map(|id| register(&mut network, 1, id));
+    for instance in &mut known {
+        let address = ([10, 0, 0, 1], 8301).into();
+        instance.rows.checks[0] = Arc::new(blocked_gossip::health(&node_row(1).name, address));
+    }
+    begin_outage(&mut network);
+    network.services(1).pop();
+    assert_eq!(answer(&mut network, &known, SECOND * 3), "kept");
+    network.split(&|agent| u8::from(agent == 1));
+    assert_eq!(answer(&mut network, &known, SECOND * 20), "kept");
 }

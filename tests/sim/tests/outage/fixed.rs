@@ -2,8 +2,8 @@
 
 use sim::outage::AgentId::{C1, C2, C3, S1, S2, S3};
 use sim::outage::Step::{
-    BlockGossip, Call, Crash, Halt, Heal, ProbeReadiness, Publish, Register, Remove, Revive, Start,
-    Stop, Vanish, Wait,
+    BlockGossip, Call, Crash, Cut, Halt, Heal, ProbeReadiness, Publish, Register, Remove, Revive,
+    Start, Stop, Vanish, Wait,
 };
 use sim::outage::{
     AgentId, CallerKind, Halt as How, Judge, Moves, OutageScenario, ProviderKind, Route, Step,
@@ -231,4 +231,22 @@ fn a_server_that_starts_without_a_leader_answers_from_its_disk() {
     for has_acls in [false, true] {
         assert_passes(0, has_acls, &[&steps]);
     }
+}
+
+#[test]
+fn a_server_knows_the_changes_of_a_service_that_it_is_first_asked_about_after_a_cut() {
+    let outage = [
+        Start(ProviderKind::Nacos, using(&[C1])),
+        Wait(15),
+        Halt(S1, How::Kill),
+        Halt(S2, How::Kill),
+        Wait(8),
+        Start(ProviderKind::Nacos, using(&[C1])),
+        Wait(4),
+        Stop(0),
+        Wait(15),
+    ];
+    let cuts = [C1, C2].map(|agent| [Cut(agent, S3), Cut(S3, agent)]).concat();
+    let question = [Wait(10), Call(CallerKind::Consul, NACOS, only(S3)), Wait(15)];
+    assert_passes(2, false, &[&outage, &cuts, &question, &[Heal, Revive(S1), Wait(20)]]);
 }

@@ -393,7 +393,11 @@ impl OwnedRegistration {
         let had_to_leave =
             matches!(self.liveness, ClientLiveness::SentAway | ClientLiveness::Remembered);
         let stays = self.follow_liveness(now, watch, cut_off_since.is_some(), node);
-        let may_have_left = had_to_leave || cut_off_since.is_some() && !self.is_stranded();
+        // A client that had already missed two heartbeats has not left because of the cut.
+        let was_heard =
+            |since: Instant| self.roaming > 0 || since < self.heard + self.ttl() / 3 * 2;
+        let may_have_left =
+            had_to_leave || cut_off_since.is_some_and(was_heard) && !self.is_stranded();
         if self.is_silent() && !was_silent && may_have_left {
             self.liveness = ClientLiveness::Missed;
         }
@@ -482,6 +486,9 @@ impl OwnedRegistration {
         };
         if is_unconfirmed {
             offer.removed.extend(self.rows.iter().map(RemovedInstance::unconfirmed));
+        }
+        if matches!(self.liveness, ClientLiveness::SentAway | ClientLiveness::Remembered) {
+            offer.removed.extend(self.rows.iter().map(RemovedInstance::away));
         }
         match self.liveness {
             ClientLiveness::Silent | ClientLiveness::Missed => {

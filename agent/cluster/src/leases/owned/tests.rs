@@ -107,7 +107,7 @@ impl OwnerFixture {
             self.table.on_time(self.now.instant);
         }
         if let Some((_, offer)) = self.table.take_offers().pop() {
-            let doubts = offer.removed.iter().filter(|it| it.removed_ms == 1).count();
+            let doubts = offer.removed.iter().filter(|it| matches!(it.removed_ms, 1 | 2)).count();
             self.offered = (offer.instances.len(), offer.removed.len() - doubts);
             self.is_unconfirmed = doubts > 0;
         }
@@ -510,4 +510,19 @@ fn provisional_client_that_has_stayed_away_is_silent_in_the_next_outage() {
     assert_eq!(owner.run(TICK * 3), (1, 0));
     owner.table.on_status(LOST, true, true, owner.now.instant);
     assert_eq!(owner.run(TICK), (1, 1));
+}
+
+#[test]
+fn cut_off_server_is_sure_of_a_silence_that_has_begun_long_before_the_cut() {
+    for (before_cut, is_unconfirmed) in [(TTL / 3, true), (TTL / 3 * 2, false)] {
+        let mut owner = OwnerFixture::with_lease();
+        owner.enter(LOST);
+        for _ in 0..3 {
+            owner.run(TTL / 3);
+            owner.beat("secret");
+        }
+        owner.run(before_cut);
+        owner.table.set_cut_off(true, owner.now.instant);
+        assert_eq!((owner.run(TTL), owner.is_unconfirmed), ((0, 1), is_unconfirmed));
+    }
 }
