@@ -97,11 +97,15 @@ impl SearchContext {
             let before = leadership.get_new();
             let relay = self.search.result().relay;
             let round = async {
-                if self.has_caught_up(&before).await {
-                    return true;
-                }
+                // A single late message can name a leader that will not answer, so the others are
+                // asked at the same time.
                 let may_relay = self.clock.now() >= started + START_TIME;
-                self.publish(self.ask_others(relay, may_relay, began).await);
+                let asking = self.ask_others(relay, may_relay, began).map(Ok);
+                let catching_up = self
+                    .has_caught_up(&before)
+                    .map(|is_done| if is_done { Err(()) } else { Ok(()) });
+                let Ok(((), result)) = try_join(catching_up, asking).await else { return true };
+                self.publish(result);
                 sleep(ROUND_PAUSE).await;
                 false
             };
@@ -118,14 +122,21 @@ impl SearchContext {
 
     /// Whether this server reaches the leader, and has applied all that is committed.
     async fn has_caught_up(&self, leadership: &Leadership) -> bool {
-        match leadership.leader {
-            None => false,
-            Some(_) if leadership.is_leader => true,
-            Some((_, leader)) => match self.peers.read_index(leader, Consistency::Consistent).await
-            {
+        let Some((_, leader)) = leadership.leader else { return false };
+        if leadership.is_leader {
+            return true;
+        }
+        let catching_up = async {
+            match self.peers.read_index(leader, Consistency::Consistent).await {
                 Ok(index) => self.consensus.applied(index).await.is_ok(),
                 Err(_) => false,
-            },
+            }
+        };
+        let mut changes = self.consensus.leadership();
+        tokio::select! {
+            biased;
+            is_done = catching_up => is_done,
+            Ok(_) = changes.until(|now| now.leader.is_none()) => false,
         }
     }
 
