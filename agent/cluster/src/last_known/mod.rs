@@ -343,8 +343,10 @@ impl LastKnown {
         let now_ms = self.clock.wall_ms().saturating_sub(reply.meta.last_contact_ms);
         let index = Some(reply.meta.index).filter(|_| has_index(&reply.body));
         let may_lag = reply.meta.consistency == Consistency::Stale;
+        let hash = if self.acl || index.is_none() { names_hash(&reply.body) } else { 0 };
         // A change of permissions changes the rows, but not their index.
-        let names_hash = if self.acl { names_hash(&reply.body) } else { 0 };
+        let names_hash = if self.acl { hash } else { 0 };
+        let unindexed_hash = if index.is_none() { hash } else { 0 };
         let mut answers = self.answers(read.share());
         let replaced = self.acl.then(|| answers.with_other_rows(&read.bytes, names_hash)).flatten();
         // A server without a leader may have older data than the last known answer. Its answer only
@@ -355,7 +357,9 @@ impl LastKnown {
             || rows > 0 && answers.get(&read.bytes, self.clock.wall_ms()).is_none_or(is_news);
         if !may_store
             || may_lag && answers.has_newer(&read.bytes, index, now_ms)
-            || answers.confirm(&read.bytes, index, rows, now_ms) && replaced.is_none()
+            || answers.confirm(&read.bytes, index, rows, now_ms)
+                && replaced.is_none()
+                && (index.is_some() || answers.has_unindexed_hash(&read.bytes, unindexed_hash))
         {
             return;
         }
@@ -364,6 +368,7 @@ impl LastKnown {
             index: reply.meta.index,
             confirmed_ms: replaced.map_or(now_ms, |replaced| replaced.confirmed_ms.max(now_ms)),
             names_hash,
+            unindexed_hash,
             is_local_result: is_local_result(&reply.body),
             has_secrets: !self.cache_secrets && app_files::secret_bytes(&reply.body).is_some(),
             filtered: reply.meta.filtered,

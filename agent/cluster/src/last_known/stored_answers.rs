@@ -51,6 +51,9 @@ pub(super) struct AnswerInfo {
     /// Hash of the names of the rows; 0 without access control. It is not stored on disk.
     #[serde(skip)]
     pub(super) names_hash: u64,
+    /// The same hash if the answer's index does not tell whether it has changed; else 0.
+    #[serde(skip)]
+    pub(super) unindexed_hash: u64,
     /// Whether the rows have secrets that are not written, so that they must stay in memory.
     #[serde(skip)]
     pub(super) has_secrets: bool,
@@ -157,6 +160,11 @@ impl StoredAnswers {
     /// Returns the stored answer if the names of its rows have another hash.
     pub(super) fn with_other_rows(&self, key: &[u8], names_hash: u64) -> Option<AnswerInfo> {
         self.answers.get(key).map(|answer| answer.info).filter(|info| info.names_hash != names_hash)
+    }
+
+    /// Whether the stored answer has this [`AnswerInfo::unindexed_hash`].
+    pub(super) fn has_unindexed_hash(&self, key: &[u8], hash: u64) -> bool {
+        self.answers.get(key).is_some_and(|answer| answer.info.unindexed_hash == hash)
     }
 
     /// Records that a server has answered with this index and this many rows. Returns false if the

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use model::acl::AclReply;
 use model::appconfig::{AppRead, AppReply, PlainText};
 use model::id::AclId;
-use model::row::AppFileIdV1;
-use model::rpc::{Request, RpcResult};
+use model::query::QueryOutcome;
+use model::row::{AppFileIdV1, ServiceV1};
+use model::rpc::{Instance, Request, RpcResult};
 use tokio::time::{sleep, timeout};
 
 use super::*;
@@ -444,4 +445,28 @@ async fn files_do_not_displace_services() {
     servers.set_up(false);
     assert_eq!(agent.ask(&servers, "").await, seen("s1", false));
     agent.stop().await;
+}
+
+#[tokio::test]
+async fn query_result_with_as_many_other_instances_replaces_the_stored_one_at_once() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = ClusterSettings { acl: AclSettings::default(), ..config(folder.path()) };
+    let Fixture { last_known, .. } = &start_with(&Servers::new(), &config);
+    let op = Op::PreparedQueryExecute(Box::default());
+    let read = last_known.key(&op, "", &"default".into(), &"".into()).expect("a discovery read");
+    for id in ["old", "new"] {
+        let service = Arc::new(ServiceV1 { id: id.into(), ..ServiceV1::default() });
+        let body = Body::PreparedQueryOutcome(Box::new(QueryOutcome {
+            service: "web".into(),
+            instances: vec![Instance { node: Arc::default(), service, checks: Vec::new() }],
+            dns_ttl: Name::default(),
+            datacenter: Name::default(),
+            peer: Name::default(),
+            failovers: 0,
+            protected: false,
+        }));
+        let reply = Reply { body, ..answer(&Request::new(op.clone()), 1).expect("a reply") };
+        last_known.store(&read, &reply);
+        assert_eq!(last_known.recent(&read).await.map(|it| it.body), Some(reply.body));
+    }
 }
