@@ -15,7 +15,7 @@ use model::instance::InstanceRead;
 use model::rpc::{Body, Consistency, Op};
 use rt::{Clock, Rng};
 use tokio::sync::{OwnedSemaphorePermit, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::address_index::AddressIndex;
 use super::answer::order::FastRng;
@@ -31,8 +31,12 @@ use super::recursor::Recursors;
 use super::settings::AnswerSettings;
 
 /// How long a query for a service without instances waits in an outage for the names of all services,
-/// of which its label could be an alias. Resolvers repeat a query after two seconds.
-const ALIAS_PATIENCE: Duration = Duration::from_millis(1_500);
+/// of which its label could be an alias. It counts from the arrival of the query, because resolvers
+/// repeat a query after two seconds.
+const ALIAS_PATIENCE: Duration = Duration::from_millis(1_700);
+
+/// How long a query waits for these names if it has used up that time. This is enough for stored names.
+const ALIAS_PATIENCE_MIN: Duration = Duration::from_millis(200);
 
 /// Time limit for an answer. After this time, resolvers have already tried another server.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
@@ -303,6 +307,7 @@ impl DnsResponder {
         client: IpAddr,
     ) -> Arc<DnsResponse> {
         let (mut inputs, seed) = (Inputs::default(), self.rng.u64());
+        let began = self.clock.now();
         for _ in 0..ROUNDS_MAX {
             let mut turn = None;
             if inputs.rows > ROWS_AT_ONCE {
@@ -318,7 +323,7 @@ impl DnsResponder {
             }
             drop(turn);
             let rows = missing.questions.into_iter().map(|question| async {
-                let result = self.ask(question.clone(), settings.dns.max_stale).await;
+                let result = self.ask(question.clone(), settings.dns.max_stale, began).await;
                 let routing = match result.as_ref().ok().and_then(|it| service_of(&question, &it.1))
                 {
                     Some((scope, service)) => Some(self.traffic.watch(&scope, service).await),
@@ -342,11 +347,13 @@ impl DnsResponder {
     }
 
     /// Reads rows. If the servers run an older release, which has no index of addresses, uses our
-    /// own index.
-    async fn ask(&self, question: ViewQuery, max_stale: Duration) -> ReadResult {
+    /// own index. The query has arrived at the time `began`.
+    async fn ask(&self, question: ViewQuery, max_stale: Duration, began: Instant) -> ReadResult {
         let is_for_alias = InstanceRead::of(&question.op) == Some(&InstanceRead::ServiceNames);
         if is_for_alias && self.view.contact().phase().is_lost() {
-            let asking = timeout(ALIAS_PATIENCE, self.ask_servers(question, max_stale));
+            let left = ALIAS_PATIENCE.saturating_sub(self.clock.now() - began);
+            let asking =
+                timeout(left.max(ALIAS_PATIENCE_MIN), self.ask_servers(question, max_stale));
             return Box::pin(asking).await.unwrap_or(Err(ViewError::Outage));
         }
         let Op::AddressOwner { address } = question.op else {
