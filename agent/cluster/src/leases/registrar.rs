@@ -190,7 +190,7 @@ impl InstanceRegistrar {
     ) -> Result<(), RpcError> {
         self.require_servers()?;
         let statement = InstanceStatementV1::new(Name::default(), change);
-        let results = self.owned.writer.send(scope, vec![statement], vec![client]).await?;
+        let results = self.owned.writer.send(scope, &[&statement], vec![client]).await?;
         results.into_iter().try_for_each(|result| result.map(drop))
     }
 

@@ -98,11 +98,12 @@ impl InstanceWriter {
                 continue;
             }
             let clients = batch.iter().map(|queued| queued.client).collect();
-            let statements = batch.iter().map(|queued| queued.statement.clone()).collect();
+            let (statements, mut answers): (Vec<_>, Vec<_>) =
+                batch.iter_mut().map(|queued| (&queued.statement, &mut queued.answer)).unzip();
             let sent = tokio::select! {
                 biased;
-                sent = self.send(&scope, statements, clients) => Some(sent),
-                () = self.until_abandoned(&mut batch) => None,
+                sent = self.send(&scope, &statements, clients) => Some(sent),
+                () = self.until_abandoned(&mut answers) => None,
             };
             match sent {
                 None => interrupted = Some(batch),
@@ -132,9 +133,9 @@ impl InstanceWriter {
 
     /// Returns once an outage has begun, and one of the callers no longer waits. The agent has then accepted
     /// that change itself. If the next leader got it from here, it would undo later ones.
-    async fn until_abandoned(&self, batch: &mut [QueuedChange]) {
+    async fn until_abandoned(&self, answers: &mut [&mut oneshot::Sender<WriteResult>]) {
         poll_fn(|cx| {
-            let is_closed = batch.iter_mut().any(|queued| queued.answer.poll_closed(cx).is_ready());
+            let is_closed = answers.iter_mut().any(|answer| answer.poll_closed(cx).is_ready());
             if is_closed { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
@@ -145,10 +146,11 @@ impl InstanceWriter {
     pub(super) async fn send(
         &self,
         scope: &ClientScope,
-        statements: Vec<InstanceStatementV1>,
+        statements: &[&InstanceStatementV1],
         clients: Vec<Option<IpAddr>>,
     ) -> Result<Vec<WriteResult>, RpcError> {
-        let op = InstanceOp::State(scope.kind, statements.clone(), clients.clone());
+        let copies = statements.iter().copied().cloned().collect();
+        let op = InstanceOp::State(scope.kind, copies, clients.clone());
         // An age grows while the request looks for a leader, so such a request is made again instead.
         let is_late = statements.iter().all(|statement| statement.age_ms.is_some());
         let mut request = scope.request(op.into());
@@ -157,7 +159,7 @@ impl InstanceWriter {
         }
         match self.keeper.backend.ask(request).await {
             Err(error) if error.is_foreign() => {
-                Box::pin(self.send_changes(scope, &statements, &clients, error)).await
+                Box::pin(self.send_changes(scope, statements, &clients, error)).await
             }
             reply => outcomes(reply?, statements.len()),
         }
@@ -168,7 +170,7 @@ impl InstanceWriter {
     async fn send_changes(
         &self,
         scope: &ClientScope,
-        statements: &[InstanceStatementV1],
+        statements: &[&InstanceStatementV1],
         clients: &[Option<IpAddr>],
         refusal: RpcError,
     ) -> Result<Vec<WriteResult>, RpcError> {
@@ -192,7 +194,7 @@ impl InstanceWriter {
         let result = |statement: &InstanceStatementV1| {
             statement.change().and_then(|_| results.next()).unwrap_or_else(|| Err(refusal.clone()))
         };
-        Ok(statements.iter().map(result).collect())
+        Ok(statements.iter().copied().map(result).collect())
     }
 }
 
