@@ -265,7 +265,7 @@ pub async fn start(
         backend: Arc::clone(&for_clients),
         is_server: config.server,
         contact: contact.clone(),
-        dismissal: ClientDismissal::new(contact.clone()),
+        dismissal: ClientDismissal::new(contact.clone(), config.server),
         view: Arc::clone(&view),
         authorizer: Arc::clone(&authorizer),
         files: Arc::clone(&files),

@@ -3,7 +3,7 @@
 //! Such a server cannot tell whether the other servers are down or only out of its reach, but its clients
 //! can: they have the list of all servers. So it refuses one request of each, and the client tries the
 //! others. A client that comes back has found nothing better, and is served until the next round, by which
-//! time the other servers may have got a majority.
+//! time the other servers may have got a majority. The rounds of a client begin with its first request.
 //!
 //! A client behind a load balancer also comes back by chance. It is sent away at every second heartbeat,
 //! so that a leader on the other side gets enough of them.
@@ -17,7 +17,7 @@ use model::instance::names::lease_id;
 use model::rpc::RpcError;
 use tokio::time::{sleep, timeout};
 
-use crate::contact::{Contact, ContactStatus};
+use crate::contact::{Contact, ContactPhase, ContactStatus};
 
 /// A client that has stayed away for this long has used another server, and is sent away again. Clients
 /// of Eureka send a request every 30 s.
@@ -40,6 +40,7 @@ const CLIENTS_MAX: usize = 262_144;
 /// Decides which requests a server refuses so that their clients try other servers.
 pub struct ClientDismissal {
     contact: Contact,
+    is_server: bool,
     clients: Mutex<SeenClients>,
 }
 
@@ -66,6 +67,8 @@ struct SeenClients {
 
 #[derive(Debug, Clone, Copy)]
 struct SeenClient {
+    /// The time of its first request, at which its first round begins.
+    first: Duration,
     /// The time of its latest request.
     latest: Duration,
     /// Whether that request was refused.
@@ -76,8 +79,8 @@ struct SeenClient {
 
 impl ClientDismissal {
     /// Creates the value. It does nothing on a client agent.
-    pub fn new(contact: Contact) -> Arc<Self> {
-        Arc::new(Self { contact, clients: Mutex::default() })
+    pub fn new(contact: Contact, is_server: bool) -> Arc<Self> {
+        Arc::new(Self { contact, is_server, clients: Mutex::default() })
     }
 
     /// Fails if the client of a heartbeat should try other servers.
@@ -87,6 +90,9 @@ impl ClientDismissal {
         lease: u64,
         is_roaming: impl FnOnce() -> bool,
     ) -> Result<(), RpcError> {
+        if self.is_resuming() {
+            return Err(RpcError::NoLeader);
+        }
         self.admit(|| {
             ((client, lease), if is_roaming() { Refusal::EverySecond } else { Refusal::First })
         })
@@ -107,13 +113,15 @@ impl ClientDismissal {
     /// Returns when a connection that opens now should be closed, so that its client tries other servers.
     /// That also waits for `sign_of_life`.
     pub async fn until_dismissed(&self, client: IpAddr, sign_of_life: impl Future<Output = ()>) {
-        let is_due = || self.admit(|| ((Some(client), 0), Refusal::Connection)).is_err();
+        let key = (Some(client), 0);
+        let is_due = || self.admit(|| (key, Refusal::Connection)).is_err();
         let status = self.contact.status();
         if is_due() {
             sleep(CONNECTION_GRACE).await;
         } else if status.may_be_cut_off() {
-            let now = self.contact.elapsed(status.since);
-            let served_time = round_end(now + CONNECTION_GRACE) - now;
+            let first = rt::lock(&self.clients).seen.get(&key).map(|seen| seen.first);
+            let age = self.contact.elapsed(status.since + first.unwrap_or_default());
+            let served_time = round_end(age + CONNECTION_GRACE) - age;
             _ = timeout(served_time, self.contact.until(|status| !status.phase.is_lost())).await;
         }
         self.contact.until(ContactStatus::may_be_cut_off).await;
@@ -122,6 +130,15 @@ impl ClientDismissal {
         self.contact.until(ContactStatus::may_be_cut_off).await;
         // The next connection from this address is that of a client which has come back.
         is_due();
+    }
+
+    /// Whether this server has restarted in an outage, and has yet to find out whether it is still cut off.
+    fn is_resuming(&self) -> bool {
+        if !self.is_server || self.contact.has_leader() {
+            return false;
+        }
+        let status = self.contact.status();
+        status.phase == ContactPhase::Returning && !status.has_had_leader
     }
 
     fn admit(&self, client: impl FnOnce() -> (ClientKey, Refusal)) -> Result<(), RpcError> {
@@ -164,13 +181,16 @@ impl SeenClients {
         let is_refused = known.map_or(refusal != Refusal::Second, |known| {
             !known.was_refused && (now >= served_until || refusal == Refusal::EverySecond)
         });
-        let served_until = if is_refused { round_end(now) } else { served_until };
-        self.seen.insert(key, SeenClient { latest: now, was_refused: is_refused, served_until });
+        let first = known.map_or(now, |known| known.first);
+        let served_until =
+            if is_refused { first + round_end(now.saturating_sub(first)) } else { served_until };
+        let seen = SeenClient { first, latest: now, was_refused: is_refused, served_until };
+        self.seen.insert(key, seen);
         is_refused
     }
 }
 
-/// Returns the end of the round that has this time of an outage.
+/// Returns the end of the round that has this time. Both count from the start of the first round.
 fn round_end(time: Duration) -> Duration {
     let (mut end, mut length) = (FIRST_ROUND, FIRST_ROUND);
     while end <= time {
@@ -200,15 +220,19 @@ mod tests {
             (1, 20, 3, EverySecond, true),
             (1, 29, 4, First, true),
             (1, 35, 4, First, false),
-            (1, 40, 4, First, true),
-            (1, 45, 4, First, false),
-            (1, 89, 4, First, false),
-            (1, 90, 4, First, true),
+            (1, 58, 4, First, false),
+            (1, 59, 4, First, true),
+            (1, 64, 4, First, false),
+            (1, 118, 4, First, false),
+            (1, 119, 4, First, true),
             (1, 215, 1, First, true),
             (1, 220, 1, First, false),
-            (1, 339, 1, First, false),
-            (1, 440, 1, First, false),
-            (1, 450, 1, First, true),
+            (1, 245, 1, First, true),
+            (1, 250, 1, First, false),
+            (1, 305, 1, First, true),
+            (1, 310, 1, First, false),
+            (1, 424, 1, First, false),
+            (1, 425, 1, First, true),
             (2, 0, 1, First, true),
             (2, 0, 2, Connection, true),
             (2, 25, 2, Connection, true),

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::acl::Authorizer;
 use crate::appconfig::FileFollower;
-use crate::contact::{Contact, ContactPhase};
+use crate::contact::Contact;
 use crate::dismissal::ClientDismissal;
 use crate::feed::ChangeFeed;
 use crate::leases::{ClientScope, InstanceRegistrar, LeaseKeeper};
@@ -72,13 +72,6 @@ impl Cluster {
     ) -> Result<(), RpcError> {
         let is_roaming = || self.instances.is_roaming(scope, service, lease);
         let admitted = self.dismissal.admit_heartbeat(client, lease, is_roaming);
-        // A server that has restarted in an outage may still be cut off, and needs two seconds to find that out.
-        let is_resuming = || {
-            let status = self.contact.status();
-            status.phase == ContactPhase::Returning && !status.has_had_leader
-        };
-        let must_wait = self.is_server && !self.contact.has_leader() && is_resuming();
-        let admitted = if must_wait { Err(RpcError::NoLeader) } else { admitted };
         admitted.inspect_err(|_| self.instances.on_sent_away(scope, service, lease))
     }
 

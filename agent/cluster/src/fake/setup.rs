@@ -90,7 +90,7 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
         traffic: traffic(&view, servers(), tasks),
         backend,
         is_server: true,
-        dismissal: ClientDismissal::new(contact.clone()),
+        dismissal: ClientDismissal::new(contact.clone(), true),
         contact,
         view,
         authorizer,
