@@ -86,10 +86,18 @@ struct GivenUpIndexes {
     listed: BTreeSet<InstanceId>,
     /// Those of `unheard` that may still be heard by agents out of sight.
     presumed: BTreeSet<InstanceId>,
-    /// Whether any merge has had rows of the servers.
-    has_had_rows: bool,
-    /// Whether clients have had answers from peers alone in an outage, before any such merge.
-    has_answered_without_rows: bool,
+    basis: AnswerBasis,
+}
+
+/// What the merges of a subscription have had so far.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum AnswerBasis {
+    #[default]
+    Nothing,
+    /// Clients have had answers from peers alone, in an outage.
+    Peers,
+    /// A merge has had rows of the servers.
+    Catalog,
 }
 
 impl GivenUpInstances {
@@ -123,9 +131,10 @@ impl PeerReport {
         let given_up = &mut *rt::lock(&self.given_up.0);
         self.doubt_first_rows(given_up, merged);
         // A question that still waits for its rows lists whatever is offered, but gives no answer.
-        let is_answered =
-            !(given_up.has_had_rows && merged.is_empty() && self.known_index == LogIndex::ZERO)
-                || self.is_outage;
+        let waits_for_rows = given_up.basis == AnswerBasis::Catalog
+            && merged.is_empty()
+            && self.known_index == LogIndex::ZERO
+            && !self.is_outage;
         for (name, report) in &self.nodes {
             self.collect(name, report, merged, given_up, &mut hearing, &mut changes);
         }
@@ -135,7 +144,8 @@ impl PeerReport {
         changes.retain(|it| {
             !self.seen.is_overtaken(it) && !self.seen.may_be_outdated(it, merged.get(&it.1))
         });
-        unheard.retain(|id, _| !hearing.heard.contains(id));
+        // The first statements after a partition can be old ones that a directory has kept.
+        unheard.retain(|id, _| self.is_just_back || !hearing.heard.contains(id));
         presumed.retain(|id| self.may_miss_clients && unheard.contains_key(id));
         removed.retain(|id, _| !hearing.heard.contains(id) && !self.is_alive(&id.0));
         merged.retain(|id, known| {
@@ -162,7 +172,7 @@ impl PeerReport {
         let unsure = merged.iter().filter(|(id, it)| {
             it.is_provisional() || hearing.awaited.contains(*id) && !owners::is_overdue(&it.rows)
         });
-        if is_answered {
+        if !waits_for_rows {
             *listed = unsure.map(|(id, _)| id.clone()).collect();
         }
     }
@@ -174,18 +184,19 @@ impl PeerReport {
         given_up: &mut GivenUpIndexes,
         known: &BTreeMap<InstanceId, CatalogInstance>,
     ) {
-        if given_up.has_had_rows {
+        if given_up.basis == AnswerBasis::Catalog {
             return;
         }
         let is_leased =
             |it: &CatalogInstance| !it.is_provisional() && owners::of(&it.rows).next().is_some();
         let mut leased = known.iter().filter(|(_, it)| is_leased(it)).peekable();
-        given_up.has_had_rows = self.known_index > LogIndex::ZERO || leased.peek().is_some();
-        if !given_up.has_had_rows {
-            given_up.has_answered_without_rows |=
-                self.is_outage && self.is_complete && self.is_settled;
-        } else if given_up.has_answered_without_rows {
-            leased.for_each(|(id, _)| raise(&mut given_up.unheard, id.clone(), LogIndex::ZERO));
+        if self.known_index > LogIndex::ZERO || leased.peek().is_some() {
+            if given_up.basis == AnswerBasis::Peers {
+                leased.for_each(|(id, _)| raise(&mut given_up.unheard, id.clone(), LogIndex::ZERO));
+            }
+            given_up.basis = AnswerBasis::Catalog;
+        } else if self.is_outage && self.is_complete && self.is_settled {
+            given_up.basis = AnswerBasis::Peers;
         }
     }
 
@@ -254,7 +265,9 @@ impl PeerReport {
                 raise(given_up, id.clone(), known.rows.latest_index().max(self.known_index));
                 return false;
             }
-            let Some(index) = given_up.get_mut(id) else { return true };
+            let Some(index) = given_up.get_mut(id).filter(|_| !hearing.heard.contains(id)) else {
+                return true;
+            };
             let may_speak = |owner: Name| {
                 self.is_alive(&owner) && self.verdict(&owner, &[]) == OwnerVerdict::Undecided
             };
@@ -274,7 +287,7 @@ impl PeerReport {
             let is_doubted = || match (hearing.ended.contains(id), hearing.remembered.contains(id))
             {
                 _ if !self.is_settled || self.may_miss_clients && self.is_just_back => true,
-                (has_ended, true) => has_ended,
+                (has_ended, true) => has_ended || self.is_just_back,
                 (true, false) => have_all_spoken,
                 (false, false) => is_lacked,
             };
@@ -315,7 +328,7 @@ impl PeerReport {
         name: &'a Name,
         report: &'a NodeReport,
         known: &BTreeMap<InstanceId, CatalogInstance>,
-        GivenUpIndexes { unheard: given_up, listed, .. }: &GivenUpIndexes,
+        GivenUpIndexes { unheard: given_up, listed, presumed, .. }: &GivenUpIndexes,
         hearing: &mut Hearing<'a>,
         changes: &mut Vec<ClientChange<'a>>,
     ) {
@@ -362,17 +375,20 @@ impl PeerReport {
                     && (may_replace || !known.contains_key(&id));
                 changes.extend(is_needed.then(|| (updated_ms(new), id, Some(new))));
             } else if !is_superseded && !has_moved_on {
-                let is_current =
-                    report.presence == NodeLiveness::Alive && state != OwnerState::Back;
+                let is_current = report.presence == NodeLiveness::Alive
+                    && state != OwnerState::Back
+                    && !report.is_older_than_catalog;
                 // Only a cut-off server has doubts about a client that it still hears.
                 let may_hear = self.is_outage && state != OwnerState::Waiting;
                 if is_unconfirmed && matches!(state, OwnerState::Waiting | OwnerState::Back) {
                     hearing.awaited.insert(id.clone());
                 }
                 let is_doubted = is_unconfirmed && self.is_cut_off_server && !report.is_own;
+                // This server has refused a heartbeat since it presumed the end of the client.
+                let has_returned = report.is_own && presumed.contains(&id);
                 match !is_current || is_unconfirmed && !may_hear {
                     true => hearing.remembered.insert(id.clone()),
-                    false if away.contains(&id) && given_up.contains_key(&id) => {
+                    false if away.contains(&id) && given_up.contains_key(&id) && !has_returned => {
                         hearing.remembered.insert(id.clone())
                     }
                     false if is_doubted => hearing.doubted.insert(id.clone()),
@@ -399,7 +415,9 @@ impl PeerReport {
                     }
                     None => new.rows.latest_index() <= self.known_index,
                 };
-                if !is_removed || is_current && !is_unconfirmed {
+                // The leader lacks the heartbeats from just before the owner's restart.
+                let is_in_grace = report.is_expected_back && known.contains_key(&id);
+                if !is_removed || (is_current || is_in_grace) && !is_unconfirmed {
                     changes.push((updated_ms(new), id, Some(new)));
                 }
             }

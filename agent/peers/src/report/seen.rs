@@ -74,6 +74,10 @@ impl SeenChanges {
         self.decided.extend(old.map(|(key, _)| key.clone()));
     }
 
+    pub(crate) fn has_undecided(&self) -> bool {
+        self.decided.len() < self.times.len()
+    }
+
     pub(crate) fn has_late(&self) -> bool {
         !self.late.is_empty()
     }

@@ -154,6 +154,17 @@ impl RoleContext {
         self.mode == DiscoveryMode::Returning && self.now < self.mode_since + RETURN_TIME
     }
 
+    /// Whether a leader has been back for so long that it has the changes of the outage.
+    fn has_catalog_caught_up(&self) -> bool {
+        self.mode == DiscoveryMode::Returning && self.now >= self.mode_since + CATCH_UP_TIME
+    }
+
+    /// Whether only the process of a member has ended, and its instances still stay in use.
+    fn is_expected_back(&self, id: NodeId) -> bool {
+        self.roster.awaited.contains_key(&id)
+            && self.awaited.get(&id).is_some_and(|end| self.now < *end)
+    }
+
     /// Whether this agent has just started, and expects a leader.
     fn is_resuming(&self) -> bool {
         self.mode == DiscoveryMode::Returning

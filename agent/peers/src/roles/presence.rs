@@ -35,6 +35,8 @@ pub(super) struct NodeEntry {
     /// Until when a member that is back after its failure still counts as failed, unless it has
     /// spoken again. Its programs may have ended meanwhile.
     pub(super) returned_until: Option<Duration>,
+    /// When the member was last found alive after a failure.
+    pub(super) returned: Duration,
     /// Since when gossip does not have the member as alive, whether or not that is believed.
     unseen_since: Option<Duration>,
     /// The generation of the member, or `None` while it is absent; and when that has been so for
@@ -68,7 +70,7 @@ impl NodeEntry {
             || (ctx.deaf_since.is_some() || reunion_end.is_some()) && !self.is_absent();
         let was_failed = self.presence == NodeLiveness::Failed || self.is_missing;
         if was_failed && member.is_some_and(|it| is_peer(it)) {
-            self.returned_until = Some(ctx.now + SETTLE_MAX);
+            (self.returned, self.returned_until) = (ctx.now, Some(ctx.now + SETTLE_MAX));
         }
         self.presence = match member.map(|member| member.state) {
             Some(MemberState::Alive | MemberState::Leaving) => NodeLiveness::Alive,
@@ -118,12 +120,13 @@ impl NodeEntry {
         let is_out_of_sight = member.is_none_or(|it| it.state == MemberState::Failed);
         // Gossip needs a minute to find failures while this server hears no member at all.
         let is_stopped = member.is_some_and(|it| ctx.is_stopped(name, it.generation));
-        // If a server's network works, it knows all client agents that run.
+        // A server that has restarted alone may be cut off from the client agents, though not from the servers.
+        let may_be_server = ctx.stopped_servers.is_empty() || ctx.stopped_servers.contains(name);
+        let is_server = member.map_or(may_be_server && !ctx.may_be_cut_off, |it| it.is_server());
         let is_absent = self.is_absent()
             || is_stopped
             || is_out_of_sight
-                && (ctx.is_server() && member.map_or(!ctx.may_be_cut_off, |it| it.is_server())
-                    || member.is_none() && !ctx.roster.is_isolated());
+                && (ctx.is_server() && is_server || member.is_none() && !ctx.roster.is_isolated());
         let is_alive = self.presence == NodeLiveness::Alive && !is_stopped;
         let generation = member.filter(|_| is_alive).map(|it| it.generation);
         if !ctx.has_members() || name.starts_with(NODE_PREFIX) || !is_absent && generation.is_none()

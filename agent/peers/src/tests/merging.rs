@@ -15,7 +15,7 @@ use model::row::{
 use model::rpc::Instance;
 
 use super::*;
-use crate::{ClientOffer, RemovedInstance};
+use crate::{ClientOffer, PeerReport, RemovedInstance};
 
 /// Returns an instance of `web` that a client of Nacos has registered.
 pub(super) fn client_instance(id: &str, port: u16, updated_ms: u64) -> CatalogInstance {
@@ -673,4 +673,41 @@ fn an_agent_with_blocked_gossip_can_remove_its_services_in_an_outage() {
     assert_eq!(answer(&mut network, &known, SECOND * 3), "kept");
     network.split(&|agent| u8::from(agent == 1));
     assert_eq!(answer(&mut network, &known, SECOND * 20), "kept");
+}
+
+#[test]
+fn the_statement_of_an_earlier_run_adds_no_service_to_a_current_catalog() {
+    let mut network = clients(6, false);
+    register(&mut network, 1, "removed");
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &[], SECOND * 10), "removed");
+    network.stop(1, false);
+    network.set_link(0, true, true);
+    assert_eq!(answer(&mut network, &[], SECOND * 20), "");
+    network.cuts.extend([0, 2, 3, 4, 5].map(|other| (1, other)));
+    network.restart(1);
+    assert_eq!(answer(&mut network, &[], SECOND * 10), "");
+}
+
+#[test]
+fn a_refused_heartbeat_brings_back_an_instance_whose_end_was_only_presumed() {
+    let known = ["moved", "stayed"].map(|id| owned_instance(id, &[0]));
+    let mut network = Network::new(1, &[Role::Server; 3], false);
+    network.run(SECOND * 60);
+    begin_outage(&mut network);
+    let mut answer_after = |instances: &[CatalogInstance], mark: u64| {
+        let marks = [("moved", RemovedInstance::UNCONFIRMED_MS), ("moved", mark)];
+        offer(&mut network, 0, instances, &marks);
+        network.run(SECOND);
+        healthy(&cut_off_report(&mut network, &known).merge(&known)).join(" ")
+    };
+    assert_eq!(answer_after(&known[1..], RemovedInstance::SILENT_MS), "stayed");
+    assert_eq!(answer_after(&known, RemovedInstance::AWAY_MS), "moved stayed");
+}
+
+/// Returns the report of agent 0 as that of a cut-off server to which a client has come back.
+fn cut_off_report(network: &mut Network, known: &[CatalogInstance]) -> PeerReport {
+    let mut report = network.report(0, &web(), known);
+    (report.is_cut_off_server, report.may_miss_clients, report.has_had_client) = (true, true, true);
+    report
 }

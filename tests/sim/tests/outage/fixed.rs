@@ -250,3 +250,25 @@ fn a_server_knows_the_changes_of_a_service_that_it_is_first_asked_about_after_a_
     let question = [Wait(10), Call(CallerKind::Consul, NACOS, only(S3)), Wait(15)];
     assert_passes(2, false, &[&outage, &cuts, &question, &[Heal, Revive(S1), Wait(20)]]);
 }
+
+#[test]
+fn an_instance_outlasts_the_restart_of_an_owner_whose_last_heartbeats_the_leader_lacks() {
+    let start = Start(ProviderKind::Nacos, using(&[C2]));
+    let before = [start, Wait(2), Call(CallerKind::Dns, NACOS, only(C1)), Wait(49)];
+    let during = [Wait(7), Halt(C2, How::Terminate), Heal, Wait(20)];
+    assert_passes(2, false, &[&before, &Step::partition(&[C1, C2], &[S1, S2, S3]), &during]);
+}
+
+#[test]
+fn a_server_that_restarts_alone_keeps_the_instances_of_client_agents_out_of_its_reach() {
+    let before = [
+        Start(ProviderKind::NacosGrpc, using(&[C2])),
+        Start(ProviderKind::NacosGrpc, using(&[S1, S2, S3])),
+        Wait(2),
+        Call(CallerKind::Dns, NACOS_GRPC, only(S1)),
+        Wait(15),
+    ];
+    let halts = [S1, S2, S3].map(|server| Halt(server, How::Kill));
+    let cut = Step::partition(&[C1, C2], &[S1, S2, S3]);
+    assert_passes(2, false, &[&before, &halts, &cut, &[Wait(15), Revive(S1), Wait(60)]]);
+}

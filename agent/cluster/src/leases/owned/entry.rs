@@ -437,7 +437,8 @@ impl OwnedRegistration {
             ClientLiveness::SentAway if is_superseded(MOVE_TIME) => return false,
             ClientLiveness::Remembered if is_superseded(self.return_time()) => return false,
             ClientLiveness::Beating | ClientLiveness::SentAway if silence < ttl => {}
-            ClientLiveness::Remembered if silence < ttl.min(REMEMBERED_MAX) => {}
+            ClientLiveness::Remembered
+                if silence < REMEMBERED_MAX && (silence < ttl || is_cut_off) => {}
             ClientLiveness::SentAway if (is_cut_off || is_just_resumed) && silence < AWAY_MIN => {}
             ClientLiveness::Beating | ClientLiveness::SentAway | ClientLiveness::Remembered => {
                 self.liveness =

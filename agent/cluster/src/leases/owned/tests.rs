@@ -526,3 +526,12 @@ fn cut_off_server_is_sure_of_a_silence_that_has_begun_long_before_the_cut() {
         assert_eq!((owner.run(TTL), owner.is_unconfirmed), ((0, 1), is_unconfirmed));
     }
 }
+
+#[test]
+fn cut_off_server_waits_longer_than_a_ttl_for_a_client_that_has_left_it_during_a_stall() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.table.on_status(LOST, true, true, owner.now.instant);
+    owner.run(TICK);
+    owner.now.instant += TTL * 2;
+    assert_eq!((owner.run(TTL * 2), owner.run(TTL)), ((1, 0), (0, 1)));
+}
