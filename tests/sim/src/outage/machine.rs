@@ -15,7 +15,7 @@ use rt::net::UdpSocket;
 use rt::{Clock, Rng, Tasks};
 use server::sim::SimStorage;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::scenario::{AgentId, Halt, OutageScenario};
@@ -29,6 +29,9 @@ const HALTS: [&str; 5] = ["killed", "stopped", "left", "frozen", "off"];
 /// Time that the system needs to start a process.
 const EXEC_TIME: Duration = Duration::from_millis(20);
 
+/// Shortest time for which a machine is silent after it was switched off.
+const BOOT_TIME: Duration = Duration::from_secs(2);
+
 /// The machine of an agent, with its disk and its clock.
 pub(super) struct Machine {
     id: AgentId,
@@ -39,6 +42,8 @@ pub(super) struct Machine {
     /// The real folder for all other files. It has one data directory for each start.
     folder: PathBuf,
     starts: u32,
+    /// The earliest time at which the machine can run again, if it is off.
+    boot_end: Option<Instant>,
     running: Option<RunningAgent>,
 }
 
@@ -52,7 +57,16 @@ struct RunningAgent {
 impl Machine {
     pub(super) fn new(id: AgentId, world: &Arc<World>, skew: Duration, root: &Path) -> Self {
         let (world, folder) = (Arc::clone(world), root.join(id.to_string()));
-        Self { id, world, skew, disk: Disk::new(), folder, starts: 0, running: None }
+        Self {
+            id,
+            world,
+            skew,
+            disk: Disk::new(),
+            folder,
+            starts: 0,
+            boot_end: None,
+            running: None,
+        }
     }
 
     /// Whether the agent runs and is not frozen.
@@ -73,6 +87,9 @@ impl Machine {
 
     async fn start(&mut self, scenario: &OutageScenario) -> Result<(), String> {
         let (id, world) = (self.id, Arc::clone(&self.world));
+        if let Some(end) = self.boot_end.take().filter(|end| Instant::now() < *end) {
+            sleep_until(end).await;
+        }
         sleep(EXEC_TIME).await;
         let data_dir = self.next_data_dir().map_err(|error| format!("{id}: {error}"))?;
         world.network.change_firewall(|firewall| _ = firewall.off.remove(&id.ip()));
@@ -145,6 +162,7 @@ impl Machine {
         }
         running.process.kill();
         self.disk.die(if how == Halt::PowerOff { Death::Tear } else { Death::Kill }, &world.rng);
+        self.boot_end = (how == Halt::PowerOff).then(|| Instant::now() + BOOT_TIME);
         self.running = None;
     }
 }
