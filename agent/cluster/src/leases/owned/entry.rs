@@ -393,6 +393,10 @@ impl OwnedRegistration {
         let had_to_leave =
             matches!(self.liveness, ClientLiveness::SentAway | ClientLiveness::Remembered);
         let stays = self.follow_liveness(now, watch, cut_off_since.is_some(), node);
+        // The client probably uses another agent, which the rows here do not name as an owner.
+        if had_to_leave && matches!(self.liveness, ClientLiveness::Dormant) {
+            self.roaming = STEADY_HEARTBEATS;
+        }
         // A client that had already missed two heartbeats has not left because of the cut.
         let was_heard =
             |since: Instant| self.roaming > 0 || since < self.heard + self.ttl() / 3 * 2;

@@ -535,3 +535,16 @@ fn cut_off_server_waits_longer_than_a_ttl_for_a_client_that_has_left_it_during_a
     owner.now.instant += TTL * 2;
     assert_eq!((owner.run(TTL * 2), owner.run(TTL)), ((1, 0), (0, 1)));
 }
+
+#[test]
+fn cut_off_server_is_not_sure_of_the_end_of_a_client_that_has_left_it_during_an_earlier_stall() {
+    let mut owner = OwnerFixture::with_lease();
+    for _ in 0..3 {
+        owner.run(TICK);
+        owner.beat("secret");
+    }
+    owner.now.instant += TTL * 2;
+    owner.run(TTL * 2);
+    owner.table.on_status(LOST, true, true, owner.now.instant);
+    assert_eq!((owner.run(TICK), owner.is_unconfirmed), ((0, 1), true));
+}
