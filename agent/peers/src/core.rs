@@ -35,6 +35,9 @@ const ALARM_TIMES: [Duration; 2] = [Duration::ZERO, Duration::from_millis(1_100)
 /// statements.
 const REUNION_TIME: Duration = Duration::from_secs(4);
 
+/// Time without gossip that counts as an isolation. A shorter one is usual when many members fail at once.
+const LONG_DEAFNESS: Duration = Duration::from_secs(15);
+
 /// Time in which an agent notices that it has lost its leader.
 const NOTICE_TIME: Duration = Duration::from_secs(8);
 
@@ -213,6 +216,9 @@ impl PeerCore {
         }
         if self.ctx.has_only_catalog() {
             self.ctx.outdated_until = now + RETURN_TIME;
+        }
+        if self.ctx.deaf_since.is_some_and(|since| now >= since + LONG_DEAFNESS) {
+            self.ctx.reunion_end = now + REUNION_TIME;
         }
         self.ctx.deaf_since = is_deaf.then_some(now);
         self.reader.review(now);

@@ -23,7 +23,7 @@ use crate::planted::{Bug, planted};
 use crate::report::{
     GivenUpInstances, NodeLiveness, NodeReport, OwnerState, PeerReport, SeenChanges, has_confirmed,
 };
-use crate::roster::{is_peer, position};
+use crate::roster::{RESTART_GENERATIONS, is_peer, position};
 use crate::topic::{DiscoverySubject, SubjectKind, Topic};
 use crate::wire::{
     DirectoryUpdate, MISSING_MAX, MessagePart, Statement, StatementVersion, SubscribeRequest,
@@ -242,16 +242,19 @@ impl SubscriberRole {
         report.has_just_found_server = ctx.now < ctx.connect_end;
         for topic in subject.topics() {
             let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };
+            // A server reads its own rows before it answers.
+            let mut awaits_rows = ctx.is_server() && !watch.is_complete;
             match subject.kind {
                 SubjectKind::Service => {
                     for name in &mut *known {
+                        awaits_rows = false;
                         watch.expect(ctx, name);
                     }
                 }
                 SubjectKind::Node => watch.expect(ctx, &subject.name),
                 SubjectKind::ServiceNames | SubjectKind::Backup => {}
             }
-            watch.has_answered |= watch.is_settled && !watch.nodes.is_empty();
+            watch.has_answered |= watch.is_settled && !watch.nodes.is_empty() && !awaits_rows;
             report.is_complete &= watch.is_complete;
             report.is_settled &= watch.is_settled;
             for (name, entry) in watch.nodes.iter().filter(|_| !ctx.has_only_catalog()) {
@@ -259,6 +262,7 @@ impl SubscriberRole {
                     OwnerState::Unknown => None,
                     // The agents to which its clients have moved may not have spoken yet.
                     OwnerState::Settled if !watch.is_settled => Some(OwnerState::Waiting),
+                    OwnerState::Settled if watch.has_restarted(entry) => Some(OwnerState::Waiting),
                     clients => Some(clients),
                 };
                 report.owners.extend(clients.map(|clients| (Name::clone(name), clients)));
@@ -348,6 +352,14 @@ impl TopicWatch {
             }
         }
         self.nodes.insert(name, entry);
+    }
+
+    /// Whether the statement of a node is from a run that gossip does not know yet.
+    fn has_restarted(&self, entry: &NodeEntry) -> bool {
+        let Some(member) = &entry.member else { return false };
+        self.statements.get(&member.id).is_some_and(|held| {
+            held.version.generation.saturating_sub(member.generation) >= RESTART_GENERATIONS
+        })
     }
 
     fn has_had_client(&mut self, ctx: &RoleContext, own: &VerifiedStatement) -> bool {

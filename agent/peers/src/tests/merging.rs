@@ -711,3 +711,26 @@ fn cut_off_report(network: &mut Network, known: &[CatalogInstance]) -> PeerRepor
     (report.is_cut_off_server, report.may_miss_clients, report.has_had_client) = (true, true, true);
     report
 }
+
+#[test]
+fn a_server_does_not_withhold_its_first_rows_because_it_has_looked_at_its_peers_before() {
+    let mut network = Network::new(1, &[Role::Server; 3], false);
+    let known = [register(&mut network, 0, "own"), register(&mut network, 1, "remote")];
+    network.cuts.extend([(1, 0), (2, 0)]);
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &[], SECOND * 5), "own");
+    assert_eq!(answer(&mut network, &known, SECOND), "own remote");
+}
+
+#[test]
+fn an_agent_that_was_long_without_gossip_gives_failed_members_time_to_be_found() {
+    let mut network = clients(6, false);
+    let known = [register(&mut network, 1, "a")];
+    begin_outage(&mut network);
+    network.core(0).set_deaf(true);
+    network.stop(1, false);
+    assert_eq!(answer(&mut network, &known, SECOND * 20), "a");
+    network.core(0).set_deaf(false);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "a");
+    assert_eq!(answer(&mut network, &known, SECOND * 3), "");
+}
