@@ -375,9 +375,8 @@ impl PeerReport {
                     && (may_replace || !known.contains_key(&id));
                 changes.extend(is_needed.then(|| (updated_ms(new), id, Some(new))));
             } else if !is_superseded && !has_moved_on {
-                let is_current = report.presence == NodeLiveness::Alive
-                    && state != OwnerState::Back
-                    && !report.is_older_than_catalog;
+                let is_current =
+                    report.presence == NodeLiveness::Alive && state != OwnerState::Back;
                 // Only a cut-off server has doubts about a client that it still hears.
                 let may_hear = self.is_outage && state != OwnerState::Waiting;
                 if is_unconfirmed && matches!(state, OwnerState::Waiting | OwnerState::Back) {

@@ -89,9 +89,6 @@ pub(crate) struct NodeReport {
     pub(crate) claims: Option<Arc<VerifiedStatement>>,
     /// Whether the statement has arrived since the latest outage began.
     pub(crate) has_spoken_in_outage: bool,
-    /// Whether the member has failed or restarted since the statement, and a leader has had the time to get
-    /// its instances.
-    pub(crate) is_older_than_catalog: bool,
     /// Whether the member's process has just ended, and its instances stay in use for a restart.
     pub(crate) is_expected_back: bool,
     /// Whether the member is this agent.
@@ -267,7 +264,6 @@ impl NodeReport {
             presence: NodeLiveness::Alive,
             claims,
             has_spoken_in_outage: true,
-            is_older_than_catalog: false,
             is_expected_back: false,
             is_own: true,
         }
@@ -311,9 +307,6 @@ impl NodeReport {
         local: &LocalService,
         old: Option<&Instance>,
     ) -> Option<Instance> {
-        if self.is_older_than_catalog && old.is_none() {
-            return None;
-        }
         let (node, service) = if claims.is_proven(&local.service) {
             let service = service_row(&local.service, old.map(|old| &old.service));
             (node_row(node, old.map(|old| &old.node)), service)

@@ -35,8 +35,6 @@ pub(super) struct NodeEntry {
     /// Until when a member that is back after its failure still counts as failed, unless it has
     /// spoken again. Its programs may have ended meanwhile.
     pub(super) returned_until: Option<Duration>,
-    /// When the member was last found alive after a failure.
-    pub(super) returned: Duration,
     /// Since when gossip does not have the member as alive, whether or not that is believed.
     unseen_since: Option<Duration>,
     /// The generation of the member, or `None` while it is absent; and when that has been so for
@@ -70,7 +68,7 @@ impl NodeEntry {
             || (ctx.deaf_since.is_some() || reunion_end.is_some()) && !self.is_absent();
         let was_failed = self.presence == NodeLiveness::Failed || self.is_missing;
         if was_failed && member.is_some_and(|it| is_peer(it)) {
-            (self.returned, self.returned_until) = (ctx.now, Some(ctx.now + SETTLE_MAX));
+            self.returned_until = Some(ctx.now + SETTLE_MAX);
         }
         self.presence = match member.map(|member| member.state) {
             Some(MemberState::Alive | MemberState::Leaving) => NodeLiveness::Alive,

@@ -275,17 +275,18 @@ impl SubscriberRole {
                     (presence, report.is_settled) = (NodeLiveness::Gone, false);
                 }
                 // A member can return without a new generation, and its statement can come just before it.
-                let is_old = held.is_none_or(|held| {
-                    held.version.generation < member.generation
-                        || held.received + SETTLE_MAX < entry.returned
-                });
-                if entry.returned_until.is_some() && is_old && presence == NodeLiveness::Alive {
+                let is_old = |wait_end: Duration| {
+                    held.is_none_or(|held| {
+                        held.version.generation < member.generation
+                            || held.received + SETTLE_MAX * 2 < wait_end
+                    })
+                };
+                if entry.returned_until.is_some_and(is_old) && presence == NodeLiveness::Alive {
                     presence = NodeLiveness::Failed;
                 }
                 let node = NodeReport {
                     claims: held.and_then(|held| held.claims.clone()),
                     has_spoken_in_outage: held.is_some_and(|it| it.received >= ctx.outage_since),
-                    is_older_than_catalog: ctx.has_catalog_caught_up() && is_old,
                     is_expected_back: ctx.is_expected_back(member.id),
                     is_own: false,
                     member,

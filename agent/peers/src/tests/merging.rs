@@ -676,20 +676,6 @@ fn an_agent_with_blocked_gossip_can_remove_its_services_in_an_outage() {
 }
 
 #[test]
-fn the_statement_of_an_earlier_run_adds_no_service_to_a_current_catalog() {
-    let mut network = clients(6, false);
-    register(&mut network, 1, "removed");
-    begin_outage(&mut network);
-    assert_eq!(answer(&mut network, &[], SECOND * 10), "removed");
-    network.stop(1, false);
-    network.set_link(0, true, true);
-    assert_eq!(answer(&mut network, &[], SECOND * 20), "");
-    network.cuts.extend([0, 2, 3, 4, 5].map(|other| (1, other)));
-    network.restart(1);
-    assert_eq!(answer(&mut network, &[], SECOND * 10), "");
-}
-
-#[test]
 fn a_refused_heartbeat_brings_back_an_instance_whose_end_was_only_presumed() {
     let known = ["moved", "stayed"].map(|id| owned_instance(id, &[0]));
     let mut network = Network::new(1, &[Role::Server; 3], false);
