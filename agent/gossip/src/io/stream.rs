@@ -179,12 +179,16 @@ async fn exchange(
     params: &HandshakeParams,
 ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)> {
     let mut stream = PeerStream::connect(to, params).await?;
-    stream.write_frame(hello).await?;
-    // If sending fails, do not return the error yet. The other side may have sent a refusal and
-    // closed the stream before it received this whole frame. The refusal must still be read.
-    let sent = stream.write_frame(state).await;
-    let welcome = stream.read_frame(HELLO_MAX).await;
-    let welcome = welcome.map_err(|cause| sent.err().unwrap_or(cause))?;
+    // Sending fails if the other side has refused us and closed the stream. Its answer says why, so
+    // the error of sending counts only if there is no answer.
+    let sending = async {
+        stream.write_frame(hello).await?;
+        stream.write_frame(state).await
+    };
+    let welcome = match (sending.await, stream.read_frame(HELLO_MAX).await) {
+        (Err(unsent), Err(unread)) if unread.kind() == io::ErrorKind::UnexpectedEof => Err(unsent),
+        (_, welcome) => welcome,
+    }?;
     if welcome.first() == Some(&frame::REFUSAL) {
         return Ok((welcome, None));
     }

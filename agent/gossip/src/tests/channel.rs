@@ -1,12 +1,15 @@
 //! Frames between two real sockets, encrypted and plain.
 
 use std::io;
+use std::time::Duration;
 
 use model::gossip::keyring::GossipKey;
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::config::PoolSecurity;
 use crate::io::channel::{HandshakeParams, PeerStream};
+use crate::io::stream::{IoStepResult, dial};
 use crate::keyring::handshake::{EncryptionSettings, HandshakeError, RECORD_MAX};
 use crate::wire::exchange::{HelloRefusal, RefusalKind};
 
@@ -102,4 +105,25 @@ async fn a_plain_stream_is_taken_only_while_that_is_allowed() {
     let refusal = HelloRefusal::decode(&dialer.expect("a refusal")).expect("readable");
     assert_eq!(refusal.kind, RefusalKind::WrongKey);
     assert!(refusal.text.starts_with("wrong gossip key") && other.is_err());
+}
+
+#[tokio::test]
+async fn an_http_server_is_recognised_although_it_closes_before_all_is_sent() {
+    // No socket buffers this much, so sending fails.
+    let large = 32 << 20;
+    for (hello, state) in [(large, 1), (1, large)] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
+        let to = listener.local_addr().expect("an address");
+        let refusing = async {
+            let (mut stream, _) = listener.accept().await.expect("a connection");
+            stream.readable().await.expect("the first bytes");
+            stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.expect("sent");
+        };
+        let limit = Duration::from_secs(60);
+        let dialing = dial(1, to, vec![0; hello], vec![0; state], params(&[], true), limit);
+        let (IoStepResult::Dialed { answer, .. }, ()) = tokio::join!(dialing, refusing) else {
+            panic!("the result of another step");
+        };
+        assert_eq!(answer, Err(HandshakeError::Foreign.to_string()));
+    }
 }
