@@ -6,13 +6,6 @@ use serde_json::json;
 use support::process::cli;
 use support::{Muster, Network, PATIENCE, eventually, http, thread};
 
-fn said(process: &Muster, text: &str) {
-    eventually(&format!("{text:?} in the log"), || {
-        let log = std::fs::read_to_string(&process.log).unwrap_or_default();
-        if log.contains(text) { Ok(()) } else { Err(log) }
-    });
-}
-
 #[test]
 fn flags_set_the_name_addresses_and_files_of_the_node() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -60,7 +53,7 @@ fn flags_set_the_name_addresses_and_files_of_the_node() {
         let right = node["Address"] == advertised.as_str() && node["Meta"]["rack"] == "r7";
         if right { Ok(()) } else { Err(node.to_string()) }
     });
-    said(&dev, "[DEBUG]");
+    dev.wait_for_log("[DEBUG]");
     let pid = std::fs::read_to_string(&pid_file).expect("the pid file");
     assert_eq!(pid, dev.pid().to_string());
     dev.signal(libc::SIGINT);
@@ -73,14 +66,14 @@ fn a_port_of_minus_one_disables_the_listener() {
     let dir = tempfile::tempdir().expect("a directory");
     let network = Network::new();
     let no_http = Muster::dev(dir.path(), &network.ip(1), &["-http-port=-1"]);
-    said(&no_http, "HTTP: off");
-    said(&no_http, "Log data will now stream");
+    no_http.wait_for_log("HTTP: off");
+    no_http.wait_for_log("Log data will now stream");
     assert!(TcpStream::connect((no_http.ip.as_str(), 8600)).is_ok());
     assert!(TcpStream::connect((no_http.ip.as_str(), 8500)).is_err());
     drop(no_http);
     let no_dns = Muster::dev(dir.path(), &network.ip(2), &["-dns-port=-1"]);
     no_dns.wait_for_leader();
-    said(&no_dns, "DNS: off");
+    no_dns.wait_for_log("DNS: off");
     assert!(TcpStream::connect((no_dns.ip.as_str(), 8600)).is_err());
 }
 
@@ -100,7 +93,7 @@ fn the_process_exits_after_the_last_attempt_to_join() {
     let mut client = Muster::prepare(dir.path(), &ip, "client", args.to_vec());
     client.start();
     assert_eq!(client.wait(PATIENCE).code(), Some(1));
-    said(&client, "max join LAN retry exhausted");
+    client.wait_for_log("max join LAN retry exhausted");
 }
 
 #[test]
@@ -139,8 +132,8 @@ fn a_directory_of_files_is_read_and_http_listens_on_a_socket() {
         let (_, out, err) = run(&["catalog", "services", "-node=last"]);
         if out == "consul\ndb\nweb\n" { Ok(()) } else { Err(format!("{out}{err}")) }
     });
-    said(&dev, "notes.txt");
-    said(&dev, "segments is not supported yet");
+    dev.wait_for_log("notes.txt");
+    dev.wait_for_log("segments is not supported yet");
     // A killed process leaves its Unix socket behind. The next process must start anyway.
     dev.kill();
     dev.start();
@@ -161,7 +154,7 @@ fn a_signal_ends_a_slow_leave() {
     dev.wait_for_leader();
     let address = dev.address();
     let leaving = thread(move || http(&address, "PUT", "/v1/agent/leave", b""));
-    said(&dev, "Gracefully shutting down");
+    dev.wait_for_log("Gracefully shutting down");
     dev.signal(libc::SIGTERM);
     assert_eq!(dev.wait(PATIENCE).code(), Some(1));
     let answer = leaving.join().expect("no panic").expect("an answer");
@@ -191,7 +184,7 @@ fn a_failed_reload_changes_nothing_and_json_logs_contain_only_json() {
     dev.get("/v1/kv/k?index=x");
     std::fs::write(&file, plain.to_string()).expect("written");
     dev.put("/v1/agent/reload", "");
-    said(&dev, "configuration reloaded");
+    dev.wait_for_log("configuration reloaded");
     let log = std::fs::read_to_string(&dev.log).expect("a log");
     // The agent may be writing another line.
     let (complete, _) = log.rsplit_once('\n').expect("a line");

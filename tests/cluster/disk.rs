@@ -77,14 +77,6 @@ fn settings(dir: &Path, text: &str) -> String {
 const PAUSED: &str = "the disk is full: this server";
 
 #[track_caller]
-fn wait_for_line(server: &Muster, text: &str) {
-    eventually(text, || {
-        let log = std::fs::read_to_string(&server.log).expect("a log");
-        if log.contains(text) { Ok(()) } else { Err(server.tail()) }
-    });
-}
-
-#[track_caller]
 fn wait_for_write(server: &Muster) {
     eventually("a write", || http(&server.address(), "PUT", "/v1/kv/w/last", b"x")?.try_json());
 }
@@ -109,7 +101,7 @@ fn a_full_disk_pauses_a_server_and_loses_no_acknowledged_write() {
         if count.text().matches("w/").count() > 20 { Ok(()) } else { Err(count.text()) }
     });
     let filler = disk.fill();
-    wait_for_line(&server, PAUSED);
+    server.wait_for_log(PAUSED);
     stop.store(true, Ordering::Relaxed);
     let answers_reads = |server: &Muster| {
         let read = || http(&server.address(), "GET", "/v1/kv/w/first?stale", b"")?.try_json();
@@ -129,7 +121,7 @@ fn a_full_disk_pauses_a_server_and_loses_no_acknowledged_write() {
         server.wait(PATIENCE);
         std::fs::remove_file(&server.log).expect("removed");
         server.start();
-        wait_for_line(&server, PAUSED);
+        server.wait_for_log(PAUSED);
         answers_reads(&server);
         assert_eq!(services(&server), Some(101), "registrations use the reserved space");
     }
@@ -161,7 +153,7 @@ fn a_snapshot_waits_for_disk_space() {
     for key in &keys {
         server.put(&format!("/v1/kv/{key}"), "x");
     }
-    wait_for_line(&server, "no room for a snapshot");
+    server.wait_for_log("no room for a snapshot");
     std::fs::remove_file(&filler).expect("removed");
     eventually("a snapshot", || {
         let raft = &server.json("/v1/agent/self")["Stats"]["raft"];
@@ -194,7 +186,7 @@ fn a_leader_without_space_for_its_journal_is_replaced_and_returns() {
         let limit = Duration::from_secs(1);
         let answer = request(&full.address(), "PUT", "/v1/kv/other", &[], b"x", limit);
         assert!(count > 1 || !answer.is_ok_and(|it| it.status == 200), "no disk has this write");
-        wait_for_line(full, PAUSED);
+        full.wait_for_log(PAUSED);
         let mut keys = BTreeSet::from(["w/last".to_owned()]);
         if let Some((other, _)) = servers.get(1) {
             eventually("a write", || other.http("PUT", "/v1/kv/w/new", "x").try_json());
@@ -334,7 +326,7 @@ fn a_leader_whose_disk_fills_hands_over_and_only_this_server_pauses() {
     // The other servers have free space, so writes continue until the small disk is full.
     let stop = Arc::new(AtomicBool::new(false));
     let writing = writer(servers[0].address(), Arc::clone(&stop), 100_000, 0);
-    wait_for_line(&servers[2], PAUSED);
+    servers[2].wait_for_log(PAUSED);
     servers[0].put("/v1/kv/w/alone", "x");
     stop.store(true, Ordering::Relaxed);
     let acknowledged = writing.join().expect("no panic");

@@ -27,13 +27,6 @@ fn encrypted() -> Cluster {
     Cluster::start_as(3, Network::new(), |_, server| server.argument(&flag).argument(PATIENT))
 }
 
-pub(crate) fn log_says(process: &Muster, text: &str) {
-    eventually(&format!("{text:?} in the log of {}", process.ip), || {
-        let log = fs::read_to_string(&process.log).unwrap_or_default();
-        if log.contains(text) { Ok(()) } else { Err(log) }
-    });
-}
-
 /// Runs `muster keyring` on this server.
 fn keyring(server: &Muster, args: &[&str]) -> (i32, String, String) {
     cli(&[&["keyring", &format!("-http-addr={}", server.address())], args].concat())
@@ -81,7 +74,7 @@ fn only_nodes_with_the_key_can_join_and_both_sides_log_the_reason() {
     let wrong = format!("-encrypt={OTHER}");
     let wrong = Muster::member(dir, network, 22, "wrong", &[&wrong]);
     for stranger in [&without, &wrong] {
-        log_says(stranger, "wrong gossip key");
+        stranger.wait_for_log("wrong gossip key");
         stranger.wait_for_members(
             PATIENCE,
             1,
@@ -91,7 +84,7 @@ fn only_nodes_with_the_key_can_join_and_both_sides_log_the_reason() {
             }],
         );
     }
-    log_says(&cluster.servers[0], "wrong gossip key");
+    cluster.servers[0].wait_for_log("wrong gossip key");
     let right = format!("-encrypt={KEY}");
     let friend = Muster::member(dir, network, 23, "friend", &[&right]);
     let with_friend = ["friend", "s1", "s2", "s3"];
@@ -269,7 +262,7 @@ fn a_key_is_replaced_under_load() {
     cluster.servers[1].kill();
     cluster.servers[1].start();
     cluster.servers[1].wait_for_members(PATIENCE, 1, &ALL);
-    log_says(&cluster.servers[1], "put the current key into the settings");
+    cluster.servers[1].wait_for_log("put the current key into the settings");
 }
 
 #[test]
@@ -308,7 +301,7 @@ fn encryption_is_switched_on_without_a_stop() {
         }
     }
     let stranger = Muster::member(cluster.dir.path(), &cluster.network, 21, "without", &[]);
-    log_says(&stranger, "wrong gossip key");
+    stranger.wait_for_log("wrong gossip key");
     eventually("all have the key", || {
         let (_, out, err) = keyring(&cluster.servers[0], &["-list", "-local-only"]);
         if out.contains(&format!("{KEY} [3/3]")) { Ok(()) } else { Err(out + &err) }

@@ -13,7 +13,6 @@ use support::certificates::{Authority, Issued};
 use support::process::{Cluster, PATIENT, cli};
 use support::{Muster, Network, PATIENCE, eventually, http, thread};
 
-use crate::encryption::log_says;
 use crate::federation::Federation;
 
 /// The TLS settings that are turned on in each round. In the first round, agents only get their
@@ -121,7 +120,7 @@ fn a_cluster_is_switched_to_tls_while_clients_use_it() {
 
     // An agent without TLS finds the cluster by gossip, but no server accepts its requests.
     let without = Muster::member(&dir, &network, 21, "without", &[]);
-    log_says(&without, "accepts only TLS");
+    without.wait_for_log("accepts only TLS");
     let answer = without.get("/v1/kv/load");
     assert_eq!(answer.status, 500, "{}", answer.text());
     eventually("a server says whom it rejects", || {
@@ -199,7 +198,7 @@ fn client_agents_get_their_certificates_from_the_servers() {
 
     // An agent that has no certificate and requests none is rejected.
     let rejected = Muster::member(&dir, &network, 21, "without", &[&without]);
-    log_says(&rejected, "it requires a certificate from us");
+    rejected.wait_for_log("it requires a certificate from us");
     assert_eq!(rejected.get("/v1/kv/a").status, 500);
 }
 
@@ -235,7 +234,7 @@ fn an_agent_without_a_certificate_accepts_its_token_from_an_operator() {
     });
     // After this line, the next attempt is at least 4 s away.
     for agent in &agents {
-        log_says(agent, "retry_in=8s");
+        agent.wait_for_log("retry_in=8s");
     }
     for (token, said) in [("", "anonymous token lacks permission"), ("wrong", "ACL not found")] {
         let error = run(&agents[0], &["reload"], token, &[]).expect_err("refused");

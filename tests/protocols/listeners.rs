@@ -40,7 +40,7 @@ fn each_listener_has_its_namespace_and_token_and_the_token_is_never_shown() {
         metrics.contains("muster_protocol_requests{protocol=\"spring_config\"} 4"),
         "{metrics}"
     );
-    let log = std::fs::read_to_string(&agent.log).expect("a log");
+    let log = agent.wait_for_log("Log data will now stream in");
     assert!(log.contains(&format!("http://{} (namespace dev)", second.address)), "{log}");
     assert!(!log.contains(token) && !admin.get("/v1/agent/self").text().contains(token));
 

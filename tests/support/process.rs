@@ -402,6 +402,16 @@ impl Muster {
         });
     }
 
+    /// Waits until the log contains `text`, and returns the whole log. An agent answers requests before
+    /// it has printed its addresses.
+    #[track_caller]
+    pub fn wait_for_log(&self, text: &str) -> String {
+        eventually(&format!("{text:?} in the log of {}", self.ip), || {
+            let log = fs::read_to_string(&self.log).unwrap_or_default();
+            if log.contains(text) { Ok(log) } else { Err(self.tail()) }
+        })
+    }
+
     /// Returns the last 40 lines of the log.
     pub fn tail(&self) -> String {
         let text = fs::read_to_string(&self.log).unwrap_or_default();

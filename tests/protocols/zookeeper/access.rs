@@ -63,10 +63,7 @@ fn the_token_is_the_outer_limit_and_the_acls_of_znodes_restrict_further() {
         text if text.contains("lacks agent:read") => Ok(()),
         text => Err(text),
     });
-    let log = eventually("a warning", || {
-        let log = std::fs::read_to_string(&agents.client.log).expect("a log");
-        if log.contains("credentials were refused") { Ok(log) } else { Err(log) }
-    });
+    let log = agents.client.wait_for_log("credentials were refused");
     assert!(!log.contains(&shop), "{log}");
 }
 
@@ -165,10 +162,7 @@ fn a_refused_sasl_login_gets_an_answer_and_the_log_says_why() {
     ] {
         let agent = DevAgent::start(&format!("ports {{ zookeeper = 2181 }}\n{settings}"));
         assert_eq!(ZookeeperClient::of(&agent).call(sasl(token)), answer);
-        eventually("a warning", || {
-            let log = std::fs::read_to_string(&agent.log).expect("a log");
-            if log.contains(reason) { Ok(()) } else { Err(log) }
-        });
+        agent.wait_for_log(reason);
     }
 }
 
