@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use crate::context::CoreContext;
+use crate::context::{CoreContext, CoreRequest};
 use crate::failure::{FailureDetector, checking};
 use crate::members::swim::{State, Update};
 use crate::planted::{Bug, planted};
@@ -25,6 +25,8 @@ pub(super) const MEMBERS_MIN: usize = 5;
 const SMALL_MAX: usize = 16;
 /// How long an isolated node continues to report the other members as alive.
 const HOLD_MAX: Duration = Duration::from_secs(60);
+/// Time without any packet after which an isolated node tests whether the members still know it.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(3);
 /// Number of unanswered tests after which a node concludes that its own packets get lost.
 const UNANSWERED_TESTS_MAX: u32 = 8;
 
@@ -105,6 +107,16 @@ impl FailureDetector {
             self.restart_checks(ctx);
         }
         (self.answered, self.unanswered_tests) = (ctx.now, 0);
+    }
+
+    /// Compares member tables with a random member while nothing arrives. If all members have restarted
+    /// in this node's absence, they drop its packets, and only such an exchange makes it known again.
+    pub(super) fn compare_if_forgotten(&self, ctx: &mut CoreContext) {
+        if self.receives_nothing(ctx) && ctx.now >= self.heard + FORGOTTEN_AFTER {
+            let pick = ctx.rng.below(ctx.others() as u64) as usize;
+            let member = ctx.table.live_others().nth(pick).map(|entry| entry.id().node);
+            ctx.requests.extend(member.map(CoreRequest::Compare));
+        }
     }
 
     /// Marks all other members as failed after [`HOLD_MAX`] of isolation. Does not broadcast the

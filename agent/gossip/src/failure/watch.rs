@@ -43,6 +43,7 @@ impl FailureDetector {
     pub(crate) fn on_life_due(&mut self, ctx: &mut CoreContext) {
         ctx.schedule(ctx.config.timing.probe_period, TimerAction::Life);
         show_life(ctx);
+        self.compare_if_forgotten(ctx);
         self.fail_all_members(ctx);
     }
 

@@ -187,3 +187,17 @@ fn names_are_known_even_if_all_their_broadcasts_are_lost() {
         (0..6).all(|by| sim.nodes[by].members.list.iter().any(|m| m.id == node_id(new)))
     });
 }
+
+#[test]
+fn a_frozen_node_returns_soon_although_all_others_have_restarted_meanwhile() {
+    let mut sim = Sim::joined(11, 6);
+    sim.freeze(5);
+    sim.run(SECOND * 20);
+    (0..5).for_each(|index| sim.kill(index));
+    (0..5).for_each(|index| sim.restart(index));
+    (1..5).for_each(|index| _ = sim.join(index, 0));
+    sim.run(SECOND * 10);
+    assert_eq!(sim.state(0, 5), None);
+    sim.thaw(5);
+    sim.run_until(SECOND * 8, "known again", Sim::all_know_all);
+}
