@@ -295,7 +295,7 @@ pub async fn start(
             clock: clock.clone(),
             rng: rng.clone(),
         };
-        peer_driver::start(&config, peers, sources, tasks);
+        peer_driver::start(&config, peers, sources, tasks).await;
     }
     let context = ApiContext {
         pacer: Arc::clone(&cluster.pacer),

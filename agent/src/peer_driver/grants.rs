@@ -13,6 +13,7 @@ use model::acl::{AclRead, GrantReply, GrantRequest};
 use model::backend::Backend;
 use model::rpc::{Op, Request, RpcError};
 use peers::PeerHandle;
+use rt::Rng;
 
 use super::PeerDependencies;
 use super::grant_store::{GrantStore, StoredGrants, TokenScope};
@@ -26,23 +27,28 @@ const ROUND_GAP: Duration = Duration::from_millis(50);
 /// Minimum time between two looks at the services, whose checks may change all the time.
 const SERVICES_GAP: Duration = Duration::from_millis(500);
 
-/// Keeps the credentials of `peers` current until the future is dropped.
-pub(super) async fn run(
-    peers: Arc<PeerHandle>,
-    sources: PeerDependencies,
-    node: NodeId,
-    path: Option<PathBuf>,
-) {
-    let PeerDependencies { backend, contact, local, authorizer, clock, rng, .. } = sources;
-    let mut saved = load(path.clone()).await.unwrap_or_else(|| {
+/// Gives `peers` the credentials of the last run, or a new key. Returns them for [`run`].
+pub(super) async fn restore(peers: &PeerHandle, path: Option<PathBuf>, rng: &Rng) -> StoredGrants {
+    let saved = load(path).await.unwrap_or_else(|| {
         let mut secret = [0; 32];
         secret[..16].copy_from_slice(&rng.bytes16());
         secret[16..].copy_from_slice(&rng.bytes16());
         StoredGrants::new(secret)
     });
-    let credentials = saved.credentials();
-    let wanted = GrantRequest { node, agent_key: credentials.agent_key() };
-    peers.set_credentials(credentials);
+    peers.set_credentials(saved.credentials());
+    saved
+}
+
+/// Keeps the credentials of `peers` current until the future is dropped.
+pub(super) async fn run(
+    peers: Arc<PeerHandle>,
+    sources: PeerDependencies,
+    node: NodeId,
+    mut saved: StoredGrants,
+    path: Option<PathBuf>,
+) {
+    let PeerDependencies { backend, contact, local, authorizer, clock, rng, .. } = sources;
+    let wanted = GrantRequest { node, agent_key: saved.credentials().agent_key() };
     let mut store = GrantStore::new(saved.clone());
     let (mut local_changes, mut has_warned) = (local.changed(), false);
     let mut agent_tokens = authorizer.tokens().subscribe();

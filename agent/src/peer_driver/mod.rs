@@ -82,7 +82,7 @@ pub(crate) fn create(
 }
 
 /// Starts the protocol.
-pub(crate) fn start(
+pub(crate) async fn start(
     config: &Config,
     peers: Arc<PeerHandle>,
     sources: PeerDependencies,
@@ -91,7 +91,9 @@ pub(crate) fn start(
     if config.acl.enabled {
         // An agent that trusts its peers needs grants too, because they may not trust it.
         let path = config.data_dir.as_ref().map(|folder| folder.join(grants::FILE));
-        let task = grants::run(Arc::clone(&peers), sources.clone(), config.node_id, path);
+        // The first statements must already be signed and verified with the keys of the last run.
+        let saved = grants::restore(&peers, path.clone(), &sources.rng).await;
+        let task = grants::run(Arc::clone(&peers), sources.clone(), config.node_id, saved, path);
         tasks.spawn_until_stop("peer grants", task);
     }
     let backups = Arc::<BackupKeeper>::default();
