@@ -1,6 +1,6 @@
 //! [`Gossip`]: the handle through which the rest of the process uses the gossip thread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -180,6 +180,8 @@ pub(crate) enum DriverCommand {
     AnnounceRestart,
     /// See [`Membership::failures`].
     Failures { done: oneshot::Sender<BTreeMap<NodeId, FailureKind>> },
+    /// See [`Gossip::confirmed_failures`].
+    ConfirmedFailures { done: oneshot::Sender<BTreeSet<NodeId>> },
     /// See [`Gossip::failure_ages`].
     FailureAges { done: oneshot::Sender<BTreeMap<NodeId, Duration>> },
     /// See [`Membership::leave`].
@@ -269,6 +271,11 @@ impl Gossip {
     /// Returns how long ago each failed member was marked, unless this node was isolated then.
     pub async fn failure_ages(&self) -> BTreeMap<NodeId, Duration> {
         self.ask(|done| DriverCommand::FailureAges { done }).await.unwrap_or_default()
+    }
+
+    /// Returns the failed members that another member could not reach either.
+    pub async fn confirmed_failures(&self) -> BTreeSet<NodeId> {
+        self.ask(|done| DriverCommand::ConfirmedFailures { done }).await.unwrap_or_default()
     }
 
     /// Returns a receiver that says whether this node is [deaf](Membership::deafness).

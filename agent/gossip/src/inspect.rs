@@ -1,6 +1,6 @@
 //! Reports the whole member table to operators, with the reasons for each member's state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::context::CoreContext;
 use crate::core::Core;
 use crate::failure::reason;
 use crate::members::entry::{MemberEntry, PeerState};
-use crate::wire::failure_reason::FailureEvidence;
+use crate::wire::failure_reason::{FailureEvidence, FailureReason};
 
 impl Core {
     /// Returns everything that helps to diagnose the state of the pool.
@@ -61,6 +61,19 @@ impl Core {
         let failed =
             self.context.table.iter().filter(|(_, it)| it.is_failed() && !was_isolated(it));
         failed.map(|(node, entry)| (*node, now.saturating_sub(entry.since()))).collect()
+    }
+
+    /// Returns the failed members that another member could not reach either.
+    pub(crate) fn confirmed_failures(&self) -> BTreeSet<NodeId> {
+        let is_confirmed = |reason: FailureReason| match reason.evidence {
+            FailureEvidence::Refused { witnesses: 1.. }
+            | FailureEvidence::Silent { confirmed: 1.., .. } => true,
+            _ => reason.by != self.context.config.node_id,
+        };
+        let failed = self.context.table.iter().filter(|(_, entry)| entry.is_failed());
+        let confirmed =
+            failed.filter(|(_, entry)| entry.failure_reason().is_some_and(is_confirmed));
+        confirmed.map(|(node, _)| *node).collect()
     }
 
     /// Returns for how long this member has not answered, and which members noticed that. `None` if

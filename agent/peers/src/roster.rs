@@ -1,6 +1,6 @@
 //! The members of the cluster, arranged for choosing directories.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,17 +45,20 @@ pub struct MemberRing {
     silences: BTreeMap<NodeId, Duration>,
     /// How long before this moment they were marked.
     ages: BTreeMap<NodeId, Duration>,
+    /// Those that another member could not reach either.
+    confirmed: BTreeSet<NodeId>,
     alive: usize,
     failed: usize,
 }
 
 impl MemberRing {
-    /// Arranges the members. `failures` says how gossip has noticed that members failed, and `ages` how
-    /// long ago.
+    /// Arranges the members. `failures` says how gossip has noticed that members failed, `ages` how
+    /// long ago, and `confirmed` which of them another member could not reach either.
     pub fn new(
         members: Arc<Members>,
         failures: &BTreeMap<NodeId, FailureKind>,
         ages: BTreeMap<NodeId, Duration>,
+        confirmed: BTreeSet<NodeId>,
     ) -> Self {
         let (mut rings, mut awaited) = ([Vec::new(), Vec::new()], BTreeMap::new());
         let (mut alive, mut failed) = (0, 0);
@@ -79,7 +82,17 @@ impl MemberRing {
             FailureKind::Silence(time) => Some((*id, *time)),
             FailureKind::Process | FailureKind::Isolation => None,
         });
-        Self { members, by_id, rings, awaited, silences: silences.collect(), ages, alive, failed }
+        Self {
+            members,
+            by_id,
+            rings,
+            awaited,
+            silences: silences.collect(),
+            ages,
+            confirmed,
+            alive,
+            failed,
+        }
     }
 
     /// Returns how long ago a member was marked as failed, if that is known.
@@ -90,6 +103,13 @@ impl MemberRing {
     /// Returns for how long a failed member had been silent when it was marked; 0 if that is not known.
     pub(crate) fn silence(&self, id: NodeId) -> Duration {
         self.silences.get(&id).copied().unwrap_or_default()
+    }
+
+    /// Whether the failure of a member cannot be a sign of this agent's own isolation. The members of a
+    /// small minority confirm each other's errors, so their word does not count.
+    pub(crate) fn is_confirmed(&self, id: NodeId) -> bool {
+        let is_small_minority = self.alive >= 2 && self.is_isolated();
+        self.confirmed.contains(&id) && !is_small_minority
     }
 
     /// Returns the ids of the failed members.

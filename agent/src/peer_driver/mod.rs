@@ -130,8 +130,11 @@ impl Driver {
         let PeerDependencies { gossip, backend, contact, local, instances, .. } = &self.sources;
         let members = gossip.members();
         let has_failed = || members.list.iter().any(|it| it.state == MemberState::Failed);
-        let (failures, ages) = match self.members_given != Some(members.sequence) && has_failed() {
-            true => tokio::join!(gossip.failures(), gossip.failure_ages()),
+        let has_new_failures = self.members_given != Some(members.sequence) && has_failed();
+        let (failures, ages, confirmed) = match has_new_failures {
+            true => {
+                tokio::join!(gossip.failures(), gossip.failure_ages(), gossip.confirmed_failures())
+            }
             false => Default::default(),
         };
         if self.local_changes.has_changed().unwrap_or(false) {
@@ -157,7 +160,7 @@ impl Driver {
             core.set_stopped_servers(&stopped);
             if core.is_active() && self.members_given != Some(members.sequence) {
                 self.members_given = Some(members.sequence);
-                core.set_roster(Arc::new(MemberRing::new(members, &failures, ages)));
+                core.set_roster(Arc::new(MemberRing::new(members, &failures, ages, confirmed)));
             }
             if core.is_active()
                 && !self.is_offer_given

@@ -440,6 +440,9 @@ impl Driver {
             DriverCommand::Failures { done } => {
                 let _ = done.send(self.core.failures());
             }
+            DriverCommand::ConfirmedFailures { done } => {
+                let _ = done.send(self.core.confirmed_failures());
+            }
             DriverCommand::FailureAges { done } => {
                 let _ = done.send(self.core.failure_ages(now));
             }

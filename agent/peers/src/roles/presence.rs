@@ -14,7 +14,7 @@ use crate::report::{NodeLiveness, OwnerState};
 use crate::roster::{RESTART_GENERATIONS, is_peer};
 
 /// A failure that has lasted this long is still believed after this agent has become isolated.
-/// Later failures may have been the first signs of the isolation.
+/// Later failures may have been the first signs of the isolation, unless another member has confirmed them.
 const CERTAIN_AFTER: Duration = Duration::from_secs(15);
 
 /// Time in which gossip usually detects a silent member. It needs longer if many fail at once.
@@ -60,8 +60,9 @@ impl NodeEntry {
         let is_unseen =
             member.is_none_or(|it| !matches!(it.state, MemberState::Alive | MemberState::Leaving));
         self.unseen_since = is_unseen.then(|| self.unseen_since.unwrap_or(ctx.now));
-        let is_certain = self.is_absent()
-            && self.unseen_since.is_some_and(|since| since + CERTAIN_AFTER <= ctx.now);
+        let is_old = self.unseen_since.is_some_and(|since| since + CERTAIN_AFTER <= ctx.now);
+        let is_certain =
+            self.is_absent() && (is_old || member.is_some_and(|it| ctx.roster.is_confirmed(it.id)));
         let reunion_end = Some(ctx.reunion_end).filter(|end| ctx.now < *end);
         // An agent that is cut off marks one member after the other as failed, until it is isolated.
         let is_doubtful = ctx.is_isolated() && !is_certain

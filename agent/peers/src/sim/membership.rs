@@ -1,7 +1,7 @@
 //! Stands in for gossip. It computes what an agent knows about the members from what has happened to
 //! them, and from fixed delays.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,6 +95,6 @@ impl Membership {
             }
         }
         let members = Arc::new(Members { sequence: 1, list });
-        Arc::new(MemberRing::new(members, &BTreeMap::new(), BTreeMap::new()))
+        Arc::new(MemberRing::new(members, &BTreeMap::new(), BTreeMap::new(), BTreeSet::new()))
     }
 }
