@@ -143,6 +143,16 @@ impl Contact {
         self.until(|status| status.link.leader_known).await;
     }
 
+    /// Pauses between two reads. Without a leader, the pause ends as soon as there is one: peers then stop
+    /// to offer what the catalog has, so old rows would undo their changes.
+    pub async fn pause_reads(&self, pause: Duration) {
+        if self.has_leader() {
+            sleep(pause).await;
+        } else {
+            _ = timeout(pause, self.until_leader()).await;
+        }
+    }
+
     /// Returns once the agent has had no leader for longer than `limit`.
     pub async fn until_leaderless(&self, limit: Duration) {
         loop {

@@ -205,7 +205,7 @@ async fn renew(
 ) -> RpcResult {
     if !pause.is_zero() {
         entry.set_paused(Some(table.now_ms()));
-        tokio::time::sleep(pause + table.rng.jitter(pause / 4)).await;
+        table.contact.pause_reads(pause + table.rng.jitter(pause / 4)).await;
     }
     entry.set_paused(None);
     let now_ms = table.now_ms();

@@ -106,7 +106,7 @@ impl CatalogFollower {
                     }
                 }
             }
-            sleep(self.context.rng.spread(pause)).await;
+            self.context.agent.cluster.contact.pause_reads(self.context.rng.spread(pause)).await;
             pause = RETRY.after(pause);
         }
     }
