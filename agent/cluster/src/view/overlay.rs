@@ -232,8 +232,8 @@ impl CacheEntry {
                 return false;
             }
             // The name may have instances without an agent, so an empty answer could be wrong.
-            let has_seen_end =
-                parts.reader.as_ref().is_some_and(PeerReader::has_inherited_removals);
+            let has_seen_end = !merged.is_filtered
+                && parts.reader.as_ref().is_some_and(PeerReader::has_inherited_removals);
             if known.is_none() && is_empty(&merged.body) && !has_seen_end {
                 self.set_unknown();
                 return true;
