@@ -240,7 +240,7 @@ impl AdapterContext {
         wait: Duration,
     ) -> Result<HeartbeatResult, RpcError> {
         let cluster = &self.agent.cluster;
-        match cluster.instances.renew(scope, service, id, true) {
+        match cluster.on_heartbeat(scope, service, id, true) {
             HeartbeatAnswer::Kept(ttl) => return Ok(HeartbeatResult::Renewed(rt::millis(ttl))),
             HeartbeatAnswer::Unknown => return Ok(HeartbeatResult::Unknown),
             HeartbeatAnswer::AskLeader => {}

@@ -17,7 +17,7 @@ use model::instance::names::lease_id;
 use model::rpc::RpcError;
 use tokio::time::{sleep, timeout};
 
-use crate::contact::{Contact, ContactPhase, ContactStatus};
+use crate::contact::{Contact, ContactStatus};
 
 /// A client that has stayed away for this long has used another server, and is sent away again. Clients
 /// of Eureka send a request every 30 s.
@@ -90,7 +90,7 @@ impl ClientDismissal {
         lease: u64,
         is_roaming: impl FnOnce() -> bool,
     ) -> Result<(), RpcError> {
-        if self.is_resuming() {
+        if self.is_starting() {
             return Err(RpcError::NoLeader);
         }
         self.admit(|| {
@@ -120,8 +120,8 @@ impl ClientDismissal {
             sleep(CONNECTION_GRACE).await;
         } else if status.may_be_cut_off() {
             let first = rt::lock(&self.clients).seen.get(&key).map(|seen| seen.first);
-            let age = self.contact.elapsed(status.since + first.unwrap_or_default());
-            let served_time = round_end(age + CONNECTION_GRACE) - age;
+            let now = self.contact.elapsed(status.since);
+            let served_time = round_end(first.unwrap_or_default(), now + CONNECTION_GRACE) - now;
             _ = timeout(served_time, self.contact.until(|status| !status.phase.is_lost())).await;
         }
         self.contact.until(ContactStatus::may_be_cut_off).await;
@@ -132,13 +132,13 @@ impl ClientDismissal {
         is_due();
     }
 
-    /// Whether this server has restarted in an outage, and has yet to find out whether it is still cut off.
-    fn is_resuming(&self) -> bool {
+    /// Whether this server has just started, and has yet to find out whether it is cut off.
+    pub(crate) fn is_starting(&self) -> bool {
         if !self.is_server || self.contact.has_leader() {
             return false;
         }
         let status = self.contact.status();
-        status.phase == ContactPhase::Returning && !status.has_had_leader
+        !status.has_had_leader && !status.phase.is_lost()
     }
 
     fn admit(&self, client: impl FnOnce() -> (ClientKey, Refusal)) -> Result<(), RpcError> {
@@ -182,17 +182,16 @@ impl SeenClients {
             !known.was_refused && (now >= served_until || refusal == Refusal::EverySecond)
         });
         let first = known.map_or(now, |known| known.first);
-        let served_until =
-            if is_refused { first + round_end(now.saturating_sub(first)) } else { served_until };
+        let served_until = if is_refused { round_end(first, now) } else { served_until };
         let seen = SeenClient { first, latest: now, was_refused: is_refused, served_until };
         self.seen.insert(key, seen);
         is_refused
     }
 }
 
-/// Returns the end of the round that has this time. Both count from the start of the first round.
-fn round_end(time: Duration) -> Duration {
-    let (mut end, mut length) = (FIRST_ROUND, FIRST_ROUND);
+/// Returns the end of the round that has this time, for a client whose rounds have begun at `first`.
+fn round_end(first: Duration, time: Duration) -> Duration {
+    let (mut end, mut length) = (first + FIRST_ROUND, FIRST_ROUND);
     while end <= time {
         length = ROUND_MAX.min(length * 2);
         end += length;
@@ -203,6 +202,14 @@ fn round_end(time: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rounds_double_up_to_four_minutes() {
+        let first = Duration::from_secs(1_000);
+        let ends = std::iter::successors(Some(first), |end| Some(round_end(first, *end)));
+        let seconds: Vec<_> = ends.take(7).map(|end| (end - first).as_secs()).collect();
+        assert_eq!(seconds, [0, 30, 90, 210, 450, 690, 930]);
+    }
 
     #[test]
     fn client_that_comes_back_is_served() {

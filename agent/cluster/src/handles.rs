@@ -16,7 +16,7 @@ use crate::appconfig::FileFollower;
 use crate::contact::Contact;
 use crate::dismissal::ClientDismissal;
 use crate::feed::ChangeFeed;
-use crate::leases::{ClientScope, InstanceRegistrar, LeaseKeeper};
+use crate::leases::{ClientScope, HeartbeatAnswer, InstanceRegistrar, LeaseKeeper};
 use crate::pacing::ListPacer;
 use crate::recent_writes::RecentWrites;
 use crate::traffic::Traffic;
@@ -62,6 +62,21 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Records a heartbeat. `may_write` says whether its token is known to have `service:write`.
+    pub fn on_heartbeat(
+        &self,
+        scope: &ClientScope,
+        service: &str,
+        lease: u64,
+        may_write: bool,
+    ) -> HeartbeatAnswer {
+        match self.instances.renew(scope, service, lease, may_write) {
+            // The client would register here, instead of being sent to the other servers.
+            HeartbeatAnswer::Unknown if self.dismissal.is_starting() => HeartbeatAnswer::AskLeader,
+            answer => answer,
+        }
+    }
+
     /// Fails if the client of a heartbeat should try other servers. Call this after renewing the lease.
     pub fn admit_heartbeat(
         &self,

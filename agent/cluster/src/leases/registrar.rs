@@ -233,7 +233,7 @@ impl InstanceRegistrar {
     }
 
     /// Records a heartbeat. `may_write` says whether its token is known to have `service:write`.
-    pub fn renew(
+    pub(crate) fn renew(
         &self,
         scope: &ClientScope,
         service: &str,

@@ -96,7 +96,7 @@ impl InstanceCall<'_> {
         let is_valid =
             |it: &ListedInstance| it.origin == InstanceOrigin::Eureka && !it.is_outdated(dirty_ms);
         let (scope, lease) = (self.scope(), lease_id(self.app, self.id));
-        let answer = cluster.instances.renew(&scope, self.app, lease, may_write);
+        let answer = cluster.on_heartbeat(&scope, self.app, lease, may_write);
         match self.listed().await {
             // Some tools renew all instances that they see.
             Some(listed) if listed.origin == InstanceOrigin::Other => return Ok(()),

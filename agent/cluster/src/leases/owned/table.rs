@@ -185,9 +185,11 @@ impl OwnedTable {
             return HeartbeatEffect::Unknown;
         }
         let was_stranded = entry.is_stranded();
-        let is_first_since_cut = self.cut_off_since.is_some_and(|since| entry.heard < since);
+        let is_first_since_cut =
+            entry.is_running() && self.cut_off_since.is_some_and(|since| entry.heard < since);
         entry.note_arrival(now);
-        (entry.heard, entry.is_awaited) = (now, false);
+        (entry.heard, entry.excused_ms) = (now, 0);
+        entry.is_awaited &= self.elected.is_some_and(|time| now < time + ELECTION_EXTRA);
         let effect = match entry.terms {
             Some(_) if entry.is_unwritten() => HeartbeatEffect::Unwritten(entry.ttl()),
             Some(_) if !entry.rows.iter().any(|row| owners::is_overdue(&row.rows)) => {
