@@ -234,6 +234,11 @@ impl PeerCore {
         }
     }
 
+    /// Whether this is a server in an outage whose clients may also use a server that it cannot hear.
+    pub fn may_miss_servers(&self) -> bool {
+        self.ctx.may_miss_servers()
+    }
+
     /// Whether this agent follows any subject.
     pub fn has_readers(&self) -> bool {
         self.reader.topics() > 0

@@ -125,6 +125,11 @@ impl PeerHandle {
         self.change(|state| state.core.set_contact(contact));
     }
 
+    /// See [`PeerCore::may_miss_servers`].
+    pub fn may_miss_servers(&self) -> bool {
+        rt::lock(&self.state).core.may_miss_servers()
+    }
+
     /// Whether this agent follows any subject.
     pub fn has_readers(&self) -> bool {
         rt::lock(&self.state).core.has_readers()

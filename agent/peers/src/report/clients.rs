@@ -84,6 +84,8 @@ struct GivenUpIndexes {
     removed: BTreeMap<InstanceId, LogIndex>,
     /// The provisional or awaited instances that the reader has listed, and so may have to keep.
     listed: BTreeSet<InstanceId>,
+    /// The instances whose leases were overdue in the result of the latest merge.
+    overdue: BTreeSet<InstanceId>,
     /// Those of `unheard` that may still be heard by agents out of sight.
     presumed: BTreeSet<InstanceId>,
     basis: AnswerBasis,
@@ -138,7 +140,7 @@ impl PeerReport {
         for (name, report) in &self.nodes {
             self.collect(name, report, merged, given_up, &mut hearing, &mut changes);
         }
-        let GivenUpIndexes { unheard, removed, listed, presumed, .. } = given_up;
+        let GivenUpIndexes { unheard, removed, listed, overdue, presumed, .. } = given_up;
         hearing.heard.extend(hearing.doubted.difference(&hearing.ended).cloned());
         hearing.remembered.append(&mut hearing.doubted);
         changes.retain(|it| {
@@ -174,6 +176,8 @@ impl PeerReport {
         });
         if !waits_for_rows {
             *listed = unsure.map(|(id, _)| id.clone()).collect();
+            let late = merged.iter().filter(|(_, it)| owners::is_overdue(&it.rows));
+            *overdue = late.map(|(id, _)| id.clone()).collect();
         }
     }
 
@@ -192,7 +196,9 @@ impl PeerReport {
         let mut leased = known.iter().filter(|(_, it)| is_leased(it)).peekable();
         if self.known_index > LogIndex::ZERO || leased.peek().is_some() {
             if given_up.basis == AnswerBasis::Peers {
-                leased.for_each(|(id, _)| raise(&mut given_up.unheard, id.clone(), LogIndex::ZERO));
+                let unlisted = leased.filter(|(id, _)| !given_up.listed.contains(*id));
+                unlisted
+                    .for_each(|(id, _)| raise(&mut given_up.unheard, id.clone(), LogIndex::ZERO));
             }
             given_up.basis = AnswerBasis::Catalog;
         } else if self.is_outage && self.is_complete && self.is_settled {
@@ -314,9 +320,12 @@ impl PeerReport {
         let mut owners = owners.map(fold_str).peekable();
         owners.peek().is_some()
             && owners.all(|owner| match self.nodes.get(&owner) {
-                Some(node) if !node.member.is_server() => {
-                    node.is_own || self.is_outage && node.presence != NodeLiveness::Unknown
-                }
+                Some(node) if !node.member.is_server() => match node.presence {
+                    NodeLiveness::Alive | NodeLiveness::Gone => node.is_own || self.is_outage,
+                    // An isolated client agent keeps its answers. Only the owner's gossip may be blocked.
+                    NodeLiveness::Failed => self.is_outage && self.is_server,
+                    NodeLiveness::Unknown => false,
+                },
                 Some(node) if node.is_own => !self.stopped_servers.is_empty(),
                 _ => self.stopped_servers.contains(&owner),
             })
@@ -328,7 +337,7 @@ impl PeerReport {
         name: &'a Name,
         report: &'a NodeReport,
         known: &BTreeMap<InstanceId, CatalogInstance>,
-        GivenUpIndexes { unheard: given_up, listed, presumed, .. }: &GivenUpIndexes,
+        GivenUpIndexes { unheard: given_up, listed, overdue, presumed, .. }: &GivenUpIndexes,
         hearing: &mut Hearing<'a>,
         changes: &mut Vec<ClientChange<'a>>,
     ) {
@@ -395,8 +404,9 @@ impl PeerReport {
                 };
                 // Only an agent that hears the client now may know better than a catalog that has
                 // removed the instance.
-                let is_unseen_by_leader =
-                    self.is_outage && (is_after_leader || is_current && may_hear && !is_doubted);
+                let has_left = away.contains(&id) && !listed.contains(&id);
+                let hears_now = is_current && may_hear && !is_doubted && !has_left;
+                let is_unseen_by_leader = self.is_outage && (is_after_leader || hears_now);
                 // A leader that is just back has missed the heartbeats from before a client agent's restart.
                 let is_kept = self.is_just_back
                     && is_current
@@ -414,9 +424,13 @@ impl PeerReport {
                     }
                     None => new.rows.latest_index() <= self.known_index,
                 };
-                // The leader lacks the heartbeats from just before the owner's restart.
-                let is_in_grace = report.is_expected_back && known.contains_key(&id);
-                if !is_removed || (is_current || is_in_grace) && !is_unconfirmed {
+                // The leader lacks the heartbeats from just before the owner's restart. That is a reason
+                // to keep an instance, but not to bring one back.
+                let may_overrule = match report.is_restarting {
+                    true => known.contains_key(&id) && !overdue.contains(&id),
+                    false => is_current,
+                };
+                if !is_removed || may_overrule && !is_unconfirmed {
                     changes.push((updated_ms(new), id, Some(new)));
                 }
             }

@@ -54,11 +54,13 @@ pub struct PeerReport {
     pub known_index: LogIndex,
     /// Whether no leader decides about the instances of agents that have gone.
     pub is_outage: bool,
-    /// Whether this is a server, and the other servers may have a leader. Its clients use these too, so
+    /// Whether this is a server, and other servers may run out of its sight. Its clients use these too, so
     /// it sees only a part of their changes.
     pub is_cut_off_server: bool,
     /// Whether gossip has found a server a moment ago, after a time without any.
     pub has_just_found_server: bool,
+    /// Whether this agent is a server.
+    pub(crate) is_server: bool,
     /// The names of the other servers in lower case, if this is a server and none of them has run for some seconds.
     pub(crate) stopped_servers: BTreeSet<Name>,
     /// A time up to which this run has had a leader before the outage, in Unix milliseconds; else 0.
@@ -89,8 +91,8 @@ pub(crate) struct NodeReport {
     pub(crate) claims: Option<Arc<VerifiedStatement>>,
     /// Whether the statement has arrived since the latest outage began.
     pub(crate) has_spoken_in_outage: bool,
-    /// Whether the member's process has just ended, and its instances stay in use for a restart.
-    pub(crate) is_expected_back: bool,
+    /// Whether the statement is from a process that has ended, and whose instances stay in use for a restart.
+    pub(crate) is_restarting: bool,
     /// Whether the member is this agent.
     pub(crate) is_own: bool,
 }
@@ -264,7 +266,7 @@ impl NodeReport {
             presence: NodeLiveness::Alive,
             claims,
             has_spoken_in_outage: true,
-            is_expected_back: false,
+            is_restarting: false,
             is_own: true,
         }
     }

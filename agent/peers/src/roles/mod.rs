@@ -19,13 +19,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::gossip::members::Member;
 use model::{Name, NodeId};
 use rt::{Backoff, Rng};
 
 use crate::evidence::{GrantKeys, VerifiedStatement};
 use crate::mode::DiscoveryMode;
 use crate::planted::{Bug, planted};
-use crate::roster::MemberRing;
+use crate::roster::{MemberRing, RESTART_GENERATIONS, is_peer};
 use crate::topic::Topic;
 use crate::wire::{Forwarding, MessagePart, Outbox, Statement};
 
@@ -140,6 +141,13 @@ impl RoleContext {
         }
     }
 
+    /// Whether this is a server in an outage whose clients may also use a server that it cannot hear.
+    pub(crate) fn may_miss_servers(&self) -> bool {
+        let may_others_run = self.is_server() && self.stopped_servers.is_empty();
+        self.may_be_cut_off
+            || self.mode == DiscoveryMode::Outage && may_others_run && self.may_miss_clients()
+    }
+
     /// Whether this run of a server has refused connections. A generation is at least the wall time at which
     /// its run has started.
     fn is_stopped(&self, name: &str, generation: u64) -> bool {
@@ -159,10 +167,19 @@ impl RoleContext {
         self.mode == DiscoveryMode::Returning && self.now >= self.mode_since + CATCH_UP_TIME
     }
 
-    /// Whether only the process of a member has ended, and its instances still stay in use.
-    fn is_expected_back(&self, id: NodeId) -> bool {
-        self.roster.awaited.contains_key(&id)
-            && self.awaited.get(&id).is_some_and(|end| self.now < *end)
+    /// Returns until when the services of a failed member stay in use, if they still do.
+    fn awaited_until(&self, id: NodeId) -> Option<Duration> {
+        self.awaited.get(&id).copied().filter(|end| self.now < *end)
+    }
+
+    /// Whether the run of a member with this `generation` has ended, and its instances still stay in use.
+    fn is_restarting(&self, name: &str, member: &Member, generation: u64) -> bool {
+        if is_peer(member) {
+            member.generation.saturating_sub(generation) >= RESTART_GENERATIONS
+                || self.is_stopped(name, generation)
+        } else {
+            self.roster.awaited.contains_key(&member.id) && self.awaited_until(member.id).is_some()
+        }
     }
 
     /// Whether this agent has just started, and expects a leader.

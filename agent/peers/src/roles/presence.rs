@@ -56,7 +56,7 @@ impl NodeEntry {
         has_statement: impl Fn(NodeId) -> bool,
     ) -> Duration {
         let member = ctx.roster.by_name(name);
-        let awaited = member.and_then(|it| ctx.awaited.get(&it.id)).filter(|end| ctx.now < **end);
+        let awaited = member.and_then(|it| ctx.awaited_until(it.id));
         let is_unseen =
             member.is_none_or(|it| !matches!(it.state, MemberState::Alive | MemberState::Leaving));
         self.unseen_since = is_unseen.then(|| self.unseen_since.unwrap_or(ctx.now));
@@ -88,7 +88,7 @@ impl NodeEntry {
         let has_statement = member.is_some_and(|it| has_statement(it.id));
         let clients_due = self.refresh_clients(ctx, name, last_generation, has_statement);
         let missing_due = self.refresh_missing(ctx);
-        let dues = awaited.copied().into_iter().chain(reunion_end).chain(missing_due);
+        let dues = awaited.into_iter().chain(reunion_end).chain(missing_due);
         dues.fold(clients_due, Duration::min)
     }
 
@@ -156,8 +156,8 @@ impl NodeEntry {
         if !is_absent {
             self.settled_at = Some(due);
         }
-        let settled_at =
-            self.settled_at.filter(|_| self.is_absent() && due != NEVER).unwrap_or(NEVER);
+        let has_ended = self.is_absent() || is_stopped;
+        let settled_at = self.settled_at.filter(|_| has_ended && due != NEVER).unwrap_or(NEVER);
         let has_old_statement =
             self.clients == OwnerState::Back || self.clients == OwnerState::Lost && has_statement;
         let is_back = has_old_statement && ctx.now < self.back_end;

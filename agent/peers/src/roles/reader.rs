@@ -233,7 +233,8 @@ impl SubscriberRole {
         (report.is_complete, report.is_settled) = (true, true);
         report.is_outage = ctx.mode == DiscoveryMode::Outage;
         report.may_miss_clients = ctx.may_miss_clients() || ctx.doubt_end.is_some();
-        report.is_cut_off_server = ctx.may_be_cut_off;
+        report.is_server = ctx.is_server();
+        report.is_cut_off_server = ctx.may_miss_servers();
         report.led_until_ms = ctx.led_until_ms;
         if report.is_outage && ctx.now >= ctx.stopped_since + RETURN_TIME {
             report.stopped_servers.clone_from(&ctx.stopped_servers);
@@ -287,7 +288,8 @@ impl SubscriberRole {
                 let node = NodeReport {
                     claims: held.and_then(|held| held.claims.clone()),
                     has_spoken_in_outage: held.is_some_and(|it| it.received >= ctx.outage_since),
-                    is_expected_back: ctx.is_expected_back(member.id),
+                    is_restarting: held
+                        .is_some_and(|it| ctx.is_restarting(name, &member, it.version.generation)),
                     is_own: false,
                     member,
                     presence,

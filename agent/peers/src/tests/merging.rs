@@ -15,6 +15,7 @@ use model::row::{
 use model::rpc::Instance;
 
 use super::*;
+use crate::report::OwnerState;
 use crate::{ClientOffer, PeerReport, RemovedInstance};
 
 /// Returns an instance of `web` that a client of Nacos has registered.
@@ -525,12 +526,49 @@ fn a_cut_off_server_adds_no_doubtful_registration_that_its_leader_lacked() {
 }
 
 #[test]
-fn a_leader_that_is_just_back_does_not_end_what_a_restarted_owner_remembers() {
+fn a_client_that_is_away_adds_no_registration_that_the_last_leader_lacked() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    network.run(SECOND * 60);
+    let marks = [("a", RemovedInstance::UNCONFIRMED_MS), ("a", RemovedInstance::AWAY_MS)];
+    // The client is away, comes back, and is sent away again.
+    for (marks, count) in [(&marks[..], 0), (&marks[..1], 1), (&marks[..], 1)] {
+        offer(&mut network, 1, &[owned_instance("a", &[1])], marks);
+        network.run(SECOND * 5);
+        let mut report = network.report(0, &web(), &[]);
+        report.led_until_ms = 20;
+        assert_eq!(report.merge(&[]).len(), count);
+    }
+}
+
+/// Returns the catalog's rows of an instance that agent 1 owns, before and after its TTL.
+fn healthy_and_overdue() -> ([CatalogInstance; 1], [CatalogInstance; 1]) {
     let mut healthy_rows = [owned_instance("a", &[1])];
     Arc::make_mut(healthy_rows[0].details.as_mut().expect("details")).modify_index = LogIndex(5);
     let mut overdue = healthy_rows.clone();
     let check = Arc::make_mut(&mut overdue[0].rows.checks[0]);
     (check.status, check.output) = (Status::Critical, owners::OVERDUE_OUTPUT.into());
+    (healthy_rows, overdue)
+}
+
+#[test]
+fn the_last_statement_of_a_stopped_server_keeps_an_overdue_instance_but_brings_none_back() {
+    let (healthy_rows, overdue) = healthy_and_overdue();
+    for (before, wanted) in [(&healthy_rows, "a"), (&overdue, "")] {
+        let mut network = Network::new(1, &[Role::Server; 2], false);
+        begin_outage(&mut network);
+        merged(&mut network, before, SECOND * 5);
+        offer(&mut network, 1, &healthy_rows, &[]);
+        network.run(SECOND);
+        network.stop(1, false);
+        network.core(0).set_stopped_servers(&[node_row(1).name.clone()]);
+        assert_eq!(answer(&mut network, &overdue, SECOND), wanted);
+    }
+}
+
+#[test]
+fn a_leader_that_is_just_back_does_not_end_what_a_restarted_owner_remembers() {
+    let (healthy_rows, overdue) = healthy_and_overdue();
     for (before, count) in [(&healthy_rows, 1), (&overdue, 0)] {
         let mut network = clients(6, false);
         begin_outage(&mut network);
@@ -719,4 +757,45 @@ fn an_agent_that_was_long_without_gossip_gives_failed_members_time_to_be_found()
     network.core(0).set_deaf(false);
     assert_eq!(answer(&mut network, &known, SECOND * 2), "a");
     assert_eq!(answer(&mut network, &known, SECOND * 3), "");
+}
+
+#[test]
+fn the_first_rows_of_an_outage_remove_no_instance_that_was_listed_without_them() {
+    let (known, _) = healthy_and_overdue();
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(&mut network, 1, &[owned_instance("a", &[1])], &[("a", RemovedInstance::UNCONFIRMED_MS)]);
+    let mut answer_with = |known: &[CatalogInstance]| {
+        network.run(SECOND * 5);
+        let mut report = network.report(0, &web(), known);
+        report.owners.insert(node_row(1).name.clone(), OwnerState::Waiting);
+        report.led_until_ms = 0;
+        healthy(&report.merge(known)).join(" ")
+    };
+    assert_eq!([answer_with(&[]), answer_with(&known)], ["a", "a"]);
+}
+
+#[test]
+fn an_isolated_client_agent_keeps_the_instances_of_an_owner_that_has_failed_before() {
+    let mut network = clients(6, false);
+    let known = [owned_instance("a", &[1])];
+    network.stop(1, false);
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &known, SECOND * 25), "a");
+    network.split(&|agent| u8::from(agent == 0));
+    assert_eq!(answer(&mut network, &known, SECOND * 60), "a");
+}
+
+#[test]
+fn the_last_server_does_not_wait_again_for_a_client_that_had_not_returned_to_a_stopped_one() {
+    let mut network = Network::new(1, &[Role::Server; 2], false);
+    let known = [owned_instance("a", &[1])];
+    begin_outage(&mut network);
+    offer(&mut network, 1, &known, &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 5), "a");
+    network.restart(1);
+    assert_eq!(answer(&mut network, &known, SECOND * 30), "a");
+    network.stop(1, false);
+    network.core(0).set_stopped_servers(&[node_row(1).name.clone()]);
+    assert_eq!(answer(&mut network, &known, SECOND * 15), "");
 }
