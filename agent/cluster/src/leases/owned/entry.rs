@@ -137,7 +137,9 @@ pub(super) struct OwnedRegistration {
     pub(super) accepted: Option<Box<AcceptedChange>>,
     pub(super) liveness: ClientLiveness,
     pub(super) heard: Instant,
-    /// Whether no heartbeat has come since the last outage or election, and the leader has yet to learn that.
+    /// How far stalls have moved `heard` beyond the latest heartbeat, in milliseconds.
+    pub(super) excused_ms: u32,
+    /// Whether the lease still has extra time from an outage or election, so that the leader must learn of silence.
     pub(super) is_awaited: bool,
     /// The number of heartbeats that must come without a gap until the client counts as using only this
     /// agent. Behind a load balancer, it never reaches 0.
@@ -172,6 +174,7 @@ impl OwnedRegistration {
             accepted: None,
             liveness: ClientLiveness::Beating,
             heard: now,
+            excused_ms: 0,
             is_awaited: false,
             roaming: FIRST_HEARTBEATS,
             has_come_back: false,
@@ -251,7 +254,8 @@ impl OwnedRegistration {
             if now - self.heard >= self.ttl() && self.has_lease() {
                 self.liveness = ClientLiveness::Remembered;
             }
-            self.heard = now;
+            let silence_ms = u32::try_from(rt::millis(now - self.heard)).unwrap_or(u32::MAX);
+            (self.heard, self.excused_ms) = (now, self.excused_ms.saturating_add(silence_ms));
         }
     }
 
@@ -354,7 +358,9 @@ impl OwnedRegistration {
             // may have ended, so it must first send another one.
             let silence = now.instant - self.heard;
             if silence <= self.ttl() / 2 {
-                self.state_again(now.wall_ms.saturating_sub(rt::millis(silence)));
+                // With the true time of the heartbeat, a removal after it stays in force.
+                let age_ms = rt::millis(silence) + u64::from(self.excused_ms);
+                self.state_again(now.wall_ms.saturating_sub(age_ms));
             }
         } else {
             // The rows of readers may still have a silent instance when the leader's no longer do.
@@ -383,6 +389,7 @@ impl OwnedRegistration {
         now: Instant,
         watch: LeaseWatch,
         cut_off_since: Option<Instant>,
+        may_miss_servers: bool,
         node: &str,
     ) -> bool {
         let has_stayed = |since: Instant| now >= self.heard.max(since) + CONNECTION_STAY;
@@ -398,10 +405,10 @@ impl OwnedRegistration {
             self.roaming = STEADY_HEARTBEATS;
         }
         // A client that had already missed two heartbeats has not left because of the cut.
-        let was_heard =
-            |since: Instant| self.roaming > 0 || since < self.heard + self.ttl() / 3 * 2;
-        let may_have_left =
-            had_to_leave || cut_off_since.is_some_and(was_heard) && !self.is_stranded();
+        let was_heard = |since: Instant| since < self.heard + self.ttl() / 3 * 2;
+        let may_have_left = had_to_leave
+            || self.roaming > 0 && (may_miss_servers || cut_off_since.is_some())
+            || cut_off_since.is_some_and(was_heard) && !self.is_stranded();
         if self.is_silent() && !was_silent && may_have_left {
             self.liveness = ClientLiveness::Missed;
         }

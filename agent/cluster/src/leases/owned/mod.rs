@@ -213,7 +213,10 @@ impl OwnedInstances {
         let mut look_due = clock.now() + IDLE_LOOK;
         loop {
             let (phase, now) = (self.contact.phase(), clock.now());
+            let may_miss_servers =
+                self.source.as_ref().is_some_and(|it| it.peers.may_miss_servers());
             self.change(|table| {
+                table.may_miss_servers = may_miss_servers;
                 if now >= look_due {
                     look_due = now + IDLE_LOOK;
                     table.on_time(now);

@@ -27,6 +27,9 @@ pub(super) const TICK: Duration = Duration::from_secs(1);
 /// is paused. Clients of Nacos give up a connection that has not answered for this long.
 const STALL_MIN: Duration = Duration::from_secs(3);
 
+/// Time that a new leader adds to each lease. A heartbeat in this time does not shorten the lease.
+const ELECTION_EXTRA: Duration = Duration::from_secs(10);
+
 /// A namespace, and the name of a service in lower case.
 pub(in crate::leases) type ServiceKey = (Name, Name);
 
@@ -71,11 +74,15 @@ pub(in crate::leases) struct OwnedTable {
     pub(super) phase: ContactPhase,
     /// Since when this is a server whose clients may do better at other servers.
     cut_off_since: Option<Instant>,
+    /// Whether its clients may also use a server that it cannot hear, even if that one has no leader either.
+    pub(super) may_miss_servers: bool,
     pub(super) watch: LeaseWatch,
     /// When the process was last known to run. `None` before the first tick.
     ticked: Option<Instant>,
     /// When the latest stall was noticed.
     stall_end: Option<Instant>,
+    /// When this agent last learnt of a new leader.
+    elected: Option<Instant>,
     /// Whether the last look has found a client whose silence the leader would need to learn of.
     has_awaited: bool,
     last_number: u64,
@@ -114,9 +121,11 @@ impl OwnedTable {
             is_speaking: false,
             phase: ContactPhase::Electing,
             cut_off_since: None,
+            may_miss_servers: false,
             watch: LeaseWatch::Complete,
             ticked: None,
             stall_end: None,
+            elected: None,
             has_awaited: false,
             last_number: 0,
             totals: Totals::default(),
@@ -374,6 +383,7 @@ impl OwnedTable {
         if self.phase.is_lost() {
             return;
         }
+        self.elected = Some(now);
         self.last_number += 1;
         let number = self.last_number;
         self.update_all(true, |entry| {
@@ -412,12 +422,12 @@ impl OwnedTable {
             (self.ticked, self.stall_end) = (Some(now), Some(now));
         }
         let (watch, cut_off_since, node) = (self.watch, self.cut_off_since, self.node.clone());
-        let mut has_awaited = false;
+        let (may_miss_servers, mut has_awaited) = (self.may_miss_servers, false);
         self.update_all(false, |entry| {
             if let Some(stall) = stall {
                 entry.on_stall(now, stall);
             }
-            let stays = entry.on_time(now, watch, cut_off_since, &node);
+            let stays = entry.on_time(now, watch, cut_off_since, may_miss_servers, &node);
             has_awaited |= entry.is_awaited && !entry.is_connected();
             stays
         });

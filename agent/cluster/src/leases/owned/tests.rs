@@ -333,12 +333,15 @@ fn restarted_agent_takes_a_shared_or_silent_client_for_one_behind_a_load_balance
 
 #[test]
 fn leader_of_a_quick_election_learns_of_a_client_that_stays_silent() {
-    for (beats, need) in [(false, Some(CatalogNeed::Silence)), (true, None)] {
+    for (beats, need) in
+        [(0, Some(CatalogNeed::Silence)), (1, Some(CatalogNeed::Silence)), (2, None)]
+    {
         let mut owner = OwnerFixture::with_lease();
         owner.run(TTL / 3);
         owner.table.on_new_leader(owner.now.instant);
         assert!(owner.table.is_busy(), "the silence must be noticed to the second");
-        if beats {
+        for _ in 0..beats {
+            owner.run(TTL / 3);
             owner.beat("secret");
         }
         owner.run(TTL);
@@ -547,4 +550,32 @@ fn cut_off_server_is_not_sure_of_the_end_of_a_client_that_has_left_it_during_an_
     owner.run(TTL * 2);
     owner.table.on_status(LOST, true, true, owner.now.instant);
     assert_eq!((owner.run(TICK), owner.is_unconfirmed), ((0, 1), true));
+}
+
+#[test]
+fn lease_is_stated_again_with_the_age_of_its_heartbeat_from_before_a_stall() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.enter(LOST);
+    owner.run(TICK * 4);
+    owner.now.instant += TICK * 5;
+    owner.enter(ContactPhase::Returning);
+    let (missing, now) = (CatalogRegistration { instances: Vec::new(), ..stored(9) }, owner.now);
+    owner.table.update(&key(&add("a", 1)), |entry| entry.on_catalog(missing, "own", now));
+    assert_eq!(Vec::from_iter(owner.statements().iter().map(|(_, age)| *age)), [9]);
+}
+
+#[test]
+fn server_is_not_sure_of_the_end_of_a_roaming_client_while_another_server_is_out_of_sight() {
+    for (pause, may_miss_servers, is_unconfirmed) in
+        [(TTL / 3 * 2, true, true), (TTL / 3 * 2, false, false), (TTL / 3, true, false)]
+    {
+        let mut owner = OwnerFixture::with_lease();
+        owner.enter(LOST);
+        owner.table.may_miss_servers = may_miss_servers;
+        for _ in 0..3 {
+            owner.run(pause);
+            owner.beat("secret");
+        }
+        assert_eq!((owner.run(TTL), owner.is_unconfirmed), ((0, 1), is_unconfirmed));
+    }
 }
