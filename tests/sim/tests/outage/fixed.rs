@@ -272,3 +272,21 @@ fn a_server_that_restarts_alone_keeps_the_instances_of_client_agents_out_of_its_
     let cut = Step::partition(&[C1, C2], &[S1, S2, S3]);
     assert_passes(2, false, &[&before, &halts, &cut, &[Wait(15), Revive(S1), Wait(60)]]);
 }
+
+#[test]
+fn an_agent_that_becomes_isolated_still_believes_a_failure_that_another_one_has_confirmed() {
+    let start = Start(ProviderKind::Consul, only(C2));
+    let before = [start, Wait(2), Call(CallerKind::Consul, CONSUL, only(C1)), Wait(15)];
+    let first_cut = Step::partition(&[C1, S3], &[C2, C3, S1, S2]);
+    let second_cut = Step::partition(&[C1], &[S3]);
+    let (between, after) = ([Stop(0), Wait(18)], [Wait(20), Heal, Wait(10)]);
+    assert_passes(3, false, &[&before, &first_cut, &between, &second_cut, &after]);
+}
+
+#[test]
+fn a_server_that_restarts_just_after_its_cut_sends_the_first_heartbeat_on() {
+    let start = Start(ProviderKind::Nacos, using(&[S2, S3, S1]));
+    let before = [start, Wait(2), Call(CallerKind::Dns, NACOS, only(S3)), Wait(21)];
+    let during = [Cut(S2, S1), Cut(S2, S3), Wait(4), Halt(S2, How::Kill), Wait(3), Revive(S2)];
+    assert_passes(0, false, &[&before, &during, &[Wait(20)]]);
+}
