@@ -131,3 +131,17 @@ fn first_reader_during_an_outage_gets_all_instances_or_an_error() {
     assert_eq!(first, "UP_2_ h1:a:8080=UP h2:b:8080=UP");
     assert_eq!(support::dns::addresses(&other.ip, "a.service.consul").1, ["10.0.0.1"]);
 }
+
+#[test]
+fn heartbeats_in_upper_case_make_an_owner_with_a_token_for_only_their_service() {
+    let pair = ServerAndClient::start(&format!("{PORTS}{ACL}"));
+    let secret = token(&pair.server, r#"service "orders" { policy = "write" }"#);
+    let [first, second] =
+        [&pair.server, &pair.client].map(|agent| eureka(agent).with_password("any", &secret));
+    assert_eq!(register(&first, &instance("orders", 1)), 204);
+    eventually("the second owner", || {
+        assert_eq!(second.send("PUT", "/eureka/apps/ORDERS/h1:orders:8080", "").status, 200);
+        let checks = admin(&pair.server).get("/v1/health/checks/orders").text();
+        if checks.contains("Heard by: s1, c2") { Ok(()) } else { Err(checks) }
+    });
+}

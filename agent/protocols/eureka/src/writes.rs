@@ -81,7 +81,8 @@ impl InstanceCall<'_> {
     pub(crate) async fn renew(&self) -> EurekaResult<()> {
         self.renew_lease().await?;
         let (cluster, lease) = (&self.context.agent.cluster, lease_id(self.app, self.id));
-        Ok(cluster.admit_heartbeat(self.sender.address, &self.scope(), self.app, lease)?)
+        let service = application_name(self.app);
+        Ok(cluster.admit_heartbeat(self.sender.address, &self.scope(), &service, lease)?)
     }
 
     async fn renew_lease(&self) -> EurekaResult<()> {
@@ -96,7 +97,8 @@ impl InstanceCall<'_> {
         let is_valid =
             |it: &ListedInstance| it.origin == InstanceOrigin::Eureka && !it.is_outdated(dirty_ms);
         let (scope, lease) = (self.scope(), lease_id(self.app, self.id));
-        let answer = cluster.on_heartbeat(&scope, self.app, lease, may_write);
+        // Clients send the name in upper case, but the leader checks their tokens for the catalog's name.
+        let answer = cluster.on_heartbeat(&scope, &application_name(self.app), lease, may_write);
         match self.listed().await {
             // Some tools renew all instances that they see.
             Some(listed) if listed.origin == InstanceOrigin::Other => return Ok(()),
