@@ -34,12 +34,23 @@ pub(super) struct StoredGrants {
     grants: BTreeMap<([u8; 32], Name), Vec<SignedGrant>>,
 }
 
+/// Who can sign grants at the moment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum GrantSigner {
+    Leader,
+    /// A server in an outage. The clients of a failed server bring tokens that their new agent has never seen.
+    /// Its data may be old, so it takes no grants away, and the leader is asked again.
+    LeaderlessServer,
+    Nobody,
+}
+
 /// The grants of this agent, and the times at which they are renewed.
 pub(super) struct GrantStore {
     pub(super) stored: StoredGrants,
     /// The tokens of the agent and of its services, with the names of these services.
     own: BTreeMap<Name, BTreeSet<Name>>,
     schedule: BTreeMap<TokenScope, Renewal>,
+    signer: GrantSigner,
 }
 
 /// When to ask for the grants of a token.
@@ -49,6 +60,8 @@ struct Renewal {
     due: Instant,
     /// The pause after the next error.
     retry: Duration,
+    /// Whether the latest request has got grants from the leader.
+    is_confirmed: bool,
 }
 
 impl StoredGrants {
@@ -62,11 +75,35 @@ impl StoredGrants {
         credentials.grants = self.grants.values().flatten().cloned().collect();
         credentials
     }
+
+    /// Whether a reply is from the same cluster, and has a grant in place of each stored one of its token.
+    fn is_extended_by(&self, scope: &TokenScope, reply: &GrantReply) -> bool {
+        let mut stored = self.grants.get(&stored_key(scope)).into_iter().flatten();
+        let is_renewed = |old: &SignedGrant| {
+            reply.grants.iter().any(|new| new.terms.services == old.terms.services)
+        };
+        (self.server_keys.is_empty() || self.server_keys == reply.server_keys)
+            && stored.all(is_renewed)
+    }
 }
 
 impl GrantStore {
     pub(super) fn new(stored: StoredGrants) -> Self {
-        Self { stored, own: BTreeMap::new(), schedule: BTreeMap::new() }
+        Self {
+            stored,
+            own: BTreeMap::new(),
+            schedule: BTreeMap::new(),
+            signer: GrantSigner::Nobody,
+        }
+    }
+
+    /// Records who answers from now on. Another signer is asked for all that the leader has not confirmed.
+    pub(super) fn set_signer(&mut self, signer: GrantSigner, now: Instant) {
+        if std::mem::replace(&mut self.signer, signer) != signer {
+            for renewal in self.schedule.values_mut().filter(|it| !it.is_confirmed) {
+                (renewal.due, renewal.retry) = (now, RETRY.first);
+            }
+        }
     }
 
     /// Replaces the tokens of the agent and of its services. A token is due if it is new, or if it
@@ -92,7 +129,8 @@ impl GrantStore {
 
     /// Makes a token due, because it is new or its permissions have changed.
     pub(super) fn add(&mut self, scope: TokenScope, now: Instant) {
-        self.schedule.insert(scope, Renewal { added: now, due: now, retry: RETRY.first });
+        let renewal = Renewal { added: now, due: now, retry: RETRY.first, is_confirmed: false };
+        self.schedule.insert(scope, renewal);
         if self.schedule.len() > TOKENS_MAX + self.own.len() {
             let of_clients = self.schedule.iter().filter(|it| !self.own.contains_key(&it.0.0));
             let oldest = of_clients.min_by_key(|(_, renewal)| renewal.added);
@@ -105,7 +143,7 @@ impl GrantStore {
     /// Returns the token to ask for next, and when.
     pub(super) fn next(&self) -> Option<(TokenScope, Instant)> {
         let (scope, renewal) = self.schedule.iter().min_by_key(|(_, renewal)| renewal.due)?;
-        Some((scope.clone(), renewal.due))
+        (self.signer != GrantSigner::Nobody).then(|| (scope.clone(), renewal.due))
     }
 
     /// Records the answer of the servers. `draw` is a random number from 0 to 1.
@@ -116,7 +154,9 @@ impl GrantStore {
         (now, wall_ms): (Instant, u64),
         draw: f64,
     ) {
+        let is_leader = self.signer == GrantSigner::Leader;
         if let Some(renewal) = self.schedule.get_mut(scope) {
+            renewal.is_confirmed = is_leader && answer.is_ok();
             let (pause, retry) = match answer {
                 Ok(_) => (RENEWAL, RETRY.first),
                 Err(_) => (renewal.retry, RETRY.after(renewal.retry)),
@@ -124,18 +164,18 @@ impl GrantStore {
             (renewal.due, renewal.retry) = (now + pause + pause.mul_f64(draw), retry);
         }
         match answer {
-            Ok(reply) => {
+            Ok(reply) if is_leader || self.stored.is_extended_by(scope, &reply) => {
                 self.stored.server_keys = reply.server_keys;
                 self.stored.grants.insert(stored_key(scope), reply.grants);
             }
-            Err(RpcError::AclNotFound) => {
+            Err(RpcError::AclNotFound) if is_leader => {
                 self.stored.grants.remove(&stored_key(scope));
                 // The operator may still create a token that is in the agent's settings.
                 if !self.own.contains_key(&scope.0) {
                     self.schedule.remove(scope);
                 }
             }
-            Err(_) => {}
+            _ => {}
         }
         let expiry =
             |grants: &[SignedGrant]| grants.first().map_or(0, |grant| grant.terms.expires_ms);
@@ -183,6 +223,7 @@ mod tests {
         let now = Instant::now();
         let scope = |token: &str| -> TokenScope { (token.into(), DEFAULT_NAMESPACE.into()) };
         let mut store = GrantStore::new(StoredGrants::new([9; 32]));
+        store.set_signer(GrantSigner::Leader, now);
         let own = |service: &str| BTreeMap::from([("own".into(), [service.into()].into())]);
         store.set_own(own("api"), now);
         assert_eq!(store.next(), Some((scope("own"), now)));
@@ -205,5 +246,29 @@ mod tests {
         assert_eq!(store.next().map(|(scope, _)| scope), Some(scope("own")));
         store.on_answer(&scope("own"), Err(RpcError::NoLeader), (now, 900), 0.0);
         assert!(services(&store).is_empty(), "it has expired");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_server_without_a_leader_only_adds_grants_and_the_leader_is_asked_again() {
+        let (now, scope) = (Instant::now(), ("client".into(), DEFAULT_NAMESPACE.into()));
+        let mut store = GrantStore::new(StoredGrants::new([9; 32]));
+        store.add(TokenScope::clone(&scope), now);
+        assert_eq!(store.next(), None);
+
+        store.set_signer(GrantSigner::LeaderlessServer, now);
+        store.on_answer(&scope, reply("web", 900), (now, 0), 0.0);
+        assert_eq!(services(&store), ["web".to_owned()].into());
+        let before = store.stored.clone();
+        let foreign = reply("web", 950).map(|it| GrantReply { server_keys: vec![[4; 32]], ..it });
+        for answer in [Err(RpcError::AclNotFound), reply("db", 950), foreign] {
+            store.on_answer(&scope, answer, (now, 0), 0.0);
+            assert!(store.stored == before);
+        }
+        assert_eq!(store.next(), Some((scope.clone(), now + RENEWAL)));
+
+        store.set_signer(GrantSigner::Leader, now);
+        assert_eq!(store.next(), Some((scope.clone(), now)));
+        store.on_answer(&scope, Err(RpcError::AclNotFound), (now, 0), 0.0);
+        assert!(services(&store).is_empty());
     }
 }

@@ -11,12 +11,12 @@ use cluster::record;
 use model::NodeId;
 use model::acl::{AclRead, GrantReply, GrantRequest};
 use model::backend::Backend;
-use model::rpc::{Op, Request, RpcError};
+use model::rpc::{Consistency, Op, Request, RpcError};
 use peers::PeerHandle;
 use rt::Rng;
 
 use super::PeerDependencies;
-use super::grant_store::{GrantStore, StoredGrants, TokenScope};
+use super::grant_store::{GrantSigner, GrantStore, StoredGrants, TokenScope};
 
 /// Name of the file in the data directory.
 pub(super) const FILE: &str = "peer-grants";
@@ -56,9 +56,14 @@ pub(super) async fn run(
         local_changes.mark_unchanged();
         let next_look = clock.now() + SERVICES_GAP;
         store.set_own(local.registration_tokens(), clock.now());
-        let due = store.next().filter(|(_, due)| *due <= clock.now() && may_ask(&contact.status()));
-        if let Some((scope, _)) = due {
-            let answer = ask(&*backend, &scope, &wanted).await;
+        let signer = available_signer(&contact.status());
+        let signer_changed = || contact.until(move |status| available_signer(status) != signer);
+        store.set_signer(signer, clock.now());
+        if let Some((scope, _)) = store.next().filter(|(_, due)| *due <= clock.now()) {
+            let answer = tokio::select! {
+                answer = ask(&*backend, signer, &scope, &wanted) => answer,
+                _ = signer_changed() => continue,
+            };
             if let Err(error @ RpcError::Rejected(_)) = &answer
                 && !std::mem::replace(&mut has_warned, true)
             {
@@ -81,7 +86,6 @@ pub(super) async fn run(
                 Some(next) => clock.sleep_until(next).await,
                 None => pending().await,
             }
-            contact.until(may_ask).await;
         };
         let services_changed = async {
             let _ = local_changes.changed().await;
@@ -96,6 +100,7 @@ pub(super) async fn run(
             () = services_changed => {}
             // Another task passes the new tokens to the services.
             Ok(()) = agent_tokens.changed() => tokio::time::sleep(ROUND_GAP).await,
+            _ = signer_changed() => {}
             () = time => {}
         }
     }
@@ -106,14 +111,28 @@ pub(super) fn may_ask(status: &ContactStatus) -> bool {
     status.link.leader_known && status.phase != ContactPhase::Replaced
 }
 
+fn available_signer(status: &ContactStatus) -> GrantSigner {
+    if may_ask(status) {
+        GrantSigner::Leader
+    } else if status.link.connected && status.phase.is_lost() {
+        GrantSigner::LeaderlessServer
+    } else {
+        GrantSigner::Nobody
+    }
+}
+
 async fn ask(
     backend: &dyn Backend,
+    signer: GrantSigner,
     scope: &TokenScope,
     wanted: &GrantRequest,
 ) -> Result<GrantReply, RpcError> {
     let (token, namespace) = scope.clone();
     let op = Op::AclRead(AclRead::Grants(Box::new(wanted.clone())));
-    backend.ask(Request { token, namespace, ..Request::new(op) }).await?.body.try_into()
+    let consistency =
+        if signer == GrantSigner::Leader { Consistency::Default } else { Consistency::Stale };
+    let request = Request { token, namespace, consistency, ..Request::new(op) };
+    backend.ask(request).await?.body.try_into()
 }
 
 async fn load(path: Option<PathBuf>) -> Option<StoredGrants> {
