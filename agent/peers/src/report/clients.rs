@@ -82,7 +82,8 @@ struct GivenUpIndexes {
     /// Those that their clients have removed. An agent forgets a removal once the catalog has it, but the
     /// known rows may not follow.
     removed: BTreeMap<InstanceId, LogIndex>,
-    /// The provisional or awaited instances that the reader has listed, and so may have to keep.
+    /// The instances that the reader has listed, and so may have to keep. Once it has rows of the servers,
+    /// only the provisional or awaited ones.
     listed: BTreeSet<InstanceId>,
     /// The instances whose leases were overdue in the result of the latest merge.
     overdue: BTreeSet<InstanceId>,
@@ -140,7 +141,7 @@ impl PeerReport {
         for (name, report) in &self.nodes {
             self.collect(name, report, merged, given_up, &mut hearing, &mut changes);
         }
-        let GivenUpIndexes { unheard, removed, listed, overdue, presumed, .. } = given_up;
+        let GivenUpIndexes { unheard, removed, listed, overdue, presumed, basis } = given_up;
         hearing.heard.extend(hearing.doubted.difference(&hearing.ended).cloned());
         hearing.remembered.append(&mut hearing.doubted);
         changes.retain(|it| {
@@ -172,7 +173,9 @@ impl PeerReport {
         }
         self.remove_unheard(&hearing, (unheard, presumed), merged);
         let unsure = merged.iter().filter(|(id, it)| {
-            it.is_provisional() || hearing.awaited.contains(*id) && !owners::is_overdue(&it.rows)
+            *basis == AnswerBasis::Peers
+                || it.is_provisional()
+                || hearing.awaited.contains(*id) && !owners::is_overdue(&it.rows)
         });
         if !waits_for_rows {
             *listed = unsure.map(|(id, _)| id.clone()).collect();

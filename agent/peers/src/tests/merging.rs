@@ -776,6 +776,19 @@ fn the_first_rows_of_an_outage_remove_no_instance_that_was_listed_without_them()
 }
 
 #[test]
+fn the_first_rows_of_an_outage_remove_no_listed_instance_whose_client_is_away() {
+    let (mut known, _) = healthy_and_overdue();
+    Arc::make_mut(&mut known[0].rows.service).modify_index = LogIndex(5);
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    network.run(SECOND * 60);
+    let marks = [("a", RemovedInstance::UNCONFIRMED_MS), ("a", RemovedInstance::AWAY_MS)];
+    offer(&mut network, 1, &known, &marks);
+    assert_eq!(answer(&mut network, &[], SECOND * 5), "a");
+    assert_eq!(answer(&mut network, &known, SECOND), "a");
+}
+
+#[test]
 fn an_isolated_client_agent_keeps_the_instances_of_an_owner_that_has_failed_before() {
     let mut network = clients(6, false);
     let known = [owned_instance("a", &[1])];
