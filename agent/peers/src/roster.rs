@@ -199,6 +199,11 @@ pub(crate) fn is_peer(member: &Member) -> bool {
     matches!(member.state, MemberState::Alive | MemberState::Leaving) && member.tag(TAG.0) == TAG.1
 }
 
+/// Whether a member has restarted between two of its generations.
+pub(crate) fn has_restarted(earlier: u64, later: u64) -> bool {
+    later.saturating_sub(earlier) >= RESTART_GENERATIONS
+}
+
 /// Returns the position of a member on the ring.
 pub(crate) fn position(id: NodeId) -> u64 {
     hash(&[&id.0])

@@ -268,9 +268,7 @@ impl<'a> RowMerger<'a> {
         }
         // A server that may be cut off does not believe gossip if that leaves no instance.
         let has_failed = |it: &CatalogInstance| node_status(&it.rows) == Some(Status::Critical);
-        if self.report.is_cut_off_server
-            && !self.report.is_complete
-            && merged.iter().all(has_failed)
+        if self.report.may_miss_servers && !self.report.is_complete && merged.iter().all(has_failed)
         {
             return merged
                 .iter()

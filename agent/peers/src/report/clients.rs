@@ -267,7 +267,7 @@ impl PeerReport {
                 || hearing.ended.contains(id)
                 || self.sees_clients_of(hearing.owners(id, instance));
             if (is_sure || may_presume) && self.is_unheard(hearing, id, instance) {
-                if !is_sure && self.is_cut_off_server && !given_up.contains_key(id) {
+                if !is_sure && self.may_miss_servers && !given_up.contains_key(id) {
                     presumed.insert(id.clone());
                 }
                 // Rows from the agent's last run have no index.
@@ -394,7 +394,7 @@ impl PeerReport {
                 if is_unconfirmed && matches!(state, OwnerState::Waiting | OwnerState::Back) {
                     hearing.awaited.insert(id.clone());
                 }
-                let is_doubted = is_unconfirmed && self.is_cut_off_server && !report.is_own;
+                let is_doubted = is_unconfirmed && self.may_miss_servers && !report.is_own;
                 // This server has refused a heartbeat since it presumed the end of the client.
                 let has_returned = report.is_own && presumed.contains(&id);
                 match !is_current || is_unconfirmed && !may_hear {

@@ -56,7 +56,7 @@ pub struct PeerReport {
     pub is_outage: bool,
     /// Whether this is a server, and other servers may run out of its sight. Its clients use these too, so
     /// it sees only a part of their changes.
-    pub is_cut_off_server: bool,
+    pub may_miss_servers: bool,
     /// Whether gossip has found a server a moment ago, after a time without any.
     pub has_just_found_server: bool,
     /// Whether this agent is a server.

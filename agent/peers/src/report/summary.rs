@@ -38,7 +38,7 @@ impl fmt::Display for PeerReport {
             (self.is_complete, "complete"),
             (self.is_settled, "settled"),
             (self.is_outage, "outage"),
-            (self.is_cut_off_server, "cut-off"),
+            (self.may_miss_servers, "cut-off"),
             (!self.stopped_servers.is_empty(), "last-server"),
             (self.may_miss_clients, "may-miss-clients"),
             (self.is_just_back, "just-back"),

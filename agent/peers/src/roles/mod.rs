@@ -26,7 +26,7 @@ use rt::{Backoff, Rng};
 use crate::evidence::{GrantKeys, VerifiedStatement};
 use crate::mode::DiscoveryMode;
 use crate::planted::{Bug, planted};
-use crate::roster::{MemberRing, RESTART_GENERATIONS, is_peer};
+use crate::roster::{MemberRing, has_restarted, is_peer};
 use crate::topic::Topic;
 use crate::wire::{Forwarding, MessagePart, Outbox, Statement};
 
@@ -175,8 +175,7 @@ impl RoleContext {
     /// Whether the run of a member with this `generation` has ended, and its instances still stay in use.
     fn is_restarting(&self, name: &str, member: &Member, generation: u64) -> bool {
         if is_peer(member) {
-            member.generation.saturating_sub(generation) >= RESTART_GENERATIONS
-                || self.is_stopped(name, generation)
+            has_restarted(generation, member.generation) || self.is_stopped(name, generation)
         } else {
             self.roster.awaited.contains_key(&member.id) && self.awaited_until(member.id).is_some()
         }

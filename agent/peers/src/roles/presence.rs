@@ -11,7 +11,7 @@ use model::instance::owners::{CLIENTS_MOVE_TIME, CLOCK_SKEW};
 use super::{NEVER, RoleContext, SETTLE_MAX};
 use crate::planted::{Bug, planted};
 use crate::report::{NodeLiveness, OwnerState};
-use crate::roster::{RESTART_GENERATIONS, is_peer};
+use crate::roster::{has_restarted, is_peer};
 
 /// A failure that has lasted this long is still believed after this agent has become isolated.
 /// Later failures may have been the first signs of the isolation, unless another member has confirmed them.
@@ -185,7 +185,8 @@ fn run_age(
 ) -> Duration {
     let is_first_look = last_generation.is_none();
     let is_same_run = |generation: u64| {
-        last_generation.is_some_and(|last| generation.abs_diff(last) < RESTART_GENERATIONS)
+        last_generation
+            .is_some_and(|last| !has_restarted(last.min(generation), last.max(generation)))
     };
     // The clients of a server may have left it while it was out of sight, and need time to return.
     let has_kept_clients = member.is_some_and(|it| !it.is_server() && is_same_run(it.generation));

@@ -23,7 +23,7 @@ use crate::planted::{Bug, planted};
 use crate::report::{
     GivenUpInstances, NodeLiveness, NodeReport, OwnerState, PeerReport, SeenChanges, has_confirmed,
 };
-use crate::roster::{RESTART_GENERATIONS, is_peer, position};
+use crate::roster::{has_restarted, is_peer, position};
 use crate::topic::{DiscoverySubject, SubjectKind, Topic};
 use crate::wire::{
     DirectoryUpdate, MISSING_MAX, MessagePart, Statement, StatementVersion, SubscribeRequest,
@@ -234,7 +234,7 @@ impl SubscriberRole {
         report.is_outage = ctx.mode == DiscoveryMode::Outage;
         report.may_miss_clients = ctx.may_miss_clients() || ctx.doubt_end.is_some();
         report.is_server = ctx.is_server();
-        report.is_cut_off_server = ctx.may_miss_servers();
+        report.may_miss_servers = ctx.may_miss_servers();
         report.led_until_ms = ctx.led_until_ms;
         if report.is_outage && ctx.now >= ctx.stopped_since + RETURN_TIME {
             report.stopped_servers.clone_from(&ctx.stopped_servers);
@@ -360,9 +360,9 @@ impl TopicWatch {
     /// Whether the statement of a node is from a run that gossip does not know yet.
     fn has_restarted(&self, entry: &NodeEntry) -> bool {
         let Some(member) = &entry.member else { return false };
-        self.statements.get(&member.id).is_some_and(|held| {
-            held.version.generation.saturating_sub(member.generation) >= RESTART_GENERATIONS
-        })
+        self.statements
+            .get(&member.id)
+            .is_some_and(|held| has_restarted(member.generation, held.version.generation))
     }
 
     fn has_had_client(&mut self, ctx: &RoleContext, own: &VerifiedStatement) -> bool {

@@ -520,7 +520,7 @@ fn a_cut_off_server_adds_no_doubtful_registration_that_its_leader_lacked() {
         offer(&mut network, 1, &[owned_instance("a", &[1])], &[("a", 1)]);
         network.run(SECOND * 60);
         let mut report = network.report(0, &web(), &[]);
-        (report.is_cut_off_server, report.led_until_ms) = (is_cut_off, 20);
+        (report.may_miss_servers, report.led_until_ms) = (is_cut_off, 20);
         assert_eq!(report.merge(&[]).len(), count);
     }
 }
@@ -732,7 +732,7 @@ fn a_refused_heartbeat_brings_back_an_instance_whose_end_was_only_presumed() {
 /// Returns the report of agent 0 as that of a cut-off server to which a client has come back.
 fn cut_off_report(network: &mut Network, known: &[CatalogInstance]) -> PeerReport {
     let mut report = network.report(0, &web(), known);
-    (report.is_cut_off_server, report.may_miss_clients, report.has_had_client) = (true, true, true);
+    (report.may_miss_servers, report.may_miss_clients, report.has_had_client) = (true, true, true);
     report
 }
 
