@@ -79,13 +79,14 @@ impl InstanceCall<'_> {
     /// Renews the lease. Fails with 404 if the client must register again, and with 503 if it should
     /// use another server.
     pub(crate) async fn renew(&self) -> EurekaResult<()> {
-        self.renew_lease().await?;
-        let (cluster, lease) = (&self.context.agent.cluster, lease_id(self.app, self.id));
+        // Clients send the name in upper case, but the leader checks their tokens for the catalog's name.
         let service = application_name(self.app);
+        self.renew_lease(&service).await?;
+        let (cluster, lease) = (&self.context.agent.cluster, lease_id(self.app, self.id));
         Ok(cluster.admit_heartbeat(self.sender.address, &self.scope(), &service, lease)?)
     }
 
-    async fn renew_lease(&self) -> EurekaResult<()> {
+    async fn renew_lease(&self, service: &str) -> EurekaResult<()> {
         let cluster = &self.context.agent.cluster;
         let has_leader = cluster.view.leaderless().is_zero();
         // In an outage, the agent may not know the token. The leader checks it afterwards.
@@ -97,8 +98,7 @@ impl InstanceCall<'_> {
         let is_valid =
             |it: &ListedInstance| it.origin == InstanceOrigin::Eureka && !it.is_outdated(dirty_ms);
         let (scope, lease) = (self.scope(), lease_id(self.app, self.id));
-        // Clients send the name in upper case, but the leader checks their tokens for the catalog's name.
-        let answer = cluster.on_heartbeat(&scope, &application_name(self.app), lease, may_write);
+        let answer = cluster.on_heartbeat(&scope, service, lease, may_write);
         match self.listed().await {
             // Some tools renew all instances that they see.
             Some(listed) if listed.origin == InstanceOrigin::Other => return Ok(()),

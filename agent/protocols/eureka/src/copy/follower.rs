@@ -277,7 +277,7 @@ impl CatalogFollower {
                     Err(error) if is_outage(&error) => {
                         // Requests must not wait for the end of the outage.
                         self.copy.on_handled(self.copy.take_written(pending));
-                        sleep(RETRY.longest / 4).await;
+                        self.context.agent.cluster.contact.pause_reads(RETRY.longest / 4).await;
                     }
                     reply => break reply?,
                 }
