@@ -12,7 +12,7 @@ from uuid import uuid4
 
 from support import PATIENCE, Machine, Program, eventually
 
-from drawing import MOVING, Scenario
+from drawing import MOVING, PROVIDERS, Scenario
 from history import Fault
 from network import Host
 from recording import Recorder
@@ -24,7 +24,7 @@ TOKEN_TTL = 3
 READ = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }\n'
 RULES = {
     "agent": 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "write" }\n',
-    "provider": 'service_prefix "" { policy = "write" }\n',
+    **{f"provider-{name}": f'service "{name}" {{ policy = "write" }}\n' for name in PROVIDERS},
     "caller": READ + 'appconfig_prefix "" { policy = "read" }\nservice "sidecar" { policy = "write" }\n',
     "dns": READ,
     "revoked": READ,

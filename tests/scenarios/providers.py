@@ -27,7 +27,7 @@ class Provider(ABC):
     def __init__(self, cluster: Cluster, home: Agent, subject: str, address: str) -> None:
         self.recorder, self.home, self.subject = cluster.recorder, home, subject
         self.address, self.id = address, f"{subject}-{address}"
-        self.agents = Rotation(cluster, home, subject, "provider", address, TIMEOUT)
+        self.agents = Rotation(cluster, home, subject, f"provider-{subject}", address, TIMEOUT)
         self.recorder.history.clients[self.id] = self.agents.describe(interval=INTERVAL, lease=LEASE)
         self.start, self.registered = self.record("start"), Event()
         self.end: Change | None = None
@@ -93,7 +93,7 @@ class TtlProvider(Provider):
 
     def __init__(self, cluster: Cluster, home: Agent, subject: str, address: str) -> None:
         super().__init__(cluster, home, subject, address)
-        provider, agent = self, cluster.client(home, "provider")
+        provider, agent = self, cluster.client(home, f"provider-{subject}")
 
         class HealthPage(BaseHTTPRequestHandler):
             def do_GET(self) -> None:

@@ -22,7 +22,7 @@ class Writer:
 
     def write(self, agent: Agent, change: tuple[str, str, str], method: str, path: str, body: object = None) -> bool:
         """Sends one request, records it as this change, and returns whether it succeeded."""
-        role = "provider" if change[1] == "persistent" else "root"
+        role = "provider-persistent" if change[1] == "persistent" else "root"
         recorded = self.recorder.change("writer", *change, agent.name)
         with suppress(OSError):
             self.cluster.client(agent, role, TIMEOUT).send(method, path, body)

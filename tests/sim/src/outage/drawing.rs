@@ -1,6 +1,7 @@
 //! Draws a scenario from a seed. Changing this file changes what seeds mean.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use rt::Rng;
 
@@ -33,13 +34,18 @@ const DURATIONS: [(u64, u64, u64); 6] = [
 /// after a new leader has extended it.
 const AFTERMATH_SECONDS: u64 = 75;
 
-/// Seeds from this one on draw crowded scenarios: all kinds of services, more callers, more faults, and changes
+/// These seeds draw crowded scenarios: all kinds of services, more callers, more faults, and changes
 /// of several services at once. These share the cost of the cluster, and so find more faults in the same time.
-const FIRST_CROWDED_SEED: u64 = 10_000_000;
+const CROWDED_SEEDS: Range<u64> = 10_000_000..FIRST_NARROW_SEED;
+
+/// Seeds from this one on always have ACLs, and tokens with only the permissions that their users need.
+/// The odd ones also have a namespace.
+const FIRST_NARROW_SEED: u64 = 20_000_000;
 
 struct Drawing {
     rng: Rng,
     is_crowded: bool,
+    namespace: Option<&'static str>,
     agents: Vec<AgentId>,
     clients: Vec<AgentId>,
     subjects: Vec<Subject>,
@@ -56,10 +62,13 @@ impl OutageScenario {
     pub fn draw(seed: u64) -> Self {
         // The run itself draws from `seed`.
         let rng = Rng::from_seed(!seed);
+        let has_narrow_tokens = seed >= FIRST_NARROW_SEED;
         let mut scenario = Self {
             seed,
             client_agents: if seed.is_multiple_of(3) { 0 } else { 2 + rng.below(2) as u8 },
-            has_acls: rng.below(4) == 0,
+            has_acls: rng.below(4) == 0 || has_narrow_tokens,
+            has_narrow_tokens,
+            namespace: (has_narrow_tokens && seed % 2 == 1).then_some("dev"),
             has_gossip_key: rng.below(3) == 0,
             clock_skew_ms: [0, 50, 1_000][rng.below(3) as usize],
             steps: Vec::new(),
@@ -67,7 +76,8 @@ impl OutageScenario {
         let agents = scenario.agents();
         let mut drawing = Drawing {
             rng,
-            is_crowded: seed >= FIRST_CROWDED_SEED,
+            is_crowded: CROWDED_SEEDS.contains(&seed),
+            namespace: scenario.namespace,
             clients: agents.iter().copied().filter(|id| !id.is_server()).collect(),
             agents,
             subjects: Vec::new(),
@@ -165,7 +175,13 @@ impl Drawing {
     }
 
     fn start_caller(&mut self, subject: Subject) {
-        let kind = if subject == Subject::File { CallerKind::Nacos } else { self.pick(&CALLERS) };
+        let finds_subject = |kind: &CallerKind| match kind {
+            CallerKind::Consul | CallerKind::Dns => true,
+            CallerKind::Query => subject.namespace(self.namespace).is_none(),
+            _ => subject.namespace(self.namespace) == self.namespace,
+        };
+        let kinds = Vec::from_iter(CALLERS.into_iter().filter(finds_subject));
+        let kind = if subject == Subject::File { CallerKind::Nacos } else { self.pick(&kinds) };
         let route = self.route(match kind {
             CallerKind::Consul | CallerKind::Query | CallerKind::Dns => &[],
             CallerKind::Nacos | CallerKind::Eureka => &[Moves::OnError, Moves::EachRequest],

@@ -6,6 +6,7 @@
 //! | `scenario`, `drawing` | what happens in a run, and how a seed decides that |
 //! | `player`, `operator` | carry out the steps |
 //! | `machine`, `settings` | start and halt the agents |
+//! | `tokens` | who has which permissions |
 //! | `clients/` | providers, callers and their protocols |
 //! | `world`, `network/` | processes, and the network between them |
 //! | `history`, `judge` | the record of a run, and the program that checks it |
@@ -22,6 +23,7 @@ mod operator;
 mod player;
 mod scenario;
 mod settings;
+mod tokens;
 mod world;
 
 use std::path::Path;
@@ -69,8 +71,7 @@ async fn record(scenario: &OutageScenario, log_filter: Option<&str>, root: &Path
         agents: scenario.agents().into_iter().map(role).collect(),
         ..History::default()
     };
-    let token = if scenario.has_acls { settings::CLIENT_TOKEN } else { "" };
-    let world = World::new(scenario.seed, token, history);
+    let world = World::new(scenario, history);
     Tasks::new().spawn("network", world.network.clone().run());
     let playing = async {
         let capture = |filter| agent_log::capture(filter, &world.trace, root.display().to_string());

@@ -9,7 +9,8 @@ use tokio::time::sleep;
 use super::clients::{Connections, Instance, consul, nacos, within};
 use super::history::{ChangeRecord, ClientRecord};
 use super::scenario::{AgentId, Moves, OutageScenario, ProviderKind, Subject};
-use super::settings::{CLIENT_TOKEN, MANAGEMENT_TOKEN, node_id};
+use super::settings::node_id;
+use super::tokens::{TokenPlan, TokenUser, late_users};
 use super::world::World;
 
 const NAME: &str = "operator";
@@ -20,19 +21,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The agents have asked about their token for DNS before it existed, and remember the answer for 5 s.
 const TOKEN_PAUSE: Duration = Duration::from_secs(6);
 
-const CLIENT_RULES: &str = r#"
-    service_prefix "" { policy = "write" }
-    node_prefix "" { policy = "read" }
-    query_prefix "" { policy = "read" }
-    appconfig_prefix "" { policy = "write" }
-"#;
-
 /// Sends the requests of the operator. Its methods must run in a simulated process.
 pub(super) struct Operator {
     world: Arc<World>,
     /// Connections with the management token.
     management: Connections,
-    /// Connections with the token of the clients.
+    /// Connections with the token for persistent instances and the file.
     connections: Connections,
     releases: u32,
 }
@@ -52,8 +46,8 @@ impl Operator {
         world.history().clients.insert(NAME.to_owned(), client);
         Self {
             world: Arc::clone(world),
-            management: Connections::new(if scenario.has_acls { MANAGEMENT_TOKEN } else { "" }),
-            connections: Connections::new(world.client_token),
+            management: Connections::new(world.tokens.secret(TokenUser::Manager)),
+            connections: Connections::new(world.tokens.secret(TokenUser::Writer)),
             releases: 0,
         }
     }
@@ -63,7 +57,7 @@ impl Operator {
         response.and_then(|it| it.json()).map_err(|error| format!("{method} {path}: {error}"))
     }
 
-    /// Waits until the cluster has formed, makes the first server its leader, and creates the token,
+    /// Waits until the cluster has formed, makes the first server its leader, and creates the namespace, the tokens,
     /// the prepared queries and the settings of the persistent instances.
     pub(super) async fn set_up(&mut self, scenario: &OutageScenario) -> Result<(), String> {
         let formed = async {
@@ -73,12 +67,21 @@ impl Operator {
             Ok(())
         };
         within(READY_SECONDS, formed).await.map_err(|_| "the cluster does not form")?;
-        if scenario.has_acls {
-            let policy = json!({"Name": "clients", "Rules": CLIENT_RULES});
-            self.manage("PUT", "/v1/acl/policy", &policy).await?;
-            let token = json!({"SecretID": CLIENT_TOKEN, "Policies": [{"Name": "clients"}]});
+        if let Some(name) = scenario.namespace {
+            self.manage("PUT", "/v1/namespace", &json!({"Name": name})).await?;
+        }
+        let all_rules = self.world.tokens.rules(scenario.namespace);
+        for (number, (user, rules)) in all_rules.into_iter().enumerate() {
+            let (name, secret) = (format!("user-{number:02}"), self.world.tokens.secret(user));
+            self.manage("PUT", "/v1/acl/policy", &json!({"Name": name, "Rules": rules})).await?;
+            let token = json!({"SecretID": *secret, "Policies": [{"Name": name}]});
             self.manage("PUT", "/v1/acl/token", &token).await?;
+        }
+        if scenario.has_acls {
             sleep(TOKEN_PAUSE).await;
+        }
+        if self.world.tokens == TokenPlan::Narrow {
+            self.introduce_tokens(scenario).await?;
         }
         let persistent = Subject::Persistent.name();
         for name in ProviderKind::ALL.map(ProviderKind::service).into_iter().chain([persistent]) {
@@ -86,6 +89,25 @@ impl Operator {
             self.manage("POST", "/v1/query", &query).await?;
         }
         nacos::disable_checks(&mut self.connections, AgentId::S1, persistent).await
+    }
+
+    /// Shows client agents the tokens of their later clients. Without a server, they cannot check a new one.
+    async fn introduce_tokens(&self, scenario: &OutageScenario) -> Result<(), String> {
+        for (user, agent) in late_users(&scenario.steps) {
+            let connections = &mut Connections::new(self.world.tokens.secret(user));
+            consul::send(connections, agent, "GET", "/v1/agent/services", &Value::Null)
+                .await?
+                .json()?;
+            let service = match user {
+                TokenUser::Writer => Subject::Persistent.name(),
+                TokenUser::Provider(kind) if kind != ProviderKind::Consul => kind.service(),
+                _ => continue,
+            };
+            // Only a write tells the agent in which namespace it needs grants.
+            let absent = Instance { service, ip: [10, 0, 5, 1].into() };
+            nacos::change(connections, agent, "DELETE", absent, true).await?;
+        }
+        Ok(())
     }
 
     async fn is_formed(&mut self, scenario: &OutageScenario) -> Result<bool, String> {

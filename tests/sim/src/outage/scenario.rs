@@ -14,6 +14,10 @@ pub struct OutageScenario {
     pub client_agents: u8,
     /// Whether requests need tokens.
     pub has_acls: bool,
+    /// Whether each agent, and the providers and the callers of each service, then have a token of their own.
+    pub has_narrow_tokens: bool,
+    /// The namespace of the adapters' ports, unless it is the default one. It has all subjects but Consul's service.
+    pub namespace: Option<&'static str>,
     /// Whether gossip is encrypted.
     pub has_gossip_key: bool,
     /// Largest difference between the clocks of two machines, in milliseconds.
@@ -196,6 +200,11 @@ impl ProviderKind {
 }
 
 impl Subject {
+    /// Returns the subject's namespace, given [`OutageScenario::namespace`]. Agents have their services in the default one.
+    pub(super) fn namespace(self, of_adapters: Option<&'static str>) -> Option<&'static str> {
+        of_adapters.filter(|_| self != Self::Service(ProviderKind::Consul))
+    }
+
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Service(kind) => kind.service(),

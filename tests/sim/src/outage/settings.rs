@@ -18,6 +18,7 @@ use server::config::ConnectCaSettings;
 use server::{AclConfig, BootstrapMode};
 
 use super::scenario::{AgentId, OutageScenario};
+use super::tokens::{TokenPlan, TokenUser};
 
 pub(super) const CONSUL_PORT: u16 = 8500;
 pub(super) const DNS_PORT: u16 = 8600;
@@ -27,11 +28,6 @@ pub(super) const EUREKA_PORT: u16 = 8761;
 pub(super) const POLARIS_PORT: u16 = 8091;
 const RPC_PORT: u16 = 8300;
 const GOSSIP_PORT: u16 = 8301;
-
-/// The secret of the token with all permissions, which the agents use themselves.
-pub(super) const MANAGEMENT_TOKEN: &str = "00000000-0000-4000-8000-000000000001";
-/// The secret of the token of providers and callers.
-pub(super) const CLIENT_TOKEN: &str = "00000000-0000-4000-8000-000000000002";
 
 const THREE_DAYS: Duration = Duration::from_secs(72 * 3_600);
 
@@ -57,7 +53,7 @@ pub(super) fn node_config(
         listener: ListenerSettings {
             addresses: vec![id.ip()],
             port,
-            namespace: DEFAULT_NAMESPACE.into(),
+            namespace: scenario.namespace.unwrap_or(DEFAULT_NAMESPACE).into(),
             token: "".into(),
             tls: false,
         },
@@ -65,7 +61,9 @@ pub(super) fn node_config(
     });
     let agent = agent_config(scenario, id, data_dir, &adapters);
     NodeConfig {
-        server: id.is_server().then(|| server_config(&agent, is_first_start)),
+        server: id
+            .is_server()
+            .then(|| server_config(&agent, TokenPlan::of(scenario), is_first_start)),
         agent,
         adapters: adapters.into(),
         adapter_connections_max: 10_000,
@@ -85,7 +83,7 @@ fn agent_config(
     let adapter_port = |it: &EnabledAdapter| AdapterPort {
         protocol: it.adapter.protocol().name(),
         address: it.listener.address(id.ip()),
-        namespace: DEFAULT_NAMESPACE.into(),
+        namespace: it.listener.namespace.clone(),
         tls: false,
         serves_teams: false,
     };
@@ -158,12 +156,12 @@ fn agent_config(
             ..AclSettings::default()
         },
         tls: Default::default(),
-        reloadable: reloadable(scenario),
+        reloadable: reloadable(TokenPlan::of(scenario), id),
     }
 }
 
-fn reloadable(scenario: &OutageScenario) -> ReloadableSettings {
-    let secret = |text: &str| SecretV1(if scenario.has_acls { text } else { "" }.into());
+fn reloadable(tokens: TokenPlan, id: AgentId) -> ReloadableSettings {
+    let secret = |user| SecretV1((*tokens.secret(user)).into());
     ReloadableSettings {
         log_level: "info".into(),
         services: Vec::new(),
@@ -180,8 +178,8 @@ fn reloadable(scenario: &OutageScenario) -> ReloadableSettings {
         gossip_wan: Timing::of(TimingProfile::Wan),
         advertise_reconnect_timeout: None,
         tokens: AgentTokens {
-            agent: secret(MANAGEMENT_TOKEN),
-            dns: secret(CLIENT_TOKEN),
+            agent: secret(TokenUser::Agent(id)),
+            dns: secret(TokenUser::Dns),
             ..AgentTokens::default()
         },
         https: None,
@@ -189,7 +187,7 @@ fn reloadable(scenario: &OutageScenario) -> ReloadableSettings {
     }
 }
 
-fn server_config(agent: &agent::Config, is_first_start: bool) -> server::Config {
+fn server_config(agent: &agent::Config, tokens: TokenPlan, is_first_start: bool) -> server::Config {
     let address = SocketAddr::new(agent.bind, RPC_PORT);
     server::Config {
         node_id: agent.node_id,
@@ -222,7 +220,7 @@ fn server_config(agent: &agent::Config, is_first_start: bool) -> server::Config 
         acl: AclConfig {
             enabled: agent.acl.enabled,
             default_allow: agent.acl.default_allow,
-            initial_management: agent.reloadable.tokens.agent.clone(),
+            initial_management: SecretV1((*tokens.secret(TokenUser::Manager)).into()),
             ..AclConfig::default()
         },
         config_entries: Default::default(),

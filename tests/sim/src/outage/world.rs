@@ -11,7 +11,8 @@ use server::sim::SimStorage;
 
 use super::history::{FaultRecord, History, RequestRecord};
 use super::network::{Interface, Network};
-use super::scenario::AgentId;
+use super::scenario::{AgentId, OutageScenario};
+use super::tokens::TokenPlan;
 use crate::trace::Trace;
 
 /// The wall time at which each run begins, since the Unix epoch.
@@ -22,8 +23,9 @@ pub(super) struct World {
     pub(super) rng: Rng,
     pub(super) network: Network,
     pub(super) trace: Arc<Trace>,
-    /// The secret of the clients' token; empty without ACLs.
-    pub(super) client_token: &'static str,
+    pub(super) tokens: TokenPlan,
+    /// See [`OutageScenario::namespace`].
+    pub(super) namespace: Option<&'static str>,
     history: Mutex<History>,
     are_callers_paused: AtomicBool,
 }
@@ -35,13 +37,14 @@ pub(super) struct Process {
 }
 
 impl World {
-    pub(super) fn new(seed: u64, client_token: &'static str, history: History) -> Arc<Self> {
-        let rng = Rng::from_seed(seed);
+    pub(super) fn new(scenario: &OutageScenario, history: History) -> Arc<Self> {
+        let rng = Rng::from_seed(scenario.seed);
         Arc::new(Self {
             network: Network::new(Rng::from_seed(rng.u64())),
             rng,
             trace: Arc::new(Trace::new()),
-            client_token,
+            tokens: TokenPlan::of(scenario),
+            namespace: scenario.namespace,
             history: Mutex::new(history),
             are_callers_paused: AtomicBool::new(false),
         })

@@ -28,7 +28,11 @@ fn only(agent: AgentId) -> Route {
 fn assert_passes(client_agents: u8, has_acls: bool, steps: &[&[Step]]) {
     let steps = steps.concat();
     let scenario = OutageScenario { seed: 1, client_agents, has_acls, steps, ..Default::default() };
-    let (report, problems) = check(&scenario, &mut Judge::start().expect("a judge"));
+    assert_scenario_passes(&scenario);
+}
+
+fn assert_scenario_passes(scenario: &OutageScenario) {
+    let (report, problems) = check(scenario, &mut Judge::start().expect("a judge"));
     assert!(problems.is_empty(), "\n{}", problems.join("\n"));
     assert!(report.history.contains(r#""values":["#), "callers have asked");
 }
@@ -289,4 +293,23 @@ fn a_server_that_restarts_just_after_its_cut_sends_the_first_heartbeat_on() {
     let before = [start, Wait(2), Call(CallerKind::Dns, NACOS, only(S3)), Wait(21)];
     let during = [Cut(S2, S1), Cut(S2, S3), Wait(4), Halt(S2, How::Kill), Wait(3), Revive(S2)];
     assert_passes(0, false, &[&before, &during, &[Wait(20)]]);
+}
+
+#[test]
+fn peers_believe_the_last_server_about_clients_whose_token_is_new_to_it() {
+    let start = Start(ProviderKind::NacosGrpc, using(&[S1, S2, S3]));
+    let before =
+        [start.clone(), Wait(2), Call(CallerKind::Nacos, NACOS_GRPC, using(&[C1])), Wait(15)];
+    let outage = [Halt(S1, How::Kill), Halt(S2, How::Kill), Wait(10), start, Wait(70)];
+    for namespace in [None, Some("dev")] {
+        assert_scenario_passes(&OutageScenario {
+            seed: 1,
+            client_agents: 2,
+            has_acls: true,
+            has_narrow_tokens: true,
+            namespace,
+            steps: [&before[..], &outage].concat(),
+            ..Default::default()
+        });
+    }
 }

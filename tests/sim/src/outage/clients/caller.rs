@@ -9,6 +9,7 @@ use super::rotation::Rotation;
 use super::{Connections, consul, dns, eureka, nacos, nacos_grpc, polaris, within};
 use crate::outage::history::{AnswerRecord, ClientRecord};
 use crate::outage::scenario::{AgentId, CallerKind, Route, Subject};
+use crate::outage::tokens::TokenUser;
 use crate::outage::world::World;
 
 /// Seconds after which a caller gives up a request. It waits longer than it should have to, so that a
@@ -53,7 +54,8 @@ pub(in crate::outage) fn start(
     };
     world.history().clients.insert(name.clone(), client);
     let process = world.process(&name, [10, 0, 2, number].into(), Duration::ZERO, None);
-    let (connections, rotation) = (Connections::new(world.client_token), Rotation::new(route));
+    let connections = Connections::new(world.tokens.secret(TokenUser::Caller(subject)));
+    let rotation = Rotation::new(route);
     let caller = Caller { name, kind, subject, world: Arc::clone(world), connections, rotation };
     process.tasks().spawn("caller", caller.run());
 }
@@ -103,11 +105,14 @@ impl Caller {
 
     async fn ask(&mut self, agent: AgentId) -> AnswerResult {
         let (connections, service) = (&mut self.connections, self.subject.name());
+        let namespace = self.subject.namespace(self.world.namespace);
         let values = match self.kind {
             _ if self.subject == Subject::File => nacos::file(connections, agent).await,
-            CallerKind::Consul => return consul::healthy(connections, agent, service).await,
+            CallerKind::Consul => {
+                return consul::healthy(connections, agent, namespace, service).await;
+            }
             CallerKind::Query => consul::query(connections, agent, service).await,
-            CallerKind::Dns => dns::resolve(agent, service).await,
+            CallerKind::Dns => dns::resolve(agent, namespace, service).await,
             CallerKind::Nacos => nacos::healthy(connections, agent, service).await,
             CallerKind::NacosGrpc => nacos_grpc::subscribed(connections, agent, service).await,
             CallerKind::Eureka => eureka::healthy(connections, agent, service).await,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use rt::net::TcpStream;
 use serde_json::Value;
@@ -15,7 +16,7 @@ use super::nacos_grpc::NacosSession;
 /// that is given up closes it.
 #[derive(Default)]
 pub(in crate::outage) struct Connections {
-    pub(super) token: &'static str,
+    pub(super) token: Arc<str>,
     http: BTreeMap<SocketAddr, TcpStream>,
     pub(super) polaris: Option<GrpcConnection>,
     pub(super) nacos: Option<NacosSession>,
@@ -39,7 +40,7 @@ pub(in crate::outage) struct HttpResponse {
 }
 
 impl Connections {
-    pub(in crate::outage) fn new(token: &'static str) -> Self {
+    pub(in crate::outage) fn new(token: Arc<str>) -> Self {
         Self { token, ..Self::default() }
     }
 
@@ -47,7 +48,7 @@ impl Connections {
     pub(super) async fn send(&mut self, request: HttpRequest<'_>) -> Result<HttpResponse, String> {
         let HttpRequest { to, method, path, credentials, body } = request;
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        let authorization = match self.token {
+        let authorization = match &*self.token {
             "" => String::new(),
             _ => format!("Authorization: {credentials}\r\n"),
         };

@@ -60,9 +60,11 @@ pub(super) async fn deregister(
 pub(super) async fn healthy(
     connections: &mut Connections,
     agent: AgentId,
+    namespace: Option<&str>,
     service: &str,
 ) -> Result<(Vec<String>, Option<u64>), String> {
-    let path = format!("/v1/health/service/{service}?passing");
+    let parameter = namespace.map(|name| format!("&ns={name}")).unwrap_or_default();
+    let path = format!("/v1/health/service/{service}?passing{parameter}");
     let response = send(connections, agent, "GET", &path, &Value::Null).await?;
     let index = response.index;
     Ok((addresses(&response.json()?), index))

@@ -15,9 +15,14 @@ const HEADER: [u8; 12] = [0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 1];
 const TAIL: [u8; 16] = [0, 0, 1, 0, 1, 0, 0, 41, 16, 0, 0, 0, 0, 0, 0, 0];
 
 /// Returns the addresses of a service. NXDOMAIN is an empty answer, and SERVFAIL an error.
-pub(super) async fn resolve(agent: AgentId, service: &str) -> Result<Vec<String>, String> {
+pub(super) async fn resolve(
+    agent: AgentId,
+    namespace: Option<&str>,
+    service: &str,
+) -> Result<Vec<String>, String> {
     let mut query = HEADER.to_vec();
-    for label in [service, "service", "consul"] {
+    let scope = namespace.into_iter().flat_map(|name| [name, "ns"]);
+    for label in [service, "service"].into_iter().chain(scope).chain(["consul"]) {
         query.push(label.len() as u8);
         query.extend_from_slice(label.as_bytes());
     }

@@ -40,25 +40,25 @@ struct JsonBody {
 /// A connection with its stream of pushes. Any error ends it, and with it its instances.
 pub(super) struct NacosSession {
     connection: GrpcConnection,
-    token: &'static str,
+    token: String,
     pushes: u32,
     /// The newest list of the subscribed service.
     hosts: Vec<String>,
 }
 
 impl NacosSession {
-    async fn open(agent: AgentId, token: &'static str) -> Result<Self, String> {
+    async fn open(agent: AgentId, token: &str) -> Result<Self, String> {
         let mut connection =
             GrpcConnection::open(SocketAddr::new(agent.ip(), NACOS_GRPC_PORT)).await?;
         let pushes = connection.begin("/BiRequestStream/requestBiStream", USER_AGENT);
-        let mut session = Self { connection, token, pushes, hosts: Vec::new() };
+        let mut session = Self { connection, token: token.to_owned(), pushes, hosts: Vec::new() };
         let labels = json!({"module": "naming", "source": "sdk"});
         session.send(pushes, "ConnectionSetupRequest", &json!({"labels": labels}));
         Ok(session)
     }
 
     fn send(&mut self, stream: u32, kind: &str, body: &Value) {
-        let token = Some(self.token).filter(|token| !token.is_empty());
+        let token = Some(&*self.token).filter(|token| !token.is_empty());
         let headers =
             token.map(|it| ("accessToken".to_owned(), it.to_owned())).into_iter().collect();
         let payload = Payload {
@@ -117,7 +117,7 @@ pub(super) async fn change(
 ) -> Result<(), String> {
     let mut session = match connections.nacos.take() {
         Some(session) => session,
-        None => NacosSession::open(agent, connections.token).await?,
+        None => NacosSession::open(agent, &connections.token).await?,
     };
     let request = json!({
         "serviceName": instance.service, "groupName": "DEFAULT_GROUP", "type": verb,
@@ -143,7 +143,7 @@ pub(super) async fn subscribed(
     service: &str,
 ) -> Result<Vec<String>, String> {
     if !renew(connections).await? {
-        let mut session = NacosSession::open(agent, connections.token).await?;
+        let mut session = NacosSession::open(agent, &connections.token).await?;
         let request =
             json!({"serviceName": service, "groupName": "DEFAULT_GROUP", "subscribe": true});
         let response = session.call("SubscribeServiceRequest", &request).await?;

@@ -81,7 +81,7 @@ async fn call(
     method: &str,
     request: &[u8],
 ) -> Result<Option<Vec<u8>>, String> {
-    let (address, token) = (SocketAddr::new(agent.ip(), POLARIS_PORT), connections.token);
+    let (address, token) = (SocketAddr::new(agent.ip(), POLARIS_PORT), &*connections.token);
     let exchange = async |connection: &mut GrpcConnection| {
         let path = format!("/v1.PolarisGRPC/{method}");
         let stream = connection.begin(&path, ("x-polaris-token", token));

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::outage::history::{ChangeRecord, ClientRecord, SignalRecord};
 use crate::outage::scenario::{AgentId, ProviderKind, Route};
+use crate::outage::tokens::TokenUser;
 use crate::outage::world::{Process, World};
 
 /// Seconds after which a program gives up a request, as the clients of Nacos do.
@@ -74,7 +75,7 @@ impl ProviderProcess {
             kind,
             instance,
             world: Arc::clone(world),
-            connections: Connections::new(world.client_token),
+            connections: Connections::new(world.tokens.secret(TokenUser::Provider(kind))),
             rotation: Rotation::new(route),
             is_registered: false,
         };
