@@ -83,15 +83,9 @@ fn an_agent_without_http_runs_until_it_gets_a_signal() {
     let dir = tempfile::tempdir().expect("a directory");
     let network = Network::new();
     let mut dev = Muster::dev(dir.path(), &network.ip(1), &["-http-port=-1"]);
-    let says = |dev: &Muster, what: &str| {
-        eventually(what, || {
-            let log = dev.tail();
-            if log.contains(what) { Ok(()) } else { Err(log) }
-        });
-    };
-    says(&dev, "running");
+    dev.wait_for_log("running");
     dev.signal(libc::SIGHUP);
-    says(&dev, "configuration reloaded");
+    dev.wait_for_log("configuration reloaded");
     dev.signal(libc::SIGTERM);
     assert_eq!(dev.wait(PATIENCE).code(), Some(1));
 }

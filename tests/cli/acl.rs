@@ -142,10 +142,7 @@ fn a_mistyped_rule_is_accepted_with_a_warning() {
         let (code, _, err) = acl(&dev, &["policy", verb], &["-name=app", rules]);
         assert_eq!((code, err), (0, format!("Warning: {warning}\n")));
     }
-    eventually("the warning in the log", || {
-        let log = dev.tail();
-        if log.contains("key_prefx") { Ok(()) } else { Err(log) }
-    });
+    dev.wait_for_log("key_prefx");
 }
 
 #[test]

@@ -41,9 +41,6 @@ fn agents_ignore_it_by_default() {
         error.contains("disable_remote_exec = false") && error.contains("key:write"),
         "{error}"
     );
-    eventually("the agent ignores the event", || {
-        let log = std::fs::read_to_string(&dev.log).expect("the log");
-        if log.contains("remote execution ignored: it is disabled") { Ok(()) } else { Err(log) }
-    });
+    dev.wait_for_log("remote execution ignored: it is disabled");
     assert!(!file.exists());
 }

@@ -81,10 +81,7 @@ fn a_server_that_leads_its_own_cluster_does_not_disturb_another_one() {
     let stranger = Muster::member(dir, network, 21, "stranger", &["-server", "-bootstrap"]);
     let leader = &cluster.servers[cluster.leader()];
     for (server, said) in [(&stranger, "belongs to another cluster"), (leader, "of its own")] {
-        eventually("it says why it does not add the other", || {
-            let log = std::fs::read_to_string(&server.log).map_err(|error| error.to_string())?;
-            if log.contains(said) { Ok(()) } else { Err(server.tail()) }
-        });
+        server.wait_for_log(said);
     }
     assert_eq!(cluster.settled_term(), term);
     for server in &cluster.servers {
