@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from support import Machine, Program, call, eventually
 
-TARGET = Path(os.environ["CARGO_TARGET_DIR"])
+TARGET = Path(os.environ["CARGO_TARGET_DIR"]).resolve()
 # The only address of the network namespace that is not a loopback address.
 ADDRESS = os.environ["MUSTER_JAVA_ADDRESS"]
 # Maximum time for the start of a program, in seconds.
@@ -37,12 +37,14 @@ def wait_for_start(program: Program, is_ready: Callable[[], object]) -> None:
 class Jvm(Program):
     """A Java program whose classes are in the folder `built` below target/.
 
-    Each has a new home folder, so that it cannot get answers from the cache files of another one.
+    Each runs in a new home folder, so that it cannot get answers from the cache files of another one.
     """
 
     def __init__(self, machine: Machine, name: str, built: str, arguments: Sequence[str], **variables: str) -> None:
         classes = f"{TARGET / built / 'classes'}:{(TARGET / built / 'classpath').read_text()}"
-        command = ["java", "-Xmx512m", f"-Duser.home={machine.folder / name}", *arguments]
+        self.working_folder = machine.folder / name
+        self.working_folder.mkdir(exist_ok=True)
+        command = ["java", "-Xmx512m", f"-Duser.home={self.working_folder}", *arguments]
         super().__init__(machine, name, command, {**java_environment(machine), "CLASSPATH": classes, **variables})
 
 

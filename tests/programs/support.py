@@ -71,6 +71,8 @@ def eventually(what, look, patience=PATIENCE):
 class Program:
     """A process with a log file, which can be started again."""
 
+    working_folder: Path | None = None
+
     def __init__(self, machine, name, command, environment=None):
         self.command = command
         self.log = machine.folder / f"{name}.log"
@@ -82,7 +84,12 @@ class Program:
     def start(self):
         with self.log.open("a") as log:
             self.process = subprocess.Popen(
-                self.command, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                self.command,
+                cwd=self.working_folder,
+                env=self.environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
             )
 
     def kill(self):
