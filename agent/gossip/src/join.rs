@@ -77,6 +77,9 @@ pub async fn run(
     if search(&gossip, &settings, &former, &clock, &rng).await? == SearchOutcome::OnlyOurselves {
         tracing::info!("no other node to join: all join addresses belong to this node");
     }
+    if !former.is_empty() {
+        gossip.former.forget(&settings.addresses).await;
+    }
     Ok(())
 }
 

@@ -38,8 +38,8 @@ impl NeighbourWatch {
 }
 
 impl FailureDetector {
-    /// Runs once per probe period. Sends our heartbeat, and marks the other members as failed if
-    /// this node has been isolated for too long.
+    /// Runs once per probe period. Sends our heartbeat, compares the member tables if others may have
+    /// forgotten this node, and marks the other members as failed if it has been isolated for too long.
     pub(crate) fn on_life_due(&mut self, ctx: &mut CoreContext) {
         ctx.schedule(ctx.config.timing.probe_period, TimerAction::Life);
         show_life(ctx);

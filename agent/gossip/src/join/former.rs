@@ -11,24 +11,76 @@ use std::path::PathBuf;
 pub(crate) struct FormerMembers {
     /// `None` unless the last run has left.
     pub(crate) addresses: Option<Vec<SocketAddr>>,
-    /// The file with a hash of the last run's entries of `retry_join`.
+    /// The file with the CRC-32 of the last run's entries of `retry_join`. Until a run has joined, the
+    /// members follow as a list in JSON.
     pub(crate) path: Option<PathBuf>,
 }
 
 impl FormerMembers {
-    /// Returns the members if the last run had the same entries, and records these for the next run.
+    /// Returns the members if the last run had the same entries. Records both, because this run may end
+    /// before it has joined.
     pub(super) async fn with_entries(&self, entries: &[String]) -> Vec<SocketAddr> {
+        let latest = self.addresses.clone().unwrap_or_default();
+        self.replace(entries, |stored| if latest.is_empty() { stored } else { latest }).await
+    }
+
+    /// Removes the members from the file, because this run has joined.
+    pub(super) async fn forget(&self, entries: &[String]) {
+        self.replace(entries, |_| Vec::new()).await;
+    }
+
+    /// Changes the members in the file, and returns them. There are none if it was for other entries.
+    async fn replace(
+        &self,
+        entries: &[String],
+        change: impl FnOnce(Vec<SocketAddr>) -> Vec<SocketAddr> + Send + 'static,
+    ) -> Vec<SocketAddr> {
         let Some(path) = self.path.clone() else { return Vec::new() };
         // The command line of a program may contain secrets.
         let hash = crc32fast::hash(entries.join("\n").as_bytes()).to_le_bytes();
-        let comparing = rt::spawn_blocking(move || {
-            let is_same = std::fs::read(&path).is_ok_and(|stored| stored == hash);
-            if !is_same && let Err(error) = std::fs::write(&path, hash) {
+        let replacing = rt::spawn_blocking(move || {
+            let old = std::fs::read(&path).unwrap_or_default();
+            let stored = old
+                .strip_prefix(&hash)
+                .map(|list| serde_json::from_slice(list).unwrap_or_default());
+            let members = stored.map(change).unwrap_or_default();
+            let mut new = hash.to_vec();
+            if !members.is_empty() {
+                new.extend(serde_json::to_vec(&members).unwrap_or_default());
+            }
+            if new != old
+                && let Err(error) = rt::disk::replace(&path, &new)
+            {
                 tracing::debug!(path = %path.display(), %error, "cannot record the join addresses");
             }
-            is_same
+            members
         });
-        let is_same = comparing.await.unwrap_or(false);
-        self.addresses.clone().filter(|_| is_same).unwrap_or_default()
+        replacing.await.unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn members_are_kept_until_a_run_joins_or_has_other_entries() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let members = vec![SocketAddr::from(([10, 0, 0, 4], 8301))];
+        let run = |addresses| FormerMembers { addresses, path: Some(folder.path().join("join")) };
+        let (killed, left_alone, left) =
+            (run(None), run(Some(Vec::new())), run(Some(members.clone())));
+        let (entries, others) = (["servers".to_owned()], ["other servers".to_owned()]);
+        assert_eq!(killed.with_entries(&entries).await, []);
+        for former in [&left, &killed, &left_alone] {
+            assert_eq!(former.with_entries(&entries).await, members);
+        }
+        killed.forget(&entries).await;
+        assert_eq!(killed.with_entries(&entries).await, []);
+
+        assert_eq!(left.with_entries(&entries).await, members);
+        for former in [&left, &killed] {
+            assert_eq!(former.with_entries(&others).await, []);
+        }
     }
 }
