@@ -104,6 +104,12 @@ pub(super) enum LeaseWatch {
     Resumed(Instant),
 }
 
+impl LeaseWatch {
+    fn has_resumed_after(self, time: Instant) -> bool {
+        matches!(self, Self::Resumed(since) if time <= since)
+    }
+}
+
 /// A change that this agent answers for, because the catalog lacks it or may lose it.
 #[derive(Debug, Clone)]
 pub(super) struct AcceptedChange {
@@ -269,8 +275,9 @@ impl OwnedRegistration {
 
     /// Stops to count on a client that was sent away in the previous outage, because another one begins. It has
     /// not come back, and a leader may have had news of it since.
-    pub(super) fn on_next_outage(&mut self) {
-        let is_away = matches!(self.liveness, ClientLiveness::SentAway);
+    pub(super) fn on_next_outage(&mut self, watch: LeaseWatch) {
+        let is_away = matches!(self.liveness, ClientLiveness::SentAway)
+            && watch.has_resumed_after(self.heard);
         if is_away && self.has_lease() && self.is_provisional() {
             (self.liveness, self.accepted) = (ClientLiveness::Missed, None);
         }
@@ -281,6 +288,9 @@ impl OwnedRegistration {
     pub(super) fn assume_roaming(&mut self, node: &str) {
         if self.is_silent() || !self.is_only_owner(node) {
             self.roaming = STEADY_HEARTBEATS;
+        } else if self.is_provisional() {
+            // Such rows name only this agent, wherever else the client has been.
+            self.roaming = MOVED_HEARTBEATS;
         }
     }
 
@@ -444,7 +454,10 @@ impl OwnedRegistration {
         match self.liveness {
             ClientLiveness::Unneeded => return self.accepted.is_some(),
             ClientLiveness::Connected(_) => {}
-            _ if self.rows.is_empty() => return silence < DORMANT_MAX,
+            // Only a leader can say whose heartbeat that was, and it must then learn of the silence.
+            _ if self.rows.is_empty() => {
+                return silence < DORMANT_MAX || is_interrupted || is_just_resumed;
+            }
             ClientLiveness::SentAway if is_superseded(MOVE_TIME) => return false,
             ClientLiveness::Remembered if is_superseded(self.return_time()) => return false,
             ClientLiveness::Beating | ClientLiveness::SentAway if silence < ttl => {}
@@ -452,8 +465,14 @@ impl OwnedRegistration {
                 if silence < REMEMBERED_MAX && (silence < ttl || is_cut_off) => {}
             ClientLiveness::SentAway if (is_cut_off || is_just_resumed) && silence < AWAY_MIN => {}
             ClientLiveness::Beating | ClientLiveness::SentAway | ClientLiveness::Remembered => {
-                self.liveness =
-                    if is_interrupted { ClientLiveness::Silent } else { ClientLiveness::Dormant };
+                // A client that has used only this agent has not been heard since the leader is back.
+                let has_ended_in_outage =
+                    self.is_running() && self.roaming == 0 && watch.has_resumed_after(self.heard);
+                self.liveness = if is_interrupted || has_ended_in_outage {
+                    ClientLiveness::Silent
+                } else {
+                    ClientLiveness::Dormant
+                };
                 if self.is_unwritten() || self.need == Some(CatalogNeed::Repair) {
                     (self.accepted, self.need) = (None, Some(CatalogNeed::Confirmation));
                 }

@@ -356,6 +356,7 @@ impl OwnedTable {
         }
         // A leader has decided about the silent clients of the last outage.
         let is_decided = matches!(self.watch, LeaseWatch::Resumed(since) if now >= since + LINGER);
+        let watch_before = self.watch;
         self.watch =
             if is_interrupted(phase) { LeaseWatch::Interrupted } else { LeaseWatch::Resumed(now) };
         self.due.clear();
@@ -364,7 +365,7 @@ impl OwnedTable {
             (entry.index, entry.has_come_back) = (LogIndex::ZERO, false);
             let has_lease = entry.has_lease();
             if is_cut_off && phase.is_lost() {
-                entry.on_next_outage();
+                entry.on_next_outage(watch_before);
             }
             entry.is_awaited = has_lease && !is_interrupted(phase);
             // A restore keeps only the instances with a lease.

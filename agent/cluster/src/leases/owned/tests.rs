@@ -579,3 +579,52 @@ fn server_is_not_sure_of_the_end_of_a_roaming_client_while_another_server_is_out
         assert_eq!((owner.run(TTL), owner.is_unconfirmed), ((0, 1), is_unconfirmed));
     }
 }
+
+#[test]
+fn client_that_a_starting_server_has_sent_away_is_not_silent_when_the_outage_is_noticed() {
+    let mut earlier = OwnerFixture::new();
+    earlier.enter(LOST);
+    earlier.accept(&add("a", 1));
+    let mut owner = OwnerFixture::new();
+    assert!(owner.table.restore(earlier.table.to_save(earlier.now.wall_ms), None, owner.now));
+    owner.run(TICK);
+    owner.table.on_heartbeat(&scope("secret"), ("web", 1), true, owner.now.instant);
+    owner.table.on_sent_away(&scope("secret"), "web", 1);
+    owner.table.on_status(LOST, true, true, owner.now.instant);
+    assert_eq!(owner.run(TICK), (1, 0));
+}
+
+#[test]
+fn single_heartbeat_is_remembered_until_the_end_of_a_long_outage() {
+    let mut owner = OwnerFixture::new();
+    owner.table.on_heartbeat(&scope("secret"), ("web", 1), true, owner.now.instant);
+    owner.enter(LOST);
+    owner.run(Duration::from_secs(3_600));
+    owner.enter(ContactPhase::Returning);
+    assert_eq!(owner.need(), Some(CatalogNeed::Owner));
+}
+
+#[test]
+fn steady_client_that_ends_just_before_the_leader_is_back_is_reported_as_silent() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.enter(LOST);
+    for _ in 0..3 {
+        owner.beat("secret");
+        owner.run(TTL / 3);
+    }
+    owner.enter(ContactPhase::Returning);
+    assert_eq!(owner.run(TTL), (0, 1));
+}
+
+#[test]
+fn provisional_client_of_the_last_run_may_use_other_servers_too() {
+    let mut earlier = OwnerFixture::new();
+    earlier.enter(LOST);
+    earlier.accept(&add("a", 1));
+    let mut owner = OwnerFixture::new();
+    assert!(owner.table.restore(earlier.table.to_save(earlier.now.wall_ms), None, owner.now));
+    for _ in 0..3 {
+        owner.table.on_heartbeat(&scope("secret"), ("web", 1), true, owner.now.instant);
+    }
+    assert!(owner.table.is_roaming(&scope("secret"), "web", 1));
+}
