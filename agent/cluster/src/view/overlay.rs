@@ -20,8 +20,9 @@ use super::table::{EntryGuard, EntryTable, PATIENCE};
 use super::{ViewAnswer, ViewError};
 use crate::merge::{DiscoveryMode, MergedBody, PeerReader, PeerSource, is_empty, subject};
 
-/// How long a new question waits for peers after an outage, before it gets the servers' rows alone.
-const RETURN_PATIENCE: Duration = Duration::from_secs(1);
+/// How long a new question waits for peers after an outage, before it gets the servers' rows alone. It may
+/// also wait 2.3 s for a silent leader, and many clients give up after 3 s.
+const RETURN_PATIENCE: Duration = Duration::from_millis(600);
 
 /// How long it waits once an outage has lasted for [`OUTDATED_AFTER`]. This is enough to ask a second
 /// directory.
