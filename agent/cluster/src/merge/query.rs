@@ -40,6 +40,14 @@ pub(crate) fn keep_listed(
     instances.retain(|row| ids.contains(&id_of(row)) || may_be_new(row));
 }
 
+impl PeerReader {
+    /// Returns those of the instances whose nodes have not spoken.
+    pub(crate) fn of_silent_nodes(&self, instances: &[Instance]) -> Vec<Instance> {
+        let report = self.subscription.report([]);
+        instances.iter().filter(|row| !report.has_spoken(&row.node.name)).cloned().collect()
+    }
+}
+
 /// The inputs for running a prepared query without the servers.
 pub(crate) struct QueryRerun<'a> {
     pub(crate) execution: &'a QueryExecution,

@@ -79,6 +79,16 @@ impl View {
         has_failed
     }
 
+    /// Whether a reply is a prepared query's result from a server without a leader. It has no index that would
+    /// show whether that server lags, so it needs [`View::ask_merged`] even before an outage is noticed.
+    pub fn is_unconfirmed_result(&self, reply: &Reply) -> bool {
+        matches!(reply.body, Body::PreparedQueryOutcome(_))
+            && !reply.meta.known_leader
+            && self.peers().is_some()
+            && !self.table.contact.has_leader()
+            && self.table.contact.status().link.connected
+    }
+
     /// Returns the servers' rows together with what peers say. If there is a leader, the rows are as
     /// new as the question demands. Like a blocking read, waits for an index above `after`, unless
     /// that is 0. The request has arrived at the time `began`.
@@ -268,8 +278,9 @@ impl View {
         // The rows of a member that has just returned are left out until it has spoken.
         let may_return = !merged.is_settled && source.mode() == DiscoveryMode::Returning;
         if let Body::PreparedQueryOutcome(found) = &mut merged.body {
-            if may_return && found.instances.is_empty() && !outcome.instances.is_empty() {
-                return Ok(ViewAnswer::of_servers(known));
+            if may_return && is_local && found.instances.is_empty() {
+                found.instances = reader.of_silent_nodes(&outcome.instances);
+                found.protected = outcome.protected && !found.instances.is_empty();
             }
             if let Some(query) = definition.filter(|_| is_local)
                 && !found.instances.iter().any(|row| query.service.is_healthy(row))

@@ -253,6 +253,10 @@ impl View {
             } else {
                 self.table.ask(&question, hold).await?.into_reply()
             };
+        if question.dc.is_empty() && self.is_unconfirmed_result(&reply) {
+            let (now, after) = (self.table.clock.now(), LogIndex::ZERO);
+            return Box::pin(self.ask_merged(question, now, hold, after, Duration::ZERO)).await;
+        }
         if question.dc.is_empty() && reply.meta.known_leader {
             self.keep_query_inputs(&question.op, &question.token, &question.namespace);
         }

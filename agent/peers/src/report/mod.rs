@@ -192,6 +192,11 @@ impl PeerReport {
         Self { given_up: self.given_up.detached(), ..self.clone() }.merge(known)
     }
 
+    /// Whether the report has a statement of this node's agent.
+    pub fn has_spoken(&self, node: &Name) -> bool {
+        self.nodes.get(&fold(node)).and_then(NodeReport::spoken).is_some()
+    }
+
     /// Whether a member has an instance for which it lacks evidence.
     pub fn has_unproven(&self) -> bool {
         let present = self.nodes.values().filter(|report| report.presence != NodeLiveness::Gone);

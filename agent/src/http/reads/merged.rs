@@ -44,6 +44,7 @@ impl Call {
                     let is_doubtful = |(reply, _): &(Reply, CacheStatus)| {
                         reply.meta.consistency != options.consistency
                             && self.context.view.notice_own_failure(reply)
+                            || self.context.view.is_unconfirmed_result(reply)
                     };
                     if !answer.as_ref().is_ok_and(is_doubtful) {
                         return answer;
