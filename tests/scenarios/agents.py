@@ -116,6 +116,8 @@ class Cluster:
             self.spare = self.start("spare", "client") if scenario.has("provider-lost") else self.provider
         self.local = list(self.agents)
         self.remote = [self.start("remote", "server", "dc2")] if scenario.has("dc2") else []
+        for remote in self.remote:
+            eventually("a leader in dc2", lambda: self.client(remote, "root").send("PUT", "/v1/kv/ready"))
         eventually("three voters", lambda: len(self.admin.send("GET", "/v1/status/peers").json()) == 3)
 
     def client(self, agent: Agent, role: str, timeout: float = 10, source: str = "") -> Client:
