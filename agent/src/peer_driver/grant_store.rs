@@ -34,7 +34,7 @@ pub(super) struct StoredGrants {
     grants: BTreeMap<([u8; 32], Name), Vec<SignedGrant>>,
 }
 
-/// Who can sign grants at the moment.
+/// The kind of server that the agent can ask for grants.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum GrantSigner {
     Leader,

@@ -238,10 +238,12 @@ impl View {
         if question.is_held() {
             return self.hold(question, hold).await.map(|(_, answer)| answer);
         }
-        if self.is_merged(&question) {
+        let ask_merged = |question| {
             let now = self.table.clock.now();
-            return Box::pin(self.ask_merged(question, now, hold, LogIndex::ZERO, Duration::ZERO))
-                .await;
+            Box::pin(self.ask_merged(question, now, hold, LogIndex::ZERO, Duration::ZERO))
+        };
+        if self.is_merged(&question) {
+            return ask_merged(question).await;
         }
         if self.outage() && !self.table.may_be_stored(&question) {
             return Err(ViewError::Outage);
@@ -254,8 +256,7 @@ impl View {
                 self.table.ask(&question, hold).await?.into_reply()
             };
         if question.dc.is_empty() && self.is_unconfirmed_result(&reply) {
-            let (now, after) = (self.table.clock.now(), LogIndex::ZERO);
-            return Box::pin(self.ask_merged(question, now, hold, after, Duration::ZERO)).await;
+            return ask_merged(question).await;
         }
         if question.dc.is_empty() && reply.meta.known_leader {
             self.keep_query_inputs(&question.op, &question.token, &question.namespace);

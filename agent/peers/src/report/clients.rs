@@ -253,12 +253,7 @@ impl PeerReport {
     ) {
         // Without a second witness, the silence of owners counts only if the service has had a client
         // that found no better agent, and if an instance is left. A leader decides about the rows that it has.
-        let has_evidence = || {
-            self.has_had_client
-                || merged
-                    .keys()
-                    .any(|id| self.nodes.get(&id.0).and_then(NodeReport::spoken).is_some())
-        };
+        let has_evidence = || self.has_had_client || merged.keys().any(|id| self.has_spoken(&id.0));
         let is_left = || merged.iter().any(|(id, it)| !self.is_unheard(hearing, id, it));
         let may_presume = self.may_miss_clients && self.is_outage && has_evidence() && is_left();
         let mut stays = |id: &InstanceId, instance: &CatalogInstance| {

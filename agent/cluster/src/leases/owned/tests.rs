@@ -75,6 +75,13 @@ impl OwnerFixture {
         owner
     }
 
+    /// Returns the next run, which has restored the leases of this one without their tokens.
+    fn restarted(&self) -> Self {
+        let mut next = Self { now: self.now, ..Self::new() };
+        assert!(next.table.restore(self.table.to_save(self.now.wall_ms), None, next.now));
+        next
+    }
+
     fn change(
         &mut self,
         change: &InstanceChangeV1,
@@ -480,9 +487,7 @@ fn restarted_agent_reports_a_silent_client_to_a_leader_that_it_finds_at_once() {
     let mut owner = OwnerFixture::with_lease();
     owner.enter(LOST);
     owner.run(TTL * 2);
-    let mut next = OwnerFixture::new();
-    next.now = owner.now;
-    assert!(next.table.restore(owner.table.to_save(owner.now.wall_ms), None, next.now));
+    let mut next = owner.restarted();
     next.enter(ContactPhase::Returning);
     next.run(TICK);
     assert_eq!(next.need(), Some(CatalogNeed::Silence));
@@ -585,8 +590,7 @@ fn client_that_a_starting_server_has_sent_away_is_not_silent_when_the_outage_is_
     let mut earlier = OwnerFixture::new();
     earlier.enter(LOST);
     earlier.accept(&add("a", 1));
-    let mut owner = OwnerFixture::new();
-    assert!(owner.table.restore(earlier.table.to_save(earlier.now.wall_ms), None, owner.now));
+    let mut owner = earlier.restarted();
     owner.run(TICK);
     owner.table.on_heartbeat(&scope("secret"), ("web", 1), true, owner.now.instant);
     owner.table.on_sent_away(&scope("secret"), "web", 1);
@@ -621,8 +625,7 @@ fn provisional_client_of_the_last_run_may_use_other_servers_too() {
     let mut earlier = OwnerFixture::new();
     earlier.enter(LOST);
     earlier.accept(&add("a", 1));
-    let mut owner = OwnerFixture::new();
-    assert!(owner.table.restore(earlier.table.to_save(earlier.now.wall_ms), None, owner.now));
+    let mut owner = earlier.restarted();
     for _ in 0..3 {
         owner.table.on_heartbeat(&scope("secret"), ("web", 1), true, owner.now.instant);
     }
