@@ -396,8 +396,9 @@ impl OwnedRegistration {
         self.rows.first().is_some_and(|first| owners::of(&first.rows).eq([node]))
     }
 
-    /// Adds what peers must know.
-    pub(super) fn add_to(&self, offer: &mut ClientOffer) {
+    /// Adds what peers must know. `running` has the instances of all running clients, in lower case. A client
+    /// that has connected again has its instances in a new registration, while the old one may still be here.
+    pub(super) fn add_to(&self, offer: &mut ClientOffer, running: &BTreeSet<InstanceKeyV1>) {
         match self.liveness {
             ClientLiveness::Away => {
                 offer.removed.extend(self.rows.iter().map(RemovedInstance::unconfirmed));
@@ -405,9 +406,10 @@ impl OwnedRegistration {
                 offer.instances.extend_from_slice(&self.rows);
             }
             ClientLiveness::Silent => {
-                offer.removed.extend(self.rows.iter().map(RemovedInstance::silent));
+                let silent = self.rows.iter().filter(|it| !running.contains(&it.key().folded()));
+                offer.removed.extend(silent.clone().map(RemovedInstance::silent));
                 // A reader that must keep silent instances has no other source for these rows.
-                offer.instances.extend(self.rows.iter().filter(|it| it.is_provisional()).cloned());
+                offer.instances.extend(silent.filter(|it| it.is_provisional()).cloned());
             }
             ClientLiveness::Dormant => {}
             _ => offer.instances.extend_from_slice(&self.rows),

@@ -414,11 +414,13 @@ impl OwnedTable {
     /// Returns the new offers of the services that have changed since the last call.
     pub(super) fn take_offers(&mut self) -> Vec<(ServiceKey, ClientOffer)> {
         let offer = |service: ServiceKey| {
-            let mut offer = ClientOffer::default();
             let entries = self.services.get(&service).filter(|_| self.is_speaking);
-            for entry in entries.into_iter().flat_map(BTreeMap::values) {
-                entry.add_to(&mut offer);
-            }
+            let entries = entries.into_iter().flat_map(BTreeMap::values);
+            let running = entries.clone().filter(|entry| entry.is_running());
+            let running = running.flat_map(|entry| entry.keys()).map(|key| key.folded()).collect();
+
+            let mut offer = ClientOffer::default();
+            entries.for_each(|entry| entry.add_to(&mut offer, &running));
             (service, offer)
         };
         std::mem::take(&mut self.changed).into_iter().map(offer).collect()

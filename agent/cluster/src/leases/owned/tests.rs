@@ -481,3 +481,14 @@ fn cut_off_server_never_reports_silence() {
     }
     assert_eq!((owner.run(TTL * 40), owner.is_unconfirmed), ((1, 0), true));
 }
+
+#[test]
+fn an_old_lease_does_not_hide_the_instance_of_the_next_one() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.run(2 * TTL);
+    owner.change(&add("a", 2), |table, made, now| table.on_committed(made, None, now));
+
+    owner.enter(LOST);
+    assert_eq!(owner.run(TICK), (1, 0));
+    assert_eq!(owner.run(TTL).1, 2, "both leases are silent");
+}
