@@ -109,7 +109,7 @@ impl<'a> AgentStartup<'a> {
         }
         if let Some(last_known) = view.last_known() {
             start_rechecks(last_known, &settings, self.tasks).await;
-            self.backends.guard.protect(&authorizer);
+            self.backends.guard.protect(&authorizer, self.contact.clone());
         }
 
         let backend = Arc::clone(&self.backends.plain);

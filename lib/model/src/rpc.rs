@@ -145,6 +145,20 @@ impl Request {
     pub fn is_blocking_read(&self) -> bool {
         self.min_index > LogIndex::ZERO && !self.op.is_write()
     }
+
+    /// Whether this is a blocking read that returns the same rows without its index.
+    pub fn waits_for_rows(&self) -> bool {
+        self.min_index > LogIndex::ZERO
+            && (self.op.properties().is_discovery
+                || matches!(
+                    self.op,
+                    Op::KvGet { .. }
+                        | Op::KvList { .. }
+                        | Op::KvKeys { .. }
+                        | Op::AppConfig(_)
+                        | Op::Connect(_)
+                ))
+    }
 }
 
 /// Returns the name of a datacenter in lower case. Settings and gossip only have names in lower

@@ -70,6 +70,20 @@ fn empty_servers_delete_nothing_and_their_changes_count_at_once() {
 }
 
 #[test]
+fn blocking_query_with_an_index_of_the_lost_servers_gets_the_new_value_at_once() {
+    let mut agents = ServerAndClient::start("log_level = \"info\"");
+    let (root, api) = (admin(&agents.server), admin(&agents.client));
+    (0..100).for_each(|n| put(&root, "/v1/kv/a", &n.to_string()));
+    let old_index = &api.get("/v1/kv/a").json()[0]["ModifyIndex"];
+
+    empty_server(&mut agents);
+    put(&root, "/v1/kv/a", "new");
+
+    // A query that waited for the old index would outlast the patience of the test.
+    assert_eq!(text(&api, &format!("/v1/kv/a?raw&index={old_index}&wait=10m")), "new");
+}
+
+#[test]
 fn shorter_lists_of_empty_servers_keep_the_lost_rows_until_the_restore() {
     let mut agents = ServerAndClient::start("log_level = \"info\"");
     let (root, api) = (admin(&agents.server), admin(&agents.client));

@@ -16,7 +16,7 @@ use super::size::measured;
 use super::table::{EntryGuard, EntryTable};
 use super::{IDLE_MAX, ViewAnswer, ViewError};
 use crate::Deadline;
-use crate::contact::{ContactPhase, ContactStatus};
+use crate::contact::ContactPhase;
 use crate::last_known::{AnswerWithOrigin, is_configuration};
 use crate::problems::SERVER_REQUESTS;
 
@@ -78,8 +78,6 @@ pub(super) async fn follow(guard: &EntryGuard, deadline: Deadline) {
 
 async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
     let EntryGuard { table, entry } = guard;
-    let is_replaced = |status: &ContactStatus| status.phase == ContactPhase::Replaced;
-    let mut was_replaced = is_replaced(&table.contact.status());
     // Box this large future, so that its memory is freed when it ends. The task runs much longer.
     let asking: BoxFuture<'_, _> = match table.peers_for(&entry.question) {
         Some(_) => Box::pin(table.ask_briefly(&entry.question, deadline)),
@@ -128,11 +126,6 @@ async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
             biased;
             () = entry.ended() => return,
             () = idle(table, entry) => return,
-            // An index of one cluster says nothing about the rows of another one.
-            _ = table.contact.until(move |status| is_replaced(status) != was_replaced) => {
-                (was_replaced, index, pause) = (!was_replaced, LogIndex::ZERO, RENEW_PAUSE);
-                continue;
-            }
             () = recheck.changed() => {
                 recheck.on_change();
                 pause = RENEW_PAUSE;

@@ -157,22 +157,6 @@ async fn version_changes_only_with_the_rows() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_cluster_is_read_at_once_although_its_index_is_the_same() {
-    let ViewFixture { servers, view, .. } = fixture();
-    servers.put(5, &["a"]);
-    let (held, answer) =
-        view.hold(question("web"), view.deadline(ASK_HOLD)).await.expect("answered");
-    let first = held.version_of(&answer);
-    until(|| servers.waiting() == 1).await;
-    servers.put(5, &["b"]);
-    view.contact().on_cluster(true);
-    let start = Instant::now();
-    until(|| held.version() != first).await;
-    assert!(start.elapsed() < Duration::from_secs(1));
-    assert_eq!(names(&view.held(&question("web")).expect("held").1), ["b"]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn errors_are_not_cached() {
     let ViewFixture { servers, view, .. } = fixture();
     servers.set_failure(Some(RpcError::NoLeader));

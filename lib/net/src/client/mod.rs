@@ -221,7 +221,7 @@ impl ClientInner {
         let mut doubted = None;
         let mut slow_reads = SlowReads::default();
         loop {
-            if last.is_some() && waits_for_rows(&request) && !self.link_now().connected {
+            if last.is_some() && request.waits_for_rows() && !self.link_now().connected {
                 doubted = Some(std::mem::replace(&mut request.min_index, LogIndex::ZERO));
             }
             let wait =
@@ -536,20 +536,6 @@ impl ClientInner {
 /// Whether a request has an effect besides its answer.
 fn is_command(request: &Request) -> bool {
     request.op.is_write() || matches!(request.op, Op::EventFire(_))
-}
-
-/// Whether a request is a blocking read that returns the same rows without its index.
-fn waits_for_rows(request: &Request) -> bool {
-    request.min_index > LogIndex::ZERO
-        && (request.op.properties().is_discovery
-            || matches!(
-                request.op,
-                Op::KvGet { .. }
-                    | Op::KvList { .. }
-                    | Op::KvKeys { .. }
-                    | Op::AppConfig(_)
-                    | Op::Connect(_)
-            ))
 }
 
 impl Backend for Client {
