@@ -132,10 +132,6 @@ pub(crate) fn kind<V: JsonValue>(value: &V) -> String {
     }
 }
 
-fn is_null<V: JsonValue>(value: &V) -> bool {
-    matches!(value.view(), JsonView::Null)
-}
-
 fn number<V: JsonValue>(value: &V) -> Option<&Number> {
     match value.view() {
         JsonView::Number(number) => Some(number),
@@ -201,8 +197,8 @@ impl<'a, V: JsonValue> ObjectReader<'a, V> {
             };
             let counts = found.is_none_or(|(before, known)| match known.view() {
                 JsonView::Null => true,
-                JsonView::List(_) | JsonView::Object if is_null(*value) => place == before,
-                _ => place <= before && !is_null(*value),
+                JsonView::List(_) | JsonView::Object if value.is_null() => place == before,
+                _ => place <= before && !value.is_null(),
             });
             if counts {
                 found = Some((place, *value));
@@ -214,7 +210,7 @@ impl<'a, V: JsonValue> ObjectReader<'a, V> {
 
     /// Removes a field and returns its value. `null` counts as absent.
     pub fn take(&mut self, names: &[&str]) -> Option<&'a V> {
-        self.take_nullable(names).filter(|value| !is_null(*value))
+        self.take_nullable(names).filter(|value| !value.is_null())
     }
 
     /// Reads a field whose value is an object. `wanted` is Go's name for the type of the object.
@@ -309,7 +305,7 @@ impl<'a, V: JsonValue> ObjectReader<'a, V> {
         let float = |item: &V| match number(item).and_then(Number::as_f64) {
             Some(float) => Ok(float),
             // Go decodes a `null` element as 0.
-            None if is_null(item) => Ok(0.0),
+            None if item.is_null() => Ok(0.0),
             None => Err(self.mismatch(name, item, "float64")),
         };
         items.iter().map(float).collect()

@@ -19,9 +19,7 @@ pub(crate) fn read_registration(
 ) -> Result<Instance, String> {
     let text = encoding::decode(body).map_err(|error| format!("Invalid body: {error}"))?;
     let tree: BodyValue<'_> = match text.trim_start().starts_with('<') {
-        true => {
-            xml::parse(&text, is_from_java).map_err(|error| format!("Invalid XML: {error}"))?.into()
-        }
+        true => xml::parse(&text, is_from_java).map_err(|error| format!("Invalid XML: {error}"))?,
         false => serde_json::from_str(&text).map_err(|error| format!("Invalid JSON: {error}"))?,
     };
     read_instance(&tree["instance"], Some(app))

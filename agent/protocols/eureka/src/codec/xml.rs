@@ -3,10 +3,12 @@
 //! An element with only text is a string. Otherwise it is an object, in which an attribute is
 //! `@name` and the text is `$`. Of repeated elements, the last one counts.
 
+use std::borrow::Cow;
+
+use model::api::input::BodyValue;
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event};
-use serde_json::{Map, Value};
 
 /// Maximum number of nested elements. A registration needs four.
 const DEPTH_MAX: usize = 16;
@@ -16,12 +18,12 @@ const ATTRIBUTES_MAX: usize = 16;
 #[derive(Default)]
 struct OpenElement {
     name: String,
-    members: Map<String, Value>,
+    members: Vec<(Cow<'static, str>, BodyValue<'static>)>,
     text: String,
 }
 
 /// Parses a document. `is_from_java` undoes the escapes that Java's client uses in names.
-pub(super) fn parse(text: &str, is_from_java: bool) -> Result<Value, String> {
+pub(super) fn parse(text: &str, is_from_java: bool) -> Result<BodyValue<'static>, String> {
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
     let (mut current, mut parents) = (OpenElement::default(), Vec::new());
@@ -35,13 +37,8 @@ pub(super) fn parse(text: &str, is_from_java: bool) -> Result<Value, String> {
             }
             Event::End(_) => {
                 let parent = parents.pop().ok_or("an end tag closes no element")?;
-                let OpenElement { name, mut members, text } =
-                    std::mem::replace(&mut current, parent);
-                if !members.is_empty() && !text.trim().is_empty() {
-                    members.insert("$".to_owned(), text.as_str().into());
-                }
-                let value = if members.is_empty() { text.into() } else { Value::Object(members) };
-                current.members.insert(name, value);
+                let member = close(std::mem::replace(&mut current, parent));
+                current.members.push(member);
             }
             Event::Text(text) => current.text.push_str(&text.xml10_content()),
             Event::CData(text) => current.text.push_str(&text.xml10_content()),
@@ -49,7 +46,7 @@ pub(super) fn parse(text: &str, is_from_java: bool) -> Result<Value, String> {
                 current.text.push_str(&unescaped(&format!("&{};", name.into_inner()))?);
             }
             Event::DocType(_) => return Err("DOCTYPE is not allowed".to_owned()),
-            Event::Eof if parents.is_empty() => return Ok(Value::Object(current.members)),
+            Event::Eof if parents.is_empty() => return Ok(BodyValue::Object(current.members)),
             Event::Eof => return Err("an element is not closed".to_owned()),
             _ => {}
         }
@@ -67,11 +64,23 @@ fn open(tag: &BytesStart<'_>, is_from_java: bool) -> Result<OpenElement, String>
             return Err(format!("more than {ATTRIBUTES_MAX} attributes"));
         }
         let attribute = attribute.map_err(|error| error.to_string())?;
-        element
-            .members
-            .insert(format!("@{}", attribute.key.0), unescaped(&attribute.value)?.into());
+        let value = BodyValue::Text(unescaped(&attribute.value)?.into());
+        element.members.push((format!("@{}", attribute.key.0).into(), value));
     }
     Ok(element)
+}
+
+/// Returns the name and the value of an element.
+fn close(element: OpenElement) -> (Cow<'static, str>, BodyValue<'static>) {
+    let OpenElement { name, mut members, text } = element;
+    if members.is_empty() {
+        return (name.into(), BodyValue::Text(text.into()));
+    }
+
+    if !text.trim().is_empty() {
+        members.push(("$".into(), BodyValue::Text(text.into())));
+    }
+    (name.into(), BodyValue::Object(members))
 }
 
 fn unescaped(text: &str) -> Result<String, String> {

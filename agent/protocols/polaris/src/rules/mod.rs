@@ -188,7 +188,7 @@ fn whole_seconds(ms: u64) -> u32 {
 /// so one is only used if a value would be taken for a list or a wildcard.
 fn one_of(values: &[Name]) -> Matcher {
     if values.iter().any(|value| value.is_empty() || value.contains([',', '*', '{'])) {
-        let escaped: Vec<String> = values.iter().map(|value| escaped(value)).collect();
+        let escaped: Vec<String> = values.iter().map(|value| regex::escape(value)).collect();
         return regex(&format!("^(?:{})$", escaped.join("|")));
     }
     let kind = if values.len() == 1 { matcher::Kind::Exact } else { matcher::Kind::OneOf };
@@ -197,10 +197,4 @@ fn one_of(values: &[Name]) -> Matcher {
 
 fn regex(expression: &str) -> Matcher {
     Matcher { kind: matcher::Kind::Regex.into(), value: Some(expression.to_owned()) }
-}
-
-fn escaped(value: &str) -> String {
-    let with_escape =
-        |c: char| r"\.+*?()|[]{}^$".contains(c).then_some('\\').into_iter().chain([c]);
-    value.chars().flat_map(with_escape).collect()
 }

@@ -16,6 +16,11 @@ pub trait JsonValue: Sized {
     /// Returns the type of the value and its content. The fields of an object are not included.
     fn view(&self) -> JsonView<'_, Self>;
 
+    /// Whether this is `null`.
+    fn is_null(&self) -> bool {
+        matches!(self.view(), JsonView::Null)
+    }
+
     /// Returns the fields of an object in the order of the text. Other values have no fields.
     fn fields(&self) -> impl Iterator<Item = (&str, &Self)>;
 
@@ -87,11 +92,6 @@ pub enum BodyValue<'a> {
 }
 
 impl BodyValue<'_> {
-    /// Whether this is `null`.
-    pub fn is_null(&self) -> bool {
-        matches!(self, BodyValue::Null)
-    }
-
     /// Whether this is an object.
     pub fn is_object(&self) -> bool {
         matches!(self, BodyValue::Object(_))
