@@ -6,6 +6,7 @@ use std::time::Duration;
 use metrics::{Gauge, Histogram};
 use model::NodeId;
 use model::gossip::members::Membership;
+use rt::MemoryGauge;
 use tokio::time::sleep;
 
 use crate::appconfig::FileMonitor;
@@ -68,8 +69,12 @@ pub(crate) async fn run(
     master_keys: MasterKeys,
 ) {
     let (gauges, mut files) = (Gauges::new(&datacenter), FileMonitor::default());
+    let tables = consensus.state().memory().map(|(name, _)| MemoryGauge::new(name));
     loop {
         measure(&gauges, consensus.as_ref(), gossip.as_ref(), us);
+        for (gauge, (_, bytes)) in tables.iter().zip(consensus.state().memory()) {
+            gauge.set(bytes);
+        }
         files.look(&consensus.state(), &master_keys);
         sleep(MEASURE_EVERY).await;
     }

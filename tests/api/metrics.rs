@@ -188,3 +188,28 @@ fn the_heap_grows_with_the_stored_values() {
 
     wait_for_heap(before + 4e6..before + 2e8);
 }
+
+#[test]
+fn the_memory_of_a_holder_follows_its_data() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let agent = Muster::dev(dir.path(), &Network::new().ip(1), &[]);
+    agent.wait_for_leader();
+    let wait_for = |holder: &str, expected: std::ops::Range<f64>| {
+        let series = format!("muster_memory_bytes{{holder=\"{holder}\"}}");
+        eventually(&series, || match agent.metric(&series) {
+            bytes if expected.contains(&bytes) => Ok(()),
+            bytes => Err(bytes.to_string()),
+        });
+    };
+
+    agent.put("/v1/kv/large", vec![1; 500_000]);
+    agent.put("/v1/agent/service/register", r#"{"Name": "web"}"#);
+    agent.get("/v1/health/service/web?cached");
+    wait_for("keys", 5e5..6e5);
+    wait_for("catalog", 1e3..1e5);
+    wait_for("followed_reads", 1e2..1e5);
+
+    agent.http("DELETE", "/v1/kv/large", "");
+    wait_for("keys", 0.0..1.0);
+    wait_for("deleted_keys", 1e2..1e3);
+}

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::traffic::RoutingWatch;
 use cluster::view::EntryHandle;
-use rt::MemoryShare;
+use rt::{MemoryGauge, MemoryShare};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
@@ -33,6 +33,7 @@ const ENTRY_BYTES: usize = 200;
 /// Responses by lower-case name, type, and whether the client uses EDNS.
 pub(super) struct ResponseCache {
     table: Mutex<CacheTable>,
+    memory: MemoryGauge,
     /// Held while a response is built from many rows: see [`ResponseCache::turn`].
     turn: Semaphore,
 }
@@ -79,7 +80,11 @@ impl CachedResponse {
 
 impl ResponseCache {
     pub(super) fn new() -> Self {
-        Self { table: Mutex::default(), turn: Semaphore::new(1) }
+        Self {
+            table: Mutex::default(),
+            memory: MemoryGauge::new("dns_answers"),
+            turn: Semaphore::new(1),
+        }
     }
 
     /// Waits until no other response is being built from many rows, and returns the permit to build
@@ -137,6 +142,7 @@ impl ResponseCache {
         let until = response.brief.then(|| Instant::now() + BRIEF_TIME);
         let kept = CachedResponse { response, from, bytes, until, used: table.turn };
         table.kept.insert(key.as_slice().into(), kept);
+        self.memory.set(table.bytes);
         drop(table);
         drop((old, dropped));
     }
@@ -147,6 +153,7 @@ impl ResponseCache {
         loop {
             tokio::time::sleep(SWEEP_TIME).await;
             let dropped = self.lock().sweep();
+            self.memory.set(self.lock().bytes);
             drop(dropped);
         }
     }

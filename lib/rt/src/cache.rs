@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use metrics::{Counter, Gauge};
 
+use crate::MemoryGauge;
+
 /// The default of the setting `limits.cache_memory`, in bytes.
 pub const CACHE_MEMORY_DEFAULT: usize = 768 << 20;
 
@@ -45,6 +47,7 @@ pub struct BoundedCache<K, V> {
     hits: Counter,
     evictions: Counter,
     size: Gauge,
+    memory: MemoryGauge,
 }
 
 #[derive(Debug)]
@@ -66,6 +69,7 @@ impl<K: Eq + Hash, V> BoundedCache<K, V> {
             hits: metrics::counter!("muster.cache.hits", "cache" => name),
             evictions: metrics::counter!("muster.cache.evictions", "cache" => name),
             size: metrics::gauge!("muster.cache.bytes", "cache" => name),
+            memory: MemoryGauge::new("caches"),
         }
     }
 
@@ -133,6 +137,7 @@ impl<K: Eq + Hash, V> BoundedCache<K, V> {
     /// Several caches can have one name, so each adds its changes to the metric.
     fn set_bytes(&mut self, bytes: usize) {
         self.size.increment(bytes as f64 - self.bytes as f64);
+        self.memory.set(bytes);
         self.bytes = bytes;
     }
 }

@@ -16,7 +16,7 @@
 //! - requests that several callers share ([`SharedRequests`]),
 //! - futures that are rarely ready ([`only_when_woken()`]),
 //! - settings that a reload changes ([`Tunable`]),
-//! - the number of [`allocations`],
+//! - the number of [`allocations`], and the size of large holders of memory ([`MemoryGauge`]),
 //! - mutexes without poisoning ([`lock`]), and
 //! - immediate termination of the process ([`fatal()`]).
 //!
@@ -35,6 +35,7 @@ mod fatal;
 #[cfg(feature = "sim")]
 pub mod host;
 mod large_work;
+mod memory_gauge;
 mod mutex;
 pub mod net;
 mod only_when_woken;
@@ -61,6 +62,7 @@ pub use clock::{Clock, millis};
 pub use connection_limit::{ConnectionLimit, ConnectionPermit, TooManyConnections};
 pub use fatal::{fatal, fatal_on_panic, panic_as_error};
 pub use large_work::{large_work, large_work_in_place};
+pub use memory_gauge::MemoryGauge;
 pub use mutex::lock;
 pub use only_when_woken::only_when_woken;
 pub use os::{ProcessGroup, open_files, raise_open_files};

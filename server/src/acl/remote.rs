@@ -15,7 +15,7 @@ use model::acl::{
     TokenFingerprint, TokenVerdict, UNCHECKED_ACCESSOR, secret_hash,
 };
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
-use rt::{BoundedCache, Clock, MemoryShare, SharedRequest, SharedRequests, Tasks};
+use rt::{BoundedCache, Clock, MemoryGauge, MemoryShare, SharedRequest, SharedRequests, Tasks};
 use tokio::time::Instant;
 
 use super::resolver::TOKEN_BYTES;
@@ -51,6 +51,7 @@ struct Inner {
     memory: Mutex<ResponseCache>,
     /// The policies of the tokens in `memory`.
     rules: ParsedPolicyCache,
+    rules_memory: MemoryGauge,
     requests: SharedRequests<SecretHash, Result<AclSubject, RpcError>>,
 }
 
@@ -61,10 +62,16 @@ impl RemoteTokens {
         clock: Clock,
         tasks: &Tasks,
     ) -> Self {
-        let (memory, requests) = (Mutex::default(), SharedRequests::new(REQUESTS_MAX));
-        let (rules, tasks) =
-            (ParsedPolicyCache::with_limit(MemoryShare::POLICIES.bytes()), tasks.clone());
-        Self(Arc::new(Inner { config, datacenters, clock, tasks, memory, rules, requests }))
+        Self(Arc::new(Inner {
+            config,
+            datacenters,
+            clock,
+            tasks: tasks.clone(),
+            memory: Mutex::default(),
+            rules: ParsedPolicyCache::with_limit(MemoryShare::POLICIES.bytes()),
+            rules_memory: MemoryGauge::new("policies"),
+            requests: SharedRequests::new(REQUESTS_MAX),
+        }))
     }
 
     /// Returns the remembered response for a token. `None` if the primary datacenter must be asked
@@ -171,6 +178,7 @@ impl Inner {
             Ok(subject) => {
                 memory.free_memory(&self.rules);
                 memory.put(key, subject.clone(), now + ttl);
+                self.rules_memory.set(self.rules.bytes());
             }
             Err(error) if error.is_denied() => {
                 memory.put_unknown(key, error.clone(), now + ttl.min(UNKNOWN_TTL_MAX));

@@ -10,7 +10,7 @@ use model::etcd_auth::EtcdCaller;
 use model::row::AclTokenV1;
 use model::rpc::RpcError;
 use model::{AclId, LogIndex, Name};
-use rt::{BoundedCache, Clock, MemoryShare, Tasks};
+use rt::{BoundedCache, Clock, MemoryGauge, MemoryShare, Tasks};
 use state::AclTables;
 
 use super::expansion::TokenExpansion;
@@ -68,6 +68,7 @@ struct EnabledResolver {
     cache: Mutex<BoundedCache<Name, CachedGrant>>,
     /// The policies of the tokens in `cache`.
     rules: ParsedPolicyCache,
+    rules_memory: MemoryGauge,
     timer: Histogram,
 }
 
@@ -88,6 +89,7 @@ impl TokenResolver {
             remote: primary_datacenter(config).map(|_| remote()),
             cache: Mutex::new(BoundedCache::new("tokens", MemoryShare(4))),
             rules: ParsedPolicyCache::with_limit(MemoryShare::POLICIES.bytes()),
+            rules_memory: MemoryGauge::new("policies"),
             timer: metrics::histogram!("acl.ResolveToken"),
         };
         Self(config.acl.enabled.then(|| Box::new(enabled())))
@@ -222,6 +224,7 @@ impl EnabledResolver {
         let tables = self.consensus.state().acl();
         let exists = |accessor| accessor == ANONYMOUS_ACCESSOR || tables.token(accessor).is_some();
         put_token(&mut rt::lock(&self.cache), &self.rules, secret.into(), cached, exists);
+        self.rules_memory.set(self.rules.bytes());
         Ok(subject)
     }
 }

@@ -36,6 +36,7 @@ mod instances;
 mod intern;
 mod invariant;
 mod kv_row;
+mod memory;
 mod person;
 mod query;
 mod range;

@@ -116,6 +116,10 @@ impl ChangeDistributor {
         !self.is_closed && (self.is_whole || has_room)
     }
 
+    pub(super) fn recent_bytes(&self) -> usize {
+        self.recent.bytes
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.is_closed
     }

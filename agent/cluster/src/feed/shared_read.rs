@@ -166,6 +166,7 @@ impl ChangeFeed {
     async fn follow(&self, scope: &FeedScope, read: &Arc<SharedRead>) -> Result<(), RpcError> {
         let (mut pause, mut is_first) = (Duration::ZERO, true);
         let mut problem = SERVER_REQUESTS.handle();
+        let memory = rt::MemoryGauge::new("change_streams");
         while let Some(next) = read.update(ChangeDistributor::begin_read) {
             let NextFeedRead { ranges, after, not_before, may_wait } = next;
             let wait = if may_wait { WAIT + self.rng.jitter(WAIT / 4) } else { Duration::ZERO };
@@ -188,6 +189,7 @@ impl ChangeFeed {
                             core.on_unfinished();
                         }
                         core.on_reply(changes, complete, bytes_max, woken);
+                        memory.set(core.recent_bytes());
                     });
                     if std::mem::take(&mut is_first) && read.is_whole {
                         self.close_narrow_reads(scope);

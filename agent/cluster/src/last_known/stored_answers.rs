@@ -15,6 +15,9 @@ use crate::settings::AnswerLimits;
 /// and files count as one more row for each such part of their size.
 pub(super) const ROW_BYTES: usize = 1_600;
 
+/// Typical memory of an answer with its key, but without its rows, in bytes.
+const ANSWER_BYTES: usize = 300;
+
 /// Number of rows after which no further answer is added to a write.
 const ROWS_PER_WRITE: usize = 2_000;
 
@@ -139,6 +142,11 @@ impl StoredAnswers {
 
     pub(super) fn is_empty(&self) -> bool {
         self.answers.is_empty()
+    }
+
+    /// Returns the estimated memory in bytes. The rows of most answers are only on disk.
+    pub(super) fn memory(&self) -> usize {
+        self.rows * ROW_BYTES + self.answers.len() * ANSWER_BYTES
     }
 
     /// Returns the maximum number of rows in memory. An answer with more rows is not stored.

@@ -46,7 +46,10 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
     last_known.load().await;
     let mut infos_due = last_known.clock.now() + INFOS_EVERY;
     let mut pause = PAUSE;
+    let memory = rt::MemoryGauge::new("last_known");
     loop {
+        memory.set(AnswerBudget::ALL.iter().map(|share| last_known.answers(*share).memory()).sum());
+
         // Wait for the next answer, and for those that follow it.
         let batch = async {
             last_known.unsaved.notified().await;

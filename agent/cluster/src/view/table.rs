@@ -8,7 +8,7 @@ use std::time::Duration;
 use model::Name;
 use model::backend::Backend;
 use model::rpc::{Consistency, Reply, RpcError, RpcResult};
-use rt::{Clock, Rng};
+use rt::{Clock, MemoryGauge, Rng};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -51,6 +51,7 @@ pub(super) struct EntryTable {
     /// Limits the prepared queries that still run although their clients have an answer.
     pub(super) late_queries: Arc<Semaphore>,
     entries: Mutex<Entries>,
+    memory: MemoryGauge,
     start: Instant,
 }
 
@@ -95,6 +96,7 @@ impl EntryTable {
             bindings_retry_ms: AtomicU64::new(0),
             late_queries: Arc::new(Semaphore::new(LATE_QUERIES_MAX)),
             entries: Mutex::default(),
+            memory: MemoryGauge::new("followed_reads"),
             start,
         }
     }
@@ -375,6 +377,7 @@ impl EntryGuard {
             entries.answered += usize::from(old == 0);
             entries.bytes = entries.bytes - old + self.entry.bytes();
             entries.make_room();
+            self.table.memory.set(entries.bytes);
         }
     }
 }
@@ -385,6 +388,9 @@ impl Drop for EntryGuard {
         if self.entry.overlay().take().is_some() {
             self.table.overlays.fetch_sub(1, Ordering::Relaxed);
         }
-        self.table.lock().remove(&self.entry);
+
+        let mut entries = self.table.lock();
+        entries.remove(&self.entry);
+        self.table.memory.set(entries.bytes);
     }
 }

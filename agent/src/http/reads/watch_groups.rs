@@ -7,13 +7,12 @@
 //! can repeat after tombstones are pruned, and some tokens can read only part of the rows.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use model::rpc::Body;
-use rt::MemoryShare;
+use rt::{MemoryGauge, MemoryShare};
 
 use super::shared_reads::SharedReads;
 use crate::http::error::ApiError;
@@ -26,10 +25,10 @@ use crate::http::response::{ApiResponse, ContentType};
 const MEMORY: MemoryShare = MemoryShare(64);
 
 /// Requests that may block, grouped by the data that they wait for.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct WatchGroups {
     groups: Mutex<BTreeMap<Arc<[u8]>, Weak<WatchGroup>>>,
-    bytes: Arc<AtomicUsize>,
+    bytes: Arc<MemoryGauge>,
 }
 
 /// Shared state of the requests that wait for the same answer. The state is dropped with the last
@@ -39,7 +38,7 @@ struct WatchGroup {
     key: Arc<[u8]>,
     last: Mutex<Option<LastResponse>>,
     reads: SharedReads,
-    bytes: Arc<AtomicUsize>,
+    bytes: Arc<MemoryGauge>,
     owner: Weak<WatchGroups>,
 }
 
@@ -74,6 +73,12 @@ pub(crate) struct FormattedBodies {
 #[derive(Debug)]
 pub(crate) struct WatchGroupRef(Arc<WatchGroup>);
 
+impl Default for WatchGroups {
+    fn default() -> Self {
+        Self { groups: Mutex::default(), bytes: Arc::new(MemoryGauge::new("shared_answers")) }
+    }
+}
+
 impl WatchGroups {
     /// Returns the [`WatchGroup`] for requests with this key. Creates the group for the first of
     /// these requests.
@@ -103,7 +108,7 @@ impl WatchGroups {
 impl Drop for WatchGroup {
     fn drop(&mut self) {
         if let Some(last) = rt::lock(&self.last).take() {
-            self.bytes.fetch_sub(last.size, Ordering::Relaxed);
+            self.bytes.subtract(last.size);
         }
         if let Some(owner) = self.owner.upgrade() {
             let mut groups = rt::lock(&owner.groups);
@@ -145,13 +150,13 @@ impl WatchGroupRef {
             return Ok(answer);
         }
         if let Some(old) = last.take() {
-            self.0.bytes.fetch_sub(old.size, Ordering::Relaxed);
+            self.0.bytes.subtract(old.size);
         }
         let size = answer.parts.as_ref().map_or(answer.body.len(), |(_, size)| *size);
-        if self.0.bytes.load(Ordering::Relaxed).saturating_add(size) > MEMORY.bytes() {
+        if self.0.bytes.get().saturating_add(size) > MEMORY.bytes() {
             return Ok(answer);
         }
-        self.0.bytes.fetch_add(size, Ordering::Relaxed);
+        self.0.bytes.add(size);
         let forms: Arc<FormattedBodies> = Arc::default();
         let stored = answer.parts.is_none().then(|| StoredResponse::of(&answer));
         *last = Some(LastResponse { rows, answer: stored, forms: Arc::clone(&forms), size });
@@ -240,10 +245,10 @@ mod tests {
         // token may see other rows.
         assert_eq!(text(second.answer(names(&["y"]), encode)), "[4]");
         assert_eq!(text(first.answer(names(&["x"]), encode)), "[5]");
-        assert!(watch_groups.bytes.load(Ordering::Relaxed) > 0);
+        assert!(watch_groups.bytes.get() > 0);
         drop((first, second, other));
         assert_eq!(watch_groups.groups(), 0);
-        assert_eq!(watch_groups.bytes.load(Ordering::Relaxed), 0);
+        assert_eq!(watch_groups.bytes.get(), 0);
     }
 
     #[test]
@@ -255,7 +260,7 @@ mod tests {
         assert!(refused.is_err());
         let large = |_: Body| Ok(ApiResponse::json(vec![b' '; MEMORY.bytes() + 1]));
         assert!(first.answer(names(&[]), large).is_ok());
-        assert_eq!(watch_groups.bytes.load(Ordering::Relaxed), 0);
+        assert_eq!(watch_groups.bytes.get(), 0);
         assert_eq!(
             second.answer(names(&[]), |_| Ok(ApiResponse::json("1"))).expect("made").body,
             "1"

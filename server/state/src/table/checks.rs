@@ -36,6 +36,10 @@ pub(crate) struct Checks {
 }
 
 impl Checks {
+    pub(crate) fn count(&self) -> usize {
+        self.rows.len()
+    }
+
     pub(crate) fn get(&self, node: &Name, id: &Name) -> Option<&Arc<CheckV1>> {
         self.rows.get(&NodeAndId(node, id))
     }

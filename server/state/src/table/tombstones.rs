@@ -40,6 +40,10 @@ struct BlockSummary {
 }
 
 impl Tombstones {
+    pub(crate) fn count(&self) -> usize {
+        self.rows.len()
+    }
+
     /// Highest index of the tombstones whose key starts with the prefix.
     pub(crate) fn max_under(&self, prefix: &[u8]) -> LogIndex {
         let mut blocks = self

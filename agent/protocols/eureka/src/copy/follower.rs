@@ -78,9 +78,12 @@ impl CatalogFollower {
         let AdapterContext { settings, clock, agent, .. } = &*self.context;
         let retention = settings.duration("delta_retention").unwrap_or(DELTA_RETENTION);
         let mut used = clock.now();
+        let memory = rt::MemoryGauge::new("eureka");
         while clock.now() < used + IDLE_MAX {
             sleep(retention.min(DELTA_RETENTION) / 6).await;
             self.copy.tidy(clock.now(), retention);
+            memory.set(self.copy.memory());
+
             // During an outage, the copy could not be loaded again.
             let is_outage = !agent.cluster.view.leaderless().is_zero();
             if self.copy.is_used.swap(false, Ordering::Relaxed) || is_outage {

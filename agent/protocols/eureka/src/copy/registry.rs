@@ -16,6 +16,9 @@ use crate::instance::{Instance, STATUSES};
 /// Number of deletions in the delta from which they may leave it early.
 const MANY_DELETIONS: usize = 1_024;
 
+/// Typical memory of an instance with its texts and its entries in the maps, in bytes.
+const INSTANCE_BYTES: usize = 1_500;
+
 /// The instances that a request asks for.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum InstanceFilter {
@@ -82,6 +85,15 @@ pub(crate) struct Registry {
 impl Registry {
     pub(super) fn len(&self) -> usize {
         self.names.len()
+    }
+
+    /// Returns the estimated memory of the instances in bytes, with the deleted ones in the delta.
+    pub(super) fn memory(&self) -> usize {
+        (self.len() + self.deletions()) * INSTANCE_BYTES
+    }
+
+    fn deletions(&self) -> usize {
+        self.recent.values().filter(|(_, action, _)| *action == DeltaAction::Deleted).count()
     }
 
     pub(super) fn generation(&self) -> u64 {
@@ -182,9 +194,7 @@ impl Registry {
     /// Many deletions, which outnumber the instances, stay only for a third of that time. A client that
     /// misses one finds another hash, and fetches the whole registry, which is smaller than such a delta.
     pub(super) fn forget_changes(&mut self, now: Instant, retention: Duration) {
-        let deletions =
-            self.recent.values().filter(|(_, action, _)| *action == DeltaAction::Deleted);
-        let are_many = deletions.count() > self.len().max(MANY_DELETIONS);
+        let are_many = self.deletions() > self.len().max(MANY_DELETIONS);
 
         let count = self.recent.len();
         self.recent.retain(|_, (_, action, at)| {

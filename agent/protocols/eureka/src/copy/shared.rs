@@ -196,6 +196,12 @@ impl RegistryCopy {
         drop(registry);
         rt::lock(&self.bodies).retain(|_, (generation, _)| *generation >= current);
     }
+
+    /// Returns the estimated memory of the instances and the encoded responses, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        let bodies: usize = rt::lock(&self.bodies).values().map(|(_, body)| body.len()).sum();
+        self.registry().memory() + bodies
+    }
 }
 
 fn encode(selection: &InstanceFilter, listing: &InstanceListing, encoding: Encoding) -> Bytes {

@@ -116,6 +116,7 @@ pub(crate) struct LogStore {
 /// State shared by the store, its readers and its writer.
 struct Shared {
     tail: Mutex<LogTail>,
+    tail_memory: rt::MemoryGauge,
     /// Only a compaction takes the lock for writing.
     db: RwLock<Database>,
     space: SpaceWait,
@@ -169,11 +170,17 @@ impl LogStore {
         let OpenedLog { db, place, witness, journal, sequence, found, files } =
             file::open(disk, owner)?;
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
-        let (tail, delays) = (Mutex::new(LogTail::new(found)), RecentDelays::default());
-        let (appended, committed) = (ValueSender::default(), Arc::default());
-        let (db, space) = (RwLock::new(db), SpaceWait::new(files));
-        let shared =
-            Arc::new(Shared { tail, db, space, place, stepping, delays, appended, committed });
+        let shared = Arc::new(Shared {
+            tail: Mutex::new(LogTail::new(found)),
+            tail_memory: rt::MemoryGauge::new("raft_log"),
+            db: RwLock::new(db),
+            space: SpaceWait::new(files),
+            place,
+            stepping,
+            delays: RecentDelays::default(),
+            appended: ValueSender::default(),
+            committed: Arc::default(),
+        });
         let no_thread = |cause| StartError::io("start the writer of", shared.place.as_ref(), cause);
         let transfers = match stepping {
             ThreadMode::Threads => {

@@ -189,6 +189,11 @@ impl LogTail {
         }
     }
 
+    /// Returns the estimated memory of the entries, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.bytes + self.entries.capacity() * size_of::<HeldEntry>()
+    }
+
     fn pop_front(&mut self) {
         if let Some(held) = self.entries.pop_front() {
             self.bytes -= held.bytes;

@@ -44,6 +44,7 @@ impl JournalTransfer {
         take_over(&shared.db(), &self.changes, self.sequence, self.purged_below)?;
         shared.space.until_stored().map_err(redb::Error::Io)?;
         shared.tail().done(self.ticket);
+        shared.tail_memory.set(shared.tail().memory());
         metrics::histogram!("muster.raft.log.settle_seconds").record(started.elapsed());
         Ok(())
     }

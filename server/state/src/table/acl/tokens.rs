@@ -34,6 +34,10 @@ impl fmt::Debug for AclTokens {
 }
 
 impl AclTokens {
+    pub(crate) fn count(&self) -> usize {
+        self.rows.len()
+    }
+
     pub(crate) fn get(&self, accessor: AclId) -> Option<&Arc<AclTokenV1>> {
         self.rows.get(&accessor)
     }

@@ -55,6 +55,10 @@ fn owned_changes(row: &RegistrationVersionV1) -> impl Iterator<Item = OwnedChang
 }
 
 impl RegistrationVersions {
+    pub(crate) fn count(&self) -> usize {
+        self.rows.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }

@@ -1,0 +1,42 @@
+//! Estimates the memory of the tables that can become large.
+//!
+//! The sizes of rows are typical ones, and include their entries in the indexes.
+
+use crate::state::{Space, State};
+
+const NODE_BYTES: usize = 600;
+const INSTANCE_BYTES: usize = 600;
+const CHECK_BYTES: usize = 500;
+/// What an instance of Nacos, Eureka, Polaris or ZooKeeper has in addition to its other rows.
+const DETAILS_BYTES: usize = 500;
+const VERSION_BYTES: usize = 400;
+/// Without the key and the value.
+const KEY_BYTES: usize = 120;
+const TOMBSTONE_BYTES: usize = 200;
+const TOKEN_BYTES: usize = 600;
+
+impl State {
+    /// Returns the names of groups of tables, each with its estimated bytes in all namespaces. Takes the
+    /// same time for small and large tables.
+    pub fn memory(&self) -> [(&'static str, usize); 8] {
+        let sum = |bytes: fn(&Space) -> usize| self.spaces.values().map(|it| bytes(it)).sum();
+        [
+            ("catalog", sum(catalog_bytes)),
+            ("keys", sum(|it| it.kv.bytes() + it.kv.count() * KEY_BYTES)),
+            ("files", sum(|it| it.appconfig.bytes() as usize)),
+            ("znodes", sum(|it| it.znodes.totals().bytes as usize)),
+            ("tokens", sum(|it| it.acl.tokens.count() * TOKEN_BYTES)),
+            ("history", sum(|it| it.history.bytes() as usize)),
+            ("deleted_keys", sum(|it| it.tombstones.count() * TOMBSTONE_BYTES)),
+            ("registration_times", sum(|it| it.clients.versions.count() * VERSION_BYTES)),
+        ]
+    }
+}
+
+fn catalog_bytes(space: &Space) -> usize {
+    let (_, instances) = space.services.counts();
+    space.nodes.count() * NODE_BYTES
+        + instances * INSTANCE_BYTES
+        + space.checks.count() * CHECK_BYTES
+        + space.clients.details.count() * DETAILS_BYTES
+}
