@@ -176,9 +176,9 @@ pub(crate) async fn repeat(
 }
 
 /// Repeats a request until it succeeds. A new server refuses some requests for a moment.
-pub(crate) async fn until_ready<E: ToString>(
-    mut request: impl AsyncFnMut() -> Result<(), E>,
-) -> Result<(), String> {
+pub(crate) async fn until_ready<T, E: ToString>(
+    mut request: impl AsyncFnMut() -> Result<T, E>,
+) -> Result<T, String> {
     let began = Instant::now();
     loop {
         match request().await {

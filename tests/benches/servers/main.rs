@@ -70,12 +70,13 @@ fn main() -> Result<(), String> {
         let bench = Bench { options: &options, program, dir: place.path() };
         runtime.block_on(protocols::zookeeper_storm::run(&bench, &mut table))?;
     }
-    if let [muster, peers @ ..] = &programs[..]
-        && options.has("java")
-    {
+    if let [muster, peers @ ..] = &programs[..] {
         let bench = Bench { options: &options, program: muster, dir: place.path() };
-        for peer in peers {
+        for peer in peers.iter().filter(|_| options.has("java")) {
             runtime.block_on(protocols::java_servers::run(&bench, peer, &mut table))?;
+        }
+        for peer in peers.iter().filter(|_| options.has("reconnect")) {
+            runtime.block_on(protocols::java_servers::run_reconnect(&bench, peer, &mut table))?;
         }
     }
     for round in 0..options.rounds {

@@ -40,6 +40,7 @@ const SETS: &[&str] = &[
     "zookeeper",
     "storm",
     "java",
+    "reconnect",
     "nacos",
     "deployment",
     "put",

@@ -271,6 +271,9 @@ impl Cluster {
             }
             return leader;
         }
+        if self.program.kind == Kind::Rnacos {
+            return keeps_files(self.address(0)).await?.then(|| self.address(0));
+        }
         if !self.program.kind.is_cluster() {
             let there = tokio::net::TcpStream::connect(self.address(0)).await;
             return there.is_ok().then(|| self.address(0));
@@ -340,6 +343,17 @@ impl Cluster {
         // Ignore an error, because the parent directory is deleted at the end in any case.
         let _ = fs::remove_dir_all(dir);
     }
+}
+
+/// Whether a server of Nacos's API returns a file that it has confirmed. r-nacos listens before it leads,
+/// and may even confirm files then that it does not keep.
+async fn keeps_files(address: SocketAddr) -> Option<bool> {
+    const FILE: &str = "/nacos/v1/cs/configs?group=bench&dataId=ready";
+    let mut server = Http::connect(address).await.ok()?;
+    server.ask("POST", &format!("{FILE}&content=yes"), b"").await.ok()?;
+
+    let (status, _) = server.ask("GET", FILE, b"").await.ok()?;
+    Some(status == 200)
 }
 
 /// Returns the number of connections that a server must accept. Consul does not start if this number

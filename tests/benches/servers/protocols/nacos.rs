@@ -29,7 +29,7 @@ const PER_CONNECTION: u64 = 100;
 /// Time that a server gets to release memory after the registrations.
 const SETTLE: Duration = Duration::from_secs(3);
 /// Pause before a client repeats a request that the server has not admitted.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) const FORM: &str = "Content-Type: application/x-www-form-urlencoded\r\n";
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
@@ -88,16 +88,10 @@ pub(super) fn instance_query(n: u64) -> String {
 async fn over_http(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let (cluster, to) = start(bench, 1).await?;
     let target = Target { headers: FORM, ..Target::new(cluster.kind(), to) };
-    let (mut http, began) = (connect(&target).await?, Instant::now());
+    let mut http = connect(&target).await?;
     for n in 0..FEW_FILES {
         let form = format!("content={}", appconfig::content(n, 0, READ_BYTES).replace(' ', "+"));
-        // r-nacos listens before it has made itself the leader.
-        while let Err(refusal) = asked(&mut http, "POST", &file_path(n), form.as_bytes()).await {
-            if began.elapsed() > PATIENCE {
-                return Err(refusal);
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
+        asked(&mut http, "POST", &file_path(n), form.as_bytes()).await?;
     }
     // The first read of a file costs more than all further ones.
     for n in 0..FEW_FILES {

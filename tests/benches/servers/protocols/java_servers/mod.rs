@@ -5,6 +5,7 @@
 
 mod eureka;
 mod nacos;
+mod reconnect;
 mod spring;
 
 use std::time::Duration;
@@ -20,9 +21,6 @@ use crate::protocols::zookeeper::{text, wait_until_quiet};
 use crate::table::{Figures, Table};
 use crate::{Bench, USUAL};
 
-/// Time after its start in which r-nacos may confirm a file that it does not return afterwards.
-const RNACOS_START: Duration = Duration::from_secs(3);
-
 /// Compares Muster, the program of `bench`, with `peer` if that is one of these servers.
 pub(crate) async fn run(
     bench: &Bench<'_>,
@@ -35,14 +33,7 @@ pub(crate) async fn run(
         Kind::ConfigServer => "spring_config",
         _ => return Ok(()),
     };
-    let extra = Extra { protocol: Some(protocol), ..Extra::default() };
-    let servers = [
-        appconfig::start_with(bench, 1, "next-to-java", extra).await?.0,
-        Cluster::start(peer, 1, &bench.dir.join(peer.kind.name())).await?,
-    ];
-    if peer.kind == Kind::Rnacos {
-        tokio::time::sleep(RNACOS_START).await;
-    }
+    let servers = start(bench, peer, protocol).await?;
     let mut comparison = Comparison { servers: &servers, options: bench.options, table };
     match peer.kind {
         Kind::Nacos | Kind::Rnacos | Kind::Bare => nacos::run(&mut comparison).await?,
@@ -56,6 +47,35 @@ pub(crate) async fn run(
         server.stop();
     }
     Ok(())
+}
+
+/// Like [`run`], for clients of Nacos that all connect again. They get servers of their own.
+pub(crate) async fn run_reconnect(
+    bench: &Bench<'_>,
+    peer: &Program,
+    table: &mut Table,
+) -> Result<(), String> {
+    if !matches!(peer.kind, Kind::Nacos | Kind::Rnacos) {
+        return Ok(());
+    }
+
+    let servers = start(bench, peer, "nacos").await?;
+    reconnect::run(&mut Comparison { servers: &servers, options: bench.options, table }).await?;
+    servers.into_iter().for_each(Cluster::stop);
+    Ok(())
+}
+
+/// Starts Muster with the adapter for this protocol, and the other server.
+async fn start(
+    bench: &Bench<'_>,
+    peer: &Program,
+    protocol: &'static str,
+) -> Result<[Cluster; 2], String> {
+    let extra = Extra { protocol: Some(protocol), ..Extra::default() };
+    Ok([
+        appconfig::start_with(bench, 1, "next-to-java", extra).await?.0,
+        Cluster::start(peer, 1, &bench.dir.join(peer.kind.name())).await?,
+    ])
 }
 
 /// Two running servers, Muster first, and the table for their results.

@@ -99,7 +99,18 @@ async fn register(comparison: &mut Comparison<'_>) -> Result<(), String> {
         let form = format!("{}&metadata=%7B%22n%22:%22{n}%22%7D", instance_query(n));
         ("/nacos/v1/ns/instance".to_owned(), form)
     });
-    comparison.measure_http("register a changed instance over HTTP", registrations).await
+    comparison.measure_http("register a changed instance over HTTP", registrations).await?;
+
+    // A service has either ephemeral or persistent instances. r-nacos takes the latter only over HTTP.
+    let registrations = post(|n| {
+        let (service, host) = (n % SERVICES, n / SERVICES % 10);
+        let form = format!(
+            "serviceName=database-{service}&ip=127.1.0.{host}&port=8080&ephemeral=false\
+             &metadata=%7B%22n%22:%22{n}%22%7D"
+        );
+        ("/nacos/v1/ns/instance".to_owned(), form)
+    });
+    comparison.measure_http("register a persistent instance over HTTP", registrations).await
 }
 
 /// Measures the time from just before a registration until each subscriber has the new instance.
@@ -136,7 +147,7 @@ async fn push(server: &Cluster, service: u64, count: usize) -> Result<Run, Strin
 }
 
 /// Opens a connection with its stream. r-nacos does not confirm that, so it is asked until it answers.
-async fn session(server: &Cluster) -> Result<(NacosConnection, NacosStream), String> {
+pub(super) async fn session(server: &Cluster) -> Result<(NacosConnection, NacosStream), String> {
     if server.kind() != Kind::Rnacos {
         return nacos::session(server.nacos_grpc_address()).await;
     }
