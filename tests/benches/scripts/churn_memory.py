@@ -1,10 +1,12 @@
 """Measures the memory of three servers and a client agent under names that never return, and at rest afterwards.
 
-Eight kinds of objects are created, read and removed at the client agent, with ACLs and default limits. The arguments
-are the minutes of load, the minutes of rest, and the objects of each kind in a second.
+Eight kinds of objects are created, read and removed at the client agent, with ACLs. The history of the catalog, which
+Eureka's adapter turns on, keeps 30 s instead of an hour. The arguments are the minutes of load, the minutes of rest, and
+the objects of each kind in a second.
 """
 
 import itertools
+import re
 import sys
 import tempfile
 import time
@@ -92,6 +94,7 @@ def start_cluster(machine: Machine) -> list[AgentProgram]:
 
     eventually("the client agent is in the catalog", lambda: api("GET", "catalog/node/client"))
     eventually("files can be published", lambda: api("PUT", "appconfig/file/jobs/first.json", {}))
+    api("PUT", "operator/history/catalog", {"Mode": "on", "MaxAge": "30s"})
     return [*servers, client]
 
 
@@ -106,10 +109,20 @@ def repeat_for_a_minute(cycle: Callable[[str], None], pause: float) -> int:
     return count
 
 
+def metrics(agent: AgentProgram) -> str:
+    return call(f"{agent.ip}:8500", "GET", "/v1/agent/metrics?format=prometheus")
+
+
 def describe(agent: AgentProgram) -> str:
-    metrics = call(f"{agent.ip}:8500", "GET", "/v1/agent/metrics?format=prometheus")
-    heap = float(metrics.split("\nmuster_heap_bytes ")[1].split()[0]) / 2**20
+    heap = float(metrics(agent).split("\nmuster_heap_bytes ")[1].split()[0]) / 2**20
     return f"{agent.node} {mebibytes(agent):.0f} ({heap:.0f})"
+
+
+def print_holders(agents: list[AgentProgram]) -> None:
+    for agent in agents:
+        holders = re.findall(r'^muster_memory_bytes\{holder="(\w+)"\} (\S+)$', metrics(agent), re.MULTILINE)
+        sizes = [f"{name} {float(size) / 2**20:.0f}" for name, size in holders if float(size) >= 2**20]
+        print(f"holders of {agent.node}: {', '.join(sizes)}", flush=True)
 
 
 def main(load_minutes: int = 20, rest_minutes: int = 20, rate: int = 20) -> int:
@@ -123,10 +136,12 @@ def main(load_minutes: int = 20, rest_minutes: int = 20, rate: int = 20) -> int:
                 count = sum(threads.map(repeat_for_a_minute, cycles, itertools.repeat(THREADS_PER_KIND / rate)))
                 print(f"minute {minute}, {count / len(CYCLES) / 60:.1f} a second:", *map(describe, agents), flush=True)
         *servers, client = map(mebibytes, agents)
+        print_holders(agents)
 
         for minute in range(1, rest_minutes + 1):
             time.sleep(60)
             print(f"minute {minute} of rest:", *map(describe, agents), flush=True)
+        print_holders(agents)
     return int(max(servers) > SERVER_MIB_MAX or client > CLIENT_MIB_MAX)
 
 
