@@ -1,6 +1,6 @@
 //! Servers that wait for a restore know no token and no namespace. For the tokens from before, and
-//! for the instances of Nacos, Eureka and Polaris, that is an outage. Nor do the indexes from before say anything
-//! about the rows of such servers.
+//! for the instances of Nacos, Eureka and Polaris, that is an outage. An index from before also says
+//! nothing about the rows of such servers.
 
 use std::sync::{Arc, OnceLock};
 
