@@ -145,6 +145,9 @@ pub enum Command {
     TrafficV1(Box<TrafficCommandV1>),
     /// Like [`Command::InstancesV1`], and keeps the versions and the owners of registrations.
     InstancesV2(Box<InstanceCommandV2>),
+    /// Remove a limited number of the rows of a namespace whose time is over. Writes do that too, so only
+    /// a quiet namespace needs this command.
+    RemoveExpiredV1,
 }
 
 /// Identifies one restore; chosen by the leader.

@@ -94,6 +94,8 @@ pub(crate) struct FakeConsensus {
     pub(crate) lags: ValueSender<bool>,
     /// Duration of a leadership confirmation in milliseconds.
     pub(crate) confirm_ms: AtomicU64,
+    /// The cluster time of an entry is its index plus this many milliseconds.
+    pub(crate) elapsed_ms: AtomicU64,
     /// Errors that the next proposals and removals of servers return. The last error in the list is
     /// used first. The flag says whether a proposal is applied in spite of the error. When the list
     /// is empty, they succeed.
@@ -119,6 +121,7 @@ impl FakeConsensus {
             ready: AtomicBool::new(true),
             lags: ValueSender::default(),
             confirm_ms: AtomicU64::new(0),
+            elapsed_ms: AtomicU64::new(0),
             faults: Mutex::default(),
             unapplied: Mutex::default(),
             overtaking: Mutex::default(),
@@ -151,7 +154,7 @@ impl FakeConsensus {
             retry,
             actor,
             reason,
-            cluster_time_ms: index.0,
+            cluster_time_ms: index.0 + self.elapsed_ms.load(Ordering::Relaxed),
             wall_ms: 0,
             command,
         };

@@ -24,11 +24,10 @@
 //! | `acl/` | creates the built-in policies and tokens, deletes expired tokens, copies from the primary datacenter |
 //! | `config_entry/` | creates or copies config entries |
 //! | `copy_rounds` | lets forwarded writes wait until they are copied back |
-//! | `upkeep`, `appconfig` | reaps tombstones, advances cluster time, and removes old releases of files |
+//! | `upkeep`, `retention` | reaps tombstones and advances cluster time; removes old releases of files, and expired rows |
 
 mod absence;
 mod acl;
-mod appconfig;
 mod autopilot;
 mod blocked_gossip;
 mod catalog;
@@ -44,6 +43,7 @@ mod lock_queue;
 mod membership;
 mod probing;
 mod reconcile;
+mod retention;
 mod schedule;
 mod servers;
 mod timers;

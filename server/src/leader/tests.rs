@@ -2,6 +2,7 @@
 
 mod blocked_gossip;
 mod failures;
+mod retention;
 
 use model::command::{DeregisterV1, LeaseCommandV1, RegisterV1};
 use model::gossip::members::{Member, MemberState};

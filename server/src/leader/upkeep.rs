@@ -1,5 +1,5 @@
 //! Removes old tombstones, and advances cluster time, the clock that all replicas share through the
-//! log's timestamps. Each round also cleans up after the configuration centre.
+//! log's timestamps. Each round also removes old releases and expired rows.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use model::LogIndex;
 use model::command::Command;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::LeaderContext;
+use super::{LeaderContext, retention};
 
 /// Minimum lifetime of a tombstone. In Consul it is 15 min, rounded up to the next 30 s.
 const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
@@ -70,16 +70,35 @@ impl ClusterTimeTicker {
     }
 }
 
+/// Estimates cluster time while no log entry advances it. Does no I/O.
+#[derive(Debug, Default)]
+struct ClusterTimeEstimate {
+    /// The cluster time of the latest log entry, and when it was first seen.
+    latest: Option<(u64, Instant)>,
+}
+
+impl ClusterTimeEstimate {
+    /// Returns the time in milliseconds that a new entry would at least have.
+    fn round(&mut self, logged_ms: u64, now: Instant) -> u64 {
+        self.latest.take_if(|(known_ms, _)| *known_ms != logged_ms);
+        let (_, seen) = *self.latest.get_or_insert((logged_ms, now));
+        logged_ms.saturating_add(rt::millis(now - seen))
+    }
+}
+
 pub(super) async fn run(context: LeaderContext) {
     let mut tombstones = TombstoneReaper::default();
     let mut pulse = ClusterTimeTicker::default();
+    let mut cluster_time = ClusterTimeEstimate::default();
     let mut rounds = interval(ROUND);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         rounds.tick().await;
         let state = context.consensus.state();
         let (newest, applied) = (state.tombstone_max(), state.applied());
+        let now_ms = cluster_time.round(state.cluster_time_ms(), context.clock.now());
         drop(state);
+
         if let Some(index) = tombstones.round(newest, context.clock.now()) {
             propose(&context, "tombstones", Command::TombstoneReapV1(index)).await;
         } else if pulse.round(applied)
@@ -87,7 +106,11 @@ pub(super) async fn run(context: LeaderContext) {
         {
             pulse.ticked(at);
         }
-        super::appconfig::clean_up(&context).await;
+
+        context.duties.subscribers.expire(context.clock.now());
+        retention::remove_old_releases(&context).await;
+        // Writes get one round to remove a row, so a busy namespace needs no further log entries.
+        retention::remove_expired_rows(&context, now_ms.saturating_sub(rt::millis(ROUND))).await;
     }
 }
 

@@ -72,6 +72,7 @@ impl Command {
             Command::SessionDestroyV1(_) => ("session destroy", 1, NO_PAYLOAD),
             Command::TombstoneReapV1(_) => ("tombstone reap", 1, NO_PAYLOAD),
             Command::TickV1 => ("tick", 1, NO_PAYLOAD),
+            Command::RemoveExpiredV1 => ("removal of expired rows", 12, NO_PAYLOAD),
             // This command was itself introduced with version 2. It is proposed only when all
             // servers support the target version.
             Command::StateVersionV1(to) => ("state version", (*to).max(2), NO_PAYLOAD),

@@ -418,6 +418,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         ("session destroy", Command::SessionDestroyV1(SessionId([3; 16]))),
         ("tombstone reap", Command::TombstoneReapV1(LogIndex(9))),
         ("tick", Command::TickV1),
+        ("remove expired", Command::RemoveExpiredV1),
         ("state version", Command::StateVersionV1(4)),
         ("restore abort", Command::RestoreAbortV1(NodeId([1; 16]))),
         ("txn", Command::TxnV1(vec![TxnOpV1::Node(CatalogVerbV1::Cas, node)])),

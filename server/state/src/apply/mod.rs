@@ -12,6 +12,7 @@ mod cluster;
 mod config_entry;
 mod coordinate;
 mod etcd_auth;
+mod expiry;
 mod history;
 mod kv;
 mod lease;
@@ -290,6 +291,7 @@ impl<'a> ApplyContext<'a> {
             }
             Command::ZnodeV1(command) => Ok(self.znodes(command, envelope.wall_ms, version)),
             Command::AppConfigV1(command) => self.appconfig(command, envelope.wall_ms, version),
+            Command::RemoveExpiredV1 => Ok(self.remove_expired(version)),
             Command::TombstoneReapV1(_)
             | Command::TickV1
             | Command::StateVersionV1(_)

@@ -36,6 +36,10 @@ impl LockDelays {
         before
     }
 
+    pub(crate) fn first_end_ms(&self) -> Option<u64> {
+        self.by_time.get_min().map(|(until_ms, _)| *until_ms)
+    }
+
     /// Removes lock-delays that have ended.
     pub(crate) fn expire(&mut self, now_ms: u64) {
         while let Some((until_ms, key)) = self.by_time.get_min().cloned() {

@@ -10,6 +10,7 @@ mod cluster;
 mod config_entries;
 mod coordinates;
 mod etcd_auth;
+mod expiry;
 mod fixture;
 mod hash;
 mod indexes;

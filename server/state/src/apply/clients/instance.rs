@@ -37,7 +37,7 @@ impl ApplyContext<'_> {
         Outcome::Done
     }
 
-    pub(super) fn remove_expired_overrides(&mut self) {
+    pub(in crate::apply) fn remove_expired_overrides(&mut self) {
         let expired: Vec<_> =
             self.space.clients.kept_overrides.expired(self.now_ms).cloned().collect();
         expired.iter().for_each(|key| _ = self.take_kept_override(key));

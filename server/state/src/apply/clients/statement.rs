@@ -155,7 +155,7 @@ impl ApplyContext<'_> {
         self.put_version(RegistrationVersionV1 { until_ms, ..RegistrationVersionV1::clone(old) });
     }
 
-    fn remove_ended_versions(&mut self, count_max: usize, version: u32) {
+    pub(in crate::apply) fn remove_ended_versions(&mut self, count_max: usize, version: u32) {
         for _ in 0..count_max {
             let versions = &self.space.clients.versions;
             let total: usize = versions.first_ended().map(|(count, _)| count).sum();

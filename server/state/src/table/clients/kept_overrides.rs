@@ -32,6 +32,10 @@ impl KeptOverrides {
         self.by_end.iter().take_while(move |(until_ms, _)| *until_ms <= now_ms).map(|(_, key)| key)
     }
 
+    pub(crate) fn first_end_ms(&self) -> Option<u64> {
+        self.by_end.get_min().map(|(until_ms, _)| *until_ms)
+    }
+
     pub(crate) fn put(&mut self, row: Arc<KeptOverrideV1>) -> Option<Arc<KeptOverrideV1>> {
         let before = self.remove(&row.key);
         self.by_end.insert((row.until_ms, row.key.clone()));

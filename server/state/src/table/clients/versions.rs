@@ -84,6 +84,10 @@ impl RegistrationVersions {
         self.by_end.iter().filter_map(|ends| Some((ends.len(), ends.get_min()?)))
     }
 
+    pub(crate) fn first_end_ms(&self) -> Option<u64> {
+        self.first_ended().map(|(_, (until_ms, _))| *until_ms).min()
+    }
+
     pub(crate) fn put(
         &mut self,
         row: Arc<RegistrationVersionV1>,

@@ -31,6 +31,9 @@ use crate::state::Space;
 const COMPACTED_AGE_MS: u64 = 60_000;
 /// Number of changes after which a write stops removing those that are too old.
 const EXPIRED_PER_WRITE: usize = 64;
+/// Size in bytes up to which a topic keeps old changes until the next write. Removing them would free
+/// little memory, and clients that return late can still use them.
+const QUIET_BYTES_MAX: u64 = 1 << 20;
 
 /// The settings of a topic's history, and how far back it reaches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,7 +129,30 @@ impl History {
             for change in changes.filter_map(|change| KeptChange::of(change, now_ms)) {
                 history.log.push(change);
             }
-            history.trim(index, now_ms, version);
+            history.trim(EXPIRED_PER_WRITE, index, now_ms, version);
+        }
+    }
+
+    /// Returns the cluster time in milliseconds from which [`History::remove_expired`] has an effect.
+    pub(crate) fn first_end_ms(&self) -> Option<u64> {
+        let large = self.topics.iter().filter(|history| history.is_large());
+        let ends = large.filter_map(|history| {
+            let first = history.log.first()?;
+            Some(first.time_ms.saturating_add(history.age_ms_max(first)))
+        });
+        ends.min()
+    }
+
+    /// Removes about `count_max` old changes from each large topic.
+    pub(crate) fn remove_expired(
+        &mut self,
+        count_max: usize,
+        index: LogIndex,
+        now_ms: u64,
+        version: u32,
+    ) {
+        for history in self.topics.iter_mut().filter(|history| history.is_large()) {
+            history.trim(count_max, index, now_ms, version);
         }
     }
 
@@ -180,16 +206,25 @@ impl TopicHistory {
         }
     }
 
-    /// Removes whole entries from the start. The entry with this index stays, however large it is.
-    fn trim(&mut self, index: LogIndex, now_ms: u64, version: u32) {
-        let HistoryTopicV1 { settings, compacted, .. } = self.row;
+    fn is_large(&self) -> bool {
+        self.log.bytes() > QUIET_BYTES_MAX
+    }
+
+    /// Returns the age at which a change expires, in milliseconds.
+    fn age_ms_max(&self, change: &KeptChange) -> u64 {
+        let usual = self.row.settings.age_ms_max;
+        if change.index < self.row.compacted { usual.min(COMPACTED_AGE_MS) } else { usual }
+    }
+
+    /// Removes whole entries from the start. The entry with this index stays, however large it is. After
+    /// `expired_max` changes, age alone removes no further entry.
+    fn trim(&mut self, expired_max: usize, index: LogIndex, now_ms: u64, version: u32) {
+        let settings = self.row.settings;
         let mut removed = 0;
         while let Some(first) = self.log.first().filter(|first| first.index < index) {
-            let age_ms = now_ms.saturating_sub(first.time_ms);
-            let is_expired = age_ms >= settings.age_ms_max
-                || (first.index < compacted && age_ms >= COMPACTED_AGE_MS);
+            let is_expired = now_ms.saturating_sub(first.time_ms) >= self.age_ms_max(first);
             let must_go = first.index == self.row.oldest || self.log.bytes() > settings.bytes_max;
-            if !(must_go || (is_expired && removed < EXPIRED_PER_WRITE)) {
+            if !(must_go || (is_expired && removed < expired_max)) {
                 return;
             }
             if self.row.topic == TopicV1::Kv && version >= DroppedChanges::STATE_VERSION {

@@ -1,0 +1,57 @@
+//! Removes what has been kept long enough: old releases of configuration files with the data keys that
+//! nothing else needs, and the expired rows of namespaces without writes.
+//!
+//! It writes no log entry unless there is something to remove.
+
+use model::Name;
+use model::appconfig::{AppChangeV1, AppCommandV1};
+use model::command::Command;
+use state::State;
+
+use super::LeaderContext;
+
+/// Maximum number of commands of one kind for one namespace in a round. Each removes a limited number of
+/// rows, so that no entry delays other writes for long.
+const COMMANDS_MAX: usize = 16;
+
+/// Removes the releases that are too old or too many.
+pub(super) async fn remove_old_releases(context: &LeaderContext) {
+    let trim = Command::AppConfigV1(Box::new(AppCommandV1::new(vec![AppChangeV1::Trim])));
+    let next_ms = |state: &State, namespace: &str| state.appconfig(namespace).next_trim_ms();
+    propose_while_due(context, trim, next_ms, context.clock.wall_ms()).await;
+}
+
+/// Removes the expired rows of each namespace that still has one from before this cluster time.
+pub(super) async fn remove_expired_rows(context: &LeaderContext, before_ms: u64) {
+    let command = Command::RemoveExpiredV1;
+    if context.consensus.state().version() >= command.properties().state_version {
+        propose_while_due(context, command, State::next_expiry_ms, before_ms).await;
+    }
+}
+
+/// Proposes a command in each namespace, as long as `next_ms` returns a time up to `until_ms` for it.
+async fn propose_while_due(
+    context: &LeaderContext,
+    command: Command,
+    next_ms: fn(&State, &str) -> Option<u64>,
+    until_ms: u64,
+) {
+    let is_due = |namespace: &str| {
+        next_ms(&context.consensus.state(), namespace).is_some_and(|next_ms| next_ms <= until_ms)
+    };
+    let due: Vec<Name> =
+        context.consensus.state().namespaces().filter(|name| is_due(name)).cloned().collect();
+
+    for namespace in due {
+        for _ in 0..COMMANDS_MAX {
+            let removed = context.propose_in(Name::clone(&namespace), "retention", command.clone());
+            if let Err(error) = removed.await {
+                tracing::debug!(%namespace, %error, "cannot remove old rows; retrying later");
+                break;
+            }
+            if !is_due(&namespace) {
+                break;
+            }
+        }
+    }
+}
