@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::names::{nacos_service, node_name};
+use super::names::{is_node_of, nacos_service, node_name};
 use crate::catalog::protection::HealthyThreshold;
 use crate::client_lease::TTL_MS;
 use crate::id::{AclId, Name};
@@ -146,7 +146,7 @@ impl NewInstanceV1 {
     fn check(&self) -> Result<(), String> {
         check_name("the id of an instance", &self.key.id)?;
         check_name("the address of an instance", &self.address)?;
-        if self.key.node != node_name(&self.address) {
+        if !is_node_of(&self.key.node, &self.address) {
             return Err("the node of an instance must be the one for its address".to_owned());
         }
         at_most("the number of tags", self.tags.len(), PARTS_MAX)?;

@@ -16,13 +16,28 @@ pub const MIRROR_CHECK: &str = "mirror:";
 /// Begins the name of the node of an instance that a client of another protocol has registered.
 pub const NODE_PREFIX: &str = "external-";
 
+/// Begins the id in each [`nacos_alias`].
+pub const NACOS_ALIAS_PREFIX: &str = "nacos-";
+
 /// Stands between any other group and the name of a service.
 const GROUP_SEPARATOR: &str = "@@";
 
 /// Returns the name of the node for the instances with this address, such as `external-10-0-0-1`.
 pub fn node_name(address: &str) -> Name {
-    let label = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    NODE_PREFIX.chars().chain(address.chars().map(label)).collect::<String>().into()
+    let mut name = String::with_capacity(NODE_PREFIX.len() + address.len());
+    name.push_str(NODE_PREFIX);
+    name.extend(label_letters(address));
+    name.into()
+}
+
+/// Whether `node` is the [`node_name`] of this address.
+pub(super) fn is_node_of(node: &str, address: &str) -> bool {
+    node.strip_prefix(NODE_PREFIX).is_some_and(|label| label.chars().eq(label_letters(address)))
+}
+
+/// Returns a text in lower case, with hyphens for all but the letters and digits of ASCII.
+fn label_letters(text: &str) -> impl Iterator<Item = char> {
+    text.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' })
 }
 
 /// Returns the catalog's name for a service of Nacos. An empty group is the default one.
@@ -63,20 +78,23 @@ pub fn lease_id(service: &str, instance: &str) -> u64 {
     short_hash(hash)
 }
 
-/// Returns the usual key of an instance of Nacos. Its id differs from those of Eureka, because a
-/// program that moves between the two registers with both.
+/// Returns the usual key of an instance of Nacos.
 pub fn nacos_key(service: &str, address: &str, port: u16) -> InstanceKeyV1 {
-    InstanceKeyV1 {
-        node: node_name(address),
-        id: format!("nacos:{address}:{port}:{service}").into(),
-    }
+    InstanceKeyV1 { node: node_name(address), id: nacos_id(service, address, port) }
+}
+
+/// Returns the id in a [`nacos_key`]. It differs from those of Eureka, because a program that moves
+/// between the two registers with both.
+pub fn nacos_id(service: &str, address: &str, port: u16) -> Name {
+    ["nacos", address, &port.to_string(), service].join(":").into()
 }
 
 /// Returns another key for an instance of Nacos whose key is taken. Each `number` gives a different
 /// one, and so does each spelling of the service.
 pub fn nacos_alias(key: &InstanceKeyV1, number: u64) -> InstanceKeyV1 {
     let rest = key.id.split_once(':').map_or(&*key.id, |(_, rest)| rest);
-    let id = format!("nacos-{:012x}:{rest}", lease_id(&number.to_string(), &key.id) >> 16);
+    let hash = lease_id(&number.to_string(), &key.id) >> 16;
+    let id = format!("{NACOS_ALIAS_PREFIX}{hash:012x}:{rest}");
     InstanceKeyV1 { node: Name::clone(&key.node), id: id.into() }
 }
 
@@ -97,8 +115,7 @@ pub fn nacos_service<'a>(node: &str, id: &'a str) -> Option<&'a str> {
 /// Returns a name as a label for DNS of at most `room` bytes, with hyphens for all but letters and
 /// digits. A long name keeps its end, where Java has the class, and gets a checksum.
 pub fn dns_label(name: &str, room: usize) -> String {
-    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    let mut label: String = name.chars().map(plain).collect();
+    let mut label: String = label_letters(name).collect();
     if label.len() > room {
         let hash = format!("-{:08x}", lease_id("", name) >> 32);
         let kept = room.saturating_sub(hash.len());

@@ -47,7 +47,7 @@ pub fn is_valid(node: &str) -> bool {
 pub fn notes(owners: &[Name]) -> Name {
     match owners {
         [] => Name::default(),
-        _ => format!("{PREFIX}{}", owners.join(SEPARATOR)).into(),
+        _ => [PREFIX, &owners.join(SEPARATOR)].concat().into(),
     }
 }
 

@@ -196,20 +196,24 @@ impl InstanceDetailsV1 {
         metadata
     }
 
-    /// Divides [`InstanceDetailsV1::effective_metadata`] into the pairs that the row of the service
-    /// gets, and those that Consul's rules forbid. Leaves room for the protection threshold.
-    pub fn split_metadata(&self) -> (NameMap, NameMap) {
-        let mut room = 63;
-        let all = self.effective_metadata().into_iter();
-        let (shared, hidden): (Vec<_>, Vec<_>) = all.partition(|(key, value)| {
-            let fits = room > 0
-                && (1..=128).contains(&key.len())
+    /// Returns the pairs of [`InstanceDetailsV1::effective_metadata`] that the row of the service gets.
+    /// Consul's rules forbid the others. Leaves room for the protection threshold.
+    pub fn service_metadata(&self) -> NameMap {
+        let allowed = self.effective_metadata().into_iter().filter(|(key, value)| {
+            (1..=128).contains(&key.len())
                 && key.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_'))
                 && !key.starts_with("consul-")
-                && value.len() <= 512;
-            room -= usize::from(fits);
-            fits
+                && value.len() <= 512
         });
-        (shared.into_iter().collect(), hidden.into_iter().collect())
+        allowed.take(63).collect()
+    }
+
+    /// Divides [`InstanceDetailsV1::effective_metadata`] into the pairs that the row of the service
+    /// gets, and the others.
+    pub fn split_metadata(&self) -> (NameMap, NameMap) {
+        let shared = self.service_metadata();
+        let all = self.effective_metadata().into_iter();
+        let hidden = all.filter(|(key, _)| !shared.contains_key(key)).collect();
+        (shared, hidden)
     }
 }

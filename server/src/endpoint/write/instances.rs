@@ -10,7 +10,7 @@ use model::Name;
 use model::client_lease::RenewalResult;
 use model::command::Command;
 use model::gossip::members::{Member, MemberState};
-use model::instance::names::{nacos_second_key, nacos_service};
+use model::instance::names::{NACOS_ALIAS_PREFIX, nacos_second_key, nacos_service};
 use model::instance::{
     CHANGES_MAX, InstanceChangeV1, InstanceCommandV1, InstanceCommandV2, InstanceOp,
     InstanceStatementV1, METADATA_BYTES_MAX, StatementContentV1, owners,
@@ -238,11 +238,13 @@ impl StatementJudge<'_> {
             }
             _ => (None, 0),
         };
-        let named = Some(&statement.service).filter(|service| {
-            service.len() + key_bytes <= REMEMBERED_BYTES_MAX
-                && self.frame.permissions(self.state).write_service(service).is_ok()
-        });
-        stored.or(named).cloned().unwrap_or_default()
+        let named = || {
+            Some(&statement.service).filter(|service| {
+                service.len() + key_bytes <= REMEMBERED_BYTES_MAX
+                    && self.frame.permissions(self.state).write_service(service).is_ok()
+            })
+        };
+        stored.or_else(named).cloned().unwrap_or_default()
     }
 
     /// Fails if a change is beyond a limit of its namespace.
@@ -282,14 +284,17 @@ fn avoid_taken_keys(state: &State, namespace: &str, change: &mut InstanceChangeV
     let tables = state.clients(namespace);
     let place = |key: &mut InstanceKeyV1, has_lease: bool| {
         let Some(service) = nacos_service(&key.node, &key.id) else { return };
-        let is_taken = tables.details(key).map(|old| {
+        let is_taken = tables.details(key).is_some_and(|old| {
             old.kind == ClientKindV1::Nacos
                 && (*old.service != *service || has_lease && old.lease.is_none())
         });
         // An instance keeps its second key also after the first one has become free.
-        let second = nacos_second_key(key, has_lease);
-        if is_taken == Some(true) || tables.details(&second).is_some() {
-            *key = second;
+        let has_second = || {
+            tables.has_id_with_prefix(&key.node, NACOS_ALIAS_PREFIX)
+                && tables.details(&nacos_second_key(key, has_lease)).is_some()
+        };
+        if is_taken || has_second() {
+            *key = nacos_second_key(key, has_lease);
         }
     };
     match change {

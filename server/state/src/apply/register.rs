@@ -181,7 +181,7 @@ impl ApplyContext<'_> {
     /// Registers a check, and returns its row.
     pub(super) fn register_check(&mut self, node: &Name, wanted: &CheckV1) -> Arc<CheckV1> {
         let service = self.service_of_check(&fold(node), wanted);
-        self.register_check_of(service.as_deref(), node, wanted)
+        self.register_check_of(service.as_deref(), node, wanted.clone())
     }
 
     /// Like [`ApplyContext::register_check`]. `service` is what [`ApplyContext::service_of_check`] returns for this
@@ -190,11 +190,10 @@ impl ApplyContext<'_> {
         &mut self,
         service: Option<&ServiceV1>,
         node: &Name,
-        wanted: &CheckV1,
+        mut row: CheckV1,
     ) -> Arc<CheckV1> {
         let node_key = fold(node);
-        let id = fold(&wanted.id);
-        let mut row = wanted.clone();
+        let id = fold(&row.id);
         row.node = Name::clone(node);
         row.create_index = self.index;
         row.modify_index = self.index;
@@ -211,7 +210,7 @@ impl ApplyContext<'_> {
         };
         // As in Consul, every write of a critical check ends the sessions that depend on the check,
         // even if the check is unchanged.
-        if wanted.status == Status::Critical {
+        if written.status == Status::Critical {
             self.end_sessions_of_check(&node_key, &id);
         }
         written

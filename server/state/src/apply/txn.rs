@@ -173,7 +173,7 @@ impl ApplyContext<'_> {
         if !row.service_id.is_empty() && service.is_none() {
             return Err("Missing service registration".into());
         }
-        Ok(Some(TxnResultV1::Check(self.register_check_of(service.as_deref(), &on, row))))
+        Ok(Some(TxnResultV1::Check(self.register_check_of(service.as_deref(), &on, row.clone()))))
     }
 }
 

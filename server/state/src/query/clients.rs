@@ -22,7 +22,7 @@ use crate::change::Table;
 use crate::fold::{fold, fold_str};
 use crate::instances::instance;
 use crate::state::{Space, State};
-use crate::table::{ClientLeases, TableRecord};
+use crate::table::{ClientLeases, TableRecord, default_check_id};
 use crate::watch::WatchedData;
 
 /// The tables from which instances get their rows. Details only change together with these.
@@ -69,13 +69,15 @@ impl<'a> ClientTablesReader<'a> {
     /// Returns the checks that show the status of a lease's instances.
     pub(crate) fn checks_of(self, lease: LeaseKeyV1) -> impl Iterator<Item = &'a Arc<CheckV1>> {
         let keys = self.0.clients.details.of_lease(lease);
-        keys.filter_map(move |key| {
-            self.0.checks.get(&key.node, &format!("service:{}", key.id).into())
-        })
+        keys.filter_map(move |key| self.0.checks.get(&key.node, &default_check_id(&key.id)))
     }
 
     /// Whether the checks of a lease's instances say that the leader keeps it beyond its time.
     pub fn is_marked_kept(self, lease: LeaseKeyV1) -> bool {
+        if !self.0.checks.has_marked_kept() {
+            return false;
+        }
+
         let first = self.checks_of(lease).find(|check| check.status == Status::Passing);
         first.is_some_and(|check| &*check.output == KEPT_OUTPUT)
     }
@@ -98,6 +100,13 @@ impl<'a> ClientTablesReader<'a> {
     /// Returns the details of an instance.
     pub fn details(self, key: &InstanceKeyV1) -> Option<&'a Arc<InstanceDetailsV1>> {
         self.0.clients.details.get(&key.folded())
+    }
+
+    /// Whether a node has an instance with details whose id begins with this text in lower case.
+    pub fn has_id_with_prefix(self, node: &Name, prefix: &str) -> bool {
+        let first = InstanceKeyV1 { node: fold(node), id: prefix.into() };
+        let next = self.0.clients.details.next_key(&first);
+        next.is_some_and(|next| next.node == first.node && next.id.starts_with(prefix))
     }
 
     /// Returns the settings of a service.
@@ -132,7 +141,7 @@ impl<'a> ClientTablesReader<'a> {
         subject: RegistrationSubjectV1,
     ) -> CatalogRegistration {
         let (clients, key) = (&self.0.clients, (fold(service), subject));
-        let instances = self.0.instances_of(&key).filter_map(|it| self.instance(&it.key.folded()));
+        let instances = self.0.instance_keys(&key).filter_map(|it| self.instance(it));
         let lease = match key.1 {
             RegistrationSubjectV1::Lease(lease) => clients.leases.get(lease),
             RegistrationSubjectV1::Instance(_) => None,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
+use model::instance::owners::KEPT_OUTPUT;
 use model::row::{CheckV1, Status};
 use model::{LogIndex, Name};
 
@@ -33,9 +34,20 @@ pub(crate) struct Checks {
     /// Does not contain passing checks. Most checks are passing, so a search through all rows finds
     /// them about as fast as an index would. Such an index would take much memory.
     by_status: OrdMap<(Status, ByNode), Arc<CheckV1>>,
+    /// Number of rows with the output [`KEPT_OUTPUT`]. There are none while clients reach the cluster.
+    marked_kept: usize,
+}
+
+/// Returns the id that the only check of an instance has by default.
+pub(crate) fn default_check_id(instance: &str) -> Name {
+    [DEFAULT_ID, instance].concat().into()
 }
 
 impl Checks {
+    pub(crate) fn has_marked_kept(&self) -> bool {
+        self.marked_kept > 0
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.rows.len()
     }
@@ -72,7 +84,7 @@ impl Checks {
             .take_while(move |key| key.node == *node && key.instance == *service_id)
             .filter_map(move |key| Some((&key.id, self.get(node, &key.id)?)))
             .collect();
-        let default_id: Name = [DEFAULT_ID, service_id].concat().into();
+        let default_id = default_check_id(service_id);
         if let Some((key, row)) = self.rows.get_key_value(&NodeAndId(node, &default_id))
             && !service_id.is_empty()
             && fold(&row.service_id) == *service_id
@@ -138,6 +150,9 @@ impl Checks {
         old: Option<&CheckV1>,
         new: Option<&Arc<CheckV1>>,
     ) {
+        self.marked_kept += usize::from(new.is_some_and(|new| &*new.output == KEPT_OUTPUT));
+        self.marked_kept -= usize::from(old.is_some_and(|old| &*old.output == KEPT_OUTPUT));
+
         // The old row may have belonged to another instance or service.
         let old_names = old.map(|old| {
             let (service, instance) = (fold(&old.service_name), fold(&old.service_id));
@@ -195,6 +210,7 @@ impl Checks {
             || rebuilt.of_nodes != self.of_nodes
             || rebuilt.by_service != self.by_service
             || rebuilt.by_status != self.by_status
+            || rebuilt.marked_kept != self.marked_kept
         {
             return Err("indexes of checks do not follow from their rows".into());
         }

@@ -34,7 +34,7 @@ mod znodes;
 pub(crate) use acl::Acl;
 pub use appconfig::AppWriteTarget;
 pub(crate) use appconfig::{AppConfig, AppRows, FileHistory, ReviewKey, public_files_id};
-pub(crate) use checks::Checks;
+pub(crate) use checks::{Checks, default_check_id};
 pub use clients::ClientLeases;
 pub(crate) use clients::{ClientTables, RegistrationKey, registration_of};
 pub(crate) use config_entries::ConfigEntries;

@@ -123,11 +123,10 @@ impl Services {
         reindex(&mut self.by_name, old.map(by_name), new.map(|new| (by_name(new), row(new))));
         let by_address =
             |row: &ServiceV1| Some((mapped(ip(&row.address)?), ByNode(Arc::clone(names))));
-        reindex_key(
-            &mut self.by_address,
-            old.and_then(by_address),
-            new.and_then(|new| by_address(new)),
-        );
+        if old.map(|old| &old.address) != new.map(|new| &new.address) {
+            let new_key = new.and_then(|new| by_address(new));
+            reindex_key(&mut self.by_address, old.and_then(by_address), new_key);
+        }
         let (old_target, new_target) =
             (old.and_then(connect_target), new.and_then(|new| connect_target(new)));
         self.count_targets(

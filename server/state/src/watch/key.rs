@@ -14,10 +14,10 @@ use crate::fold::{fold, ip};
 /// A key that wakes a blocking read when the data behind it changes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatchKey {
+    /// The data that the read depends on. It is compared first, because most keys share their namespace.
+    pub watched: WatchedData,
     /// Namespace that the read is in.
     pub namespace: Name,
-    /// The data that the read depends on.
-    pub watched: WatchedData,
 }
 
 /// Stands for all namespaces except `default` in a [`WatchKey`]. No namespace has this name.
@@ -137,9 +137,9 @@ pub(crate) struct AffectedData {
 }
 
 impl AffectedData {
-    pub(crate) fn by(changes: &[Change]) -> Self {
+    pub(crate) fn by<'a>(changes: impl Iterator<Item = &'a Change>) -> Self {
         let mut touched = Self::default();
-        changes.iter().for_each(|change| touched.add(change));
+        changes.for_each(|change| touched.add(change));
         touched
     }
 

@@ -108,10 +108,7 @@ impl WatchRegistry {
 
     /// Wakes the reads that depend on these changes. The caller must publish the new state first.
     pub fn wake(&self, changes: &[Change]) {
-        if !self.may_concern(changes) {
-            return;
-        }
-        let touched = AffectedData::by(changes);
+        let touched = AffectedData::by(self.in_watched_tables(changes));
         let mut found = Vec::new();
         for key in touched.keys {
             let all = lock(self.shard(&key)).remove(&key).unwrap_or_default();
@@ -144,10 +141,7 @@ impl WatchRegistry {
     /// Never waits for a lock, because waking very many reads can take long. While another thread
     /// holds a lock, this returns true.
     pub fn is_affected(&self, changes: &[Change]) -> bool {
-        if !self.may_concern(changes) {
-            return false;
-        }
-        let AffectedData { keys, kv, ids } = AffectedData::by(changes);
+        let AffectedData { keys, kv, ids } = AffectedData::by(self.in_watched_tables(changes));
         keys.iter().any(|key| is_locked_or(self.shard(key), |shard| shard.contains_key(key)))
             || kv.iter().any(|(namespace, key)| has_prefix_of(&self.kv_prefixes, namespace, key))
             || ids.iter().any(|(namespace, id)| {
@@ -161,8 +155,12 @@ impl WatchRegistry {
     /// On a leader, some reads always wait, mostly for other tables. To find that out here is much
     /// cheaper than to look up each change.
     pub fn may_concern(&self, changes: &[Change]) -> bool {
-        let watched = |table: Table| self.watched[table as usize].load(Ordering::SeqCst) > 0;
-        changes.iter().any(|change| watched(group(change.table)))
+        self.in_watched_tables(changes).next().is_some()
+    }
+
+    fn in_watched_tables<'a>(&self, changes: &'a [Change]) -> impl Iterator<Item = &'a Change> {
+        let reads = |table: Table| self.watched[table as usize].load(Ordering::SeqCst);
+        changes.iter().filter(move |change| reads(group(change.table)) > 0)
     }
 
     /// Wakes all reads, after a restore or after installing a snapshot.

@@ -67,7 +67,7 @@ fn rows_of_one(
         address: Name::clone(&new.address),
         port: new.port,
         tags: new.tags.clone(),
-        meta: Some(details.split_metadata().0),
+        meta: Some(details.service_metadata()),
         weights: WeightsV1 { passing: weight, warning: weight },
         ..ServiceV1::default()
     };

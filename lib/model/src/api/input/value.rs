@@ -91,7 +91,13 @@ pub enum BodyValue<'a> {
     Object(Vec<(Cow<'a, str>, BodyValue<'a>)>),
 }
 
-impl BodyValue<'_> {
+impl<'a> BodyValue<'a> {
+    /// Parses a JSON text.
+    pub fn parse(text: &'a [u8]) -> serde_json::Result<Self> {
+        // One check for UTF-8 is faster than serde's check of each string, but only that names the place.
+        str::from_utf8(text).map_or_else(|_| serde_json::from_slice(text), serde_json::from_str)
+    }
+
     /// Whether this is an object.
     pub fn is_object(&self) -> bool {
         matches!(self, BodyValue::Object(_))

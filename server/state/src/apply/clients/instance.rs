@@ -20,6 +20,15 @@ use crate::table::registration_of;
 /// Time for which the override of an instance of Nacos outlasts the instance, in milliseconds.
 const KEPT_OVERRIDE_MS: u64 = 60_000;
 
+/// Where an instance is stored, and the details that it has before a change.
+struct InstancePlace<'a> {
+    /// In lower case.
+    key: &'a InstanceKeyV1,
+    /// The name of its node, as the node's row spells it.
+    node: Name,
+    old: Option<Arc<InstanceDetailsV1>>,
+}
+
 impl ApplyContext<'_> {
     /// Applies the changes that are still needed and allowed. The leader has already told the
     /// others apart, so this skips only changes that a concurrent write has overtaken.
@@ -103,52 +112,62 @@ impl ApplyContext<'_> {
                 let kept = self.take_kept_override(&key).map(|kept| kept.overrides.clone().into());
                 details.overrides = kept.or_else(|| moved.clone());
             }
-            self.ensure_node(new);
-            self.store_instance(details, plan::registered_service(new), wall_ms);
+            let node = self.node_name(&key).unwrap_or_else(|| self.create_node(new));
+            let place = InstancePlace { key: &key, node, old };
+            self.store_instance(place, details, plan::registered_service(new), wall_ms);
         }
         replaced.iter().for_each(|gone| self.remove_service(&gone.node, &gone.id));
     }
 
-    fn ensure_node(&mut self, new: &NewInstanceV1) {
-        if self.space.nodes.get(&fold(&new.key.node)).is_none() {
-            self.put_node(NodeV1 {
-                name: Name::clone(&new.key.node),
-                address: Name::clone(&new.address),
-                meta: Some([("external-node".into(), "true".into())].into()),
-                create_index: self.index,
-                modify_index: self.index,
-                ..NodeV1::default()
-            });
-        }
+    /// Returns the name of an instance's node, as its row spells it. `key` is in lower case.
+    fn node_name(&self, key: &InstanceKeyV1) -> Option<Name> {
+        self.space.nodes.get(&key.node).map(|row| Name::clone(&row.name))
+    }
+
+    /// Creates the node for an instance, and returns its name.
+    fn create_node(&mut self, new: &NewInstanceV1) -> Name {
+        self.put_node(NodeV1 {
+            name: Name::clone(&new.key.node),
+            address: Name::clone(&new.address),
+            meta: Some([("external-node".into(), "true".into())].into()),
+            create_index: self.index,
+            modify_index: self.index,
+            ..NodeV1::default()
+        });
+        Name::clone(&new.key.node)
     }
 
     /// Edits the details of an instance, and makes its rows follow them. `key` is in lower case.
     fn edit_instance(&mut self, key: &InstanceKeyV1, edits: &[InstanceEditV1], wall_ms: u64) {
-        let details = self.space.clients.details.get(key).and_then(|old| plan::edited(old, edits));
+        let old = self.space.clients.details.get(key).cloned();
+        let details = old.as_ref().and_then(|old| plan::edited(old, edits));
         let service = self.space.services.get(&key.node, &key.id).cloned();
         let Some((details, service)) = details.zip(service) else { return };
+        let Some(node) = self.node_name(key) else { return };
+
         // An operator can also end a maintenance that was begun through Consul's API.
         let sets_status = edits.iter().any(|it| matches!(it, InstanceEditV1::OverrideStatus(_)));
         if sets_status && !details.is_taken_out() {
             self.remove_check(&key.node, &fold(&plan::maintenance_check(&details).id));
         }
-        self.store_instance(details, ServiceV1::clone(&service), wall_ms);
+        let place = InstancePlace { key, node, old };
+        self.store_instance(place, details, ServiceV1::clone(&service), wall_ms);
     }
 
-    /// Stores the details of an instance whose node exists, and the rows that follow from them.
+    /// Stores the details of an instance, and the rows that follow from them.
     /// `base` has the other fields of the service. Rows that do not change keep their indexes.
-    fn store_instance(&mut self, mut details: InstanceDetailsV1, base: ServiceV1, wall_ms: u64) {
-        let key = details.key.folded();
-        let Some(node) = self.space.nodes.get(&key.node).map(|row| Name::clone(&row.name)) else {
-            return;
-        };
-        let old = self.space.clients.details.get(&key).cloned();
+    fn store_instance(
+        &mut self,
+        InstancePlace { key, node, old }: InstancePlace<'_>,
+        mut details: InstanceDetailsV1,
+        base: ServiceV1,
+        wall_ms: u64,
+    ) {
         let was_taken_out = old.as_ref().is_some_and(|old| old.is_taken_out());
-        let details = match old {
+        let (details, service) = match old {
             Some(old) if *old == details => {
                 let service = plan::service_row(self.space, &old, base);
-                self.register_service(&node, &service);
-                old
+                (old, self.register_service(&node, &service))
             }
             old => {
                 if old.is_none() {
@@ -160,11 +179,12 @@ impl ApplyContext<'_> {
                 let create_index = stored.map_or(self.index, |stored| stored.create_index);
                 let service = plan::service_row(self.space, &details, base);
                 let (node, modify_index) = (Name::clone(&node), self.index);
-                self.put_service(ServiceV1 { node, create_index, modify_index, ..service });
-                details
+                let service = ServiceV1 { node, create_index, modify_index, ..service };
+                (details, self.put_service(service))
             }
         };
-        self.update_health(&key);
+
+        self.register_check_of(Some(&service), &node, plan::health_check(self.space, &details));
         if details.is_taken_out() {
             self.register_check(&node, &plan::maintenance_check(&details));
         } else if was_taken_out {
@@ -174,8 +194,8 @@ impl ApplyContext<'_> {
 
     /// Makes the check of an instance follow its details and its lease. `key` is in lower case.
     pub(super) fn update_health(&mut self, key: &InstanceKeyV1) {
-        let node = self.space.nodes.get(&key.node).map(|row| Name::clone(&row.name));
-        if let Some((node, details)) = node.zip(self.space.clients.details.get(key)) {
+        if let Some((node, details)) = self.node_name(key).zip(self.space.clients.details.get(key))
+        {
             let check = plan::health_check(self.space, details);
             self.register_check(&node, &check);
         }

@@ -19,7 +19,7 @@ use model::{LogIndex, Name};
 
 use crate::fold::{fold, same};
 use crate::state::Space;
-use crate::table::registration_of;
+use crate::table::{default_check_id, registration_of};
 
 /// The planned effect of a change of instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -176,9 +176,11 @@ pub(super) fn replaced(
     kind: ClientKindV1,
     registration: &InstanceRegistrationV1,
 ) -> Vec<InstanceKeyV1> {
-    let listed: BTreeSet<_> = registration.instances.iter().map(|new| new.key.folded()).collect();
+    let mut listed: Vec<_> = registration.instances.iter().map(|new| new.key.folded()).collect();
+    listed.sort_unstable();
+
     let stored = in_lease(space, kind, registration).into_iter();
-    stored.filter(|key| !listed.contains(*key)).cloned().collect()
+    stored.filter(|key| listed.binary_search(key).is_err()).cloned().collect()
 }
 
 /// Whether the lease of a registration has a newer version of the service's instances.
@@ -190,6 +192,10 @@ pub(super) fn is_outdated(
     let Some(version) = registration.instances.iter().map(|new| new.version).max() else {
         return false;
     };
+    if version >= space.clients.details.version_bound(kind) {
+        return false;
+    }
+
     let stored = in_lease(space, kind, registration).into_iter();
     stored.filter_map(|key| space.clients.details.get(key)).any(|old| old.version > version)
 }
@@ -283,7 +289,7 @@ pub(super) fn service_row(
     details: &InstanceDetailsV1,
     base: ServiceV1,
 ) -> ServiceV1 {
-    let (mut meta, _) = details.split_metadata();
+    let mut meta = details.service_metadata();
     if let Some(settings) = space.clients.settings.get(&fold(&details.service))
         && !settings.protection_threshold.is_empty()
         && !meta.contains_key(METADATA_KEY)
@@ -310,8 +316,8 @@ pub(super) fn health_check(space: &Space, details: &InstanceDetailsV1) -> CheckV
         None => Name::default(),
     };
     CheckV1 {
-        id: format!("service:{}", details.key.id).into(),
-        name: format!("Status in {}", details.kind.name()).into(),
+        id: default_check_id(&details.key.id),
+        name: ["Status in ", details.kind.name()].concat().into(),
         status: if output.is_empty() { Status::Passing } else { Status::Critical },
         output,
         notes: version.map(|version| owners::notes(&version.owners)).unwrap_or_default(),

@@ -110,7 +110,7 @@ impl ApplyContext<'_> {
     }
 
     fn show_owners(&mut self, key: &RegistrationKey) {
-        let instances: Vec<_> = self.space.instances_of(key).map(|it| it.key.folded()).collect();
+        let instances: Vec<_> = self.space.instance_keys(key).cloned().collect();
         for instance in &instances {
             self.update_health(instance);
         }
@@ -145,8 +145,12 @@ impl ApplyContext<'_> {
 
     /// Begins the last period of a version if its registration has no instances.
     pub(super) fn end_version_if_vacant(&mut self, key: &RegistrationKey) {
-        let old = self.space.clients.versions.get(key).filter(|old| old.until_ms.is_none());
-        let Some(old) = old.filter(|_| !self.space.has_instances(key)) else { return };
+        if self.space.has_instances(key) {
+            return;
+        }
+
+        let old = self.space.clients.versions.get(key);
+        let Some(old) = old.filter(|old| old.until_ms.is_none()) else { return };
         let kept_ms = match key.1 {
             RegistrationSubjectV1::Lease(_) => ENDED_LEASE_MS,
             RegistrationSubjectV1::Instance(_) => ENDED_INSTANCE_MS,

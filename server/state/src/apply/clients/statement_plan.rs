@@ -24,7 +24,7 @@ const REPEAT_MS: u64 = 1_000;
 pub struct StatementVerdict {
     /// Its effect on the instances.
     pub change: ChangeVerdict,
-    /// Whether the version of its registration must be stored, even if no instance changes.
+    /// Whether the version of its registration must be stored although no instance changes.
     pub is_new_version: bool,
 }
 
@@ -68,6 +68,10 @@ pub(crate) fn judge_statement(
     if statement.age_ms.is_some() && latest_ms(space, statement, &keys) > accepted_ms {
         return ChangeVerdict::Outdated.into();
     }
+    if change == ChangeVerdict::Needed {
+        return change.into();
+    }
+
     let is_new = |key: &RegistrationKey| {
         let Some(old) = space.clients.versions.get(key) else { return true };
         let has_owner = match &statement.owner {
@@ -152,30 +156,33 @@ pub(super) fn details<'a>(space: &'a Space, key: &InstanceKeyV1) -> Option<&'a I
 }
 
 impl Space {
-    /// Returns the instances of a registration.
-    pub(crate) fn instances_of(
-        &self,
-        (service, subject): &RegistrationKey,
-    ) -> impl Iterator<Item = &InstanceDetailsV1> {
+    /// Returns the keys of the instances of a registration, in lower case.
+    pub(crate) fn instance_keys<'a>(
+        &'a self,
+        (service, subject): &'a RegistrationKey,
+    ) -> impl Iterator<Item = &'a InstanceKeyV1> {
         let details = &self.clients.details;
         let (leased, single) = match subject {
             RegistrationSubjectV1::Lease(lease) => {
                 (Some(details.of_registration(*lease, Name::clone(service))), None)
             }
             RegistrationSubjectV1::Instance(key) => {
-                let row = details.get(key);
-                (None, row.filter(|row| row.lease.is_none() && same(&row.service, service)))
+                let row = details.get(key).filter(|row| row.lease.is_none());
+                (None, row.is_some_and(|row| same(&row.service, service)).then_some(key))
             }
         };
-        leased
-            .into_iter()
-            .flatten()
-            .filter_map(|key| details.get(key))
-            .chain(single)
-            .map(|it| &**it)
+        leased.into_iter().flatten().chain(single)
+    }
+
+    /// Returns the instances of a registration.
+    pub(super) fn instances_of<'a>(
+        &'a self,
+        key: &'a RegistrationKey,
+    ) -> impl Iterator<Item = &'a InstanceDetailsV1> {
+        self.instance_keys(key).filter_map(|key| self.clients.details.get(key)).map(|it| &**it)
     }
 
     pub(super) fn has_instances(&self, key: &RegistrationKey) -> bool {
-        self.instances_of(key).next().is_some()
+        self.instance_keys(key).next().is_some()
     }
 }

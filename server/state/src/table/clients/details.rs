@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use model::instance::metadata_bytes;
-use model::row::{InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1};
+use model::row::{ClientKindV1, InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1};
 use model::{LogIndex, Name};
 
 use crate::change::{Change, Table};
@@ -24,6 +24,8 @@ pub(crate) struct InstanceDetailsTable {
     rows: OrdMap<InstanceKeyV1, Arc<InstanceDetailsV1>>,
     by_lease: OrdSet<LeasedInstance>,
     without_lease: OrdSet<InstanceKeyV1>,
+    /// For each kind, the highest version of a row since the table was loaded.
+    version_bounds: [u64; ClientKindV1::ALL.len()],
 }
 
 fn leased(key: &InstanceKeyV1, row: &InstanceDetailsV1) -> Option<LeasedInstance> {
@@ -41,6 +43,17 @@ impl InstanceDetailsTable {
 
     pub(crate) fn get(&self, key: &InstanceKeyV1) -> Option<&Arc<InstanceDetailsV1>> {
         self.rows.get(key)
+    }
+
+    /// Returns a version that no row of this kind exceeds. It differs between servers, so use it only to
+    /// skip a search.
+    pub(crate) fn version_bound(&self, kind: ClientKindV1) -> u64 {
+        self.version_bounds[kind as usize]
+    }
+
+    /// Returns the first key that is not below this one.
+    pub(crate) fn next_key(&self, key: &InstanceKeyV1) -> Option<&InstanceKeyV1> {
+        self.rows.get_next(key).map(|(key, _)| key)
     }
 
     pub(crate) fn without_lease(&self) -> impl Iterator<Item = &Arc<InstanceDetailsV1>> {
@@ -64,22 +77,35 @@ impl InstanceDetailsTable {
     }
 
     pub(crate) fn put(&mut self, row: Arc<InstanceDetailsV1>) -> Option<Arc<InstanceDetailsV1>> {
+        let bound = &mut self.version_bounds[row.kind as usize];
+        *bound = row.version.max(*bound);
+
         let key = row.key.folded();
-        let new = leased(&key, &row);
-        match new {
-            Some(_) => self.without_lease.remove(&key),
-            None => self.without_lease.insert(key.clone()),
-        };
-        let before = self.rows.insert(key.clone(), row);
-        reindex_key(&mut self.by_lease, before.as_ref().and_then(|old| leased(&key, old)), new);
+        let before = self.rows.insert(key.clone(), Arc::clone(&row));
+        let old = before.as_deref();
+        if old.is_none_or(|old| old.lease_key() != row.lease_key() || old.service != row.service) {
+            self.reindex(&key, old, Some(&row));
+        }
         before
     }
 
     pub(crate) fn remove(&mut self, key: &InstanceKeyV1) -> Option<Arc<InstanceDetailsV1>> {
         let row = self.rows.remove(key)?;
-        self.without_lease.remove(key);
-        reindex_key(&mut self.by_lease, leased(key, &row), None);
+        self.reindex(key, Some(&row), None);
         Some(row)
+    }
+
+    fn reindex(
+        &mut self,
+        key: &InstanceKeyV1,
+        old: Option<&InstanceDetailsV1>,
+        new: Option<&InstanceDetailsV1>,
+    ) {
+        let with_lease = |row| leased(key, row);
+        reindex_key(&mut self.by_lease, old.and_then(with_lease), new.and_then(with_lease));
+
+        let persistent = |row: &InstanceDetailsV1| row.lease.is_none().then(|| key.clone());
+        reindex_key(&mut self.without_lease, old.and_then(persistent), new.and_then(persistent));
     }
 }
 
