@@ -99,6 +99,7 @@ fn text_of<'a>(value: &'a BodyValue<'_>) -> Option<Cow<'a, str>> {
         BodyValue::Null => None,
         BodyValue::Bool(value) => Some(Cow::Borrowed(if *value { "true" } else { "false" })),
         BodyValue::Text(text) => Some(Cow::Borrowed(text)),
+        BodyValue::Number(number) => Some(Cow::Owned(number.to_string())),
         other => Some(Cow::Owned(other.to_serde().to_string())),
     }
 }
@@ -129,7 +130,7 @@ pub(crate) fn parse_json(text: &[u8]) -> NacosResult<BodyValue<'_>> {
     if text.len() > VALUES_MAX && count_values(text) > VALUES_MAX {
         return Err(NacosError::invalid(format!("the request has more than {VALUES_MAX} values")));
     }
-    serde_json::from_slice(text).map_err(|error| NacosError::invalid(format!("bad JSON: {error}")))
+    BodyValue::parse(text).map_err(|error| NacosError::invalid(format!("bad JSON: {error}")))
 }
 
 /// Encodes an object whose fields `fill` writes.

@@ -52,13 +52,26 @@ impl OwnedTable {
         stored: Option<CatalogRegistration>,
         now: Moment,
     ) {
-        let was_unwritten = self.get(made.key).is_some_and(OwnedRegistration::is_unwritten);
+        let old = self.get(made.key);
+        let has_room = old.is_some() || self.has_room();
+        let was_unwritten = old.is_some_and(OwnedRegistration::is_unwritten);
         // After an outage, peers may still show older changes, and a restore would undo this one.
         let is_kept = was_unwritten || !self.phase.is_normal();
-        let Some(mut entry) = self.entry_for(made, stored.as_ref(), now) else { return };
+        // Nobody owns a persistent instance, so it only concerns the other registrations of its service.
+        let is_persistent =
+            matches!(made.change, InstanceChangeV1::Register(new) if new.lease.is_none());
+        if is_persistent && !is_kept && !self.services.contains_key(&made.key.0) {
+            return;
+        }
+
+        let Some(mut entry) = self.entry_for(made, old, stored.as_ref(), now) else { return };
+        if is_kept || entry.rows.is_empty() {
+            self.add_accepted_change(&mut entry, made, old, now);
+        }
         if !(was_unwritten && entry.rows.is_empty()) {
             entry.on_written(is_kept, now.instant);
         }
+
         let is_single = matches!(made.key.1, RegistrationSubjectV1::Instance(_));
         if is_kept || is_single {
             self.take_from_others(made.key, &entry);
@@ -67,7 +80,7 @@ impl OwnedTable {
             Some(stored) => entry.on_catalog(stored, &self.node, now),
             None => entry.has_lease() || entry.accepted.is_some(),
         };
-        match stays && (self.has_room() || self.get(made.key).is_some()) {
+        match stays && has_room {
             true => self.insert(made.key.clone(), entry),
             false => self.remove(made.key),
         }
@@ -79,27 +92,29 @@ impl OwnedTable {
         made: &ClientChange<'_>,
         now: Moment,
     ) -> Result<(), RpcError> {
-        let mut entry = self.entry_for(made, None, now).ok_or(RpcError::Leaving)?;
-        let old =
-            self.get(made.key).filter(|old| old.accepted.is_some()).map_or(0, |old| old.bytes);
-        if self.accepted_bytes() - old + entry.size() > ACCEPTED_BYTES_MAX {
+        let old = self.get(made.key);
+        let mut entry = self.entry_for(made, old, None, now).ok_or(RpcError::Leaving)?;
+        self.add_accepted_change(&mut entry, made, old, now);
+
+        let old_bytes = old.filter(|old| old.accepted.is_some()).map_or(0, |old| old.bytes);
+        if self.accepted_bytes() - old_bytes + entry.size() > ACCEPTED_BYTES_MAX {
             return Err(RpcError::Busy);
         }
-        entry.needs_writing();
+
         self.take_from_others(made.key, &entry);
         self.insert(made.key.clone(), entry);
         Ok(())
     }
 
-    /// Returns the registration after a change, as one that the catalog lacks. `None` if it has instances
-    /// of a connection that has closed meanwhile.
+    /// Returns the registration after a change. `None` if it has instances of a connection that has closed
+    /// meanwhile.
     fn entry_for(
         &self,
-        ClientChange { key, scope, change, target }: &ClientChange<'_>,
+        ClientChange { scope, change, target, .. }: &ClientChange<'_>,
+        old: Option<&OwnedRegistration>,
         stored: Option<&CatalogRegistration>,
         now: Moment,
     ) -> Option<OwnedRegistration> {
-        let old = self.get(key);
         let old_rows = old.map_or(&[][..], |old| &old.rows);
         let mut entry = OwnedRegistration::new(
             scope.kind,
@@ -107,6 +122,31 @@ impl OwnedTable {
             Name::clone(&target.service),
             now.instant,
         );
+        if let InstanceChangeV1::Register(new) = change {
+            entry.terms = new.lease;
+            entry.rows = match stored.filter(|it| it.instances.len() >= new.instances.len()) {
+                Some(stored) => stored.instances.clone(),
+                None => rows::expected_rows(scope.kind, new, &self.node, old_rows, now.wall_ms),
+            };
+        }
+
+        entry.liveness = match &target.connection {
+            _ if entry.rows.is_empty() || entry.terms.is_none() => ClientLiveness::Unneeded,
+            Some(connection) if connection.strong_count() == 0 => return None,
+            Some(connection) => ClientLiveness::Connected(connection.clone()),
+            None => ClientLiveness::Beating,
+        };
+        Some(entry)
+    }
+
+    /// Records in the result of [`OwnedTable::entry_for`] that the catalog lacks the change.
+    fn add_accepted_change(
+        &self,
+        entry: &mut OwnedRegistration,
+        ClientChange { key, change, target, .. }: &ClientChange<'_>,
+        old: Option<&OwnedRegistration>,
+        now: Moment,
+    ) {
         let mut removed: Vec<InstanceKeyV1> = old.into_iter().flat_map(|old| old.keys()).collect();
         // The adapter does not know the keys that a repair or the leader has chosen.
         if removed.is_empty() {
@@ -117,27 +157,14 @@ impl OwnedTable {
         }
         let old_change = old.and_then(|old| old.accepted.as_deref());
         removed.extend(old_change.into_iter().flat_map(|it| it.removed.iter().cloned()));
-        match change {
-            InstanceChangeV1::Register(new) => {
-                entry.terms = new.lease;
-                entry.rows = match stored.filter(|it| it.instances.len() >= new.instances.len()) {
-                    Some(stored) => stored.instances.clone(),
-                    None => rows::expected_rows(scope.kind, new, &self.node, old_rows, now.wall_ms),
-                };
-            }
-            InstanceChangeV1::Deregister(instance) => removed.push(instance.clone()),
-            _ => {}
+        if let InstanceChangeV1::Deregister(instance) = change {
+            removed.push(instance.clone());
         }
-        entry.liveness = match &target.connection {
-            _ if entry.rows.is_empty() || entry.terms.is_none() => ClientLiveness::Unneeded,
-            Some(connection) if connection.strong_count() == 0 => return None,
-            Some(connection) => ClientLiveness::Connected(connection.clone()),
-            None => ClientLiveness::Beating,
-        };
         if !removed.is_empty() {
             let mut seen: BTreeSet<_> = entry.keys().map(|key| key.folded()).collect();
             removed.retain(|key| seen.insert(key.folded()));
         }
+
         let unwritten = old_change.filter(|_| old.is_some_and(OwnedRegistration::is_unwritten));
         entry.accepted = Some(Box::new(AcceptedChange {
             service: Name::clone(&target.service),
@@ -150,7 +177,6 @@ impl OwnedTable {
             end: None,
         }));
         entry.needs_writing();
-        Some(entry)
     }
 
     /// Whether any registration has an instance, as that of a client's next connection does.

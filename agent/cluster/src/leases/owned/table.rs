@@ -1,5 +1,6 @@
 //! All registrations that this agent owns, by service (no I/O).
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -416,7 +417,8 @@ impl OwnedTable {
         let offer = |service: ServiceKey| {
             let entries = self.services.get(&service).filter(|_| self.is_speaking);
             let entries = entries.into_iter().flat_map(BTreeMap::values);
-            let running = entries.clone().filter(|entry| entry.is_running());
+            let has_silent = entries.clone().any(|entry| entry.is_silent());
+            let running = entries.clone().filter(|entry| has_silent && entry.is_running());
             let running = running.flat_map(|entry| entry.keys()).map(|key| key.folded()).collect();
 
             let mut offer = ClientOffer::default();
@@ -481,14 +483,19 @@ impl OwnedTable {
     pub(super) fn insert(&mut self, key: EntryKey, mut entry: OwnedRegistration) {
         self.last_number += 1;
         (entry.number, entry.bytes) = (self.last_number, entry.size());
-        entry.live_writes = self.get(&key).map_or(0, |old| old.live_writes);
         self.totals.add(&entry);
         self.touch(&key.0);
         if let Some(need) = entry.need.filter(|_| !self.phase.is_lost()) {
             self.due.insert((need, key.clone()));
         }
-        if let Some(old) = self.services.entry(key.0).or_default().insert(key.1, Box::new(entry)) {
-            self.totals.remove(&old);
+
+        match self.services.entry(key.0).or_default().entry(key.1) {
+            Entry::Occupied(place) => {
+                let old = &mut **place.into_mut();
+                self.totals.remove(old);
+                *old = OwnedRegistration { live_writes: old.live_writes, ..entry };
+            }
+            Entry::Vacant(place) => _ = place.insert(Box::new(entry)),
         }
     }
 

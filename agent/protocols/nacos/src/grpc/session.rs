@@ -188,11 +188,11 @@ impl GrpcSession {
         let connection = Some(connection.as_ref().map(Arc::downgrade).unwrap_or_default());
         let folded = fold(service);
         let own = leases.iter().filter(|((namespace, _), _)| *namespace == sender.namespace);
-        let spellings: BTreeMap<&Name, u64> =
+        let spellings: Vec<(&Name, u64)> =
             own.filter_map(|((_, id), lease)| Some((lease.services.get(&folded)?, *id))).collect();
-        let old = spellings.get(service).copied();
+        let old = spellings.iter().rfind(|(name, _)| *name == service).map(|(_, id)| *id);
         let mut id = old.unwrap_or(self.lease_id);
-        while old.is_none() && spellings.values().any(|taken| *taken == id) {
+        while old.is_none() && spellings.iter().any(|(_, taken)| *taken == id) {
             id = id.wrapping_add(1);
         }
         let key = (Name::clone(&sender.namespace), id);

@@ -9,7 +9,7 @@ use model::Name;
 use model::api::input::BodyValue;
 use model::instance::checker::CHECKED_RECORD;
 pub(crate) use model::instance::checker::{CLUSTER_TAG, DEFAULT_CLUSTER};
-use model::instance::names::{lease_id, nacos_alias, nacos_key};
+use model::instance::names::{lease_id, nacos_alias, nacos_id, nacos_key};
 use model::instance::{
     CatalogInstance, InstanceChangeV1, InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1,
 };
@@ -109,7 +109,8 @@ pub(crate) fn parse(
         return Err(NacosError::invalid("the service consul is reserved for Muster's servers"));
     }
     let endpoint = InstanceAddress::parse(fields)?;
-    let mut instance = NewInstanceV1::new(endpoint.key(service).id, endpoint.ip, endpoint.port);
+    let id = nacos_id(&service.catalog, &endpoint.ip, endpoint.port);
+    let mut instance = NewInstanceV1::new(id, endpoint.ip, endpoint.port);
     let cluster = fields.any(&["clusterName", "cluster"]);
     if let Some(cluster) = cluster.as_deref().filter(|cluster| *cluster != DEFAULT_CLUSTER) {
         check_cluster_name(cluster)?;
@@ -130,7 +131,8 @@ pub(crate) fn parse(
             record.insert("weight".to_owned(), number.into());
             InstanceWeightV1::new(number).unwrap_or(InstanceWeightV1::MAX)
         }
-        _ => weight(fields)?.unwrap_or(InstanceWeightV1::ONE),
+        (_, Some(number)) => checked_weight(number)?,
+        (_, None) => InstanceWeightV1::ONE,
     };
     if let (RequestFields::Json(_), Some(id)) = (fields, fields.text("instanceId")) {
         if id.len() > ID_BYTES_MAX {
@@ -180,11 +182,12 @@ pub(crate) fn enabled(fields: RequestFields<'_>) -> NacosResult<Option<bool>> {
 }
 
 pub(crate) fn weight(fields: RequestFields<'_>) -> NacosResult<Option<InstanceWeightV1>> {
-    let Some(number) = fields.number::<f64>("weight")? else { return Ok(None) };
-    match InstanceWeightV1::new(number).filter(|_| number <= WEIGHT_MAX) {
-        Some(weight) => Ok(Some(weight)),
-        None => Err(NacosError::illegal("weight", "from 0 to 10000").with_code(21_001)),
-    }
+    fields.number("weight")?.map(checked_weight).transpose()
+}
+
+fn checked_weight(number: f64) -> NacosResult<InstanceWeightV1> {
+    let weight = InstanceWeightV1::new(number).filter(|_| number <= WEIGHT_MAX);
+    weight.ok_or_else(|| NacosError::illegal("weight", "from 0 to 10000").with_code(21_001))
 }
 
 /// Returns the registration of instances. Without a lease, they are persistent.
