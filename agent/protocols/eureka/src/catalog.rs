@@ -71,7 +71,7 @@ impl ListedInstance {
                 (details.registered_ms, details.updated_ms);
         }
         instance.dirty_ms = details.map_or(instance.updated_ms, |details| details.version);
-        let key = folded_key(&found.rows.service.node, &found.rows.service.id);
+        let key = found.key().folded();
         let is_provisional = found.is_provisional();
         Self { key, origin, own_status, is_provisional, instance: Arc::new(instance) }
     }
@@ -87,10 +87,6 @@ impl ListedInstance {
 fn mirrored(found: &CatalogInstance) -> Option<Instance> {
     let check = found.rows.checks.iter().find(|check| check.id.starts_with(MIRROR_CHECK))?;
     read_record(check.notes.as_bytes())
-}
-
-pub(crate) fn folded_key(node: &str, id: &str) -> InstanceKeyV1 {
-    InstanceKeyV1 { node: node.to_lowercase().into(), id: id.to_lowercase().into() }
 }
 
 /// Returns the registration of an instance, and its key in lower case. After its lease has run out,
@@ -112,10 +108,10 @@ pub(crate) fn registration(
     let id = instance_id(&service, &instance.id);
     let mut base = NewInstanceV1::new(id, address, instance.main_port());
     // Eureka distinguishes upper and lower case in ids, and the catalog does not.
-    if is_taken(&folded_key(&base.key.node, &base.key.id)) {
+    if is_taken(&base.key.folded()) {
         base.key.id = format!("{}:{:016x}", base.key.id, lease.id).into();
     }
-    let key = folded_key(&base.key.node, &base.key.id);
+    let key = base.key.folded();
     let Instance { status, metadata, dirty_ms: version, .. } = instance;
     let tags = adapter::tags_in_metadata(&metadata);
     let instances = vec![NewInstanceV1 { status, tags, metadata, record, version, ..base }];

@@ -27,7 +27,7 @@ pub(crate) fn read_registration(
 
 /// Reads the result of [`Instance::record`].
 pub fn read_record(record: &[u8]) -> Option<Instance> {
-    let tree: BodyValue<'_> = serde_json::from_slice(record).ok()?;
+    let tree = BodyValue::parse(record).ok()?;
     let derived_metadata = map(&tree["derivedMetadata"]);
     Some(Instance { derived_metadata, ..read_instance(&tree, None).ok()? })
 }
@@ -35,7 +35,7 @@ pub fn read_record(record: &[u8]) -> Option<Instance> {
 /// Reads the JSON in which an Eureka server lists all its instances. An instance that cannot be read
 /// is an error of its own, with its id.
 pub fn read_registry(body: &[u8]) -> Result<Vec<Result<Instance, String>>, String> {
-    let tree: BodyValue<'_> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    let tree = BodyValue::parse(body).map_err(|error| error.to_string())?;
     let registry = &tree["applications"];
     if !registry.is_object() {
         return Err("the response is not a list of applications".to_owned());

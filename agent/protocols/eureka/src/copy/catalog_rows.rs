@@ -10,8 +10,6 @@ use model::instance::CatalogInstance;
 use model::row::InstanceKeyV1;
 use model::{LogIndex, Name};
 
-use crate::catalog::folded_key;
-
 /// A change for the registry: an instance to list, or the key of one to remove.
 pub(super) enum RowUpdate {
     Put(CatalogInstance),
@@ -44,7 +42,7 @@ struct FollowedService {
 }
 
 pub(super) fn key_of(instance: &CatalogInstance) -> InstanceKeyV1 {
-    folded_key(&instance.rows.service.node, &instance.rows.service.id)
+    instance.key().folded()
 }
 
 fn service_of(instance: &CatalogInstance) -> Name {

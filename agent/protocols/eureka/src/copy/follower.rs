@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use adapter::{AdapterContext, Sender};
 use cluster::acl::Caller;
-use cluster::feed::FeedUpdate;
+use cluster::feed::{ChangeSubscription, FeedUpdate};
 use cluster::problems::SERVER_REQUESTS;
 use cluster::view::{ViewAnswer, ViewQuery, is_outage};
-use model::LogIndex;
 use model::acl::{AclRead, AclReply, Resource};
 use model::catalog::blocked_gossip::is_blocked;
 use model::history::{RowChange, TopicV1};
@@ -21,13 +20,15 @@ use model::instance::aliases::is_url_safe;
 use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
 use model::row::InstanceKeyV1;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::text::case::fold;
+use model::{LogIndex, Name};
 use rt::Backoff;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::catalog_rows::{CatalogRows, RowUpdate, key_of};
 use super::shared::RegistryCopy;
-use crate::catalog::{InstanceOrigin, ListedInstance, folded_key};
+use crate::catalog::{InstanceOrigin, ListedInstance};
 
 /// Time for which a change stays in the delta, unless a setting names another.
 const DELTA_RETENTION: Duration = Duration::from_secs(180);
@@ -37,6 +38,9 @@ const IDLE_MAX: Duration = Duration::from_secs(600);
 const HOLD: Duration = Duration::from_secs(1);
 /// Pauses after failed reads.
 const RETRY: Backoff = Backoff::from_millis(50, 1_000);
+/// Time after a read in which further changes are collected, unless a request waits for one. Both the
+/// request and the feed name a written instance, and in this way it is read only once.
+const READ_PAUSE: Duration = Duration::from_millis(10);
 /// Maximum number of keys in one read.
 const KEYS_MAX: usize = 256;
 /// A client agent reads the whole registry again some time after a change, so that its last known
@@ -150,6 +154,7 @@ impl CatalogFollower {
         };
         self.load(Consistency::Default).await?;
         let (mut keys, mut reread_at) = (BTreeSet::new(), None);
+        let mut pause_end = self.context.clock.now();
         loop {
             let reread = async {
                 match reread_at {
@@ -174,12 +179,35 @@ impl CatalogFollower {
                 reread_at = None;
                 self.reread().await;
             }
+
+            if self.collect_changes(&mut changes, &mut keys, pause_end).await.is_err() {
+                return Ok(());
+            }
+            pause_end = self.context.clock.now() + READ_PAUSE;
             if self.refresh(&mut keys).await? && cluster.view.last_known().is_some() {
                 let count = u32::try_from(self.copy.registry().len()).unwrap_or(u32::MAX);
                 let pause = (count <= REREAD_INSTANCES_MAX).then(|| REREAD_PAUSE * (100 + count));
                 reread_at = reread_at.or(pause.map(|pause| self.context.clock.now() + pause));
             }
         }
+    }
+
+    /// Adds the keys that the feed names until this time, or until a request waits for the copy.
+    async fn collect_changes(
+        &self,
+        changes: &mut ChangeSubscription,
+        keys: &mut BTreeSet<InstanceKeyV1>,
+        end: Instant,
+    ) -> Result<(), RpcError> {
+        while self.context.clock.now() < end {
+            tokio::select! {
+                biased;
+                update = changes.next_update() => keys.extend(changed_keys(&update?)),
+                () = self.copy.awaited.notified() => break,
+                () = sleep_until(end) => {}
+            }
+        }
+        Ok(())
     }
 
     /// Whether a server has filled the copy, and not only peers.
@@ -359,10 +387,13 @@ async fn changed(permissions: &mut Option<watch::Receiver<()>>) {
 
 /// Returns the instances that an update concerns. A key without an id stands for a whole node.
 fn changed_keys(update: &FeedUpdate) -> Vec<InstanceKeyV1> {
+    let folded_key = |node: &Name, id: &Name| InstanceKeyV1 { node: fold(node), id: fold(id) };
     let mut keys = Vec::new();
     for change in &update.changes {
         match &change.row {
-            RowChange::Node(rows) => keys.extend(rows.latest().map(|it| folded_key(&it.name, ""))),
+            RowChange::Node(rows) => {
+                keys.extend(rows.latest().map(|it| folded_key(&it.name, &Name::default())))
+            }
             RowChange::Service(rows) => {
                 keys.extend(rows.latest().map(|it| folded_key(&it.node, &it.id)));
             }

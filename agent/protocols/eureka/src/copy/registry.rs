@@ -168,14 +168,21 @@ impl Registry {
         if before == after {
             return;
         }
+
+        let keeps_vips =
+            before.as_ref().zip(after.as_ref()).is_some_and(|(old, new)| old.texts == new.texts);
         for (instance, amount) in [(&before, -1), (&after, 1)] {
             let Some(instance) = instance else { continue };
             self.counts.add(instance.status, amount);
+            if keeps_vips {
+                continue;
+            }
             for vip in instance.vips(false).chain(instance.vips(true)) {
                 let entry = (Name::from(vip), name.clone());
                 _ = if amount > 0 { self.vips.insert(entry) } else { self.vips.remove(&entry) };
             }
         }
+
         // One client ignores the addition of an instance that it knows. It may know those of the
         // first load, and one that was deleted a moment ago.
         let is_new = before.is_none() && self.is_loaded && !self.recent.contains_key(&name);
@@ -248,14 +255,17 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::catalog::folded_key;
+
+    fn key_on(node: impl ToString) -> InstanceKeyV1 {
+        InstanceKeyV1 { node: node.to_string().into(), id: "i".into() }
+    }
 
     fn listed(node: u8, id: u8, status: InstanceStatusV1) -> ListedInstance {
         let app = if id.is_multiple_of(2) { "A" } else { "B" };
         let mut instance =
             Instance::new(id.to_string().into(), app.into(), node.to_string().into());
         (instance.status, instance.texts[0]) = (status, Some(format!("all,v{id}").into()));
-        let key = folded_key(&node.to_string(), "i");
+        let key = key_on(node);
         ListedInstance {
             key,
             origin: InstanceOrigin::Eureka,
@@ -303,7 +313,7 @@ mod tests {
         assert_eq!(shown(&registry, &InstanceFilter::Delta), "6 DOWN_1_UP_1_ 2:Added 1:Modified");
         assert_eq!(shown(&registry, &InstanceFilter::Vip("v1".into(), false)), "-1 UP_1_ 1:Added");
         assert_eq!(shown(&registry, &InstanceFilter::Vip("v1".into(), true)), "-1 ");
-        registry.remove(&folded_key("2", "i"), LogIndex(20), later);
+        registry.remove(&key_on(2), LogIndex(20), later);
         registry.forget_changes(later, Duration::ZERO);
         assert_eq!(shown(&registry, &InstanceFilter::Delta), "20 UP_1_ 2:Deleted");
     }
@@ -319,7 +329,7 @@ mod tests {
                 now += Duration::from_secs(1);
                 match STATUSES.get(status) {
                     Some(status) => registry.put(listed(node, id, *status), LogIndex(1), now),
-                    None => registry.remove(&folded_key(&node.to_string(), "i"), LogIndex(1), now),
+                    None => registry.remove(&key_on(node), LogIndex(1), now),
                 }
                 registry.forget_changes(now, Duration::ZERO);
                 let delta = registry.listing(&InstanceFilter::Delta);

@@ -10,6 +10,7 @@ use adapter::http::gzip;
 use bytes::Bytes;
 use model::row::InstanceKeyV1;
 use model::rpc::RpcError;
+use model::text::case::fold_str;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
@@ -36,10 +37,10 @@ impl WriteSlot {
     /// name of the application unless the id has it.
     pub(crate) fn of(app: &str, id: &str) -> Self {
         let parts = id.split(':').filter(|part| !part.eq_ignore_ascii_case(app));
-        let letters = parts.chain([app]).flat_map(str::chars).flat_map(char::to_lowercase);
-
         let mut hasher = DefaultHasher::new();
-        letters.for_each(|letter| letter.hash(&mut hasher));
+        for part in parts.chain([app]) {
+            fold_str(part).hash(&mut hasher);
+        }
         Self((hasher.finish() % WRITE_SLOTS as u64) as usize)
     }
 }
@@ -66,6 +67,8 @@ pub(crate) struct RegistryCopy {
     latest_writes: [AtomicU64; WRITE_SLOTS],
     /// Tells the follower of a write.
     pub(super) wake: Notify,
+    /// Tells the follower that a request waits until the copy shows a write.
+    pub(super) awaited: Notify,
     /// Whether a request has used the copy since the follower has last looked.
     pub(super) is_used: AtomicBool,
     /// Encoded responses, each with the generation of the registry that it shows.
@@ -83,6 +86,7 @@ impl RegistryCopy {
             writes: AtomicU64::new(0),
             latest_writes: [const { AtomicU64::new(0) }; WRITE_SLOTS],
             wake: Notify::new(),
+            awaited: Notify::new(),
             is_used: AtomicBool::new(true),
             bodies: Mutex::default(),
             turns: std::array::from_fn(|_| Arc::new(Semaphore::new(1))),
@@ -135,6 +139,9 @@ impl RegistryCopy {
     pub(crate) async fn wait_until_current(&self, slot: Option<WriteSlot>) -> Result<(), RpcError> {
         let mut progress = self.progress.subscribe();
         let writes = self.needed_writes(slot);
+        if progress.borrow().writes < writes {
+            self.awaited.notify_one();
+        }
 
         _ = timeout(LOAD_WAIT, progress.wait_for(|it| it.loaded.is_some())).await;
         let loaded = progress.borrow().loaded.clone();
