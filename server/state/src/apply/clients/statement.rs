@@ -163,13 +163,13 @@ impl ApplyContext<'_> {
         for _ in 0..count_max {
             let versions = &self.space.clients.versions;
             let total: usize = versions.first_ended().map(|(count, _)| count).sum();
-            let due = versions.first_ended().filter(|(of_kind, (until_ms, _))| {
+            let due = versions.first_ended().filter(|(of_kind, end)| {
                 let count = if version >= SEPARATE_LIMITS { *of_kind } else { total };
-                count > ENDED_MAX || *until_ms <= self.now_ms
+                count > ENDED_MAX || end.until_ms <= self.now_ms
             });
-            let Some((_, key)) = due.map(|(_, end)| end).min() else { return };
+            let Some(first) = due.map(|(_, end)| end).min() else { return };
 
-            let key = key.clone();
+            let key = first.key();
             let before = self.space.clients_mut().versions.remove(&key);
             self.changed(before, None);
         }

@@ -1,6 +1,7 @@
 //! Versions of registrations. They can be looked up by service and subject, by their owners, and by
 //! their ends.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -21,8 +22,35 @@ pub(crate) type RegistrationKey = (Name, RegistrationSubjectV1);
 /// An owner, the index of a change that others have made, and the registration.
 type OwnedChange = (Name, LogIndex, RegistrationKey);
 
-/// The time at which a row without instances is removed, and its key.
-type VersionEnd = (u64, RegistrationKey);
+/// A row without instances, ordered by the time of its removal and then by its key. There can be many, so
+/// it refers to the row and has no copy of the key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct VersionEnd {
+    pub(crate) until_ms: u64,
+    row: Arc<RegistrationVersionV1>,
+}
+
+impl VersionEnd {
+    fn of(row: &Arc<RegistrationVersionV1>) -> Option<Self> {
+        Some(Self { until_ms: row.until_ms?, row: Arc::clone(row) })
+    }
+
+    pub(crate) fn key(&self) -> RegistrationKey {
+        key_of(&self.row)
+    }
+}
+
+impl Ord for VersionEnd {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.until_ms.cmp(&other.until_ms).then_with(|| self.key().cmp(&other.key()))
+    }
+}
+
+impl PartialOrd for VersionEnd {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RegistrationVersions {
@@ -85,20 +113,19 @@ impl RegistrationVersions {
     }
 
     pub(crate) fn first_end_ms(&self) -> Option<u64> {
-        self.first_ended().map(|(_, (until_ms, _))| *until_ms).min()
+        self.first_ended().map(|(_, end)| end.until_ms).min()
     }
 
     pub(crate) fn put(
         &mut self,
         row: Arc<RegistrationVersionV1>,
     ) -> Option<Arc<RegistrationVersionV1>> {
-        let key = key_of(&row);
-        let before = self.rows.insert(key.clone(), Arc::clone(&row));
+        let before = self.rows.insert(key_of(&row), Arc::clone(&row));
         if let Some(before) = &before {
             self.unindex(before);
         }
         self.by_owner.extend(owned_changes(&row));
-        self.ends_of(&row.subject).extend(row.until_ms.map(|until_ms| (until_ms, key)));
+        self.ends_of(&row.subject).extend(VersionEnd::of(&row));
         before
     }
 
@@ -116,12 +143,12 @@ impl RegistrationVersions {
         }
     }
 
-    fn unindex(&mut self, row: &RegistrationVersionV1) {
+    fn unindex(&mut self, row: &Arc<RegistrationVersionV1>) {
         for change in owned_changes(row) {
             self.by_owner.remove(&change);
         }
-        if let Some(until_ms) = row.until_ms {
-            self.ends_of(&row.subject).remove(&(until_ms, key_of(row)));
+        if let Some(end) = VersionEnd::of(row) {
+            self.ends_of(&row.subject).remove(&end);
         }
     }
 }
@@ -155,7 +182,10 @@ impl TableRecord for Arc<RegistrationVersionV1> {
     }
 
     fn intern(&mut self, names: &Interner) {
-        let RegistrationVersionV1 { service, owners, writer, .. } = Arc::make_mut(self);
+        let RegistrationVersionV1 { service, subject, owners, writer, .. } = Arc::make_mut(self);
+        if let RegistrationSubjectV1::Instance(key) = subject {
+            names.copied_name(&mut key.node);
+        }
         for name in owners.iter_mut().chain(writer).chain([service]) {
             names.copied_name(name);
         }
