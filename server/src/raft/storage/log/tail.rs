@@ -182,7 +182,17 @@ impl LogTail {
     /// entries in memory exceed a limit, drops the oldest of the stored entries.
     pub(super) fn done(&mut self, ticket: u64) {
         self.tickets_done = self.tickets_done.max(ticket);
-        while (self.bytes > TAIL_BYTES_MAX || self.entries.len() > TAIL_ENTRIES_MAX)
+        self.drop_stored(TAIL_ENTRIES_MAX);
+    }
+
+    /// Drops all entries that redb has stored, and frees their space.
+    pub(super) fn shrink(&mut self) {
+        self.drop_stored(0);
+        self.entries.shrink_to_fit();
+    }
+
+    fn drop_stored(&mut self, entries_max: usize) {
+        while (self.bytes > TAIL_BYTES_MAX || self.entries.len() > entries_max)
             && self.entries.front().is_some_and(|held| held.ticket <= self.tickets_done)
         {
             self.pop_front();

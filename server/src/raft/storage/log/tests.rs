@@ -492,3 +492,15 @@ fn many_small_entries_leave_the_memory_once_they_are_stored() {
     tail.done(ticket);
     assert_eq!(tail.plan(0..count, 0).disk, 0..100);
 }
+
+#[test]
+fn a_quiet_log_keeps_only_the_entries_in_memory_that_redb_lacks() {
+    let mut tail = LogTail::default();
+    let stored = tail.append(&[entry(1, 0, 1), entry(1, 1, 1)]).expect("no hole");
+    tail.append(&[entry(1, 2, 1)]).expect("no hole");
+    tail.done(stored);
+
+    tail.shrink();
+    let plan = tail.plan(0..3, usize::MAX);
+    assert_eq!((plan.disk, plan.memory.len()), (0..2, 1));
+}

@@ -5,15 +5,17 @@
 //! halves are full.
 
 use std::io;
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, PoisonError};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use bytes::Bytes;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, Table};
 
 use super::changes::LogChangesV1;
 use super::file::{LOG, META, meta};
+use super::tail::LogTail;
 use super::writer::WriteFailure;
 use super::{Shared, record};
 use crate::raft::fault::StorageFaultHandler;
@@ -25,6 +27,10 @@ const PURGE_SLICE: u64 = 5_000;
 /// A cursor is closed after this many bytes of records. Until then, it copies them to a buffer. A
 /// larger buffer would not stay in the processor's cache.
 const CURSOR_BYTES: usize = 128 << 10;
+
+/// Time without a transfer after which the stored entries leave the memory. A follower that still lacks
+/// them gets them from disk, as it would in a busy cluster after one second.
+const QUIET_TIME: Duration = Duration::from_secs(2);
 
 /// Commits that redb takes over from the journal.
 pub(super) struct JournalTransfer {
@@ -43,11 +49,27 @@ impl JournalTransfer {
         let started = rt::Clock::system().now();
         take_over(&shared.db(), &self.changes, self.sequence, self.purged_below)?;
         shared.space.until_stored().map_err(redb::Error::Io)?;
-        shared.tail().done(self.ticket);
-        shared.tail_memory.set(shared.tail().memory());
+        change_tail(shared, |tail| tail.done(self.ticket));
         metrics::histogram!("muster.raft.log.settle_seconds").record(started.elapsed());
         Ok(())
     }
+}
+
+/// Changes the tail, and reports its new size.
+fn change_tail(shared: &Shared, change: impl FnOnce(&mut LogTail)) {
+    let mut tail = shared.tail();
+    change(&mut tail);
+    shared.tail_memory.set(tail.memory());
+}
+
+/// Waits for the next message to the thread of the transfers. Shrinks the tail if that takes long.
+fn receive<T>(messages: &Receiver<T>, shared: &Shared) -> Option<T> {
+    if let Ok(message) = messages.recv_timeout(QUIET_TIME) {
+        return Some(message);
+    }
+
+    change_tail(shared, LogTail::shrink);
+    messages.recv().ok()
 }
 
 /// Runs transfers, one after another.
@@ -70,7 +92,7 @@ impl JournalTransfers {
         let builder = std::thread::Builder::new().name("raft-log-redb".to_owned());
         let thread = builder.spawn(move || {
             rt::fatal_on_panic("raft log transfer", move || {
-                for transfer in transfers.into_iter().flatten() {
+                for transfer in std::iter::from_fn(|| receive(&transfers, &shared)).flatten() {
                     if let Err(failed) = transfer.run(&shared) {
                         failed.report(&shared.place, &on_fault);
                         break;
