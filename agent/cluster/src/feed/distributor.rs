@@ -256,7 +256,10 @@ impl ChangeDistributor {
         bytes_max: usize,
         woken: &mut Vec<Waker>,
     ) {
-        self.recent.trim(bytes_max);
+        while self.recent.bytes > bytes_max {
+            self.recent.drop_oldest();
+        }
+
         for change in changes {
             let number = self.recent.first + self.recent.changes.len();
             let ranges = self.ranges.containing(change.key()).filter(|range| range.since.is_some());
@@ -277,6 +280,20 @@ impl ChangeDistributor {
         });
     }
 
+    /// Drops the recent changes that all subscribers have taken. It looks at each subscriber.
+    pub(super) fn drop_taken(&mut self) {
+        if self.recent.changes.is_empty() {
+            return;
+        }
+
+        let behind = self.subscribers.values().filter(|subscriber| subscriber.pending.is_some());
+        let taken = behind.map(|subscriber| subscriber.taken).min().unwrap_or(self.position);
+        while self.recent.changes.front().is_some_and(|oldest| oldest.index <= taken) {
+            self.recent.drop_oldest();
+        }
+        self.recent.changes.shrink_to_fit();
+    }
+
     /// Ends the read. Each subscriber takes its remaining changes, and then joins another read.
     pub(super) fn close(&mut self, woken: &mut Vec<Waker>) {
         self.is_closed = true;
@@ -291,10 +308,8 @@ impl RecentChanges {
         self.first + skipped..self.first + self.changes.len()
     }
 
-    fn trim(&mut self, bytes_max: usize) {
-        while self.bytes > bytes_max
-            && let Some(oldest) = self.changes.pop_front()
-        {
+    fn drop_oldest(&mut self) {
+        if let Some(oldest) = self.changes.pop_front() {
             self.first += 1;
             self.bytes -= oldest.bytes;
             self.floor = oldest.index;

@@ -12,6 +12,7 @@ use model::rpc::{ClientProtocol, Consistency, Request, RpcError};
 use model::{LogIndex, Name};
 use rt::{Backoff, MemoryShare, Rng, Tasks};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::change::FeedChange;
 use super::distributor::{ChangeDistributor, NextFeedRead, SubscriberId};
@@ -167,6 +168,7 @@ impl ChangeFeed {
         let (mut pause, mut is_first) = (Duration::ZERO, true);
         let mut problem = SERVER_REQUESTS.handle();
         let memory = rt::MemoryGauge::new("change_streams");
+        let mut last_drop = Instant::now();
         while let Some(next) = read.update(ChangeDistributor::begin_read) {
             let NextFeedRead { ranges, after, not_before, may_wait } = next;
             let wait = if may_wait { WAIT + self.rng.jitter(WAIT / 4) } else { Duration::ZERO };
@@ -187,6 +189,10 @@ impl ChangeFeed {
                     read.update(|core, woken| {
                         if complete < revision {
                             core.on_unfinished();
+                        }
+                        if last_drop.elapsed() >= WAIT {
+                            last_drop = Instant::now();
+                            core.drop_taken();
                         }
                         core.on_reply(changes, complete, bytes_max, woken);
                         memory.set(core.recent_bytes());

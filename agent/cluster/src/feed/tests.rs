@@ -246,3 +246,20 @@ async fn a_replaced_cluster_and_a_deleted_token_end_a_subscription() {
     history.change(|state| state.error = Some(RpcError::AclNotFound));
     assert_eq!(next(&mut subscription).await.err(), Some(RpcError::AclNotFound));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_change_leaves_the_memory_once_all_subscribers_have_taken_it() {
+    let (history, client) = fixture();
+    let mut fast = subscribe(&client, "a/", None).await;
+    let mut slow = subscribe(&client, "a/", None).await;
+    assert_eq!(drain(&mut fast).await, drain(&mut slow).await);
+
+    let index = history.write(&["a/key"], Some(Bytes::new()));
+    let change = Arc::downgrade(&next(&mut fast).await.expect("an update").changes[0]);
+    sleep(SOON * 10).await;
+    assert_eq!(change.strong_count(), 1, "the slow subscriber needs it");
+
+    assert_eq!(drain(&mut slow).await, Ok(vec![index]));
+    sleep(SOON * 10).await;
+    assert_eq!(change.strong_count(), 0);
+}
