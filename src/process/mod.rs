@@ -57,6 +57,7 @@ pub(crate) fn run(
         .map_err(|error| format!("cannot start threads: {error}"))?;
     let code = runtime.block_on(async {
         let tasks = Tasks::new();
+        tasks.spawn_until_stop("release of memory", crate::allocator::keep_releasing());
         let ended = serve(settings, &rng, log, reloader, manager, &tasks).await;
         let stopped = tasks.stop_and_wait(STOP_MAX).await;
         if !stopped.unfinished.is_empty() {

@@ -19,15 +19,16 @@ thread_local! {
     static UNREPORTED_BYTES: Cell<Option<isize>> = const { Cell::new(None) };
 }
 
-/// Counts an allocation. Never allocates or panics, so an allocator may call it.
+/// Counts an allocation, and returns whether it has completed a batch of this thread. Never allocates or
+/// panics, so an allocator may call it.
 #[inline]
-pub fn count_one() {
-    let _ = UNREPORTED.try_with(|unreported| {
-        unreported.set((unreported.get() + 1) % BATCH);
-        if unreported.get() == 0 {
-            TOTAL.fetch_add(BATCH.into(), Ordering::Relaxed);
-        }
-    });
+pub fn count_one() -> bool {
+    let unreported = (UNREPORTED.get() + 1) % BATCH;
+    UNREPORTED.set(unreported);
+    if unreported == 0 {
+        TOTAL.fetch_add(BATCH.into(), Ordering::Relaxed);
+    }
+    unreported == 0
 }
 
 /// Returns the number of allocations since the start, without the last few of each thread.
