@@ -157,6 +157,9 @@ impl Request {
                         | Op::KvKeys { .. }
                         | Op::AppConfig(_)
                         | Op::Connect(_)
+                        | Op::ConnectRoots
+                        | Op::ConfigEntryRead(_)
+                        | Op::PreparedQueryExplain { .. }
                 ))
     }
 }

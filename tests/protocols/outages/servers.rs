@@ -81,6 +81,10 @@ fn blocking_query_with_an_index_of_the_lost_servers_gets_the_new_value_at_once()
 
     // A query that waited for the old index would outlast the patience of the test.
     assert_eq!(text(&api, &format!("/v1/kv/a?raw&index={old_index}&wait=10m")), "new");
+    assert_eq!(
+        text(&api, &format!("/v1/config/service-defaults?index={old_index}&wait=10m")).trim(),
+        "[]"
+    );
 }
 
 #[test]
