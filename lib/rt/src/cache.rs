@@ -42,7 +42,6 @@ pub struct BoundedCache<K, V> {
     uses: u64,
     /// Value of `uses` from which [`BoundedCache::sweep`] acts again.
     next_sweep: u64,
-    bytes: usize,
     bytes_max: usize,
     hits: Counter,
     evictions: Counter,
@@ -64,7 +63,6 @@ impl<K: Eq + Hash, V> BoundedCache<K, V> {
             entries: HashMap::new(),
             uses: 0,
             next_sweep: 0,
-            bytes: 0,
             bytes_max: share.bytes(),
             hits: metrics::counter!("muster.cache.hits", "cache" => name),
             evictions: metrics::counter!("muster.cache.evictions", "cache" => name),
@@ -93,16 +91,16 @@ impl<K: Eq + Hash, V> BoundedCache<K, V> {
         if bytes > self.bytes_max {
             return;
         }
-        while self.bytes + bytes > self.bytes_max && self.evict() {}
+        while self.memory.get() + bytes > self.bytes_max && self.evict() {}
         self.uses += 1;
         self.entries.insert(key, CacheEntry { value, bytes, last_use: self.uses });
-        self.set_bytes(self.bytes + bytes);
+        self.set_bytes(self.memory.get() + bytes);
     }
 
     /// Removes a value, and returns it.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let entry = self.entries.remove(key)?;
-        self.set_bytes(self.bytes - entry.bytes);
+        self.set_bytes(self.memory.get() - entry.bytes);
         Some(entry.value)
     }
 
@@ -136,9 +134,8 @@ impl<K: Eq + Hash, V> BoundedCache<K, V> {
 
     /// Several caches can have one name, so each adds its changes to the metric.
     fn set_bytes(&mut self, bytes: usize) {
-        self.size.increment(bytes as f64 - self.bytes as f64);
+        self.size.increment(bytes as f64 - self.memory.get() as f64);
         self.memory.set(bytes);
-        self.bytes = bytes;
     }
 }
 
@@ -177,6 +174,9 @@ mod tests {
         cache.put("a", 1, 10);
         cache.put("b", 2, 10);
         cache.put("b", 3, 1 << 20);
-        assert_eq!((cache.remove(&"a"), cache.remove(&"b"), cache.bytes), (Some(1), None, 0));
+        assert_eq!(
+            (cache.remove(&"a"), cache.remove(&"b"), cache.memory.get()),
+            (Some(1), None, 0)
+        );
     }
 }
