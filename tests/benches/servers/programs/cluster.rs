@@ -11,6 +11,7 @@ use serde_json::Value;
 use support::Muster;
 use support::child::Processes;
 
+use crate::clients::client::asked;
 use crate::clients::http::Http;
 use crate::clients::target::Target;
 use crate::clients::zookeeper::status_line;
@@ -350,10 +351,8 @@ impl Cluster {
 async fn keeps_files(address: SocketAddr) -> Option<bool> {
     const FILE: &str = "/nacos/v1/cs/configs?group=bench&dataId=ready";
     let mut server = Http::connect(address).await.ok()?;
-    server.ask("POST", &format!("{FILE}&content=yes"), b"").await.ok()?;
-
-    let (status, _) = server.ask("GET", FILE, b"").await.ok()?;
-    Some(status == 200)
+    asked(&mut server, "POST", &format!("{FILE}&content=yes"), b"").await.ok()?;
+    Some(asked(&mut server, "GET", FILE, b"").await.is_ok())
 }
 
 /// Returns the number of connections that a server must accept. Consul does not start if this number
