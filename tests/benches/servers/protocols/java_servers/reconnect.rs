@@ -1,12 +1,14 @@
 //! Measures how fast the clients of Nacos are registered again after all their connections broke.
 
 use std::cell::Cell;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use serde_json::{Value, json};
 use support::nacos::{NacosConnection, NacosStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -15,6 +17,7 @@ use super::nacos::session;
 use crate::load::{Run, until_ready};
 use crate::programs::cluster::Cluster;
 use crate::protocols::nacos::{RETRY_PAUSE, acknowledge, registration, setup};
+use crate::protocols::zookeeper::text;
 
 /// Number of services that each client registers.
 const SERVICES_PER_CLIENT: u64 = 10;
@@ -35,6 +38,7 @@ pub(super) async fn run(comparison: &mut Comparison<'_>) -> Result<(), String> {
     let connections: [Cell<JoinSet<()>>; 2] = Default::default();
     // A server may still list an instance of a broken connection. The weight tells it from the new one.
     let weight = Cell::new(0);
+    let (ports, _accepting) = open_ports().await?;
 
     let run = async |server: &Cluster, _: Duration| {
         let own = &connections[usize::from(server.kind() != muster)];
@@ -42,7 +46,7 @@ pub(super) async fn run(comparison: &mut Comparison<'_>) -> Result<(), String> {
         weight.set(weight.get() + 1);
 
         let (began, cpu) = (Instant::now(), server.cpu());
-        let (streams, mut latencies) = register_all(server, clients, weight.get()).await?;
+        let (streams, mut latencies) = register_all(server, clients, &ports, weight.get()).await?;
         own.set(streams);
         wait_for_lists(server, clients, weight.get()).await?;
 
@@ -53,15 +57,31 @@ pub(super) async fn run(comparison: &mut Comparison<'_>) -> Result<(), String> {
     comparison.measure(&what, run).await
 }
 
+/// Opens a port for each client of a service, and returns the tasks that keep them open. The programs of
+/// such clients still run. If their ports refused connections, Muster would take them for crashed.
+async fn open_ports() -> Result<(Vec<SocketAddr>, JoinSet<()>), String> {
+    let mut ports = Vec::new();
+    let mut accepting = JoinSet::new();
+    for host in 1..=CLIENTS_PER_SERVICE as u8 {
+        let listener =
+            TcpListener::bind((Ipv4Addr::new(127, 1, 0, host), 0)).await.map_err(text)?;
+        ports.push(listener.local_addr().map_err(text)?);
+        accepting.spawn(async move { while listener.accept().await.is_ok() {} });
+    }
+    Ok((ports, accepting))
+}
+
 /// Lets all clients connect and register at once. Returns the tasks that keep their connections open, and
 /// the time of each registration.
 async fn register_all(
     server: &Cluster,
     clients: u64,
+    ports: &[SocketAddr],
     weight: u64,
 ) -> Result<(JoinSet<()>, Vec<Duration>), String> {
+    let clients = (0..clients).zip(ports.iter().cycle());
     let mut registering: FuturesUnordered<_> =
-        (0..clients).map(|client| register(server, client, weight)).collect();
+        clients.map(|(client, port)| register(server, client, *port, weight)).collect();
 
     let mut streams = JoinSet::new();
     let mut latencies = Vec::new();
@@ -73,7 +93,12 @@ async fn register_all(
 }
 
 /// Registers the services of one client. After a failure, it connects again, as the libraries of Nacos do.
-async fn register(server: &Cluster, client: u64, weight: u64) -> Result<RegisteredClient, String> {
+async fn register(
+    server: &Cluster,
+    client: u64,
+    address: SocketAddr,
+    weight: u64,
+) -> Result<RegisteredClient, String> {
     until_ready(async || {
         let connection = NacosConnection::connect(server.nacos_grpc_address()).await?;
         let stream = connection.set_up(&setup()).await?;
@@ -81,8 +106,12 @@ async fn register(server: &Cluster, client: u64, weight: u64) -> Result<Register
         let first = client / CLIENTS_PER_SERVICE * SERVICES_PER_CLIENT;
         let mut latencies = Vec::new();
         for service in first..first + SERVICES_PER_CLIENT {
+            let mut request = registration(service, client, weight);
+            request["instance"]["ip"] = address.ip().to_string().into();
+            request["instance"]["port"] = address.port().into();
+
             let sent = Instant::now();
-            send_registration(&connection, &registration(service, client, weight)).await?;
+            send_registration(&connection, &request).await?;
             latencies.push(sent.elapsed());
         }
         Ok::<_, String>(RegisteredClient { stream, latencies })
