@@ -32,6 +32,8 @@ use crate::catalog::{InstanceOrigin, ListedInstance};
 
 /// Time for which a change stays in the delta, unless a setting names another.
 const DELTA_RETENTION: Duration = Duration::from_secs(180);
+/// How often old changes are removed in that time. Each stays in memory for up to one such step longer.
+const TIDY_STEPS: u32 = 18;
 /// Time without a request after which a copy is dropped.
 const IDLE_MAX: Duration = Duration::from_secs(600);
 /// Longest time that a read looks for a server.
@@ -84,7 +86,7 @@ impl CatalogFollower {
         let mut used = clock.now();
         let memory = rt::MemoryGauge::new("eureka");
         while clock.now() < used + IDLE_MAX {
-            sleep(retention.min(DELTA_RETENTION) / 6).await;
+            sleep(retention.min(DELTA_RETENTION) / TIDY_STEPS).await;
             self.copy.tidy(clock.now(), retention);
             memory.set(self.copy.memory());
 
