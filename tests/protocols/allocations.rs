@@ -166,7 +166,7 @@ fn requests_of_nacos_stay_within_their_budgets_in_services_of_any_size() {
     counter.runtime.block_on(others.ok("BatchInstanceRequest", &batch)).expect("registered");
 
     for service in ["small", "large"] {
-        counter.check(&format!("register in a {service} service"), 310, async |n| {
+        counter.check(&format!("register in a {service} service"), 255, async |n| {
             ok("InstanceRequest", &nacos_registration(service, 1, 1 + n)).await;
         });
     }
@@ -181,7 +181,7 @@ fn requests_of_nacos_stay_within_their_budgets_in_services_of_any_size() {
 fn requests_of_eureka_and_polaris_stay_within_their_budgets() {
     let mut counter = AllocationCounter::start("eureka = 8761, polaris = 8091");
     let mut http = HttpConnection::of(&counter.agent, 8761);
-    counter.check("register with Eureka", 500, async |n| {
+    counter.check("register with Eureka", 365, async |n| {
         let instance = json!({"instanceId": "i", "app": "WEB", "hostName": "h", "ipAddr": "10.0.0.1",
             "port": {"$": 80}, "status": "UP", "dataCenterInfo": {"name": "MyOwn"},
             "metadata": {"version": n.to_string()}});
@@ -217,7 +217,7 @@ fn requests_of_etcd_and_zookeeper_stay_within_their_budgets() {
 
     let mut session = ZookeeperClient::of(&counter.agent);
     session.ok(&[zookeeper::create("/a", 0)]);
-    counter.check("setData", 110, async |n| session.ok(&[zookeeper::set("/a", &n.to_string())]));
+    counter.check("setData", 106, async |n| session.ok(&[zookeeper::set("/a", &n.to_string())]));
     counter.check("getData", 15, async |_| session.ok(&[zookeeper::get("/a", false)]));
     counter.finish();
 }
