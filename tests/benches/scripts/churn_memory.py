@@ -23,6 +23,8 @@ ROOT = "11111111-1111-1111-1111-111111111111"
 # Only the requests with the short-lived tokens are restricted.
 ACL = f'-hcl=acl {{ enabled = true, default_policy = "deny", tokens {{ initial_management = "{ROOT}", default = "{ROOT}" }} }}'
 THREADS_PER_KIND = 2
+# Each file keeps its newest 1,000 releases. Files with new names would be stored data: a rollback restores a deleted file.
+FILES = itertools.cycle(range(20))
 SERVER_MIB_MAX = 80
 CLIENT_MIB_MAX = 40
 
@@ -57,7 +59,7 @@ def cycle_token(name: str) -> None:
 
 
 def cycle_release(name: str) -> None:
-    path = f"appconfig/file/jobs/{name}.json"
+    path = f"appconfig/file/jobs/{next(FILES)}.json"
     api("PUT", path, {"name": name})
     api("GET", path)
     api("DELETE", path)
@@ -130,6 +132,7 @@ def main(load_minutes: int = 20, rest_minutes: int = 20, rate: int = 20) -> int:
     print("anonymous memory in MiB, with the part in use in brackets")
     with tempfile.TemporaryDirectory() as folder, Machine(Path(folder) / "agents") as machine:
         agents = start_cluster(machine)
+        print("at the start:", *map(describe, agents), flush=True)
 
         with ThreadPoolExecutor(len(cycles)) as threads:
             for minute in range(1, load_minutes + 1):
