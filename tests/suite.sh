@@ -12,6 +12,9 @@ program=${MUSTER_BINARY:+$(realpath "$MUSTER_BINARY")}
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export PATH="$PATH:/usr/sbin"
+# No program may use the AWS account of the user, or ask a cloud's metadata service.
+unset "${!AWS_@}"
+export AWS_EC2_METADATA_DISABLED=true
 
 isolated=(unshare --net --pid --kill-child)
 [ "$(id -u)" = 0 ] || isolated+=(--map-root-user)

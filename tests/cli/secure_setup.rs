@@ -19,6 +19,7 @@ pub(crate) fn shell(dir: &Path, script: &str) -> Result<String, String> {
         .args(["-e", "-c", script])
         .current_dir(dir)
         .env_clear()
+        .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("PATH", format!("{}:/usr/local/bin:/usr/bin:/bin", bin.display()))
         .stdin(Stdio::null())
         .output()

@@ -43,6 +43,7 @@ impl Terminal {
             .args(["--kill-after=30", "600", "bash"])
             .current_dir(dir.path())
             .env_clear()
+            .env("AWS_EC2_METADATA_DISABLED", "true")
             .env("PATH", "/usr/local/bin:/usr/bin:/bin")
             .env("HOME", dir.path())
             .env("TMPDIR", dir.path())

@@ -77,7 +77,8 @@ class Program:
         self.command = command
         self.log = machine.folder / f"{name}.log"
         # Pass on none of the user's variables. They could name real servers, tokens or a proxy.
-        self.environment = {"PATH": os.environ["PATH"], "HOME": str(machine.folder), **(environment or {})}
+        self.environment = {"PATH": os.environ["PATH"], "HOME": str(machine.folder)}
+        self.environment |= {"AWS_EC2_METADATA_DISABLED": "true", **(environment or {})}
         self.start()
         machine.programs.append(self)
 

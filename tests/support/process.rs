@@ -26,6 +26,18 @@ pub fn program() -> &'static str {
     })
 }
 
+/// Prepares a command that can neither use the AWS account of the user nor ask a cloud's metadata
+/// service.
+pub fn command_without_cloud(program: &str) -> Command {
+    let mut command = Command::new(program);
+    let names = std::env::vars_os().map(|(name, _)| name);
+    for name in names.filter(|name| name.as_encoded_bytes().starts_with(b"AWS_")) {
+        command.env_remove(name);
+    }
+    command.env("AWS_EC2_METADATA_DISABLED", "true");
+    command
+}
+
 /// Runs a command and waits for its end. Returns exit code, stdout and stderr.
 pub fn cli(args: &[&str]) -> (i32, String, String) {
     cli_with(&[], args)
@@ -34,7 +46,7 @@ pub fn cli(args: &[&str]) -> (i32, String, String) {
 /// Like [`cli`], with additional environment variables. Variables of the environment that contain
 /// the address of an agent are removed.
 pub fn cli_with(variables: &[(&str, &str)], args: &[&str]) -> (i32, String, String) {
-    let output = Command::new(program())
+    let output = command_without_cloud(program())
         .args(args)
         .env_remove("CONSUL_HTTP_ADDR")
         .env_remove("MUSTER_HTTP_ADDR")
@@ -82,7 +94,7 @@ impl BackgroundProcess {
     }
 
     fn with_output(args: &[&str], stdout: Stdio, stderr: Stdio) -> Self {
-        let child = Command::new(program())
+        let child = command_without_cloud(program())
             .args(args)
             .env_remove("CONSUL_HTTP_ADDR")
             .env_remove("MUSTER_HTTP_ADDR")
@@ -274,7 +286,7 @@ impl Muster {
     pub fn spawn(&self) -> io::Result<ChildProcess> {
         let mut line = self.wrap.clone();
         line.push(self.program.clone());
-        let mut command = Command::new(&line[0]);
+        let mut command = command_without_cloud(&line[0]);
         command
             .args(&line[1..])
             .arg("agent")
