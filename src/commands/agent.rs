@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use cli::console::flags::{ParsedArgs, parse_bool};
 use cli::console::out;
-use cli::{Command, CommandResult, Failure, no_arguments};
+use cli::{Command, CommandResult, Failure};
 use model::NodeId;
 use rt::os::SystemService;
 use rt::{Rng, disk};
@@ -62,6 +62,18 @@ fn run(given: &ParsedArgs) -> CommandResult {
         }
         failure => failure,
     })
+}
+
+/// Fails if there are arguments after the flags. Does not show them if they may be the parameters of
+/// a provider, which can be secrets.
+fn no_arguments(given: &ParsedArgs) -> CommandResult {
+    let flags = ["retry-join", "retry-join-wan", "join", "join-wan"];
+    let mut texts = flags.into_iter().flat_map(|flag| given.list(flag)).chain(&given.rest);
+    if !given.rest.is_empty() && texts.any(|text| text.contains("provider=")) {
+        let advice = "Put quotes around a whole entry, as in -retry-join \"provider=aws \u{2026}\"";
+        return Err(format!("Unexpected extra arguments. {advice}").into());
+    }
+    cli::no_arguments(given)
 }
 
 /// Runs the agent. Sets `json` to true if the agent logs JSON, so that a fatal error is printed in

@@ -61,15 +61,27 @@ pub(crate) fn members(
 ) -> Result<Vec<String>, String> {
     let mut found = Vec::new();
     for text in texts {
+        let (text, provider) = split_at_provider(text);
         if text.contains("{{") {
             found.extend(words(&expand(setting, text, interfaces)?));
         } else if text.contains('=') {
-            found.push(text.clone());
+            found.push(text.to_owned());
         } else {
             found.extend(words(text));
         }
+        found.extend(provider.map(str::to_owned));
     }
     Ok(found)
+}
+
+/// Separates the parameters of a provider from the addresses that precede them in the same text.
+/// The parameters are no template, because the errors of templates would quote their secrets.
+fn split_at_provider(text: &str) -> (&str, Option<&str>) {
+    let start = text.find("provider=").filter(|_| !text.trim_start().starts_with("exec="));
+    let Some(start) = start else { return (text, None) };
+
+    let (before, provider) = text.split_at(start);
+    if before.contains('=') { ("", Some(text)) } else { (before, Some(provider)) }
 }
 
 /// Splits a text at commas and whitespace.
@@ -239,5 +251,8 @@ mod tests {
             ["10.0.0.1, 10.0.0.2:8301,[::1]", "provider=srv name=a,b", ""].map(str::to_owned);
         let joined = members("retry_join", &texts, &machine).expect("valid");
         assert_eq!(joined, ["10.0.0.1", "10.0.0.2:8301", "[::1]", "provider=srv name=a,b"]);
+        let texts = ["{{ GetPrivateIP }} provider=a b={{", "b={{ provider=a"].map(str::to_owned);
+        let joined = members("retry_join", &texts, &machine).expect("valid");
+        assert_eq!(joined, ["10.0.0.7", "provider=a b={{", "b={{ provider=a"]);
     }
 }

@@ -176,9 +176,9 @@ fn special_values_mean_what_they_do_in_consul() {
 #[test]
 fn unsupported_provider_is_a_warning_if_something_is_left_to_join() {
     for text in [
-        "retry_join = [\"10.0.0.1\"]\nretry_join_wan = [\"provider=aws tag_key=a\"]",
-        "\nretry_join = [\"10.0.0.1, provider=aws tag_key=a\"]",
-        "\nretry_join = [\"10.0.0.1\", \"tag_key=a provider=aws\"]",
+        "retry_join = [\"10.0.0.1\"]\nretry_join_wan = [\"provider=other tag_key=a\"]",
+        "\nretry_join = [\"10.0.0.1, provider=other tag_key=a\"]",
+        "\nretry_join = [\"10.0.0.1\", \"tag_key=a provider=other\"]",
     ] {
         let settings = valid(text);
         assert_eq!(settings.agent.join.addresses, ["10.0.0.1"]);

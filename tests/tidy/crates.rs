@@ -20,7 +20,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("net", &["model", "rt", "tls"], &["openraft", "redb"]),
     ("state", &["model"], &["tokio", "openraft", "redb", "rand"]),
     ("server", &["model", "formats", "rt", "tls", "net", "state"], &["axum", "hickory-proto"]),
-    ("gossip", &["model", "rt"], &["openraft", "redb", "axum"]),
+    ("gossip", &["model", "rt", "tls"], &["openraft", "redb", "axum"]),
     ("peers", &["model", "rt"], &["openraft", "foca", "redb", "axum"]),
     ("cluster", &["model", "rt", "tls", "peers", "fake-gossip"], &["openraft", "foca", "axum"]),
     ("fake-gossip", &["model"], &[]),

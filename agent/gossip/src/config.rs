@@ -110,15 +110,25 @@ impl GossipConfig {
 }
 
 /// How to find and join the cluster.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct JoinSettings {
     /// Addresses of members to contact, in the forms that `retry_join` and `start_join` allow: IP,
-    /// IP:port, host name, `[v6]:port`, `exec=…`, `provider=srv …`.
+    /// IP:port, host name, `[v6]:port`, `exec=…`, `provider=…`. They can contain secrets.
     pub addresses: Vec<String>,
     /// Maximum pause between two attempts to join.
     pub interval: Duration,
     /// Number of failed attempts to join after which the agent exits. 0 means unlimited attempts.
     pub attempts_max: u32,
+}
+
+impl std::fmt::Debug for JoinSettings {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter
+            .debug_struct("JoinSettings")
+            .field("interval", &self.interval)
+            .field("attempts_max", &self.attempts_max)
+            .finish_non_exhaustive()
+    }
 }
 
 /// How long members that left on purpose stay in the member table. Consul's value is also one day.

@@ -1,6 +1,7 @@
 //! Functions that pass arbitrary bytes to a member of a pool. They are compiled only for the fuzz
 //! targets in `tests/fuzz/` and for tests.
 
+pub use crate::discovery::fuzz as join_entry;
 use crate::sim::FuzzTarget;
 
 thread_local! {

@@ -30,7 +30,7 @@
 //! | `events` | events: fired, relayed, delivered once |
 //! | `members` | the member table, foca and its adapters, and how changes spread |
 //! | `coordinate` | round-trip times, our network coordinate, and its upload to the servers |
-//! | `discovery` | the addresses to join, from DNS, SRV records or programs |
+//! | `discovery` | the addresses to join, from DNS, SRV records, clouds or programs |
 //! | `io` | sockets, files and the thread |
 //! | `wire` | wire formats; README.md describes every byte |
 //! | `sim` | many cores on virtual time, for tests only |

@@ -242,14 +242,7 @@ fn join_entries(
 ) -> Result<(Vec<String>, Vec<String>), String> {
     let (mut usable, mut errors) = (Vec::new(), Vec::new());
     for path in ["retry_join", "start_join"].map(|path| format!("{path}{suffix}")) {
-        let mut texts = Vec::new();
-        for text in tree.texts(&path) {
-            // Separate a provider from the addresses that precede it in the same string.
-            let start = text.find("provider=").filter(|at| !text[..*at].contains(['=', '{']));
-            let (addresses, rest) = text.split_at(start.unwrap_or(0));
-            texts.extend([addresses, rest].map(str::to_owned));
-        }
-        for entry in address::members(&path, &texts, interfaces)? {
+        for entry in address::members(&path, &tree.texts(&path), interfaces)? {
             match ::gossip::check_join_entry(&entry) {
                 Ok(()) => usable.push(entry),
                 Err(why) => errors.push(format!("{path}: {why}")),

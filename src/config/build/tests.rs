@@ -63,8 +63,8 @@ fn mistakes_name_the_setting() {
         ),
         (json!({"data_dir": "/x", "retry_join": ["{{ x }}"]}), "retry_join: {{ x }}"),
         (
-            json!({"data_dir": "/x", "retry_join": ["provider=aws tag_key=a"]}),
-            "retry_join: cannot join provider=aws: this provider is not supported",
+            json!({"data_dir": "/x", "retry_join": ["provider=other tag_key=a"]}),
+            "retry_join: cannot join provider=other: this provider is not supported",
         ),
         (json!({"data_dir": "/x", "start_join": ["host:x"]}), "start_join: cannot join \"host:x\""),
         (json!({"data_dir": "/x", "retry_join_wan": ["exec=where"]}), "needs the full path"),
@@ -130,11 +130,11 @@ fn short_periods_become_the_minimum() {
 
 #[test]
 fn unusable_join_entries_are_ignored_if_there_are_others() {
-    let object = json!({"data_dir": "/x", "retry_join": ["10.0.0.1", "provider=aws tag_key=a"]});
+    let object = json!({"data_dir": "/x", "retry_join": ["10.0.0.1", "provider=k8s namespace=a"]});
     let settings = built(object, false).expect("valid");
     assert_eq!(settings.agent.join.addresses, ["10.0.0.1"]);
     assert!(
-        matches!(&settings.warnings[..], [one] if one.contains("discover -q addrs provider=aws tag_key=a") && one.ends_with("ignored")),
+        matches!(&settings.warnings[..], [one] if one.contains("headless service") && one.ends_with("ignored")),
         "{:?}",
         settings.warnings
     );

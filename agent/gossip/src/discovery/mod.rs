@@ -1,12 +1,17 @@
 //! Resolves the entries of `retry_join` into addresses. Names are resolved again for each attempt
 //! to join.
 
-mod cloud;
+mod advice;
+mod aws;
+mod discover;
+mod parameters;
 mod program;
 mod srv;
 
 use std::net::{IpAddr, SocketAddr};
+use std::process::Stdio;
 
+use self::aws::AwsQuery;
 use self::srv::SrvQuery;
 pub use self::srv::srv_records;
 
@@ -18,28 +23,36 @@ pub(crate) const ADDRESSES_MAX: usize = 256;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum JoinEntrySource {
     /// The entry comes from the configuration of this node. Such an entry may run programs and
-    /// query DNS servers.
+    /// query DNS servers and clouds.
     Settings,
     /// The entry comes from a client of the HTTP API. Such an entry may contain only addresses and
     /// host names.
     Client,
 }
 
-/// A parsed entry from the list of addresses to join.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A parsed entry from the list of addresses to join. It can contain secrets.
+#[cfg_attr(test, derive(Debug, PartialEq))]
 enum JoinEntry {
     Address(SocketAddr),
     Host(String, u16),
     /// A program that prints addresses and host names.
     Program(Vec<String>),
     Srv(SrvQuery),
+    Aws(Box<AwsQuery>),
+    /// An entry with a provider or a key that only the program `discover` has.
+    Discover,
 }
 
-/// Checks that an entry of `retry_join` is an address, a host name, a program or an SRV query.
-/// Names are not resolved.
+/// Checks that an entry of `retry_join` is an address, a host name, a program or a provider that
+/// this machine can ask. Names are not resolved.
 pub fn check_join_entry(text: &str) -> Result<(), String> {
     // The port does not matter here, because nothing is contacted.
-    parse(text, 1, JoinEntrySource::Settings).map(drop)
+    match parse(text, 1, JoinEntrySource::Settings)? {
+        JoinEntry::Discover if !discover::is_installed() => {
+            Err(format!("cannot join {}: {}", label(text), advice::unsupported(text)))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Resolves an entry into addresses. Errors name the entry without its secrets.
@@ -51,11 +64,15 @@ pub(crate) async fn addresses(
     let mut found = match parse(text, default_port, author)? {
         JoinEntry::Program(argv) => {
             let (mut found, mut hosts) = (Vec::new(), Vec::new());
-            for word in program::words(&argv).await? {
+            // The program's error messages go to the agent's own stderr.
+            for word in program::words(&argv, Stdio::inherit()).await? {
                 match parse(&word, default_port, JoinEntrySource::Client)? {
                     JoinEntry::Address(address) => found.push(address),
                     JoinEntry::Host(host, port) => hosts.push((host, port)),
-                    JoinEntry::Program(_) | JoinEntry::Srv(_) => {}
+                    JoinEntry::Program(_)
+                    | JoinEntry::Srv(_)
+                    | JoinEntry::Aws(_)
+                    | JoinEntry::Discover => {}
                 }
             }
             match lookup_all(hosts).await {
@@ -66,6 +83,8 @@ pub(crate) async fn addresses(
             found
         }
         JoinEntry::Srv(question) => lookup_all(srv::lookup(&question).await?).await?,
+        JoinEntry::Aws(query) => aws::lookup(&query, default_port).await?,
+        JoinEntry::Discover => discover::lookup(text, default_port).await?,
         JoinEntry::Address(address) => vec![address],
         JoinEntry::Host(host, port) => lookup(&host, port).await?,
     };
@@ -137,7 +156,7 @@ fn parse(text: &str, default_port: u16, author: JoinEntrySource) -> Result<JoinE
         };
     }
     if has_provider {
-        return provider(text).map(JoinEntry::Srv).or_else(|why| fail(&why));
+        return provider(text).or_else(|why| fail(&why));
     }
     // Accept the form `name/address`, in which Consul writes members.
     let address = text.rsplit_once('/').map_or(text, |(_, address)| address);
@@ -161,16 +180,28 @@ fn parse(text: &str, default_port: u16, author: JoinEntrySource) -> Result<JoinE
     Ok(JoinEntry::Host(host.to_owned(), port))
 }
 
-/// Parses an entry like `provider=srv name=_muster._tcp.example.com server=10.0.0.53`. Errors leave
-/// out values that can be secrets.
-fn provider(text: &str) -> Result<SrvQuery, String> {
-    let pairs = || text.split_whitespace().map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    let provider = pairs().rfind(|(key, _)| *key == "provider");
-    if provider != Some(("provider", "srv")) {
-        return Err(format!("this provider is not supported; {}", cloud::advice(text)));
+/// Parses an entry with a provider. Errors leave out values that can be secrets.
+fn provider(text: &str) -> Result<JoinEntry, String> {
+    let name = parameters::provider(text);
+    if name == "srv" {
+        return srv_query(text).map(JoinEntry::Srv);
     }
+    if !discover::has_provider(name) {
+        return Err(advice::unsupported(text));
+    }
+
+    let parameters = parameters::parse(text)?;
+    if name == "aws" && AwsQuery::supports(&parameters) {
+        return AwsQuery::new(&parameters).map(Box::new).map(JoinEntry::Aws);
+    }
+    Ok(JoinEntry::Discover)
+}
+
+/// Parses an entry like `provider=srv name=_muster._tcp.example.com server=10.0.0.53`.
+fn srv_query(text: &str) -> Result<SrvQuery, String> {
+    let pairs = text.split_whitespace().map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     let (mut name, mut server) = ("", None);
-    for (key, value) in pairs() {
+    for (key, value) in pairs {
         match key {
             "provider" => {}
             "name" => name = value,
@@ -188,9 +219,29 @@ fn provider(text: &str) -> Result<SrvQuery, String> {
     Ok(SrvQuery { name: name.to_owned(), server })
 }
 
+/// Passes arbitrary bytes to the parsers of entries and of the replies of AWS. Contacts nothing.
+#[cfg(any(test, fuzzing))]
+pub fn fuzz(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    for entry in [text.to_string(), format!("provider=aws {text}")] {
+        let _ = parse(&entry, 1, JoinEntrySource::Settings);
+        advice::unsupported(&entry);
+    }
+    aws::fuzz(bytes);
+}
+
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    proptest! {
+        #[test]
+        fn no_text_panics(text in r#"(provider=|tag_key=|endpoint=|<item>|</item>|[ ="<>&;\\]|\PC){0,40}"#) {
+            fuzz(text.as_bytes());
+        }
+    }
 
     fn read(text: &str) -> Result<JoinEntry, String> {
         parse(text, 8301, JoinEntrySource::Settings)
@@ -215,6 +266,9 @@ mod tests {
             (" consul.example ", host("consul.example", 8301)),
             ("consul.example:99", host("consul.example", 99)),
             ("exec=/bin/where -all", Ok(JoinEntry::Program(program))),
+            ("provider=gce tag_value=a", Ok(JoinEntry::Discover)),
+            ("provider=aws service=ecs tag_key=a tag_value=b", Ok(JoinEntry::Discover)),
+            ("provider=aws tag_key=a tag_value=b ecs_family=c", Ok(JoinEntry::Discover)),
             ("provider=srv name=_m._tcp.example", srv(None)),
             ("name=_m._tcp.example provider=srv", srv(None)),
             ("provider=srv name=_m._tcp.example server=10.0.0.53", srv(Some("10.0.0.53:53"))),
@@ -238,7 +292,10 @@ mod tests {
             ("provider=srv", "needs name="),
             ("provider=srv name=a server=b", "neither IP nor IP:port"),
             ("provider=srv name=a tag=b", "takes only name= and server="),
-            ("provider=aws tag_key=a tag_value=b", "not supported"),
+            ("provider=aws tag_key=a", "needs tag_key= and tag_value="),
+            ("provider=gce tag_value", "key=value"),
+            ("provider=k8s label_selector=app=a", "headless service"),
+            ("provider=other", "not supported"),
         ] {
             let error = read(text).expect_err(text);
             let shown = text.split(' ').next().expect("a word").replace("=where", "=");
@@ -249,12 +306,10 @@ mod tests {
     #[tokio::test]
     async fn errors_do_not_quote_secrets() {
         for text in [
-            "provider=aws tag_key=a access_key_id=s3cret secret_access_key=s3cret",
             "provider=srv name=a token=s3cret",
             "provider=srv name=a s3cret",
             "provider=srv name=a server=s3cret",
             "provider=s3cret@x",
-            "access_key=s3cret provider=aws",
             "exec=TOKEN=s3cret /bin/where",
             "exec=/bin/false --token s3cret",
             "exec=/bin/true --token s3cret",
@@ -269,10 +324,23 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn http_clients_can_neither_run_programs_nor_use_providers() {
-        for text in ["exec=/bin/echo 10.0.0.1", "provider=srv name=a"] {
-            let error = addresses(text, 8301, JoinEntrySource::Client).await.expect_err(text);
+    /// These entries are only parsed, so that no cloud can be asked.
+    #[test]
+    fn errors_about_clouds_do_not_quote_secrets() {
+        for text in [
+            "provider=aws tag_key=a access_key_id=s3cret secret_access_key=s3cret",
+            "access_key=s3cret provider=other",
+            "provider=azure secret_access_key s3cret",
+        ] {
+            let error = read(text).expect_err(text);
+            assert!(!error.contains("s3cret"), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn http_clients_can_neither_run_programs_nor_use_providers() {
+        for text in ["exec=/bin/echo", "provider=srv name=a", "provider=gce", "a=b provider=aws"] {
+            let error = parse(text, 8301, JoinEntrySource::Client).expect_err(text);
             assert!(error.contains("only in the configuration"), "{error}");
         }
     }

@@ -13,24 +13,27 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const OUTPUT_MAX: u64 = 64 * 1_024;
 
 /// Runs the program without a shell, and splits its output at whitespace.
-pub(crate) async fn words(argv: &[String]) -> Result<Vec<String>, String> {
-    words_within(TIMEOUT, argv).await
+pub(crate) async fn words(argv: &[String], stderr: Stdio) -> Result<Vec<String>, String> {
+    words_within(TIMEOUT, argv, stderr).await
 }
 
-async fn words_within(limit: Duration, argv: &[String]) -> Result<Vec<String>, String> {
+async fn words_within(
+    limit: Duration,
+    argv: &[String],
+    stderr: Stdio,
+) -> Result<Vec<String>, String> {
     // The arguments may contain secrets, so messages name only the program.
     let program = argv.first().map_or("", String::as_str);
-    match tokio::time::timeout(limit, output(argv)).await {
+    match tokio::time::timeout(limit, output(argv, stderr)).await {
         Ok(Ok(output)) => Ok(output.split_whitespace().map(str::to_owned).collect()),
         Ok(Err(why)) => Err(format!("cannot find addresses with {program}: {why}")),
         Err(_) => Err(format!("{program} did not end within {limit:?} and was killed")),
     }
 }
 
-async fn output(argv: &[String]) -> Result<String, String> {
+async fn output(argv: &[String], stderr: Stdio) -> Result<String, String> {
     let mut command = rt::os::command(argv).ok_or("no program is given")?;
-    // The program's error messages go to the agent's own stderr.
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(stderr);
     let mut group = ProcessGroup::start(command).map_err(|cause| cause.to_string())?;
     let stdout = group.0.stdout.take().ok_or("its output cannot be read")?;
     let mut output = String::new();
@@ -48,7 +51,7 @@ mod tests {
     use super::*;
 
     async fn sh(script: &str, limit: Duration) -> Result<Vec<String>, String> {
-        words_within(limit, &["/bin/sh".into(), "-c".into(), script.into()]).await
+        words_within(limit, &["/bin/sh".into(), "-c".into(), script.into()], Stdio::null()).await
     }
 
     #[tokio::test]
@@ -80,7 +83,7 @@ mod tests {
             assert!(error.contains("/bin/sh") && error.contains(why), "{error}");
             assert!(!error.contains(script), "{error}");
         }
-        let error = words(&["/no/such/program".into()]).await.expect_err("missing");
+        let error = words(&["/no/such/program".into()], Stdio::null()).await.expect_err("missing");
         assert!(error.contains("/no/such/program"), "{error}");
     }
 }

@@ -1,9 +1,7 @@
-//! Says how to replace an entry such as `provider=aws`. Consul asks clouds with the library
-//! go-discover, whose program `discover` takes the same parameters and prints the addresses.
+//! Says what to do about an entry whose provider neither Muster nor an installed program can ask.
 
-/// The providers that `discover` has, separated by spaces.
-const PROVIDERS: &str = "aliyun aws azure digitalocean gce linode mdns os packet scaleway softlayer \
-    tencentcloud triton vsphere";
+use super::discover;
+use super::parameters::{self, ENTRY_BYTES_MAX, words};
 
 /// The parameters whose values a message may show. They only select machines.
 const PUBLIC: &str = "addr_type address_type category_name credentials_file datacenter domain \
@@ -17,37 +15,31 @@ const PRIVATE: &str = "access_key_id access_key_secret account api_key api_token
     client_id endpoint host key_id organization password secret_access_key session_token token url \
     user user_name username";
 
-/// Maximum length of an entry whose parameters are shown, in bytes.
-const ENTRY_BYTES_MAX: usize = 4_096;
 const HIDDEN: &str = "\u{2026}";
 
-/// Returns the advice for an entry with a provider that Muster lacks. It contains no secrets.
-pub(super) fn advice(entry: &str) -> String {
-    let provider = words(entry).find_map(|word| word.strip_prefix("provider="));
-    let provider = provider.unwrap_or_default().trim_matches('"');
+/// Returns the reason why an entry cannot be used, with advice. It contains no secrets.
+pub(super) fn unsupported(entry: &str) -> String {
+    let is_aws = parameters::provider(entry) == "aws";
+    let condition = if is_aws { " with these keys" } else { "" };
+    format!("this provider is not supported{condition}; {}", advice(entry))
+}
+
+fn advice(entry: &str) -> String {
+    let provider = parameters::provider(entry);
     if provider == "k8s" {
         return "use the DNS name of a headless service that selects the servers".to_owned();
     }
-    if !is_listed(provider, PROVIDERS) || entry.len() > ENTRY_BYTES_MAX {
+    if !discover::has_provider(provider) || entry.len() > ENTRY_BYTES_MAX {
         return "use srv, or exec=/path for a program that prints addresses".to_owned();
     }
 
     let parameters = words(entry).map(without_secret).collect::<Vec<_>>().join(" ");
     let replacement = format!("exec=/usr/local/bin/discover -q addrs {parameters}");
     let gaps = if parameters.contains(HIDDEN) { ", with your values for \u{2026}" } else { "" };
-    format!("install HashiCorp's program discover, and write {replacement:?}{gaps}")
-}
-
-/// Splits an entry at the spaces outside of double quotes.
-fn words(entry: &str) -> impl Iterator<Item = &str> {
-    let mut is_quoted = false;
-    let mut is_escaped = false;
-    let ends_word = move |next: char| {
-        is_quoted ^= next == '"' && !is_escaped;
-        is_escaped = next == '\\' && !is_escaped;
-        next.is_whitespace() && !is_quoted
-    };
-    entry.split(ends_word).filter(|word| !word.is_empty())
+    format!(
+        "install HashiCorp's program discover in the agent's PATH, or name its path as in \
+         {replacement:?}{gaps}"
+    )
 }
 
 fn without_secret(word: &str) -> String {
