@@ -3,6 +3,7 @@
 mod aws;
 mod discover;
 mod mock;
+mod slow;
 
 use support::process::cli_with;
 use support::{Muster, Network, PATIENCE};
