@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::row::{NameMap, ServiceV1};
+use model::row::{NameMap, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::{AddressOwner, Body, CatalogUsage, Instance};
 use model::{LogIndex, Name};
 
@@ -81,13 +81,25 @@ pub(super) fn usage(space: &Space) -> QueryResult {
     QueryResult::new(index, Body::Usage(usage))
 }
 
+/// Returns the first node with an address, or else the first service. Failed nodes and their services
+/// come last, because the address has probably passed from them to the others.
 pub(super) fn address_owner(space: &Space, address: IpAddr) -> QueryResult {
     let address = address.to_canonical();
-    let node = || space.nodes.at(address).map(|row| AddressOwner::Node(Name::clone(&row.name)));
-    let service =
-        || space.services.at(address).map(|row| AddressOwner::Service(Name::clone(&row.name)));
-    let index = space.indexes.max(&[Table::Services, Table::Nodes]);
-    QueryResult::new(index, Body::AddressOwner(node().or_else(service)))
+    let owners = || {
+        let nodes = space.nodes.at(address);
+        let nodes = nodes.map(|row| (&row.name, AddressOwner::Node(Name::clone(&row.name))));
+        let services = space.services.at(address);
+        nodes.chain(services.map(|row| (&row.node, AddressOwner::Service(Name::clone(&row.name)))))
+    };
+
+    let liveness = fold(&SERF_HEALTH.into());
+    let has_failed = |node: &Name| {
+        space.checks.get(&fold(node), &liveness).is_some_and(|it| it.status == Status::Critical)
+    };
+    let found = owners().find(|(node, _)| !has_failed(node)).or_else(|| owners().next());
+
+    let index = space.indexes.max(&[Table::Services, Table::Nodes, Table::Checks]);
+    QueryResult::new(index, Body::AddressOwner(found.map(|(_, owner)| owner)))
 }
 
 pub(super) fn service_nodes(

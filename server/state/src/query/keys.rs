@@ -99,7 +99,9 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         Op::FullNodes { node: Some(node) } => {
             vec![WatchedData::Node(fold(node)), WatchedData::NodeChecks(fold(node))]
         }
-        Op::AddressOwner { address } => vec![WatchedData::Address(address.to_canonical())],
+        Op::AddressOwner { address } => {
+            vec![WatchedData::Address(address.to_canonical()), WatchedData::FailedNodes]
+        }
         Op::ServiceNodes { service, connect, .. } | Op::HealthService { service, connect, .. } => {
             let service = fold(service);
             vec![if *connect { WatchedData::Connect(service) } else { WatchedData::Service(service) }]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use model::instance::owners::KEPT_OUTPUT;
-use model::row::{CheckV1, Status};
+use model::row::{CheckV1, SERF_HEALTH, Status};
 use model::{LogIndex, Name};
 
 use super::record::{Rows, TableRecord, cap_both, on_node, reindex, reindex_key};
@@ -264,6 +264,9 @@ impl TableRecord for Arc<CheckV1> {
         for row in change.rows() {
             let Row::Check(row) = row else { continue };
             touched.key(change, WatchedData::Status(row.status));
+            if row.status == Status::Critical && row.id.eq_ignore_ascii_case(SERF_HEALTH) {
+                touched.key(change, WatchedData::FailedNodes);
+            }
             if !row.service_id.is_empty() {
                 touched.key(change, WatchedData::ServiceChecks(fold(&row.service_name)));
             } else if change.after.is_none() {

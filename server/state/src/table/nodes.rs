@@ -34,11 +34,11 @@ impl Nodes {
         self.rows.get(self.by_id.get(id)?)
     }
 
-    /// Returns the node with this IP address. If there are several, returns the first by name. IPv4
-    /// addresses must be given as such, not as IPv4-mapped IPv6 addresses.
-    pub(crate) fn at(&self, address: IpAddr) -> Option<&Arc<NodeV1>> {
-        let (found, name) = self.by_address.range((address, empty())..).next()?;
-        (*found == address).then(|| self.rows.get(name)).flatten()
+    /// Returns the nodes with this IP address, ordered by name. IPv4 addresses must be given as such,
+    /// not as IPv4-mapped IPv6 addresses.
+    pub(crate) fn at(&self, address: IpAddr) -> impl Iterator<Item = &Arc<NodeV1>> {
+        let from = self.by_address.range((address, empty())..);
+        from.take_while(move |(at, _)| *at == address).filter_map(|(_, name)| self.rows.get(name))
     }
 
     /// Finds the only node whose id starts with these hexadecimal digits, ignoring dashes. `None`

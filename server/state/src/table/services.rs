@@ -75,12 +75,12 @@ impl Services {
         under(&self.by_target, target).map(|(_, row)| row)
     }
 
-    /// Returns the instance with this IP address. If there are several, returns the first by node
-    /// and id. Ignores instances without an address, which use the address of their node.
-    pub(crate) fn at(&self, address: IpAddr) -> Option<&Arc<ServiceV1>> {
+    /// Returns the instances with this IP address, ordered by node and id. Ignores instances without an
+    /// address, which use the address of their node.
+    pub(crate) fn at(&self, address: IpAddr) -> impl Iterator<Item = &Arc<ServiceV1>> {
         let address = mapped(address);
-        let (found, key) = self.by_address.range((address, ByNode::default())..).next()?;
-        (*found == address).then(|| self.rows.get(key)).flatten()
+        let from = self.by_address.range((address, ByNode::default())..);
+        from.take_while(move |(at, _)| *at == address).filter_map(|(_, key)| self.rows.get(key))
     }
 
     /// Returns the services to which the instances of `name` give access in the mesh: `name` itself

@@ -75,6 +75,30 @@ fn an_address_leads_to_its_node_or_else_to_its_service() {
     }
 }
 
+#[test]
+fn an_address_leads_to_a_failed_node_only_if_nothing_else_has_it() {
+    let mut machine = Machine::default();
+    let address = [10, 0, 0, 1].into();
+    let owner = |machine: &Machine| machine.ask(&Op::AddressOwner { address }).body;
+    let register = |machine: &mut Machine, name: &str, id, status| {
+        let row = NodeV1 { address: "10.0.0.1".into(), ..node(name, id) };
+        machine.register(row, vec![], vec![check(name, "serfHealth", status, "")]);
+    };
+    let [old, new] =
+        ["ip-1", "new-1"].map(|it| Body::AddressOwner(Some(AddressOwner::Node(it.into()))));
+
+    register(&mut machine, "ip-1", 1, Status::Critical);
+    assert_eq!(owner(&machine), old);
+    register(&mut machine, "new-1", 2, Status::Passing);
+    assert_eq!(owner(&machine), new);
+    register(&mut machine, "new-1", 2, Status::Critical);
+    assert_eq!(owner(&machine), old);
+
+    let pod = ServiceV1 { address: "10.0.0.1".into(), ..service("pod", "web", &[]) };
+    machine.register(NodeV1 { address: "10.0.0.2".into(), ..node("other", 3) }, vec![pod], vec![]);
+    assert_eq!(owner(&machine), Body::AddressOwner(Some(AddressOwner::Service("web".into()))));
+}
+
 fn nodes() -> Op {
     Op::Nodes { meta: NameMap::new() }
 }

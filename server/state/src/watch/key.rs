@@ -69,6 +69,8 @@ pub enum WatchedData {
     NodeCoordinates(Name),
     /// The node or service that has this IP address.
     Address(IpAddr),
+    /// The set of nodes whose check `serfHealth` is critical.
+    FailedNodes,
     /// A single prepared query.
     PreparedQuery(QueryId),
     /// A single config entry, given by its kind and name.
@@ -111,6 +113,7 @@ impl WatchedData {
             | WatchedData::NodeChecks(_)
             | WatchedData::ServiceChecks(_)
             | WatchedData::Status(_)
+            | WatchedData::FailedNodes
             | WatchedData::Address(_) => Table::Nodes,
             WatchedData::Session(_) | WatchedData::NodeSessions(_) => Table::Sessions,
             WatchedData::LockQueue(_) => Table::LockWaiters,
