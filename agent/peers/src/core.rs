@@ -88,6 +88,10 @@ pub struct PeerCore {
     is_alarmed: bool,
     /// Whether an outage has begun since the last turn.
     is_outage_new: bool,
+    /// Whether the agent has had a leader since its start.
+    has_had_leader: bool,
+    /// When the mode last stopped being normal, if the agent had had a leader by then.
+    normal_until: Option<Duration>,
     next_turn: Duration,
 }
 
@@ -132,6 +136,8 @@ impl PeerCore {
             backups: Vec::new(),
             is_alarmed: false,
             is_outage_new: false,
+            has_had_leader: false,
+            normal_until: None,
             next_turn: Duration::ZERO,
         }
     }
@@ -172,6 +178,10 @@ impl PeerCore {
             self.reader.change_all();
             self.reader.review(now);
         }
+        if before == DiscoveryMode::Normal && mode != before {
+            self.normal_until = self.has_had_leader.then_some(now);
+        }
+        self.has_had_leader = contact.has_had_leader;
         if before == mode {
             return;
         }
@@ -191,6 +201,15 @@ impl PeerCore {
             }
         }
         self.directory.review(now);
+    }
+
+    /// Returns the time since the agent last had a leader, or `None` if this run has had none. A leader
+    /// that has just returned does not count, because gossip may not have found all members again.
+    pub fn leaderless(&self) -> Option<Duration> {
+        match self.ctx.mode {
+            DiscoveryMode::Normal => self.has_had_leader.then_some(Duration::ZERO),
+            _ => self.normal_until.map(|end| self.ctx.now - end),
+        }
     }
 
     /// Records whether this agent has stopped receiving gossip.

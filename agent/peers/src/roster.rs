@@ -23,6 +23,10 @@ const DIRECTORIES: usize = 3;
 /// An agent believes that members have failed only if at least one in this many is alive.
 const ALIVE_SHARE: usize = 5;
 
+/// A member that had failed this long before the last contact with a leader says nothing about this
+/// agent's network. An agent that is cut off notices that it has lost the servers in less time.
+const SETTLED_AFTER: Duration = Duration::from_secs(40);
+
 /// How long the services of an agent stay in use after it has announced a restart, or after only its process
 /// has ended. The leader waits as long.
 pub(crate) const RESTART_MAX: Duration = Duration::from_secs(10);
@@ -45,22 +49,35 @@ pub struct MemberRing {
     /// Those that another member could not reach either.
     confirmed: BTreeSet<NodeId>,
     alive: usize,
+    /// Number of failed members, without those that had failed long before the leader was lost.
     failed: usize,
 }
 
 impl MemberRing {
     /// Arranges the members. `failures` says how gossip has noticed that members failed, `ages` how
-    /// long ago, and `confirmed` which of them another member could not reach either.
+    /// long ago, and `confirmed` which of them another member could not reach either. `leaderless` is the
+    /// time since the last contact with a leader, if this run has had one.
     pub fn new(
         members: Arc<Members>,
         failures: &BTreeMap<NodeId, FailureKind>,
         ages: BTreeMap<NodeId, Duration>,
         confirmed: BTreeSet<NodeId>,
+        leaderless: Option<Duration>,
     ) -> Self {
+        // After a restart in an outage, only the failures of the servers tell when it has begun.
+        let servers = members.list.iter().filter(|it| it.is_server());
+        let leaderless =
+            leaderless.or_else(|| servers.filter_map(|it| ages.get(&it.id)).max().copied());
+        let is_settled = |member: &Member| {
+            ages.get(&member.id)
+                .zip(leaderless)
+                .is_some_and(|(age, time)| *age > time + SETTLED_AFTER)
+        };
+
         let mut rings = [Vec::new(), Vec::new()];
         let mut awaited = BTreeSet::new();
         let (mut alive, mut failed) = (0, 0);
-        for (at, member) in members.list.iter().enumerate() {
+        for (at, member) in members.list.iter().enumerate().filter(|(_, it)| !is_settled(it)) {
             alive += usize::from(matches!(member.state, MemberState::Alive | MemberState::Leaving));
             failed += usize::from(member.state == MemberState::Failed);
             if member.state == MemberState::Alive && is_peer(member) {
@@ -139,7 +156,7 @@ impl MemberRing {
         self.is_isolated() && self.failed > self.awaited.len()
     }
 
-    /// Whether this agent knows no other member, not even a failed one.
+    /// Whether this agent knows no other member, not even one that has failed lately.
     pub(crate) fn is_alone(&self) -> bool {
         self.alive + self.failed <= 1
     }

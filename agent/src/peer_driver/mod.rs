@@ -170,7 +170,9 @@ impl Driver {
             core.set_stopped_servers(&stopped);
             if core.is_active() && self.members_given != Some(members.sequence) {
                 self.members_given = Some(members.sequence);
-                core.set_roster(Arc::new(MemberRing::new(members, &failures, ages, confirmed)));
+                let roster =
+                    MemberRing::new(members, &failures, ages, confirmed, core.leaderless());
+                core.set_roster(Arc::new(roster));
             }
             if core.is_active()
                 && !self.is_offer_given

@@ -95,6 +95,6 @@ impl Membership {
             }
         }
         let members = Arc::new(Members { sequence: 1, list });
-        Arc::new(MemberRing::new(members, &BTreeMap::new(), BTreeMap::new(), BTreeSet::new()))
+        Arc::new(MemberRing::new(members, &BTreeMap::new(), BTreeMap::new(), BTreeSet::new(), None))
     }
 }
