@@ -24,6 +24,6 @@ pub use self::accept::{ConnectionServer, accept};
 pub use self::guard::{ConnectionActivity, GuardedStream, HEAD, RequestGuard};
 pub use self::https::{HttpsAcceptor, HttpsTls};
 pub use self::listener::{
-    AcceptedConnection, BindError, HttpListen, Listener, SocketFile, foreign_address,
+    AcceptedConnection, BindError, HttpListen, Listener, SocketFile, foreign_address, with_ipv6,
 };
 pub use self::waiter_limit::{STREAMS_MAX, WaiterLimit, WaiterPermit};

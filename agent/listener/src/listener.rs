@@ -1,7 +1,7 @@
 //! The listeners of the HTTP server: TCP ports and Unix sockets.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -98,7 +98,8 @@ pub struct Listener {
 
 #[derive(Debug)]
 enum ListeningSocket {
-    Tcp(TcpListener),
+    /// The second listener takes the IPv6 connections if the first one has the address `0.0.0.0`.
+    Tcp(TcpListener, Option<TcpListener>),
     Unix(UnixListener),
 }
 
@@ -119,13 +120,13 @@ impl Listener {
 
     /// Binds a TCP port for another protocol than Consul's API, with or without TLS.
     pub async fn bind_tcp(address: SocketAddr, tls: bool) -> io::Result<Self> {
-        Ok(Self { socket: ListeningSocket::Tcp(listen_tcp(address).await?), https: tls })
+        Ok(Self { socket: listen_tcp(address).await?, https: tls })
     }
 
     /// Returns the TCP address with the actual port; `None` for a Unix socket.
     pub fn tcp_address(&self) -> Option<SocketAddr> {
         match &self.socket {
-            ListeningSocket::Tcp(listener) => listener.local_addr().ok(),
+            ListeningSocket::Tcp(listener, _) => listener.local_addr().ok(),
             ListeningSocket::Unix(_) => None,
         }
     }
@@ -133,8 +134,15 @@ impl Listener {
     /// Waits for the next connection.
     pub async fn accept(&self) -> io::Result<AcceptedConnection> {
         match &self.socket {
-            ListeningSocket::Tcp(listener) => {
-                listener.accept().await.map(|(stream, peer)| AcceptedConnection::Tcp(stream, peer))
+            ListeningSocket::Tcp(listener, ipv6) => {
+                let accepted = match ipv6 {
+                    None => listener.accept().await,
+                    Some(ipv6) => tokio::select! {
+                        accepted = listener.accept() => accepted,
+                        accepted = ipv6.accept() => accepted,
+                    },
+                };
+                accepted.map(|(stream, peer)| AcceptedConnection::Tcp(stream, peer))
             }
             ListeningSocket::Unix(listener) => {
                 listener.accept().await.map(|(s, _)| AcceptedConnection::Unix(s))
@@ -152,7 +160,6 @@ impl ListeningSocket {
         match listen {
             HttpListen::Tcp(address) => listen_tcp(*address)
                 .await
-                .map(ListeningSocket::Tcp)
                 .map_err(|cause| BindError::Tcp { protocol, address: *address, cause }),
             HttpListen::Unix(path) => os::listen_unix(path, file.user, file.group, file.mode)
                 .await
@@ -163,14 +170,29 @@ impl ListeningSocket {
 }
 
 /// Binds a TCP port, and enables keepalive. Accepted connections inherit it from their listener.
-async fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
+async fn listen_tcp(address: SocketAddr) -> io::Result<ListeningSocket> {
     let keepalive = KeepAlive {
         idle: KEEPALIVE,
         interval: KEEPALIVE_INTERVAL,
         retries: Some(KEEPALIVE_RETRIES),
         silence_max: None,
     };
-    rt::net::listen(address, BACKLOG, Some(keepalive)).await
+
+    let listener = rt::net::listen(address, BACKLOG, Some(keepalive)).await?;
+    let listen = |port| rt::net::listen_ipv6_only(port, BACKLOG, Some(keepalive));
+    let ipv6 = with_ipv6(listener.local_addr()?, listen);
+    Ok(ListeningSocket::Tcp(listener, ipv6))
+}
+
+/// Calls `bind` with the port of an address that clients also reach over IPv6. As in Consul, that is
+/// `0.0.0.0`. A failure is no error: the machine may have no IPv6, or another listener may have the port.
+pub fn with_ipv6<T>(bound: SocketAddr, bind: impl FnOnce(u16) -> io::Result<T>) -> Option<T> {
+    if bound.ip() != Ipv4Addr::UNSPECIFIED {
+        return None;
+    }
+    let log =
+        |error: &io::Error| tracing::info!(address = %bound, %error, "listening only on IPv4");
+    bind(bound.port()).inspect_err(log).ok()
 }
 
 /// A connection that a client has opened.

@@ -4,6 +4,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use listener::with_ipv6;
 use rt::os::DatagramSocket;
 use socket2::SockRef;
 use tokio::net::TcpListener;
@@ -60,9 +61,13 @@ impl DnsSockets {
                     Err(_) => {}
                 }
             };
+
             listeners.addresses.push(bound);
-            listeners.udp.extend(udp);
-            listeners.tcp.push(tcp);
+            for (udp, tcp) in [(udp, tcp)].into_iter().chain(with_ipv6(bound, bind_both_ipv6_only))
+            {
+                listeners.udp.extend(udp);
+                listeners.tcp.push(tcp);
+            }
         }
         Ok(listeners)
     }
@@ -86,6 +91,7 @@ impl DnsSockets {
             })?;
             all.push(bound);
             self.encrypted.push((carrier, listener));
+            self.encrypted.extend(with_ipv6(bound, listen_tcp_ipv6_only).map(|it| (carrier, it)));
         }
         Ok(all)
     }
@@ -110,10 +116,24 @@ fn bind_both(address: SocketAddr) -> Result<BoundSocket, BindError> {
     // other (`SO_REUSEPORT`), and would also share it with another process of the same user.
     let tcp = listen_tcp(address).and_then(|(bound, tcp)| Ok((bound, TcpListener::from_std(tcp)?)));
     let (bound, tcp) = tcp.map_err(|cause| BindError { address, transport: "TCP", cause })?;
-    let workers = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let udp = DatagramSocket::bind(bound, workers.min(UDP_SOCKETS_MAX));
+    let udp = DatagramSocket::bind(bound, udp_socket_count());
     let udp = udp.map_err(|cause| BindError { address: bound, transport: "UDP", cause })?;
     Ok((bound, udp, tcp))
+}
+
+fn bind_both_ipv6_only(port: u16) -> io::Result<(Vec<DatagramSocket>, TcpListener)> {
+    let tcp = TcpListener::from_std(listen_tcp_ipv6_only(port)?)?;
+    Ok((DatagramSocket::bind_ipv6_only(port, udp_socket_count())?, tcp))
+}
+
+fn udp_socket_count() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get).min(UDP_SOCKETS_MAX)
+}
+
+fn listen_tcp_ipv6_only(port: u16) -> io::Result<std::net::TcpListener> {
+    let listener = rt::net::system::listen_ipv6_only_detached(port)?;
+    SockRef::from(&listener).listen(BACKLOG)?;
+    Ok(listener)
 }
 
 fn listen_tcp(address: SocketAddr) -> io::Result<(SocketAddr, std::net::TcpListener)> {

@@ -5,6 +5,7 @@
 
 #[cfg(feature = "sim")]
 pub mod simulated;
+mod source;
 pub mod system;
 
 use std::net::SocketAddr;

@@ -9,6 +9,7 @@ pub use std::net::{
 use socket2::SockRef;
 pub use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
+pub use super::source::connect_from;
 use super::{KeepAlive, ReceivedDatagram};
 use crate::os::{self, set_keepalive};
 
@@ -19,7 +20,24 @@ pub async fn listen(
     backlog: i32,
     keepalive: Option<KeepAlive>,
 ) -> io::Result<TcpListener> {
-    let listener = TcpListener::from_std(listen_detached(address)?)?;
+    attach(listen_detached(address)?, backlog, keepalive)
+}
+
+/// Like [`listen`], for this port on all IPv6 addresses and on no IPv4 address.
+pub fn listen_ipv6_only(
+    port: u16,
+    backlog: i32,
+    keepalive: Option<KeepAlive>,
+) -> io::Result<TcpListener> {
+    attach(listen_ipv6_only_detached(port)?, backlog, keepalive)
+}
+
+fn attach(
+    listener: DetachedListener,
+    backlog: i32,
+    keepalive: Option<KeepAlive>,
+) -> io::Result<TcpListener> {
+    let listener = TcpListener::from_std(listener)?;
     let socket = SockRef::from(&listener);
     socket.listen(backlog)?;
     keepalive.map_or(Ok(()), |keepalive| set_keepalive(&socket, keepalive))?;
@@ -29,6 +47,13 @@ pub async fn listen(
 /// Opens a TCP port that belongs to no runtime yet.
 pub fn listen_detached(address: SocketAddr) -> io::Result<DetachedListener> {
     let listener = os::bind_tcp(address)?;
+    listener.set_nonblocking(true)?;
+    Ok(listener)
+}
+
+/// Like [`listen_detached`], for this port on all IPv6 addresses and on no IPv4 address.
+pub fn listen_ipv6_only_detached(port: u16) -> io::Result<DetachedListener> {
+    let listener = os::bind_tcp_ipv6_only(port)?;
     listener.set_nonblocking(true)?;
     Ok(listener)
 }

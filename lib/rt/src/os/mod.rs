@@ -54,7 +54,9 @@ pub use self::system::process::{
 pub use self::system::service::{SystemService, notify_systemd, service_state};
 pub use self::system::signals::SignalListener;
 pub use self::system::sockets::{answer_or_refusal, bind_tcp, bind_udp};
-pub(crate) use self::system::sockets::{ask_for_arrival_times, set_keepalive, try_receive};
+pub(crate) use self::system::sockets::{
+    ask_for_arrival_times, bind_tcp_ipv6_only, set_keepalive, try_receive,
+};
 pub use self::system::terminal::{RawTerminal, can_draw, open_keyboard, read_hidden_line};
 pub use self::types::{
     AccountKind, DiskSpace, FileAccess, MachineDescription, MachineMemory, OrphanPolicy,

@@ -4,7 +4,7 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
@@ -30,6 +30,19 @@ pub async fn listen(
     keepalive: Option<KeepAlive>,
 ) -> io::Result<TcpListener> {
     network()?.listen(address, keepalive).map(TcpListener)
+}
+
+pub fn listen_ipv6_only(
+    _port: u16,
+    _backlog: i32,
+    _keepalive: Option<KeepAlive>,
+) -> io::Result<TcpListener> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// A simulated machine has only one address.
+pub async fn connect_from(_source: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
+    TcpStream::connect(to).await
 }
 
 pub fn listen_detached(address: SocketAddr) -> io::Result<DetachedListener> {

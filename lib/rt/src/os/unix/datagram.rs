@@ -75,12 +75,24 @@ impl DatagramSocket {
     /// Binds up to `count` sockets to one address. Linux distributes clients over them
     /// (`SO_REUSEPORT`); other systems get one socket. Must be called within a Tokio runtime.
     pub fn bind(address: SocketAddr, count: usize) -> io::Result<Vec<Self>> {
+        Self::bind_all(address, count, false)
+    }
+
+    /// Like [`DatagramSocket::bind`] for the address `::`, but without IPv4.
+    pub fn bind_ipv6_only(port: u16, count: usize) -> io::Result<Vec<Self>> {
+        Self::bind_all((Ipv6Addr::UNSPECIFIED, port).into(), count, true)
+    }
+
+    fn bind_all(address: SocketAddr, count: usize, is_ipv6_only: bool) -> io::Result<Vec<Self>> {
         let count = if cfg!(target_os = "linux") { count } else { 1 };
         let bind = |_| {
             let socket =
                 Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
             if count > 1 {
                 socket.set_reuse_port(true)?;
+            }
+            if is_ipv6_only {
+                socket.set_only_v6(true)?;
             }
             socket.set_nonblocking(true)?;
             socket.bind(&address.into())?;

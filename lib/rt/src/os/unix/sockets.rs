@@ -1,10 +1,10 @@
 //! Options of TCP and UDP sockets.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv6Addr, SocketAddr, TcpListener};
 use std::os::fd::AsFd as _;
 
-use socket2::{SockRef, TcpKeepalive};
+use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
@@ -15,6 +15,17 @@ use crate::net::{KeepAlive, ReceivedDatagram};
 /// another socket listens on it. The address `::` includes IPv4.
 pub fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::bind(address)
+}
+
+/// Like [`bind_tcp`] for the address `::`, but without IPv4.
+pub(crate) fn bind_tcp_ipv6_only(port: u16) -> io::Result<TcpListener> {
+    let socket = Socket::new(Domain::IPV6, Type::STREAM, None)?;
+    socket.set_only_v6(true)?;
+    socket.set_reuse_address(true)?;
+
+    socket.bind(&SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into())?;
+    socket.listen(libc::SOMAXCONN)?;
+    Ok(socket.into())
 }
 
 /// Opens a UDP port. The address `::` includes IPv4.

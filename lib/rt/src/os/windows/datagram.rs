@@ -4,10 +4,11 @@
 use std::io;
 use std::net::SocketAddr;
 
+use socket2::Type;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
-use super::sockets::{bind_udp, take, try_receive};
+use super::sockets::{bind_ipv6_only, bind_udp, take, try_receive};
 use crate::net::ReceivedDatagram;
 
 /// Largest datagram that can be received, in bytes.
@@ -43,7 +44,15 @@ impl DatagramBuffers {
 impl DatagramSocket {
     /// Binds one socket, because Windows does not distribute clients over several.
     pub fn bind(address: SocketAddr, _count: usize) -> io::Result<Vec<Self>> {
-        let socket = bind_udp(address)?;
+        Self::single(bind_udp(address)?)
+    }
+
+    /// Like [`DatagramSocket::bind`] for the address `::`, but without IPv4.
+    pub fn bind_ipv6_only(port: u16, _count: usize) -> io::Result<Vec<Self>> {
+        Self::single(bind_ipv6_only(port, Type::DGRAM)?.into())
+    }
+
+    fn single(socket: std::net::UdpSocket) -> io::Result<Vec<Self>> {
         socket.set_nonblocking(true)?;
         Ok(vec![Self(UdpSocket::from_std(socket)?)])
     }

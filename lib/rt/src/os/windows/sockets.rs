@@ -2,7 +2,7 @@
 
 use std::io;
 use std::mem::MaybeUninit;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv6Addr, SocketAddr, TcpListener};
 
 use socket2::{Domain, MaybeUninitSlice, SockRef, Socket, TcpKeepalive, Type};
 use tokio::io::Interest;
@@ -21,6 +21,21 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<Socket> {
     }
     socket.bind(&address.into())?;
     Ok(socket)
+}
+
+/// Binds this port on all IPv6 addresses, and on no IPv4 address.
+pub(super) fn bind_ipv6_only(port: u16, kind: Type) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV6, kind, None)?;
+    socket.set_only_v6(true)?;
+    socket.bind(&SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into())?;
+    Ok(socket)
+}
+
+/// Like [`bind_tcp`] for the address `::`, but without IPv4.
+pub(crate) fn bind_tcp_ipv6_only(port: u16) -> io::Result<TcpListener> {
+    let socket = bind_ipv6_only(port, Type::STREAM)?;
+    socket.listen(BACKLOG_MAX)?;
+    Ok(socket.into())
 }
 
 /// Opens a TCP port. It needs no `SO_REUSEADDR`, which would let two processes listen on one port.
