@@ -34,8 +34,8 @@ pub(crate) async fn run(config: Arc<Config>, lan: Arc<dyn Membership>) {
     loop {
         let members = lan.members();
         let missing = core.missing(&members, &wan.members());
-        let contacts = missing.iter().map(|address| {
-            let contact = wan.join(vec![address.to_string()]);
+        let contacts = missing.into_iter().map(|(node, address)| {
+            let contact = wan.join_member(node, address);
             async move {
                 // This attempt fails for a server of an older release, which announces a WAN port
                 // but has no WAN pool.
@@ -67,9 +67,9 @@ impl FloodJoin {
         Self { node, datacenter, retry: RETRY.first }
     }
 
-    /// Returns the WAN addresses of the servers of this datacenter that are alive in the LAN pool,
-    /// but not in the WAN pool. Leaves out servers without a WAN pool, which announce no WAN port.
-    pub fn missing(&self, lan: &Members, wan: &Members) -> Vec<SocketAddr> {
+    /// Returns the ids and WAN addresses of the servers of this datacenter that are alive in the LAN
+    /// pool, but not in the WAN pool. Leaves out servers without a WAN pool, which announce no WAN port.
+    pub fn missing(&self, lan: &Members, wan: &Members) -> Vec<(NodeId, SocketAddr)> {
         if planted(Bug::FloodJoinOff) {
             return Vec::new();
         }
@@ -82,7 +82,7 @@ impl FloodJoin {
         });
         ours.filter_map(|member| {
             let port = member.tag("wan_join_port").parse().ok().filter(|port| *port > 0)?;
-            Some(SocketAddr::new(member.address.ip(), port))
+            Some((member.id, SocketAddr::new(member.address.ip(), port)))
         })
         .collect()
     }
@@ -120,7 +120,7 @@ mod tests {
         let wan = members(vec![member(3, Alive, true, &[]), member(4, Failed, true, &[])]);
         let Config { node_id, datacenter, .. } = config();
         let found = FloodJoin::new(node_id, datacenter).missing(&lan, &wan);
-        let wanted = [2, 4].map(|n| SocketAddr::from(([127, 0, 0, n], 8302)));
+        let wanted = [2, 4].map(|n| (NodeId([n; 16]), SocketAddr::from(([127, 0, 0, n], 8302))));
         assert_eq!(found, wanted);
     }
 

@@ -300,10 +300,10 @@ impl Core {
         ctx.with_swim(|swim, output| swim.fire(timer, output));
     }
 
-    /// Joins the pool through the node at this address. The result arrives as [`DriverAction::Joined`]
-    /// with the returned token.
-    pub(crate) fn join(&mut self, now: Duration, to: SocketAddr) -> u64 {
-        self.at(now, |core| core.sync.join(&mut core.context, to))
+    /// Joins the pool through the node at this address, unless another one is `expected`. The result
+    /// arrives as [`DriverAction::Joined`] with the returned token.
+    pub(crate) fn join(&mut self, now: Duration, to: SocketAddr, expected: Option<NodeId>) -> u64 {
+        self.at(now, |core| core.sync.join(&mut core.context, to, expected))
     }
 
     /// Checks the hello of a node that contacts us. On error, returns the encoded refusal, which

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -22,8 +23,9 @@ use crate::discovery::JoinEntrySource;
 use crate::events::DeliveredEvent;
 use crate::io::messages::{MemberMessage, MessageInbox};
 use crate::io::tunnel::{TunnelPlan, TunnelRequest};
-use crate::join;
+use crate::join::attempt::{AttemptResult, join_entries};
 use crate::join::former::FormerMembers;
+use crate::join::known::KnownPeers;
 use crate::keyring::ring::{KeyList, KeyringChange};
 use crate::pool::PoolKind;
 use crate::timing::Timing;
@@ -45,6 +47,8 @@ const ANNOUNCE_TIME: Duration = Duration::from_millis(300);
 const WRONG_KEY_TIME: Duration = Duration::from_secs(60);
 /// Maximum number of such nodes that are remembered.
 const WRONG_KEYS_MAX: usize = 16;
+/// Maximum number of addresses from `muster join` that are remembered.
+const MANUAL_ENTRIES_MAX: usize = 16;
 
 /// A running gossip pool. Its sockets are open from the start, but it answers no packets until
 /// [`Gossip::open`] is called.
@@ -63,7 +67,10 @@ pub struct Gossip {
     pub(crate) address: SocketAddr,
     /// Address at which other members are told to reach this node.
     pub(crate) advertised: IpAddr,
-    pub(crate) peers: Vec<SocketAddr>,
+    pub(crate) is_server: bool,
+    /// The members that the previous run of this node knew. Empty if that run left on purpose, unless
+    /// the configuration says to rejoin.
+    pub(crate) peers: KnownPeers,
     pub(crate) former: FormerMembers,
     pub(crate) rng: Rng,
 }
@@ -87,6 +94,12 @@ pub(crate) struct SharedState {
     pub(crate) sought: Notify,
     /// See [`Membership::join_failure`].
     pub(crate) join_failure: Mutex<Option<String>>,
+    /// The addresses from `muster join` that have answered, the newest last.
+    manual_entries: Mutex<Vec<String>>,
+    /// Whether the last member that has answered a join has refused this node's id.
+    is_id_refused: AtomicBool,
+    /// Why this node neither joins nor lets others join until its restart. Not set while it does.
+    pub(crate) stopped_joining: OnceLock<&'static str>,
     /// See [`Membership::wrong_keys`]. Each address has the time of its last attempt.
     wrong_keys: Mutex<BTreeMap<IpAddr, Instant>>,
     /// The keys that the pool uses.
@@ -102,6 +115,21 @@ pub(crate) struct SharedState {
 }
 
 impl SharedState {
+    /// Returns the addresses from `muster join` that have answered.
+    pub(crate) fn manual_entries(&self) -> Vec<String> {
+        rt::lock(&self.manual_entries).clone()
+    }
+
+    /// Remembers addresses from `muster join`, and forgets the oldest ones if there are too many.
+    pub(crate) fn add_manual_entries(&self, entries: Vec<String>) {
+        let mut all = rt::lock(&self.manual_entries);
+        all.retain(|known| !entries.contains(known));
+        all.extend(entries);
+
+        let surplus = all.len().saturating_sub(MANUAL_ENTRIES_MAX);
+        all.drain(..surplus);
+    }
+
     /// Remembers that a node with another gossip key has tried to join.
     pub(crate) fn note_wrong_key(&self, from: IpAddr) {
         let mut all = rt::lock(&self.wrong_keys);
@@ -155,8 +183,14 @@ impl SharedState {
 /// A request to the gossip thread.
 #[derive(Debug)]
 pub(crate) enum DriverCommand {
-    /// Contact the node at this address, and merge both member tables.
-    Join { address: SocketAddr, done: oneshot::Sender<Result<AnsweringNode, MembershipError>> },
+    /// See [`Gossip::contact_node`].
+    Join {
+        address: SocketAddr,
+        expected: Option<NodeId>,
+        done: oneshot::Sender<Result<AnsweringNode, MembershipError>>,
+    },
+    /// Save the addresses from `muster join` for the next start.
+    SaveManualEntries,
     /// Check whether the given node is still alive, because it may have failed.
     Probe(NodeId),
     /// See [`Membership::force_leave`].
@@ -197,6 +231,8 @@ pub enum AnsweringNode {
     Member(Name),
     /// This process itself.
     Ourselves,
+    /// The node with this id, which is not the expected one. No members were exchanged with it.
+    Stranger(NodeId),
 }
 
 impl Gossip {
@@ -252,15 +288,9 @@ impl Gossip {
         self.address
     }
 
-    /// Addresses of the members that the previous run of this node knew. Empty if that run left on
-    /// purpose, unless the configuration says to rejoin.
-    pub fn known_peers(&self) -> &[SocketAddr] {
-        &self.peers
-    }
-
     /// Whether the previous run of this node has left the cluster on purpose.
     pub fn has_left_before(&self) -> bool {
-        self.former.addresses.is_some()
+        self.former.members.is_some()
     }
 
     /// Subscribes to the events that arrive from now on.
@@ -320,8 +350,20 @@ impl Gossip {
         })
     }
 
-    /// Contacts the node at this address, and merges both member tables.
+    /// Contacts whichever node has this address, and merges both member tables.
     pub async fn contact(&self, address: SocketAddr) -> Result<AnsweringNode, MembershipError> {
+        self.contact_node(address, None).await
+    }
+
+    /// Like [`Gossip::contact`]. If a node is `expected` and another one answers, nothing is merged.
+    pub(crate) async fn contact_node(
+        &self,
+        address: SocketAddr,
+        expected: Option<NodeId>,
+    ) -> Result<AnsweringNode, MembershipError> {
+        if let Some(reason) = self.link.stopped_joining.get() {
+            return Err(MembershipError::Join((*reason).to_owned()));
+        }
         if self.address.ip().is_unspecified() && !can_reach(address.ip(), self.advertised) {
             return Err(MembershipError::Join(format!(
                 "this node advertises {}, which other machines cannot reach; restart it with {}",
@@ -329,7 +371,12 @@ impl Gossip {
                 self.pool.advertise_flag()
             )));
         }
-        self.ask(|done| DriverCommand::Join { address, done }).await?
+
+        let answer = self.ask(|done| DriverCommand::Join { address, expected, done }).await?;
+        if let Ok(AnsweringNode::Member(_)) | Err(MembershipError::IdTaken(_)) = answer {
+            self.link.is_id_refused.store(answer.is_err(), Ordering::Relaxed);
+        }
+        answer
     }
 
     /// Sends a command to the gossip thread, and waits for the answer.
@@ -379,13 +426,27 @@ impl Membership for Gossip {
     fn join(&self, addresses: Vec<String>) -> BoxFuture<'static, Result<usize, MembershipError>> {
         let gossip = self.clone();
         Box::pin(async move {
-            let attempt = join::attempt(&gossip, &addresses, &[], JoinEntrySource::Client).await;
-            match attempt.failures.into_iter().next() {
-                Some(failure) if attempt.members + attempt.ourselves == 0 => {
-                    Err(MembershipError::Join(failure))
-                }
-                _ => Ok(attempt.members + attempt.ourselves),
+            let attempt = join_entries(&gossip, &addresses, JoinEntrySource::Client).await;
+            attempt.publish(&gossip);
+
+            if attempt.members > 0 {
+                gossip.link.add_manual_entries(addresses);
+                // If gossip has stopped, the next start has only the members of this run.
+                let _ = gossip.commands.send(DriverCommand::SaveManualEntries).await;
             }
+            attempt.answered()
+        })
+    }
+
+    fn join_member(
+        &self,
+        node: NodeId,
+        address: SocketAddr,
+    ) -> BoxFuture<'static, Result<(), MembershipError>> {
+        let gossip = self.clone();
+        Box::pin(async move {
+            let answer = gossip.contact_node(address, Some(node)).await;
+            AttemptResult::of(address, answer).answered().map(drop)
         })
     }
 
@@ -451,7 +512,14 @@ impl Membership for Gossip {
     }
 
     fn join_failure(&self) -> Option<String> {
-        rt::lock(&self.link.join_failure).clone()
+        match self.link.stopped_joining.get() {
+            Some(reason) => Some((*reason).to_owned()),
+            None => rt::lock(&self.link.join_failure).clone(),
+        }
+    }
+
+    fn is_id_refused(&self) -> bool {
+        self.link.is_id_refused.load(Ordering::Relaxed) && self.members().alive().nth(1).is_none()
     }
 
     fn wrong_keys(&self) -> Vec<IpAddr> {

@@ -1,31 +1,34 @@
 //! Joins the cluster, and joins it again after members were lost. This implements the setting
 //! `retry_join`.
 
+pub(crate) mod attempt;
 pub(crate) mod former;
+mod id_conflict;
+pub(crate) mod known;
 mod servers;
 
 use std::convert::Infallible;
 use std::future::ready;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use model::gossip::members::{Membership, MembershipError};
+use model::gossip::members::Membership;
 use rt::{Backoff, Clock, ProblemHandle, Rng};
 use tokio::time::timeout;
 
+use self::attempt::{AttemptResult, PARALLEL, contact_known, join_entries, join_known};
+use self::id_conflict::IdConflict;
+use self::known::KnownPeers;
 use crate::config::JoinSettings;
-use crate::discovery::{JoinEntrySource, addresses};
+use crate::discovery::JoinEntrySource;
 use crate::handle::{AnsweringNode, Gossip};
 use crate::pool::PoolKind;
 use crate::problems;
 
-/// Number of addresses that are contacted at the same time. Silent servers must not take all places.
-const PARALLEL: usize = 8;
-/// Time after which the members of a run that has left are tried, although the configured addresses
-/// may still answer.
-const FORMER_AFTER: Duration = Duration::from_secs(2);
+/// Time after which the members of a run that has left and the addresses from `muster join` are tried,
+/// although the other addresses may still answer.
+const FALLBACK_AFTER: Duration = Duration::from_secs(2);
 /// The first pause between two attempts.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Pause between attempts while a live node seems to have our name or id. Meanwhile, the members
@@ -46,19 +49,6 @@ pub struct JoinExhausted {
     pub attempts: u32,
     /// Why the last attempt failed.
     pub last: String,
-}
-
-/// The result of one round over all addresses.
-#[derive(Debug, Default)]
-pub(crate) struct JoinRoundResult {
-    /// Number of members that answered and whose tables were merged.
-    pub(crate) members: usize,
-    /// Number of addresses that turned out to be this node's own.
-    pub(crate) ourselves: usize,
-    /// Whether a member refused this node because a live node has the same name or id.
-    pub(crate) taken: bool,
-    /// One error text for each address that failed.
-    pub(crate) failures: Vec<String>,
 }
 
 /// Joins the cluster. Tries the configured addresses and the peers of the previous run until a
@@ -97,47 +87,66 @@ enum SearchOutcome {
 async fn search(
     gossip: &Gossip,
     settings: &JoinSettings,
-    former: &[SocketAddr],
+    former: &KnownPeers,
     clock: &Clock,
     rng: &Rng,
 ) -> Result<SearchOutcome, JoinExhausted> {
-    let peers = gossip.known_peers().to_vec();
+    let peers = &gossip.peers;
     if settings.addresses.is_empty() && peers.is_empty() {
         return Ok(SearchOutcome::Nothing);
     }
+
     let since = clock.now();
     let mut next_pause = pauses(settings.interval, rng);
     let (mut failed, mut taken) = (0_u32, 0_u32);
+    let mut id_conflict = IdConflict::default();
     let mut problem = join_problem(gossip);
     loop {
-        let attempt = attempt_or_former(gossip, &settings.addresses, &peers, former).await;
+        let attempt = attempt_with_fallback(gossip, &settings.addresses, former).await;
+        attempt.publish(gossip);
+
         let others = gossip.members().alive().count() > 1;
         // In two cases, it is enough that this node knows any other live member: if a configured
         // address is our own, or if no addresses are configured. In the second case, only peers of
         // the previous run can be tried, and they may be gone for good.
         let enough = attempt.ourselves > 0 || settings.addresses.is_empty();
         if attempt.members > 0 || (enough && others) {
+            for error in attempt.lookup_errors() {
+                tracing::warn!(%error, "a join entry has led to no address");
+            }
             let took = clock.now().duration_since(since);
             tracing::info!(members = attempt.members, ?took, "join completed");
             return Ok(SearchOutcome::Members);
         }
-        let Some(last) = attempt.failures.into_iter().next() else {
+        let Some(last) = attempt.error() else {
             return Ok(SearchOutcome::OnlyOurselves);
         };
         if attempt.ourselves == 0 && !settings.addresses.is_empty() {
             failed += 1;
             if settings.attempts_max > 0 && failed >= settings.attempts_max {
+                let last = last.to_owned();
                 return Err(JoinExhausted { pool: gossip.pool, attempts: failed, last });
             }
         }
-        taken += u32::from(attempt.taken);
-        let soon = attempt.taken && taken <= TAKEN_PAUSES;
+
+        let time_for_id = id_conflict.on_attempt(attempt.is_id_taken() && !others, clock.now());
+        if time_for_id == Some(Duration::ZERO) {
+            tracing::error!(error = %last, "{}", id_conflict::EXPLANATION);
+            problem.fail(id_conflict::EXPLANATION);
+            gossip.link.stopped_joining.get_or_init(|| id_conflict::EXPLANATION);
+            return std::future::pending().await;
+        }
+
+        taken += u32::from(attempt.is_taken());
+        let soon = attempt.is_taken() && taken <= TAKEN_PAUSES;
         let pause = if soon { TAKEN_PAUSE.min(settings.interval) } else { next_pause() };
-        problem.fail(&last);
+        let pause = pause.min(time_for_id.unwrap_or(pause));
+        problem.fail(last);
         tracing::warn!(error = %last, retry_in = ?pause, "join failed, will retry");
+
         // A limited number of attempts must last for as long as the operator expects.
-        let may_hurry = settings.attempts_max == 0 && !attempt.taken;
-        let earlier = if peers.is_empty() && attempt.ourselves == 0 { former } else { &peers };
+        let may_hurry = settings.attempts_max == 0 && !attempt.is_taken();
+        let earlier = if peers.is_empty() && attempt.ourselves == 0 { former } else { peers };
         tokio::select! {
             biased;
             () = tokio::time::sleep(pause) => {}
@@ -153,42 +162,59 @@ async fn until_sought(gossip: &Gossip) {
     tokio::join!(gossip.link.sought.notified(), tokio::time::sleep(PAUSE_MIN));
 }
 
-/// Contacts one of the `members` of the last run after each [`PAUSE_MIN`], until one answers. If they have
-/// restarted too, or have seen this node leave, they send it no datagrams.
-async fn until_one_answers(gossip: &Gossip, members: &[SocketAddr]) {
-    let mut members = members.to_vec();
+/// Contacts one of the `known` members of the last run after each [`PAUSE_MIN`], until one answers. If
+/// they have restarted too, or have seen this node leave, they send it no datagrams.
+async fn until_one_answers(gossip: &Gossip, known: &KnownPeers) {
+    let mut members = known.members.clone();
     gossip.rng.shuffle(&mut members);
     let paced = stream::iter(members.into_iter().cycle()).then(|address| async move {
         tokio::time::sleep(PAUSE_MIN).await;
         address
     });
-    let answers = paced.map(|address| gossip.contact(address)).buffer_unordered(PARALLEL);
+
+    let answers = paced.map(|address| contact_known(gossip, known, address));
+    let answers = answers.buffer_unordered(PARALLEL);
     answers.any(|answer| ready(matches!(answer, Ok(AnsweringNode::Member(_))))).await;
 }
 
-/// Like [`attempt`]. Without `peers`, also contacts the `former` members if no address answers soon.
-async fn attempt_or_former(
+/// Contacts the configured entries and the members of the last run. If none of them answers soon,
+/// also contacts the `former` members and the addresses from `muster join`.
+async fn attempt_with_fallback(
     gossip: &Gossip,
-    texts: &[String],
-    peers: &[SocketAddr],
-    former: &[SocketAddr],
-) -> JoinRoundResult {
-    let mut trying = Box::pin(attempt(gossip, texts, peers, JoinEntrySource::Settings));
-    let early = timeout(FORMER_AFTER, &mut trying).await.ok();
+    entries: &[String],
+    former: &KnownPeers,
+) -> AttemptResult {
+    let mut trying = Box::pin(async {
+        let configured = join_entries(gossip, entries, JoinEntrySource::Settings);
+        let (configured, known) = tokio::join!(configured, join_known(gossip, &gossip.peers));
+        configured.and(known)
+    });
+    let early = timeout(FALLBACK_AFTER, &mut trying).await.ok();
     let is_unanswered = match &early {
-        Some(done) => done.members + done.ourselves == 0 && !done.taken,
+        Some(done) => done.is_unanswered(),
         None => gossip.members().alive().count() <= 1,
     };
-    let former = if is_unanswered && peers.is_empty() { former } else { &[] };
+
     let finishing = async {
         match early {
             Some(done) => done,
             None => trying.await,
         }
     };
-    let (done, of_former) =
-        tokio::join!(finishing, attempt(gossip, &[], former, JoinEntrySource::Settings));
-    JoinRoundResult { members: done.members + of_former.members, ..done }
+    if !is_unanswered {
+        return finishing.await;
+    }
+
+    let none = KnownPeers::default();
+    let former = if gossip.peers.is_empty() { former } else { &none };
+    let manual = gossip.link.manual_entries();
+    let (mut done, of_former, of_manual) = tokio::join!(
+        finishing,
+        join_known(gossip, former),
+        join_entries(gossip, &manual, JoinEntrySource::Client)
+    );
+    done.members += of_former.members + of_manual.members;
+    done
 }
 
 /// The delays of [`keep`], which joins the cluster again.
@@ -200,8 +226,8 @@ pub(crate) struct RejoinDelays {
     /// If more than half of the members are missing for this long, this node joins again, because a
     /// partition may have divided the pool. Members that merely restart are back sooner.
     pub(crate) thin: Duration,
-    /// If a datacenter has no live server for this long, this node looks for its servers. They may
-    /// have been replaced by servers that know no member of this pool.
+    /// If a server or a whole datacenter is missing for this long, this node looks for it. It may have
+    /// been replaced by servers that know no member of this pool.
     pub(crate) serverless: Duration,
 }
 
@@ -213,7 +239,7 @@ const REJOIN_DELAYS: RejoinDelays = RejoinDelays {
 
 /// Runs after [`run`], and never ends. Joins the cluster again after a minute in which this node
 /// was alone, or in which more than half of the members that it once knew were missing. Also does so
-/// while a datacenter has no live server.
+/// while a server or a datacenter is missing.
 pub async fn keep(
     gossip: Arc<Gossip>,
     settings: JoinSettings,
@@ -246,12 +272,12 @@ async fn keep_members(
     clock: &Clock,
     rng: &Rng,
 ) -> Infallible {
-    if settings.addresses.is_empty() && gossip.known_peers().is_empty() {
+    if settings.addresses.is_empty() && gossip.peers.is_empty() {
         return std::future::pending().await;
     }
     let settings = JoinSettings { attempts_max: 0, ..settings };
     tokio::time::sleep(delays.second_look).await;
-    attempt(gossip, &settings.addresses, &[], JoinEntrySource::Settings).await;
+    join_entries(gossip, &settings.addresses, JoinEntrySource::Settings).await.publish(gossip);
     let mut most = 1;
     loop {
         most = until(gossip, most, is_thin).await;
@@ -268,10 +294,11 @@ async fn keep_members(
         }
         // The search also ends when other members find this node. It cannot fail, because the
         // number of its attempts is unlimited.
+        let none = KnownPeers::default();
         tokio::select! {
             biased;
             _ = until(gossip, most, |live, most| !is_thin(live, most)) => {}
-            _ = search(gossip, &settings, &[], clock, rng) => {}
+            _ = search(gossip, &settings, &none, clock, rng) => {}
         }
         // No address led to the members that are still missing, so stop expecting these members.
         most = gossip.members().alive().count();
@@ -309,53 +336,6 @@ fn pauses(longest: Duration, rng: &Rng) -> impl FnMut() -> Duration {
 
 fn join_problem(gossip: &Gossip) -> ProblemHandle {
     if gossip.pool == PoolKind::Lan { problems::JOIN.handle() } else { problems::JOIN_WAN.handle() }
-}
-
-/// Contacts all addresses once. Host names are resolved again each time.
-pub(crate) async fn attempt(
-    gossip: &Gossip,
-    texts: &[String],
-    peers: &[SocketAddr],
-    author: JoinEntrySource,
-) -> JoinRoundResult {
-    let mut attempt = JoinRoundResult::default();
-    let mut all = peers.to_vec();
-    for text in texts {
-        match addresses(text, gossip.local_addr().port(), author).await {
-            Ok(found) => all.extend(found),
-            Err(failure) => attempt.failures.push(failure),
-        }
-    }
-    all.sort_unstable();
-    all.dedup();
-    gossip.rng.shuffle(&mut all);
-    let mut answers = stream::iter(all)
-        .map(|address| async move { (address, gossip.contact(address).await) })
-        .buffer_unordered(PARALLEL);
-    let mut cause = None;
-    while let Some((address, answer)) = answers.next().await {
-        match answer {
-            Ok(AnsweringNode::Member(_)) => attempt.members += 1,
-            Ok(AnsweringNode::Ourselves) => attempt.ourselves += 1,
-            Err(error) => {
-                let failure = format!("cannot join {address}: {error}");
-                cause.get_or_insert_with(|| error.to_string());
-                // Report a refusal by a member rather than an address that does not answer.
-                if matches!(error, MembershipError::Taken(_)) {
-                    attempt.taken = true;
-                    cause = Some(error.to_string());
-                    attempt.failures.insert(0, failure);
-                } else {
-                    attempt.failures.push(failure);
-                }
-            }
-        }
-    }
-    if attempt.members > 0 || !attempt.failures.is_empty() {
-        let cause = cause.unwrap_or_else(|| "its join addresses cannot be resolved".to_owned());
-        *rt::lock(&gossip.link.join_failure) = Some(cause).filter(|_| attempt.members == 0);
-    }
-    attempt
 }
 
 #[cfg(test)]

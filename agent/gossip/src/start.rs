@@ -21,6 +21,7 @@ use crate::io::keyfile;
 use crate::io::peers::{self, PeersFile};
 use crate::io::recorder::with_pool_label;
 use crate::join::former::FormerMembers;
+use crate::join::known::KnownPeers;
 use crate::keyring::ring::KeyList;
 use crate::pool::PoolKind;
 use crate::wire::identity::reachable;
@@ -64,14 +65,15 @@ pub async fn start(
         return Err(GossipError::Advertise { address, flag });
     }
     let peers_path = config.data_dir.as_deref().map(|dir| config.pool.peers_path(dir));
-    let StartState { generation, known, former, coordinate, unwritten } =
+    let StartState { generation, known, manual_entries, former, coordinate, unwritten } =
         begin_run(&config, peers_path.as_ref(), &clock).await?;
     let path = peers_path.as_ref().filter(|_| config.pool == PoolKind::Lan);
     let former =
-        FormerMembers { addresses: former, path: path.map(|path| path.with_extension("join")) };
+        FormerMembers { members: former, path: path.map(|path| path.with_extension("join")) };
     config.security.keys = begin_keys(&config).await?;
 
     let link = Arc::new(SharedState::default());
+    link.add_manual_entries(manual_entries);
     let (commands, receive_commands) = mpsc::channel(COMMANDS_MAX);
     let (timing, receive_timing) = watch::channel(config.timing);
     let (remembered, receive_remembered) = watch::channel(None);
@@ -98,6 +100,7 @@ pub async fn start(
     };
     let (ready, is_ready) = oneshot::channel();
     let (pool, advertised) = (config.pool, config.advertise.ip());
+    let is_server = config.tags.get("role").is_some_and(|role| &**role == "consul");
     let driver_rng = rng.clone();
     spawn(pool, move || drive(config, generation, driver_rng, parts, ready), tasks)?;
     is_ready.await.map_err(|_| GossipError::Thread(io::Error::other("it ended at once")))?;
@@ -112,6 +115,7 @@ pub async fn start(
         pool,
         address,
         advertised,
+        is_server,
         peers: known,
         former,
         rng,
@@ -165,6 +169,7 @@ async fn drive(
     let mut core = Core::new(config, generation, rng, CLOCK_START);
     core.context.rtts.begin_at(parts.coordinate);
     core.lifecycle.saved.unwritten.clone_from(&parts.unwritten);
+    core.lifecycle.saved.manual_entries = parts.link.manual_entries();
     match Driver::new(core, parts, epoch) {
         Ok(driver) => driver.run(ready).await,
         Err(error) => tracing::error!(%error, "gossip cannot start: its sockets cannot be used"),
@@ -180,14 +185,16 @@ const UNWRITTEN_MAX: u64 = 1_024;
 #[derive(Default)]
 struct StartState {
     generation: u64,
-    /// Addresses of the members that the previous run knew.
-    known: Vec<SocketAddr>,
-    /// See [`FormerMembers::addresses`].
-    former: Option<Vec<SocketAddr>>,
+    /// The members that the previous run knew.
+    known: KnownPeers,
+    /// See [`PeersFile::manual_entries`].
+    manual_entries: Vec<String>,
+    /// See [`FormerMembers::members`].
+    former: Option<KnownPeers>,
     /// This node's network coordinate in the previous run.
     coordinate: Option<CoordinateV1>,
     /// Peers that could not be written because the disk was full. They are written later.
-    unwritten: Option<Vec<SocketAddr>>,
+    unwritten: Option<KnownPeers>,
 }
 
 /// Chooses the generation of this run, and writes it to disk before it is used. If the disk is
@@ -204,11 +211,12 @@ async fn begin_run(
     let last = load_peers(path.clone()).await?;
     // Do not rely on the clock alone, because it may have been set back since the last run.
     let generation = clock.wall_ms().max(last.generation.saturating_add(UNWRITTEN_MAX));
-    let former = last.left.then(|| last.members.clone());
-    let known = if last.left && !config.rejoin_after_leave { Vec::new() } else { last.members };
+    let former = last.left.then(|| last.known.clone());
     let coordinate = last.coordinate;
-    let this =
-        PeersFile { version: 0, generation, left: false, members: known.clone(), coordinate };
+    let kept = if last.left && !config.rejoin_after_leave { PeersFile::default() } else { last };
+    let this = PeersFile { generation, left: false, coordinate, ..kept };
+    let PeersFile { known, manual_entries, .. } = this.clone();
+
     let (place, name) = (path.clone(), path.clone());
     let written = rt::spawn_blocking(move || peers::store(&place, &this)).await;
     let written = written.map_err(|error| GossipError::Peers {
@@ -225,7 +233,7 @@ async fn begin_run(
         }
         Err(error) => return Err(error),
     };
-    Ok(StartState { generation, known, former, coordinate, unwritten })
+    Ok(StartState { generation, known, manual_entries, former, coordinate, unwritten })
 }
 
 /// Returns the gossip keys with which this node starts. Reads the keyring file on a blocking

@@ -2,11 +2,12 @@
 //! a body.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use rt::net::TcpStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use crate::context::CoreContext;
 use crate::keyring::handshake::{
     self, ANSWER, EncryptionSettings, HandshakeError, MAGIC, OFFER_HEAD, RECORD_MAX, RECORD_TAG,
     StreamCiphers,
@@ -22,6 +23,16 @@ pub(crate) struct HandshakeParams {
     pub(crate) terms: EncryptionSettings,
     /// A random number, new for each stream.
     pub(crate) nonce: [u8; 16],
+    /// The address from which this node opens streams.
+    pub(crate) source: IpAddr,
+}
+
+impl HandshakeParams {
+    /// Returns the parameters for a stream that is opened now.
+    pub(crate) fn new(ctx: &CoreContext) -> Self {
+        let terms = ctx.seal.terms().clone();
+        Self { terms, nonce: ctx.rng.bytes16(), source: ctx.config.bind.ip() }
+    }
 }
 
 /// A stream whose handshake is complete.
@@ -36,7 +47,7 @@ pub(crate) struct PeerStream {
 impl PeerStream {
     /// Connects to an address and performs the handshake.
     pub(crate) async fn connect(to: SocketAddr, params: &HandshakeParams) -> io::Result<Self> {
-        let mut stream = TcpStream::connect(to).await?;
+        let mut stream = rt::net::connect_from(params.source, to).await?;
         stream.set_nodelay(true)?;
         let ring = &params.terms.ring;
         if params.terms.seals_with().is_none() {

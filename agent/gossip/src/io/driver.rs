@@ -32,6 +32,7 @@ use crate::io::reach;
 use crate::io::relay::{self, ReceivingPool};
 use crate::io::stream::{self, IncomingPeer, IoStepFuture, IoStepResult};
 use crate::io::tunnel::{TunnelPlan, TunnelRequest};
+use crate::join::known::KnownPeers;
 use crate::keyring::query;
 use crate::keyring::relay::{RELAY_QUESTION, decode_question};
 use crate::keyring::ring::KeyList;
@@ -40,7 +41,7 @@ use crate::problems;
 use crate::timing::Timing;
 use crate::wire::dropped;
 use crate::wire::envelope::PACKET_MAX;
-use crate::wire::exchange::frame;
+use crate::wire::exchange::{HelloRefusal, RefusalKind, frame};
 
 /// Maximum number of open streams, incoming and outgoing together.
 const STREAMS_MAX: usize = 128;
@@ -60,6 +61,8 @@ const RELAYS_MAX: usize = 32;
 const DATAGRAMS_PER_TURN: usize = 4_096;
 /// Minimum time between two updates of the statistics for operators.
 const STATS_EVERY: Duration = Duration::from_secs(1);
+/// Minimum time between two warnings about connections from addresses that are not allowed.
+const SOURCE_LOG_EVERY: Duration = Duration::from_secs(60);
 /// If a turn of the event loop takes longer than this, it is logged. Other members may suspect a
 /// node that is this slow.
 const SLOW_TURN: Duration = Duration::from_millis(50);
@@ -82,7 +85,7 @@ pub(crate) struct DriverParts {
     pub(crate) peers_path: Option<PathBuf>,
     /// The peers that the previous run knew, if writing them to disk failed when this run started.
     /// They must still be written.
-    pub(crate) unwritten: Option<Vec<SocketAddr>>,
+    pub(crate) unwritten: Option<KnownPeers>,
     /// This node's network coordinate in its previous run.
     pub(crate) coordinate: Option<CoordinateV1>,
     pub(crate) clock: Clock,
@@ -118,6 +121,8 @@ pub(crate) struct Driver {
     keyring_requests: KeyringRequests,
     left: bool,
     stats_at: Option<Duration>,
+    /// When a connection from an address that is not allowed was last logged.
+    source_logged_at: Option<Duration>,
     buffer: Vec<u8>,
 }
 
@@ -170,6 +175,7 @@ impl Driver {
             leaving: Vec::new(),
             left: false,
             stats_at: None,
+            source_logged_at: None,
             // One byte more than the maximum size, to detect datagrams that are too long.
             buffer: vec![0; PACKET_MAX + 1],
         })
@@ -286,6 +292,7 @@ impl Driver {
 
     fn on_accepted(&mut self, stream: TcpStream, from: SocketAddr) {
         if !self.core.context.config.security.allows(from.ip()) {
+            self.log_refused_source(from);
             return dropped("network");
         }
         let limit = self.core.context.config.timing.stream_timeout;
@@ -295,6 +302,16 @@ impl Driver {
                 self.steps.push(stream::accept(stream, from, handshake_params(&self.core), limit));
             }
             Err(_) => dropped("stream of a busy address"),
+        }
+    }
+
+    fn log_refused_source(&mut self, from: SocketAddr) {
+        let now = self.now();
+        if self.source_logged_at.is_none_or(|at| now >= at + SOURCE_LOG_EVERY) {
+            self.source_logged_at = Some(now);
+            tracing::warn!(address = %from.ip(),
+                "refused a gossip connection from outside serf_lan_allowed_cidrs or \
+                 serf_wan_allowed_cidrs; if it came from a member, check that member's bind_addr");
         }
     }
 
@@ -343,6 +360,12 @@ impl Driver {
                 Some(pong) => self.steps.push(stream::answer(stream, from, vec![pong], limit)),
                 None => dropped("stream ping"),
             };
+        }
+        if self.link.stopped_joining.get().is_some() {
+            let text =
+                "the contacted node has stopped joining, because its id is in use".to_owned();
+            let refusal = HelloRefusal::new(RefusalKind::Busy, text).encode();
+            return self.steps.push(stream::answer(stream, from, vec![refusal], limit));
         }
         match self.core.on_hello(now, &hello) {
             Ok(()) => self.steps.push(stream::read_state(stream, from, hello, limit)),
@@ -404,9 +427,13 @@ impl Driver {
     fn on_command(&mut self, command: DriverCommand) {
         let now = self.now();
         match command {
-            DriverCommand::Join { address, done } => {
-                let token = self.core.join(now, address);
+            DriverCommand::Join { address, expected, done } => {
+                let token = self.core.join(now, address, expected);
                 self.joining.insert(token, done);
+            }
+            DriverCommand::SaveManualEntries => {
+                self.core.lifecycle.saved.manual_entries = self.link.manual_entries();
+                self.core.save_peers(now);
             }
             DriverCommand::Probe(node) => self.core.probe_now(now, &node),
             DriverCommand::Inspect { done } => {
@@ -487,7 +514,9 @@ impl Driver {
                     let handshake_params = handshake_params(&self.core);
                     self.steps.push(stream::dial(token, to, hello, state, handshake_params, limit));
                 }
-                DriverAction::Knock { node, to } => self.reach(|_| reach::knock(node, to)),
+                DriverAction::Knock { node, to } => {
+                    self.reach(|core| reach::knock(node, core.context.config.bind.ip(), to));
+                }
                 DriverAction::StreamPing { node, to, frame } => self.reach(|core| {
                     let limit = core.context.config.timing.probe_period;
                     reach::ping(node, to, frame, handshake_params(core), limit)
@@ -600,7 +629,7 @@ impl Driver {
 
 /// Returns the handshake parameters for a stream that is opened now.
 fn handshake_params(core: &Core) -> HandshakeParams {
-    HandshakeParams { terms: core.context.seal.terms().clone(), nonce: core.context.rng.bytes16() }
+    HandshakeParams::new(&core.context)
 }
 
 /// Reads the file of known peers on a blocking thread.

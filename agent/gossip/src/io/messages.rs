@@ -90,7 +90,7 @@ impl MessageStreams {
         if self.waiting.len() >= WAITING_MAX || self.waiting_bytes + bytes > QUEUE_BYTES_MAX {
             return dropped("message");
         }
-        let params = HandshakeParams { terms: ctx.seal.terms().clone(), nonce: ctx.rng.bytes16() };
+        let params = HandshakeParams::new(ctx);
         let sending = write(to.addr, header(ctx, frame::MESSAGE, &to), body, params);
         let limit = SEND_TIME + Duration::from_micros(bytes as u64);
         let sending = async move { matches!(timeout(limit, sending).await, Ok(Ok(()))) };

@@ -2,13 +2,13 @@
 
 use std::fs::{self};
 use std::io::{self};
-use std::net::SocketAddr;
 use std::path::Path;
 
 use model::row::CoordinateV1;
 use serde::{Deserialize, Serialize};
 
 use crate::config::GossipError;
+use crate::join::known::KnownPeers;
 
 /// Version of the file format.
 const VERSION: u32 = 1;
@@ -27,8 +27,12 @@ pub(crate) struct PeersFile {
     pub(crate) generation: u64,
     /// Whether the last run left the cluster on purpose.
     pub(crate) left: bool,
-    /// Gossip addresses of the members that were alive.
-    pub(crate) members: Vec<SocketAddr>,
+    /// The members that were alive.
+    #[serde(flatten)]
+    pub(crate) known: KnownPeers,
+    /// The addresses from `muster join` that have answered, the newest last.
+    #[serde(default)]
+    pub(crate) manual_entries: Vec<String>,
     /// Our last network coordinate. Without it, the next run would need minutes to measure the
     /// coordinate again.
     #[serde(default)]
@@ -80,6 +84,7 @@ fn write(path: &Path, peers: &PeersFile) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::PoolKind;
+    use crate::members::table::tests::id;
 
     #[test]
     fn stored_peers_are_loaded_and_a_damaged_file_counts_as_empty() {
@@ -90,18 +95,18 @@ mod tests {
             version: VERSION,
             generation: 7,
             left: true,
-            members: vec!["10.0.0.1:8301".parse().expect("address")],
+            known: KnownPeers::from_iter([id(1, 1)]),
+            manual_entries: vec!["servers.example".to_owned()],
             coordinate: Some(CoordinateV1::default()),
         };
         store(&path, &peers).expect("written");
         assert_eq!(load(&path).expect("read"), peers);
         // Write a file in the format of earlier releases.
-        fs::write(
-            &path,
-            br#"{"version":1,"generation":7,"left":true,"members":["10.0.0.1:8301"]}"#,
-        )
-        .expect("written");
-        assert_eq!(load(&path).expect("read"), PeersFile { coordinate: None, ..peers });
+        fs::write(&path, br#"{"version":1,"generation":7,"left":true,"members":["10.0.0.1:1"]}"#)
+            .expect("written");
+        let known = KnownPeers { members: peers.known.members, ..KnownPeers::default() };
+        let old = PeersFile { known, manual_entries: Vec::new(), coordinate: None, ..peers };
+        assert_eq!(load(&path).expect("read"), old);
         fs::write(&path, b"{").expect("written");
         assert_eq!(load(&path).expect("damaged is empty"), PeersFile::default());
         fs::write(&path, br#"{"version":9,"generation":7,"left":false,"members":[]}"#)

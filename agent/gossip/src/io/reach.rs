@@ -1,7 +1,7 @@
 //! Contacts a single member through a socket of its own, not through the UDP socket of the pool.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use model::NodeId;
@@ -18,10 +18,10 @@ const KNOCK_TIME: Duration = Duration::from_millis(500);
 
 /// Tests whether a member's port is closed, by sending an empty datagram. The datagram needs a
 /// separate, connected socket: the system reports refusals only on connected sockets, and the
-/// pool's own socket is not connected.
-pub(crate) fn knock(node: NodeId, to: SocketAddr) -> IoStepFuture {
+/// pool's own socket is not connected. Both have the address `source`, so firewalls treat them alike.
+pub(crate) fn knock(node: NodeId, source: IpAddr, to: SocketAddr) -> IoStepFuture {
     Box::pin(async move {
-        match timeout(KNOCK_TIME, knocked(to)).await {
+        match timeout(KNOCK_TIME, knocked(source, to)).await {
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 IoStepResult::Refused(node)
             }
@@ -32,12 +32,13 @@ pub(crate) fn knock(node: NodeId, to: SocketAddr) -> IoStepFuture {
 
 /// Sends the empty datagram, and returns when the system reports an error. The member does not
 /// answer it, because members send only to our gossip address.
-async fn knocked(to: SocketAddr) -> io::Result<()> {
-    let any = match to {
-        SocketAddr::V4(_) => SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
-        SocketAddr::V6(_) => SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0)),
+async fn knocked(source: IpAddr, to: SocketAddr) -> io::Result<()> {
+    let source = match to {
+        _ if source.is_ipv4() == to.is_ipv4() => source,
+        SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    let socket = UdpSocket::bind(any).await?;
+    let socket = UdpSocket::bind(SocketAddr::new(source, 0)).await?;
     socket.connect(to).await?;
     socket.send(&[]).await?;
     rt::os::answer_or_refusal(socket.recv(&mut [0; 1]).await)

@@ -1,45 +1,72 @@
-//! Reports a datacenter without a live server, and looks for its servers at the join addresses.
+//! Reports missing servers, and looks for them at the join addresses.
 //!
-//! The number of live members does not reveal this case. A LAN pool may still have many client
-//! agents, and a WAN pool the servers of other datacenters.
+//! A server that has lost its disk, or has replaced another one, has a new id and may know no member.
+//! Only a join address can lead to it. The number of live members does not reveal this case: a LAN pool
+//! may still have many client agents, and a WAN pool the servers of other datacenters.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use model::gossip::members::{Members, Membership};
+use model::gossip::members::{MemberState, Members, Membership};
 use rt::Rng;
 use tokio::time::{sleep, timeout};
 
-use super::{attempt, join_problem, pauses};
+use super::attempt::{AttemptResult, join_entries};
+use super::{join_problem, pauses};
 use crate::config::JoinSettings;
 use crate::discovery::JoinEntrySource;
 use crate::handle::Gossip;
 use crate::pool::PoolKind;
 
-/// Looks for servers whenever a datacenter has had none for the time `patience`.
+/// Number of client agents that look for a missing server after each pause, on average, while other
+/// servers run. All agents of a large cluster together would overload those, or the API of a cloud.
+const SEARCHING_CLIENTS: usize = 16;
+
+/// The servers that a pool lacks.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct MissingServers {
+    /// The datacenters without a live server.
+    datacenters: BTreeSet<String>,
+    /// Whether this node's datacenter lacks only some of its servers.
+    is_partial: bool,
+}
+
+impl MissingServers {
+    fn of(pool: PoolKind, members: &Members) -> Self {
+        let datacenters = serverless(members);
+        // A server that has joined its own datacenter gets into the WAN pool by itself.
+        let is_partial = pool == PoolKind::Lan && datacenters.is_empty() && lacks_server(members);
+        Self { datacenters, is_partial }
+    }
+}
+
+/// Looks for servers whenever some have been missing for the time `patience`.
 pub(super) async fn keep(
     patience: Duration,
     gossip: &Gossip,
     settings: &JoinSettings,
     rng: &Rng,
 ) -> Infallible {
-    let mut missing = BTreeSet::new();
+    let mut missing = MissingServers::default();
     loop {
-        while missing.is_empty() {
+        while missing == MissingServers::default() {
             missing = changed(gossip, &missing).await;
         }
         if let Ok(now) = timeout(patience, changed(gossip, &missing)).await {
             missing = now;
             continue;
         }
-        report(gossip.pool, &missing, settings);
+
+        report(gossip, &missing, settings);
         let now = tokio::select! {
             biased;
             now = changed(gossip, &missing) => now,
-            never = search(gossip, settings, rng) => match never {},
+            never = search(gossip, settings, rng), if !missing.is_partial => match never {},
+            never = search_quietly(gossip, settings, rng), if missing.is_partial => match never {},
         };
-        for datacenter in missing.difference(&now) {
+
+        for datacenter in missing.datacenters.difference(&now.datacenters) {
             if datacenters(&gossip.members()).contains(datacenter) {
                 tracing::info!(%datacenter, "found a live server");
             }
@@ -64,11 +91,22 @@ fn serverless(members: &Members) -> BTreeSet<String> {
     missing
 }
 
-/// Waits until the datacenters without a live server differ from `known`, and returns them.
-async fn changed(gossip: &Gossip, known: &BTreeSet<String>) -> BTreeSet<String> {
+/// Whether a server has failed. Autopilot marks a dead server as having left, so that counts too while
+/// fewer servers are alive than `bootstrap_expect` says.
+fn lacks_server(members: &Members) -> bool {
+    let servers = |state| members.list.iter().filter(move |it| it.state == state && it.is_server());
+    let expected = servers(MemberState::Alive).filter_map(|it| it.tag("expect").parse().ok()).max();
+
+    let is_short = servers(MemberState::Alive).count() < expected.unwrap_or(0);
+    let has = |state| servers(state).next().is_some();
+    has(MemberState::Failed) || is_short && has(MemberState::Left)
+}
+
+/// Waits until the missing servers differ from `known`, and returns them.
+async fn changed(gossip: &Gossip, known: &MissingServers) -> MissingServers {
     let mut members = gossip.members();
     loop {
-        let missing = serverless(&members);
+        let missing = MissingServers::of(gossip.pool, &members);
         if missing != *known {
             return missing;
         }
@@ -76,17 +114,29 @@ async fn changed(gossip: &Gossip, known: &BTreeSet<String>) -> BTreeSet<String> 
     }
 }
 
-fn report(pool: PoolKind, missing: &BTreeSet<String>, settings: &JoinSettings) {
-    let advice = match (pool, settings.addresses.is_empty()) {
-        (PoolKind::Lan, true) => {
+fn report(gossip: &Gossip, missing: &MissingServers, settings: &JoinSettings) {
+    let has_entries = !settings.addresses.is_empty() || !gossip.link.manual_entries().is_empty();
+    if missing.is_partial && !has_entries && gossip.is_server {
+        tracing::warn!(
+            "a server is missing, and this server has no address to join. If the missing one has a \
+             new data directory and no retry_join, run `muster join` with its address"
+        );
+    }
+
+    let advice = match (gossip.pool, has_entries) {
+        (PoolKind::Lan, false) => {
             "This agent has no address to join. Set retry_join to the address of a server, or run \
              `muster join`. To run a server here, use -server, or -dev to try things"
         }
-        (PoolKind::Lan, false) => "Trying the addresses in retry_join until there is one",
-        (PoolKind::Wan, true) => "If its servers have been replaced, run `muster join -wan`",
-        (PoolKind::Wan, false) => "Trying the addresses in retry_join_wan until there is one",
+        (PoolKind::Lan, true) => {
+            "Trying the addresses in retry_join and from `muster join` until there is one"
+        }
+        (PoolKind::Wan, false) => "If its servers have been replaced, run `muster join -wan`",
+        (PoolKind::Wan, true) => {
+            "Trying the addresses in retry_join_wan and from `muster join -wan` until there is one"
+        }
     };
-    for datacenter in missing {
+    for datacenter in &missing.datacenters {
         tracing::warn!(%datacenter, "no server: no live server of the datacenter is known. {advice}");
     }
 }
@@ -94,23 +144,46 @@ fn report(pool: PoolKind, missing: &BTreeSet<String>, settings: &JoinSettings) {
 /// Tries the join addresses again and again. A member that answers does not end the search, because
 /// it may lack the same servers.
 async fn search(gossip: &Gossip, settings: &JoinSettings, rng: &Rng) -> Infallible {
-    if settings.addresses.is_empty() {
-        return std::future::pending().await;
-    }
     let mut next_pause = pauses(settings.interval, rng);
     let mut logged = None;
     let mut problem = join_problem(gossip);
     loop {
-        let attempt = attempt(gossip, &settings.addresses, &[], JoinEntrySource::Settings).await;
+        let attempt = attempt(gossip, settings).await;
+        attempt.publish(gossip);
+
         // The search may last for days, so do not repeat an error.
-        let failure = attempt.failures.into_iter().min();
+        let failure = attempt.error().map(str::to_owned);
         if let Some(error) = failure.as_ref().filter(|_| failure != logged) {
             tracing::warn!(%error, "join failed, will retry");
         }
         problem.set(failure.as_ref());
         logged = failure;
+
         sleep(next_pause()).await;
     }
+}
+
+/// Like [`search`], while other servers run. The missing one is usually just down, so its address is
+/// expected to fail.
+async fn search_quietly(gossip: &Gossip, settings: &JoinSettings, rng: &Rng) -> Infallible {
+    let mut next_pause = pauses(settings.interval, rng);
+    loop {
+        let alive = gossip.members().alive().count();
+        if gossip.is_server || rng.below(alive.max(1) as u64) < SEARCHING_CLIENTS as u64 {
+            attempt(gossip, settings).await;
+        }
+        sleep(next_pause()).await;
+    }
+}
+
+/// Contacts the addresses in `retry_join`, and those from `muster join`.
+async fn attempt(gossip: &Gossip, settings: &JoinSettings) -> AttemptResult {
+    let manual = gossip.link.manual_entries();
+    let (configured, manual) = tokio::join!(
+        join_entries(gossip, &settings.addresses, JoinEntrySource::Settings),
+        join_entries(gossip, &manual, JoinEntrySource::Client)
+    );
+    configured.and(manual)
 }
 
 #[cfg(test)]
@@ -123,6 +196,22 @@ mod tests {
 
     use super::*;
 
+    /// Returns members with these roles, datacenters and states. Each expects this many servers.
+    fn members(list: &[(&str, &str, MemberState)], expect: &str) -> Members {
+        let member = |&(role, dc, state): &(&str, &str, _)| {
+            let tags = [("role", role), ("dc", dc), ("expect", expect)].into_iter();
+            Arc::new(Member {
+                id: NodeId([1; 16]),
+                generation: 1,
+                name: "n".into(),
+                address: ([127, 0, 0, 1], 8301).into(),
+                tags: tags.map(|(key, value)| (key.into(), value.into())).collect(),
+                state,
+            })
+        };
+        Members { sequence: 1, list: list.iter().map(member).collect() }
+    }
+
     #[test]
     fn a_datacenter_lacks_servers_however_many_other_members_are_alive() {
         let (client, server) = (("node", "dc1", Alive), ("consul", "dc1", Alive));
@@ -133,19 +222,24 @@ mod tests {
             (&[server, server, server, ("consul", "dc2", Failed)], &["dc2"]),
             (&[server, ("consul", "dc2", Left), ("consul", "dc3", Alive)], &["dc2"]),
         ] {
-            let member = |&(role, dc, state): &(&str, &str, _)| {
-                let tags = [("role", role), ("dc", dc)].into_iter();
-                Arc::new(Member {
-                    id: NodeId([1; 16]),
-                    generation: 1,
-                    name: "n".into(),
-                    address: ([127, 0, 0, 1], 8301).into(),
-                    tags: tags.map(|(key, value)| (key.into(), value.into())).collect(),
-                    state,
-                })
-            };
-            let members = Members { sequence: 1, list: list.iter().map(member).collect() };
-            assert_eq!(Vec::from_iter(serverless(&members)), wanted, "{list:?}");
+            assert_eq!(Vec::from_iter(serverless(&members(list, ""))), wanted, "{list:?}");
+        }
+    }
+
+    #[test]
+    fn a_server_is_missing_if_it_has_failed_or_fewer_than_expected_are_alive() {
+        let server = |state| ("consul", "dc1", state);
+        for (list, expect, wanted) in [
+            (&[server(Alive), ("node", "dc1", Failed)][..], "", false),
+            (&[server(Alive), server(Failed)], "", true),
+            (&[server(Alive), server(Left)], "", false),
+            (&[server(Alive)], "3", false),
+            (&[server(Alive), server(Alive), server(Left)], "3", true),
+            (&[server(Alive), server(Alive), server(Alive), server(Left)], "3", false),
+        ] {
+            let members = members(list, expect);
+            assert_eq!(MissingServers::of(PoolKind::Lan, &members).is_partial, wanted, "{list:?}");
+            assert!(!MissingServers::of(PoolKind::Wan, &members).is_partial);
         }
     }
 }

@@ -50,7 +50,8 @@ impl MemberLifecycle {
             HelloRefusal::new(RefusalKind::Version, text).encode()
         })?;
         self.check_hello(ctx, &hello).map_err(|refusal| {
-            if refusal.kind != RefusalKind::Yourself {
+            // The members of another cluster may look for the last owner of this address for days.
+            if !matches!(refusal.kind, RefusalKind::Yourself | RefusalKind::OtherNode) {
                 metrics::counter!("memberlist.tcp.refused").increment(1);
                 tracing::warn!(name = %hello.name, address = %hello.id.addr,
                     reason = %refusal.text, "refused a node that wanted to join");
@@ -68,6 +69,9 @@ impl MemberLifecycle {
         let refuse = |kind, text: String| Err(HelloRefusal::new(kind, text));
         if hello.id.same_run(&ctx.own()) {
             return refuse(RefusalKind::Yourself, String::new());
+        }
+        if hello.expected.is_some_and(|node| node != ctx.config.node_id) {
+            return refuse(RefusalKind::OtherNode, ctx.config.node_id.to_string());
         }
         if hello.label != ctx.config.label {
             return refuse(

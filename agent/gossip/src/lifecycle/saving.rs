@@ -1,10 +1,10 @@
 //! Saves the file of known peers, with which the next start finds the cluster.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::context::{CoreContext, DriverAction};
 use crate::io::peers::{PEERS_MAX, PeersFile};
+use crate::join::known::KnownPeers;
 use crate::timers::TimerAction;
 
 /// Interval at which the file of known peers is written if something has changed.
@@ -21,7 +21,9 @@ pub(crate) struct SavedPeers {
     last: Option<PeersFile>,
     /// The peers that the previous run knew, if writing them to disk failed when this run started.
     /// They must still be written.
-    pub(crate) unwritten: Option<Vec<SocketAddr>>,
+    pub(crate) unwritten: Option<KnownPeers>,
+    /// See [`PeersFile::manual_entries`].
+    pub(crate) manual_entries: Vec<String>,
     next: Duration,
 }
 
@@ -63,21 +65,23 @@ impl SavedPeers {
         }
         let own = ctx.own();
         let version = ctx.table.get(&own.node).map_or(0, |entry| entry.version());
-        let mut members: Vec<SocketAddr> =
-            ctx.table.live_others().map(|entry| entry.id().addr).take(PEERS_MAX).collect();
+        let mut known: KnownPeers =
+            ctx.table.live_others().map(|entry| entry.id()).take(PEERS_MAX).collect();
         let last = self.last.as_ref();
-        if members.is_empty() && !left {
+        if known.is_empty() && !left {
             // No other member is alive, and perhaps none has been since the start. Keep the
             // addresses in the file, because they are the only way back to the cluster.
-            let written = last.map(|last| &last.members);
-            let Some(known) = written.or(self.unwritten.as_ref()) else { return };
-            members.clone_from(known);
+            let written = last.map(|last| &last.known);
+            let Some(earlier) = written.or(self.unwritten.as_ref()) else { return };
+            known.clone_from(earlier);
         }
         let generation = own.generation.max(version).max(ctx.seal.epoch());
         // Ignore the coordinate in this comparison. It changes all the time, so it is no reason to
         // write the file.
         let coordinate = last.and_then(|last| last.coordinate);
-        let mut peers = PeersFile { version: 0, generation, left, members, coordinate };
+        let manual_entries = self.manual_entries.clone();
+        let mut peers =
+            PeersFile { version: 0, generation, left, known, manual_entries, coordinate };
         if last != Some(&peers) {
             peers.coordinate = Some(*ctx.rtts.coordinate());
             self.last = Some(peers.clone());

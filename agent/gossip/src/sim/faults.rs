@@ -112,7 +112,12 @@ impl Sim {
 
     /// Like [`Sim::join`], but with the address of the other node.
     pub fn contact(&mut self, index: usize, to: SocketAddr) -> u64 {
-        self.with(index, |core, now| core.join(now, to))
+        self.with(index, |core, now| core.join(now, to, None))
+    }
+
+    /// Like [`Sim::contact`], if only the node with this id may answer.
+    pub fn contact_node(&mut self, index: usize, to: SocketAddr, node: model::NodeId) -> u64 {
+        self.with(index, |core, now| core.join(now, to, Some(node)))
     }
 
     /// Changes a node's tags.

@@ -53,6 +53,7 @@ pub(crate) enum SyncReason {
 pub(super) struct PendingExchange {
     purpose: SyncReason,
     to: SocketAddr,
+    /// The node that must answer. `None` for a join address, at which any node may.
     node: Option<NodeId>,
 }
 
@@ -61,9 +62,14 @@ pub(super) struct PendingExchange {
 pub(crate) type DialResult = Result<(Vec<u8>, Option<Vec<u8>>), String>;
 
 impl TableSync {
-    /// Joins the pool through the node at this address. The result arrives as [`DriverAction::Joined`]
-    /// with the returned token.
-    pub(crate) fn join(&mut self, ctx: &mut CoreContext, to: SocketAddr) -> u64 {
+    /// Joins the pool through the node at this address, unless another one is `expected`. The result
+    /// arrives as [`DriverAction::Joined`] with the returned token.
+    pub(crate) fn join(
+        &mut self,
+        ctx: &mut CoreContext,
+        to: SocketAddr,
+        expected: Option<NodeId>,
+    ) -> u64 {
         if ctx.leaving || self.pending.len() >= DIALS_MAX {
             self.last_token += 1;
             let token = self.last_token;
@@ -72,7 +78,7 @@ impl TableSync {
             ctx.effects.push_back(DriverAction::Joined { token, result });
             return token;
         }
-        self.compare_with(ctx, to, SyncReason::Join, None)
+        self.compare_with(ctx, to, SyncReason::Join, expected)
     }
 
     /// Starts an exchange with a member.
@@ -116,7 +122,7 @@ impl TableSync {
         self.last_token += 1;
         let token = self.last_token;
         self.pending.insert(token, pending);
-        let hello = hello(ctx, buckets).encode(frame::HELLO);
+        let hello = Hello { expected: pending.node, ..hello(ctx, buckets) }.encode(frame::HELLO);
         metrics::counter!("memberlist.tcp.connect").increment(1);
         ctx.effects.push_back(DriverAction::Dial { token, to: pending.to, hello, state });
         token
@@ -183,12 +189,19 @@ impl TableSync {
         admit: impl FnOnce(&mut CoreContext, &Hello) -> Result<(), HelloRefusal>,
     ) {
         let Some(pending) = self.pending.remove(&token) else { return };
-        if pending.purpose == SyncReason::Reconnect && answer.is_err() {
-            self.on_reconnect_unanswered(ctx);
-        }
+        let is_unanswered = answer.is_err();
         let result = answer.map_err(MembershipError::Join).and_then(|(welcome, state)| {
             self.on_answer(ctx, pending, &welcome, state.as_deref(), admit)
         });
+
+        let is_stranger = matches!(result, Ok(AnsweringNode::Stranger(_)));
+        if is_stranger {
+            dropped("other node");
+        }
+        if pending.purpose == SyncReason::Reconnect && (is_unanswered || is_stranger) {
+            self.on_reconnect_unanswered(ctx);
+        }
+
         match pending.purpose {
             SyncReason::Join => ctx.effects.push_back(DriverAction::Joined { token, result }),
             SyncReason::Sync | SyncReason::Reconnect | SyncReason::Push => {
@@ -212,10 +225,19 @@ impl TableSync {
             let refusal = HelloRefusal::decode(welcome).map_err(|_| not_gossip())?;
             return match refusal.kind {
                 RefusalKind::Yourself => Ok(AnsweringNode::Ourselves),
+                RefusalKind::OtherNode => {
+                    refusal.text.parse().map(AnsweringNode::Stranger).map_err(|_| not_gossip())
+                }
+                RefusalKind::ConflictingId => Err(MembershipError::IdTaken(refusal.text)),
                 _ => Err(refused(refusal)),
             };
         }
         let hello = Hello::decode(frame::WELCOME, welcome).map_err(|_| not_gossip())?;
+        // Releases up to 0.4.0 also answer a hello that is meant for another node.
+        if pending.node.is_some_and(|node| node != hello.id.node) {
+            return Ok(AnsweringNode::Stranger(hello.id.node));
+        }
+
         let state = state.ok_or_else(not_gossip)?;
         admit(ctx, &hello).map_err(refused)?;
         if state.first() == Some(&frame::SHARE) {
@@ -278,6 +300,7 @@ pub(crate) fn hello(ctx: &CoreContext, buckets: BucketHashes) -> Hello {
         id: ctx.own(),
         name: ctx.config.node_name.clone(),
         buckets: Some(buckets),
+        expected: None,
     }
 }
 

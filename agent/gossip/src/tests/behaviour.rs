@@ -47,7 +47,7 @@ fn the_same_seed_gives_the_same_run() {
 #[test]
 fn known_members_are_saved_soon_and_kept_while_the_node_is_alone() {
     let mut sim = Sim::joined(3, 3);
-    let known = |sim: &Sim| sim.nodes[0].peers.as_ref().map(|peers| peers.members.len());
+    let known = |sim: &Sim| sim.nodes[0].peers.as_ref().map(|peers| peers.known.members.len());
     let took = sim.run_until(SECOND * 5, "written", |sim| known(sim) == Some(2));
     assert!(took <= SECOND * 3, "{took:?}");
     sim.kill(1);

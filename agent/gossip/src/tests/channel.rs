@@ -20,7 +20,8 @@ fn params(keys: &[u8], verify: bool) -> HandshakeParams {
         verify_outgoing: verify,
         ..PoolSecurity::default()
     };
-    HandshakeParams { terms: EncryptionSettings::new(&security), nonce: [keys.len() as u8; 16] }
+    let terms = EncryptionSettings::new(&security);
+    HandshakeParams { terms, nonce: [keys.len() as u8; 16], source: [0; 4].into() }
 }
 
 /// Performs the handshake between two nodes, and returns both results.

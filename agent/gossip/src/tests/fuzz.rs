@@ -21,7 +21,7 @@ fn genuine() -> Vec<Vec<u8>> {
     let mut one = Core::new(config(0), 1_000, Rng::from_seed(1), Duration::from_secs(1));
     let mut two = Core::new(config(1), 1_000, Rng::from_seed(2), Duration::from_secs(1));
     let hello_and_state = {
-        one.join(Duration::from_secs(1), config(1).advertise);
+        one.join(Duration::from_secs(1), config(1).advertise, None);
         std::iter::from_fn(|| one.effect()).find_map(|effect| match effect {
             DriverAction::Dial { hello, state, .. } => Some((hello, state)),
             _ => None,

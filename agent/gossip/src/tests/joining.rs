@@ -26,7 +26,7 @@ fn insist(sim: &mut Sim, index: usize) -> u32 {
     for refused in 0..20 {
         match join(sim, index) {
             Ok(_) => return refused,
-            Err(MembershipError::Taken(_)) => sim.run(SECOND),
+            Err(MembershipError::Taken(_) | MembershipError::IdTaken(_)) => sim.run(SECOND),
             Err(other) => panic!("{other}"),
         }
     }
@@ -70,17 +70,20 @@ fn a_node_with_a_new_address_rejoins_once_its_old_address_is_silent() {
 #[test]
 fn a_living_node_keeps_its_name_and_its_id() {
     let mut sim = Sim::joined(23, 4);
-    for change in [
-        |settings: &mut crate::GossipConfig| settings.node_name = "N3".to_owned(),
-        |settings: &mut crate::GossipConfig| settings.node_id = node_id(3),
-    ] {
+    for has_same_id in [false, true] {
         let index = sim.add();
         let mut settings = config(index);
-        change(&mut settings);
+        match has_same_id {
+            true => settings.node_id = node_id(3),
+            false => settings.node_name = "N3".to_owned(),
+        }
         sim.restart_as(index, settings, 1);
         for _ in 0..15 {
-            let refused = join(&mut sim, index);
-            assert!(matches!(refused, Err(MembershipError::Taken(_))), "{refused:?}");
+            match (join(&mut sim, index), has_same_id) {
+                (Err(MembershipError::IdTaken(_)), true)
+                | (Err(MembershipError::Taken(_)), false) => {}
+                (other, _) => panic!("{other:?}"),
+            }
             sim.run(SECOND);
         }
         sim.kill(index);
@@ -131,7 +134,7 @@ fn a_difference_of_one_member_transfers_little_data() {
     // Add a member that only the first node knows.
     let index = sim.add();
     let hello = sim.with(index, |core, now| {
-        core.join(now, config(0).advertise);
+        core.join(now, config(0).advertise, None);
         std::iter::from_fn(|| core.effect()).find_map(|effect| match effect {
             DriverAction::Dial { hello, state, .. } => Some((hello, state)),
             _ => None,
@@ -141,7 +144,7 @@ fn a_difference_of_one_member_transfers_little_data() {
     sim.with(0, |core, now| core.on_state(now, &hello, &state).map(drop)).expect("merged");
     let (hello, state) = sim
         .with(1, |core, now| {
-            core.join(now, config(0).advertise);
+            core.join(now, config(0).advertise, None);
             std::iter::from_fn(|| core.effect()).find_map(|effect| match effect {
                 DriverAction::Dial { hello, state, .. } => Some((hello, state)),
                 _ => None,
@@ -164,6 +167,7 @@ fn a_node_of_the_first_release_is_understood_and_answered_in_its_own_way() {
             id: core.own(),
             name: core.context.config.node_name.clone(),
             buckets: None,
+            expected: None,
         };
         let entries = core.entries(now);
         (hello.encode(frame::HELLO), FullState { ltime: 0, entries }.encode())
@@ -239,9 +243,48 @@ fn other_versions_of_the_exchange_are_refused_with_the_reason() {
     let wanted = HelloRefusal { kind: RefusalKind::Version, text: text.clone() };
     assert_eq!(HelloRefusal::decode(&refusal), Ok(wanted));
     let token = sim.with(1, |core, now| {
-        let token = core.join(now, config(0).advertise);
+        let token = core.join(now, config(0).advertise, None);
         core.on_dialed(now, token, Ok((refusal, None)));
         token
     });
     assert_eq!(sim.nodes[1].joins.remove(&token), Some(Err(MembershipError::Join(text))));
+}
+
+#[test]
+fn a_stranger_at_the_address_of_a_failed_member_is_not_merged() {
+    let mut sim = Sim::joined(31, 4);
+    sim.kill(3);
+    let stranger = sim.add();
+    let mut settings = config(stranger);
+    settings.advertise = config(3).advertise;
+    sim.restart_as(stranger, settings, 1);
+
+    sim.run(SECOND * 120);
+    assert!((0..3).all(|by| sim.state(by, 3) == Some(MemberState::Failed)));
+    assert!(
+        (0..3).all(|by| sim.state(by, stranger).is_none() && sim.state(stranger, by).is_none())
+    );
+
+    let token = sim.contact_node(0, config(3).advertise, node_id(3));
+    sim.run(SECOND);
+    assert_eq!(sim.nodes[0].joins[&token], Ok(AnsweringNode::Stranger(node_id(stranger))));
+}
+
+#[test]
+fn the_welcome_of_a_stranger_that_ignores_the_expected_id_is_not_merged() {
+    let mut sim = Sim::joined(32, 2);
+    let stranger = sim.add();
+    let (welcome, state) = sim.with(stranger, |core, _| {
+        let hello = dial::hello(&core.context, BucketHashes::NONE);
+        dial::response(&mut core.context, &Hello { buckets: None, ..hello })
+    });
+
+    let token = sim.with(0, |core, now| {
+        let token = core.join(now, config(1).advertise, Some(node_id(1)));
+        core.on_dialed(now, token, Ok((welcome, Some(state))));
+        token
+    });
+    sim.run(SECOND);
+    assert_eq!(sim.nodes[0].joins[&token], Ok(AnsweringNode::Stranger(node_id(stranger))));
+    assert_eq!(sim.state(0, stranger), None);
 }

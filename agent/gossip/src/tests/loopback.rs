@@ -126,7 +126,7 @@ async fn four_real_nodes_join_leave_fail_and_come_back() {
     // Node `d` uses its saved peers only if it is configured to rejoin.
     let mut again = config(4, "d", Some(data.clone()));
     let quiet = start(again.clone()).await;
-    assert_eq!(quiet.gossip.known_peers(), []);
+    assert!(quiet.gossip.peers.is_empty());
     let back_at = quiet.gossip.coordinate();
     quiet.tasks.stop_and_wait(LIMIT).await;
     again.rejoin_after_leave = true;
@@ -135,7 +135,7 @@ async fn four_real_nodes_join_leave_fail_and_come_back() {
     assert!(!known.left, "the last run did not leave");
     let began = back_at.expect("somewhere");
     assert_eq!(known.coordinate, Some(began), "it goes on where the run before it was");
-    known.members = vec![seed];
+    known.known.members = vec![seed];
     crate::io::peers::store(&peers, &known).expect("writable");
     let back = start(again).await;
     join::run(Arc::clone(&back.gossip), settings(&[]), Clock::system(), Rng::from_seed(3))
@@ -247,11 +247,12 @@ async fn members_find_the_servers_that_replace_those_of_a_datacenter() {
 async fn dead_peers_of_the_last_run_are_not_contacted_once_there_are_live_members() {
     let dir = tempfile::tempdir().expect("a directory");
     let nobody: SocketAddr = "127.77.0.251:1".parse().expect("address");
-    let known = crate::io::peers::PeersFile { members: vec![nobody], ..Default::default() };
+    let mut known = crate::io::peers::PeersFile::default();
+    known.known.members = vec![nobody];
     let path = PoolKind::Lan.peers_path(dir.path());
     crate::io::peers::store(&path, &known).expect("writable");
     let node = start(config(61, "a", Some(dir.path().to_owned()))).await;
-    assert_eq!(node.gossip.known_peers(), [nobody]);
+    assert_eq!(node.gossip.peers.members, [nobody]);
     let other = start(config(62, "b", None)).await;
     other.gossip.contact(node.gossip.local_addr()).await.expect("joined");
     let gossip = Arc::clone(&node.gossip);
@@ -381,7 +382,8 @@ async fn keys_are_changed_in_all_datacenters_or_in_none() {
 
 /// Parameters for streams without encryption.
 fn plain() -> HandshakeParams {
-    HandshakeParams { terms: EncryptionSettings::new(&PoolSecurity::default()), nonce: [1; 16] }
+    let terms = EncryptionSettings::new(&PoolSecurity::default());
+    HandshakeParams { terms, nonce: [1; 16], source: [0; 4].into() }
 }
 
 /// Listens on a free port, and returns a member with the address of this port.

@@ -3,6 +3,7 @@
 //! README.md describes the bytes. Each connection carries one exchange.
 
 use bytes::BufMut;
+use model::NodeId;
 use model::gossip::members::MemberState;
 
 use crate::wire::buckets::BucketHashes;
@@ -46,6 +47,9 @@ pub(crate) struct Hello {
     /// them with its own, to find the buckets that differ. `None` for a node of release 0.1.0,
     /// which sends and expects a complete [`FullState`].
     pub(crate) buckets: Option<BucketHashes>,
+    /// The node for which the hello is meant. Any other one refuses it. `None` in a welcome, in a
+    /// hello to a join address, and from releases up to 0.4.0.
+    pub(crate) expected: Option<NodeId>,
 }
 
 impl Hello {
@@ -63,6 +67,7 @@ impl Hello {
         // Earlier releases ignore everything from here on.
         if let Some(buckets) = &self.buckets {
             buckets.put(&mut out);
+            out.extend(self.expected.iter().flat_map(|node| node.0));
         }
         out
     }
@@ -82,7 +87,8 @@ impl Hello {
         let mut text = || reader.text(TEXT_MAX).map(str::to_owned);
         let (label, datacenter, name) = (text()?, text()?, text()?);
         let buckets = if reader.is_empty() { None } else { Some(BucketHashes::take(&mut reader)?) };
-        Ok(Self { id, label, datacenter, name, buckets })
+        let expected = if reader.is_empty() { None } else { Some(reader.node()?) };
+        Ok(Self { id, label, datacenter, name, buckets, expected })
     }
 }
 
@@ -124,6 +130,8 @@ pub(crate) enum RefusalKind {
     WrongKey = 8,
     /// The other node's address is outside the networks in which members are allowed.
     Network = 9,
+    /// The hello is meant for another node. The text is the id of this one.
+    OtherNode = 10,
 }
 
 /// The answer to a hello if this node refuses the exchange. The other node shows the text in its
@@ -162,6 +170,7 @@ impl HelloRefusal {
             7 => RefusalKind::Busy,
             8 => RefusalKind::WrongKey,
             9 => RefusalKind::Network,
+            10 => RefusalKind::OtherNode,
             _ => return Err(Malformed),
         };
         let text = String::from_utf8_lossy(reader.block(TEXT_MAX)?);

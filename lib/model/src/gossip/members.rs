@@ -33,8 +33,18 @@ pub trait Membership: Send + Sync + 'static {
     fn probe_now(&self, node: NodeId);
 
     /// Contacts these members (`ip:port` or `host:port`) and exchanges state with them. Returns how
-    /// many responded, or the first error if none did.
+    /// many responded, or the first error if none did. The addresses are tried again whenever a server is
+    /// missing.
     fn join(&self, addresses: Vec<String>) -> BoxFuture<'static, Result<usize, MembershipError>>;
+
+    /// Exchanges state with the node that has this id. Fails if another one answers at its address.
+    fn join_member(
+        &self,
+        _node: NodeId,
+        _address: SocketAddr,
+    ) -> BoxFuture<'static, Result<(), MembershipError>> {
+        Box::pin(std::future::ready(Err(MembershipError::Stopped)))
+    }
 
     /// Marks a failed member as left. With `prune`, removes it immediately.
     fn force_leave(
@@ -113,6 +123,12 @@ pub trait Membership: Send + Sync + 'static {
         None
     }
 
+    /// Whether this node is alone, because the members have refused it for an id that a live one has. It
+    /// then probably runs on a copy of that member's data directory.
+    fn is_id_refused(&self) -> bool {
+        false
+    }
+
     /// The addresses from which nodes with another gossip key have lately tried to join.
     fn wrong_keys(&self) -> Vec<std::net::IpAddr> {
         Vec::new()
@@ -140,10 +156,13 @@ pub enum MembershipError {
     /// Too many events are waiting to be sent.
     #[error("too many events at once; try again")]
     Busy,
-    /// Another live member has the name or id of this node. Gossip is probing that member. If the
-    /// member turns out to be dead, another attempt succeeds within seconds.
+    /// Another live member has the name of this node, or the name or id of the contacted one. Gossip is
+    /// probing that member. If the member turns out to be dead, another attempt succeeds within seconds.
     #[error("{0}")]
     Taken(String),
+    /// Like [`MembershipError::Taken`], for the id of this node.
+    #[error("{0}")]
+    IdTaken(String),
     /// Gossip has stopped.
     #[error("gossip has stopped")]
     Stopped,

@@ -209,7 +209,7 @@ impl Federation {
         if self.sim.now >= flood.next || members.sequence > flood.seen {
             flood.seen = members.sequence;
             let missing = flood.core.missing(members, self.sim.members(*wan));
-            let joins = missing.into_iter().map(|address| self.sim.contact(*wan, address));
+            let joins = missing.into_iter().map(|(node, to)| self.sim.contact_node(*wan, to, node));
             flood.joins = Some(joins.collect());
         }
     }
