@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::backend::{Backend, BackendControl, BoxFuture};
 use model::command::STATE_VERSION;
-use model::gossip::members::{Member, Membership};
+use model::gossip::members::{Member, MemberState, Membership};
 use model::instance::checker::InstanceProber;
 use model::{Name, NodeId};
 use net::{Handler, Identity, Limits, NodeRole, Pool};
@@ -98,7 +98,12 @@ async fn start_server(
     let pool = Pool::new(ours, bounds, tls.clone(), clock.clone(), rng.clone(), tasks);
     let members = Arc::clone(&gossip);
     pool.find_datacenters_with(move |address| other_datacenter(members.as_ref(), address));
+    pool.connect_from(address.ip());
     let raft = start_raft(&config, pool.clone(), clock.clone(), tasks).await?;
+    let (members, running) = (Arc::clone(&gossip), Arc::downgrade(&raft));
+    pool.recognize_servers_with(move |node| {
+        running.upgrade().is_some_and(|raft| is_known_server(members.as_ref(), &*raft, node))
+    });
     let handler = raft.handler();
     // The TLS settings outlive the server, so they must not keep Raft alive.
     let running = Arc::downgrade(&raft);
@@ -260,6 +265,7 @@ pub(crate) fn assemble(
         search,
         config: Arc::clone(&config),
         consensus: Arc::clone(&consensus),
+        gossip: Arc::clone(&gossip),
         peers: peers.clone(),
         clock: clock.clone(),
     };
@@ -273,16 +279,23 @@ pub(crate) fn assemble(
 /// datacenter or is unknown.
 fn other_datacenter(gossip: &dyn Membership, address: SocketAddr) -> Option<String> {
     let at = |member: &&Arc<Member>| member.rpc_address() == Some(address);
-    // Several datacenters can use the same private addresses. If our datacenter has a server at
-    // this address, that server is meant.
-    if gossip.members().list.iter().any(|member| at(&member)) {
-        return None;
-    }
-    let wan = gossip.wan_members();
-    // Gossip may know a failed server and its live successor at the same address. Prefer the live
-    // one.
-    let found = wan.alive().find(at).or_else(|| wan.list.iter().find(at))?;
-    Some(found.tag("dc").into_owned()).filter(|datacenter| !datacenter.is_empty())
+    let (lan, wan) = (gossip.members(), gossip.wan_members());
+    let near = lan.list.iter().filter(at).map(|member| (member, false));
+    let far = wan.list.iter().filter(at).map(|member| (member, true));
+
+    // Gossip may know a failed server and its live successor at the same address. Prefer the live one.
+    // Several datacenters can also use the same private addresses, and then ours is meant.
+    let rank =
+        |(member, is_far): &(&Arc<Member>, bool)| (member.state != MemberState::Alive, *is_far);
+    let (found, is_far) = near.chain(far).min_by_key(rank)?;
+    Some(found.tag("dc").into_owned()).filter(|datacenter| is_far && !datacenter.is_empty())
+}
+
+/// Whether gossip or Raft knows a node. A server that has just restarted knows only Raft's configuration.
+fn is_known_server(gossip: &dyn Membership, consensus: &dyn Consensus, node: NodeId) -> bool {
+    let pools = [gossip.members(), gossip.wan_members()];
+    pools.iter().flat_map(|members| &members.list).any(|member| member.id == node)
+        || consensus.configuration().1.iter().any(|server| server.id == node)
 }
 
 /// Tells Raft where gossip sees the servers of our datacenter, so that they find each other even if

@@ -2,14 +2,14 @@
 //! itself. The other agent only copies bytes, so the handshake, TLS and tokens work as usual.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::BoxFuture;
 use rt::Rng;
-use rt::net::TcpStream;
+use rt::net::{TcpStream, connect_from};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -46,6 +46,15 @@ pub type Detour = Arc<dyn Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Se
 /// Returns the detours to try for a channel to the server at an address.
 pub(crate) type FindDetours = dyn Fn(SocketAddr, Channel) -> Vec<Detour> + Send + Sync;
 
+/// The ways on which a pool can reach a server.
+#[derive(Clone, Copy)]
+pub(crate) struct Routes<'a> {
+    /// The address from which direct connections start.
+    pub(crate) source: IpAddr,
+    /// `None` if only direct connections are possible.
+    pub(crate) detours: Option<&'a FindDetours>,
+}
+
 /// What the connections of a pool tell each other, and their users, about silent servers.
 #[derive(Default)]
 pub(crate) struct SilenceSignals {
@@ -59,10 +68,11 @@ pub(crate) struct SilenceSignals {
 pub(crate) async fn connect(
     address: SocketAddr,
     channel: Channel,
-    detours: Option<&FindDetours>,
+    routes: Routes<'_>,
 ) -> io::Result<(TcpStream, Option<Detour>)> {
-    let mut direct = pin!(async { TcpStream::connect(address).await.map(|it| (it, None)) });
-    let Some(find) = detours else { return direct.await };
+    let mut direct =
+        pin!(async { connect_from(routes.source, address).await.map(|it| (it, None)) });
+    let Some(find) = routes.detours else { return direct.await };
     let detour = async {
         for detour in find(address, channel) {
             if let Ok(Ok(socket)) = timeout(AGENT_TIME, open(&detour)).await {
@@ -95,7 +105,7 @@ async fn open(detour: &Detour) -> io::Result<TcpStream> {
 /// several servers, so the other connections are then tested too.
 pub(crate) async fn until_blocked(
     connection: &OutboundConnection,
-    detours: Option<&FindDetours>,
+    routes: Routes<'_>,
     signals: &SilenceSignals,
 ) {
     // Only requests report that they are unanswered. TCP does not notice an agent that has stopped copying.
@@ -104,11 +114,11 @@ pub(crate) async fn until_blocked(
         tokio::select! {
             biased;
             () = connection.until_unanswered(UNANSWERED_TIME) => signals.unanswered.notify_one(),
-            () = signals.blocked.notified(), if detours.is_some() => {}
+            () = signals.blocked.notified(), if routes.detours.is_some() => {}
             () = sleep(UNANSWERED_TIME), if needs_regular_tests => {}
         }
-        if let Some(find) = detours
-            && timeout(TEST_PAUSE, needs_other_way(connection, find)).await == Ok(true)
+        if routes.detours.is_some()
+            && timeout(TEST_PAUSE, needs_other_way(connection, routes)).await == Ok(true)
         {
             return signals.blocked.notify_waiters();
         }
@@ -118,8 +128,8 @@ pub(crate) async fn until_blocked(
 
 /// Whether the way of a connection no longer leads to the server, while another one does. A server that is
 /// only slow still accepts connections.
-async fn needs_other_way(connection: &OutboundConnection, find: &FindDetours) -> bool {
-    let connecting = connect(connection.address, connection.channel, Some(find));
+async fn needs_other_way(connection: &OutboundConnection, routes: Routes<'_>) -> bool {
+    let connecting = connect(connection.address, connection.channel, routes);
     match &connection.detour {
         None => matches!(connecting.await, Ok((_, Some(_)))),
         Some(own) => {
@@ -130,10 +140,10 @@ async fn needs_other_way(connection: &OutboundConnection, find: &FindDetours) ->
 }
 
 /// Returns when a detour is no longer needed.
-pub(crate) async fn until_reachable(address: SocketAddr, rng: &Rng) {
+pub(crate) async fn until_reachable(source: IpAddr, address: SocketAddr, rng: &Rng) {
     loop {
         sleep(RETURN_PAUSE + rng.jitter(RETURN_PAUSE)).await;
-        if matches!(timeout(HEAD_START, TcpStream::connect(address)).await, Ok(Ok(_))) {
+        if matches!(timeout(HEAD_START, connect_from(source, address)).await, Ok(Ok(_))) {
             return;
         }
     }
@@ -143,13 +153,14 @@ pub(crate) async fn until_reachable(address: SocketAddr, rng: &Rng) {
 /// agent's own connection. Detours cannot form a circle, because an agent carries none while it connects.
 pub(crate) async fn carry(
     mut agent: TcpStream,
+    source: IpAddr,
     server: SocketAddr,
     detour: Option<Detour>,
     limits: &Limits,
 ) -> io::Result<()> {
     let mut server = match &detour {
         Some(detour) => timeout(AGENT_TIME, open(detour)).await??,
-        None => timeout(AGENT_TIME, TcpStream::connect(server)).await??,
+        None => timeout(AGENT_TIME, connect_from(source, server)).await??,
     };
     for side in [&agent, &server] {
         socket::prepare(side, limits.silence_max, limits.client_keepalive)?;

@@ -21,7 +21,7 @@ use tokio_util::codec::FramedRead;
 
 use crate::call_load::{CallClass, CallLoad};
 use crate::connection::Connection;
-use crate::detour::{self, Detour, FindDetours};
+use crate::detour::{self, Detour, Routes};
 use crate::flow::{IncomingStream, SendCredit, StreamInbox, decode_error, pump};
 use crate::frame::{Frame, FrameDecoder, HEADER_BYTES_MAX, read_bytes};
 use crate::handshake::HandshakeError;
@@ -110,7 +110,7 @@ pub(crate) async fn connect(
     us: &Identity,
     limits: &Limits,
     tls: &RpcTls,
-    detours: Option<&FindDetours>,
+    routes: Routes<'_>,
 ) -> Result<(Arc<OutboundConnection>, Connection), NetError> {
     let failed = |cause: io::Error| NetError::Connect { address, cause: Arc::new(cause) };
     let mut detour = None;
@@ -120,7 +120,7 @@ pub(crate) async fn connect(
             return crate::sim::open(&*network, address, us, channel).await.map_err(failed);
         }
         let socket;
-        (socket, detour) = detour::connect(address, channel, detours).await.map_err(failed)?;
+        (socket, detour) = detour::connect(address, channel, routes).await.map_err(failed)?;
         let keepalive = limits.keepalive(channel, us.role);
         socket::prepare(&socket, limits.silence(channel), keepalive).map_err(failed)?;
         match secure::open(socket, us, channel, datacenter, tls).await {

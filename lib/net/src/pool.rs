@@ -3,11 +3,13 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use model::NodeId;
 use model::backend::{BoxFuture, ByteStream};
 use rt::net::TcpStream;
 use rt::{Backoff, Clock, Rng, Tasks};
@@ -16,7 +18,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, broadcast, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::detour::{self, Detour, FindDetours, SilenceSignals};
+use crate::detour::{self, Detour, FindDetours, Routes, SilenceSignals};
 use crate::outbound::{CleanClose, OutboundConnection, connect};
 use crate::problems;
 use crate::{Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole};
@@ -76,6 +78,10 @@ struct PoolInner {
     find_datacenter: OnceLock<Box<FindDatacenter>>,
     /// Set by [`Pool::find_detours_with`].
     find_detours: OnceLock<Box<FindDetours>>,
+    /// Set by [`Pool::connect_from`].
+    source: OnceLock<IpAddr>,
+    /// Set by [`Pool::recognize_servers_with`].
+    is_known_server: OnceLock<Box<IsKnownServer>>,
     /// A permit for each connection that is passed on.
     carried: Semaphore,
     silence: SilenceSignals,
@@ -85,6 +91,9 @@ struct PoolInner {
 
 /// Returns the datacenter of the server at an address, or `None` for our own datacenter.
 type FindDatacenter = dyn Fn(SocketAddr) -> Option<String> + Send + Sync;
+
+/// Returns whether the node with this id is a server of this cluster.
+type IsKnownServer = dyn Fn(NodeId) -> bool + Send + Sync;
 
 /// The runtimes on which connections run, regardless of which task opens them.
 struct Threads {
@@ -137,6 +146,8 @@ impl Pool {
             threads: Mutex::default(),
             find_datacenter: OnceLock::new(),
             find_detours: OnceLock::new(),
+            source: OnceLock::new(),
+            is_known_server: OnceLock::new(),
             carried: Semaphore::new(CARRIED_MAX),
             silence: SilenceSignals::default(),
             new_detour: Notify::new(),
@@ -160,6 +171,21 @@ impl Pool {
         find: impl Fn(SocketAddr, Channel) -> Vec<Detour> + Send + Sync + 'static,
     ) {
         let _ = self.0.find_detours.set(Box::new(find));
+    }
+
+    /// Sets the address from which connections start. Only the first call has an effect.
+    pub fn connect_from(&self, source: IpAddr) {
+        let _ = self.0.source.set(source);
+    }
+
+    /// Sets the function that decides by a server's id whether it gets requests. The address of a
+    /// server can pass to one of another cluster before gossip has noticed. Only the first call has an
+    /// effect.
+    pub fn recognize_servers_with(
+        &self,
+        is_known: impl Fn(NodeId) -> bool + Send + Sync + 'static,
+    ) {
+        let _ = self.0.is_known_server.set(Box::new(is_known));
     }
 
     /// Returns the servers whose connections lead through another agent.
@@ -191,7 +217,8 @@ impl Pool {
         self.0.tasks.spawn_until_stop("rpc detour", async move {
             let Ok(_permit) = inner.carried.try_acquire() else { return };
             let Ok(agent) = TcpStream::from_std(agent) else { return };
-            if let Err(error) = detour::carry(agent, server, detour, &inner.limits).await {
+            let carrying = detour::carry(agent, inner.source(), server, detour, &inner.limits);
+            if let Err(error) = carrying.await {
                 tracing::debug!(%server, %error, "another agent's connection to a server broke");
             }
         });
@@ -306,6 +333,25 @@ impl Pool {
 }
 
 impl PoolInner {
+    fn source(&self) -> IpAddr {
+        self.source.get().copied().unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+    }
+
+    /// Returns an error if a connection for requests has reached an unknown node. Raft's messages name
+    /// their receiver, so its channels need no such check.
+    fn check_identity(&self, outbound: &OutboundConnection) -> Result<(), NetError> {
+        let OutboundConnection { address, node_id, channel, .. } = *outbound;
+        let is_for_requests = matches!(channel, Channel::Rpc | Channel::Certificate);
+        if !is_for_requests || self.is_known_server.get().is_none_or(|is_known| is_known(node_id)) {
+            return Ok(());
+        }
+
+        // As with a closed port, the server that was meant does not run there.
+        let text = format!("the unknown node {node_id} has this address now");
+        let cause = Arc::new(io::Error::new(io::ErrorKind::ConnectionRefused, text));
+        Err(NetError::Connect { address, cause })
+    }
+
     fn slot(&self, address: SocketAddr, channel: Channel) -> Slot {
         let mut slots = rt::lock(&self.slots);
         if slots.len() >= SLOTS_MAX && !slots.contains_key(&(address, channel)) {
@@ -382,7 +428,7 @@ impl PoolInner {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return Err(NetError::Stopping),
                 Err(_) => {
-                    let cause = Arc::new(std::io::ErrorKind::TimedOut.into());
+                    let cause = Arc::new(io::ErrorKind::TimedOut.into());
                     return Err(NetError::Connect { address, cause });
                 }
             }
@@ -430,11 +476,13 @@ impl PoolInner {
         // Other agents reach no other datacenter.
         let may_detour = datacenter == self.identity.datacenter;
         let detours = self.find_detours.get().filter(|_| may_detour).map(|find| &**find);
+        let routes = Routes { source: self.source(), detours };
         let connected = {
             let tls = Arc::clone(&self.tls.borrow());
-            connect(address, channel, &datacenter, &self.identity, &self.limits, &tls, detours)
-                .await
+            connect(address, channel, &datacenter, &self.identity, &self.limits, &tls, routes).await
         };
+        let connected = connected.and_then(|it| self.check_identity(&it.0).map(|()| it));
+
         match connected {
             Err(error) => {
                 if let NetError::Refused { reason, .. } = &error {
@@ -463,7 +511,7 @@ impl PoolInner {
                 let end = tokio::select! {
                     biased;
                     end = outbound.run(connection) => end,
-                    () = self.until_better_way(&outbound, detours) => Ok(CleanClose::Closed),
+                    () = self.until_better_way(&outbound, routes) => Ok(CleanClose::Closed),
                 };
                 let reason = match &end {
                     Ok(CleanClose::Closed) => "closed by the server".to_owned(),
@@ -483,12 +531,12 @@ impl PoolInner {
     }
 
     /// Returns when a connection should be replaced: a direct one by a detour, or the other way round.
-    async fn until_better_way(&self, outbound: &OutboundConnection, detours: Option<&FindDetours>) {
+    async fn until_better_way(&self, outbound: &OutboundConnection, routes: Routes<'_>) {
         let address = outbound.address;
         tokio::select! {
             biased;
-            () = detour::until_blocked(outbound, detours, &self.silence) => {}
-            () = detour::until_reachable(address, &self.rng), if outbound.detour.is_some() => {
+            () = detour::until_blocked(outbound, routes, &self.silence) => {}
+            () = detour::until_reachable(routes.source, address, &self.rng), if outbound.detour.is_some() => {
                 tracing::info!(%address, "a server can be reached directly again");
             }
         }

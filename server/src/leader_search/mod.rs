@@ -14,6 +14,7 @@ use futures_util::future::{join_all, try_join};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use model::acl::{AclRead, RecheckRequest};
+use model::gossip::members::Membership;
 use model::rpc::Consistency;
 use model::rpc::{Op, Request};
 use rt::Clock;
@@ -54,6 +55,7 @@ pub(crate) struct SearchContext {
     pub(crate) search: Arc<LeaderSearch>,
     pub(crate) config: Arc<Config>,
     pub(crate) consensus: Arc<dyn Consensus>,
+    pub(crate) gossip: Arc<dyn Membership>,
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) clock: Clock,
 }
@@ -110,9 +112,11 @@ impl SearchContext {
                     return false;
                 }
 
+                // A copy of a running server would register its own address under that server's name.
+                let may_relay =
+                    self.clock.now() >= started + START_TIME && !self.gossip.is_id_refused();
                 // A single late message can name a leader that will not answer, so the others are
                 // asked at the same time.
-                let may_relay = self.clock.now() >= started + START_TIME;
                 let asking = self.ask_others(relay, may_relay, began).map(Ok);
                 let catching_up = self
                     .has_caught_up(&before)

@@ -38,6 +38,9 @@ pub(crate) fn start(
         .as_ref()
         .and_then(|_| rt::block_in_place(|| auto_encrypt::restore(data_dir.as_deref(), &tls)));
     let pool = net::Pool::new(identity, limits, rpc_tls, clock.clone(), rng.clone(), tasks);
+    pool.connect_from(config.serf_lan_bind.ip());
+    let members = Arc::clone(gossip);
+    pool.recognize_servers_with(move |node| members.members().list.iter().any(|it| it.id == node));
     if config.use_peers {
         detours::start(&pool, gossip, rng, tasks);
     }
