@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use model::gossip::members::Membership;
 use model::rpc::RaftServer;
 use model::{Name, NodeId};
@@ -18,7 +19,8 @@ use crate::consensus::{Consensus, Leadership};
 use crate::delays::DelayCause;
 use crate::leader::LeaderState;
 use crate::leader_search::ask_servers;
-use crate::peers::{Peers, ServerInfo};
+use crate::peers::{Peers, ServerInfo, ServerInfoRequest};
+use crate::problems;
 
 /// Time without a leader before the first warning, in addition to [`ELECTION_MAX`]. By then, a
 /// normal start or election is over.
@@ -46,6 +48,7 @@ pub(crate) async fn run(context: LeaderlessContext) {
     let mut leadership = context.consensus.leadership();
     let delays = context.consensus.delays();
     let mut reminder = Reminder::new(PATIENCE + ELECTION_MAX * context.config.raft_multiplier);
+    let mut problem = problems::FIRST_CONTACT.handle();
     loop {
         let seen = leadership.get_new();
         set_gauges(&seen);
@@ -57,14 +60,24 @@ pub(crate) async fn run(context: LeaderlessContext) {
         match reminder.look(seen.leader.is_some(), context.clock.now()) {
             Report::Nothing => {}
             Report::Missing => {
-                let cause = context.cause().await;
+                let (cause, unreachable) = context.cause().await;
+                let errors = context.errors(unreachable).await;
+                let is_new_cluster = matches!(cause, Cause::NoCluster { .. });
+                problem.set(errors.as_ref().filter(|_| is_new_cluster));
+
+                let warning = match errors {
+                    Some(errors) => format!("{cause}. Cannot reach {errors}"),
+                    None => cause.to_string(),
+                };
+                let is_due = !is_new_cluster || reminder.on_new_cluster(&warning, now);
                 // Finding the cause takes a moment. Do not warn if a leader has been elected in the
                 // meantime.
-                if leadership.get().leader.is_none() {
-                    tracing::warn!("{cause}");
+                if is_due && leadership.get().leader.is_none() {
+                    tracing::warn!("{warning}");
                 }
             }
             Report::Found(without) => {
+                problem.succeed();
                 tracing::info!(
                     seconds_without = without.as_secs(),
                     "the cluster has a leader again"
@@ -101,6 +114,8 @@ struct Reminder {
     /// there is a leader.
     missing: Option<(Instant, Instant)>,
     warned: bool,
+    /// The last warning about a cluster that does not exist yet, and its time.
+    last_warning: Option<(String, Instant)>,
 }
 
 /// The message about the missing leader that is due now.
@@ -115,7 +130,7 @@ enum Report {
 
 impl Reminder {
     fn new(patience: Duration) -> Self {
-        Self { patience, missing: None, warned: false }
+        Self { patience, missing: None, warned: false, last_warning: None }
     }
 
     /// Records whether a leader is known now, and returns what to report.
@@ -134,6 +149,19 @@ impl Reminder {
         self.missing = Some((since, now + WARN_EVERY));
         self.warned = true;
         Report::Missing
+    }
+
+    /// Schedules the next look soon, because the servers of a new cluster start one after the other.
+    /// Returns whether the warning is news, or has not been logged for a while.
+    fn on_new_cluster(&mut self, warning: &str, now: Instant) -> bool {
+        self.missing = self.missing.map(|(since, _)| (since, now + self.patience));
+
+        let last = self.last_warning.as_ref();
+        let is_due = last.is_none_or(|(text, at)| text != warning || now >= *at + WARN_EVERY);
+        if is_due {
+            self.last_warning = Some((warning.to_owned(), now));
+        }
+        is_due
     }
 
     /// Returns the time of the next warning, or `None` while there is a leader.
@@ -158,22 +186,47 @@ enum Cause {
 }
 
 impl LeaderlessContext {
-    async fn cause(&self) -> Cause {
+    /// Also returns the names and addresses of the servers that may be out of reach.
+    async fn cause(&self) -> (Cause, Vec<(Name, SocketAddr)>) {
+        let Config { node_id, rpc_advertise, .. } = *self.config;
         let answers = ask_servers(&self.config, &*self.consensus, &*self.peers).await;
         if answers.servers.is_empty() {
-            let (us, datacenter) = (self.config.node_id, &*self.config.datacenter);
-            let members = self.gossip.members();
-            let others = members.alive().filter(|member| {
-                member.is_server() && member.id != us && member.tag("dc") == datacenter
-            });
-            return Cause::NoCluster { bootstrap: self.config.bootstrap, others: others.count() };
+            let others = self.other_servers();
+            let cause = Cause::NoCluster { bootstrap: self.config.bootstrap, others: others.len() };
+            return (cause, others);
         }
 
-        let Config { node_id, rpc_advertise, .. } = *self.config;
-        match judge(node_id, rpc_advertise, &answers.servers, &answers.infos) {
+        let cause = match judge(node_id, rpc_advertise, &answers.servers, &answers.infos) {
             Cause::NotHeard { .. } if self.consensus.delays().is_disk_slow() => Cause::SlowDisk,
             cause => cause,
-        }
+        };
+        let is_silent = |it: &&RaftServer| it.id != node_id && !answers.infos.contains_key(&it.id);
+        let silent = answers.servers.iter().filter(is_silent);
+        let silent = silent.filter_map(|it| Some((it.node.clone(), it.address.parse().ok()?)));
+        (cause, silent.collect())
+    }
+
+    /// Returns the other live servers of this datacenter that gossip knows.
+    fn other_servers(&self) -> Vec<(Name, SocketAddr)> {
+        let members = self.gossip.members();
+        let others = members.alive().filter(|member| {
+            member.id != self.config.node_id && member.tag("dc") == *self.config.datacenter
+        });
+        let servers = others.filter(|member| member.is_server());
+        servers.filter_map(|it| Some((it.name.clone(), it.rpc_address()?))).collect()
+    }
+
+    /// Asks these servers for their status. Returns the name, address and error of those that do not
+    /// answer, or `None` if all do.
+    async fn errors(&self, servers: Vec<(Name, SocketAddr)>) -> Option<String> {
+        let asking = servers.into_iter().map(|(name, address)| async move {
+            let question = ServerInfoRequest { bootstrap_promise: false };
+            let error = self.peers.info(address, question).await.err()?;
+            Some(format!("{name} at {address}: {error}"))
+        });
+
+        let errors: Vec<String> = join_all(asking).await.into_iter().flatten().collect();
+        (!errors.is_empty()).then(|| errors.join("; "))
     }
 }
 
@@ -218,6 +271,16 @@ impl fmt::Display for Cause {
                  and waits for their leader to add it. If they have no leader either, set \
                  bootstrap_expect on each server to the number of all servers, and restart them"
             ),
+            Self::NoCluster { bootstrap: BootstrapMode::Expect(expected), others }
+                if *others as u64 + 1 >= u64::from(*expected) =>
+            {
+                write!(
+                    f,
+                    "no leader: bootstrap_expect is {expected}, and enough servers are known. The \
+                     cluster starts when {expected} servers with this setting reach each other's \
+                     port for RPC"
+                )
+            }
             Self::NoCluster { bootstrap: BootstrapMode::Expect(expected), others } => write!(
                 f,
                 "no leader: bootstrap_expect is {expected}, and {} server(s) are known, this one \
@@ -409,6 +472,20 @@ mod tests {
         );
         let elsewhere = cause(&[info(2, false, Some(3))]);
         assert!(elsewhere.contains(&format!("the leader at {}", fake::address(3))), "{elsewhere}");
+    }
+
+    #[test]
+    fn the_warning_about_a_new_cluster_is_repeated_when_it_changes() {
+        let start = Clock::system().now();
+        let mut reminder = Reminder::new(Duration::from_secs(4));
+        reminder.look(false, start);
+        for (second, warning, is_due) in
+            [(4, "alone", true), (8, "alone", false), (12, "closed", true), (72, "closed", true)]
+        {
+            let now = start + Duration::from_secs(second);
+            assert_eq!(reminder.look(false, now), Report::Missing);
+            assert_eq!(reminder.on_new_cluster(warning, now), is_due, "at {second} s");
+        }
     }
 
     #[test]

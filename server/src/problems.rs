@@ -57,6 +57,24 @@ pub(crate) static RAFT_SERVERS: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(25);
 
+/// The subject is the name of the other cluster's server.
+pub(crate) static MERGED_CLUSTERS: ProblemKind = ProblemKind::new(
+    "merged-clusters",
+    "keep its cluster apart from another one",
+    "Two clusters have merged in gossip, so agents may read and write in either. Keep the data of \
+     both, and part them as the manual says under \"Members\".",
+)
+.severe()
+.if_repeated()
+.lapsing(25);
+
+pub(crate) static FIRST_CONTACT: ProblemKind = ProblemKind::new(
+    "first-contact",
+    "reach the servers with which it should form a cluster",
+    "Open the port for RPC, usually 8300, between all servers.",
+)
+.at_once();
+
 pub(crate) static RAFT_DISK: ProblemKind = ProblemKind::new(
     "raft-disk",
     "write the log or a snapshot of Raft",

@@ -36,7 +36,8 @@ pub(super) static CLUSTER_UNKNOWN: FindingKind = problem(
 pub(super) static NO_LEADER: FindingKind = problem(
     ("no-leader", Failure, "servers"),
     "The cluster has no leader, so nothing can be changed.",
-    "Start more than half of the voting servers. Their logs name the missing ones.",
+    "More than half of the voting servers must run, and reach each other. Their logs name the \
+     missing ones.",
 );
 pub(super) static SERVERS_HIDDEN: FindingKind = problem(
     ("servers-hidden", Unknown, "servers"),
@@ -308,8 +309,8 @@ pub(super) static TEMPLATES_OK: FindingKind = fine(
 pub(super) static SERVERS_OUTSIDE: FindingKind = problem(
     ("servers-outside", Failure, "servers"),
     "These servers of {datacenter} run, but are not in its Raft cluster: {servers}",
-    "If they lead clusters of their own, data and locks differ between them. Start all but one \
-     cluster on empty data directories, without -bootstrap. The leader's log has other causes.",
+    "If they have a leader of their own, two clusters have merged in gossip. Keep the data of both, \
+     and part them as the manual says under \"Members\". The leader's log has other causes.",
 );
 pub(super) static SERVERS_REMOVED: FindingKind = problem(
     ("servers-removed", Warning, "servers"),

@@ -167,10 +167,10 @@ fn missing<'a>(ours: &Servers<'a>, configuration: &[RaftServer]) -> Vec<(&'a Mem
         let Some(address) = member.rpc_address() else { continue };
         let server = configuration.iter().find(|server| server.id == member.id);
         if server.is_none() && member.tags.contains_key("bootstrap") {
-            let advice = "that server was started with -bootstrap and leads a cluster of its own; to \
-                          let it join, start it on an empty data directory and without -bootstrap";
-            tracing::error!(server = %member.name, "server not added to Raft: {advice}");
-            problems::RAFT_SERVERS.fail(&member.name, advice);
+            let cause = "that server was started with -bootstrap and leads a cluster of its own";
+            tracing::error!(server = %member.name, "server not added to Raft: {cause}; see `muster doctor`");
+            problems::RAFT_SERVERS.fail(&member.name, cause);
+            problems::MERGED_CLUSTERS.fail(&member.name, cause);
             continue;
         }
         if server.is_none_or(|server| *server.address != *address.to_string()) {

@@ -163,8 +163,10 @@ impl Inner {
                 // the record has expired, requests use the full time for connecting again.
                 Err(_) if silent => tried.push(server.address),
                 Err(error) => {
-                    tracing::debug!(dc, address = %server.address, %error,
-                        "cannot connect to a server of another datacenter; trying the next server");
+                    if !rt::lock(&self.failures).is_recent(server.address, began) {
+                        tracing::warn!(dc, address = %server.address, %error,
+                            "cannot connect to a server of another datacenter");
+                    }
                     self.failed(server, self.clock.now() - began);
                     tried.push(server.address);
                 }

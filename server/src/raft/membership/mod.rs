@@ -186,9 +186,9 @@ impl Node {
             && self.known(&RaftId(id)).is_none()
             && self.is_foreign(stats, *address).await?
         {
+            crate::problems::MERGED_CLUSTERS.fail(name, "that server belongs to another cluster");
             return Err(rejected(format!(
-                "server {name} ({id}) belongs to another cluster; to let it join, start it on an \
-                 empty data directory and without -bootstrap"
+                "server {name} ({id}) belongs to another cluster; see `muster doctor`"
             )));
         }
         Ok(())

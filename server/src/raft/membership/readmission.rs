@@ -111,8 +111,7 @@ impl RaftRequestHandler {
                 "server {us} started with an empty log and is not confirmed by a leader yet"
             ))),
             Some(VotePermissionV1::Alone) if self.is_alone() => Err(RpcError::Protocol(format!(
-                "server {us} was started with -bootstrap and has a cluster of its own; to join \
-                     another one, start it without -bootstrap on an empty data directory"
+                "server {us} was started with -bootstrap and has a cluster of its own"
             ))),
             Some(_) => Ok(()),
         }
