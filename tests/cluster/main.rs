@@ -1,6 +1,7 @@
 //! Tests with several real processes: forming a cluster, failures and restarts.
 
 mod absence;
+mod addresses;
 mod appconfig;
 mod archive;
 mod connect;
