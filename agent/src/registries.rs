@@ -194,7 +194,8 @@ impl LocalRegistries {
     ) -> Result<(), LocalError> {
         let named = local::namespaces_in_files(new);
         for namespace in &named {
-            self.get(namespace).unwrap_or_else(|| self.empty(namespace)).check_reload(new)?;
+            let registry = self.get(namespace).unwrap_or_else(|| self.empty(namespace));
+            registry.check_reload(new).map_err(|error| error.in_files_of(namespace))?;
         }
 
         // Anti-entropy would close a new registry that is still empty.

@@ -337,7 +337,8 @@ impl Runner {
             self.queues.push(job.class, Arc::clone(id), *generation);
             return;
         };
-        tracing::debug!(check = %id, status = result.status.as_str(), "health check has run");
+        tracing::debug!(namespace = self.local.logged_namespace(),
+            check = %id, status = result.status.as_str(), "health check has run");
         metrics::counter!("checks.run", "status" => result.status.as_str()).increment(1);
         if job.grace_end.is_some_and(|end| self.clock.now() < end) && http::is_error_page(result) {
             self.schedule.plan(id, *generation, self.clock.now() + GRACE_PAUSE);

@@ -1,5 +1,6 @@
 //! Errors that can occur when this node's services and checks are changed.
 
+use model::DEFAULT_NAMESPACE;
 use model::text::duration::quote;
 
 use super::store::StoreError;
@@ -94,4 +95,14 @@ pub enum LocalError {
     /// The agent is stopping.
     #[error("the agent is stopping")]
     Stopping,
+}
+
+impl LocalError {
+    /// Names the namespace in an error about the definitions of files, unless it is `default`.
+    pub(crate) fn in_files_of(self, namespace: &str) -> Self {
+        if namespace == DEFAULT_NAMESPACE {
+            return self;
+        }
+        Self::File { what: format!("namespace {}", quote(namespace)), cause: Box::new(self) }
+    }
 }

@@ -94,7 +94,7 @@ pub(crate) async fn load(
     let mut others = Vec::new();
     for (namespace, contents) in stored {
         let (registry, waiters) = default.sibling(&namespace);
-        registry.fill(config, contents)?;
+        registry.fill(config, contents).map_err(|error| error.in_files_of(&namespace))?;
         others.push((registry, waiters));
     }
     Ok(((default, waiters), others))

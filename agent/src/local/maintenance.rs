@@ -30,7 +30,7 @@ impl LocalRegistry {
         let now = self.clock().now();
         let followed = self.change(|state| Ok(state.follow_requests(checks, now)));
         if let Err(error) = followed {
-            tracing::warn!(%error,
+            tracing::warn!(namespace = self.logged_namespace(), %error,
                 "a client has changed the maintenance mode through another agent, but this agent \
                  cannot apply the change");
         }
@@ -73,7 +73,7 @@ impl LocalState {
         };
         // An error means that the service does not exist on this node.
         let changes = changes.ok()?;
-        tracing::info!(check = %id, enabled = !is_on,
+        tracing::info!(namespace = self.logged_namespace.as_deref(), check = %id, enabled = !is_on,
             "maintenance mode changed, because a client has requested it through another agent");
         Some(changes)
     }

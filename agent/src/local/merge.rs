@@ -65,12 +65,13 @@ pub(super) fn add_stored_services(
         match state.add_service(definition, DefinitionSource::Api, false, now) {
             Ok(_) => {}
             Err(error @ LocalError::SameId { .. }) => {
-                tracing::warn!(service = %id, %error,
+                tracing::warn!(namespace = state.logged_namespace.as_deref(), service = %id, %error,
                     "cannot restore a service that a client registered before the restart; this \
                      agent deletes the service; register it under another ID");
                 edits.push(RowEdit::DropService(id));
             }
-            Err(error) => tracing::warn!(service = %id, %error,
+            Err(error) => tracing::warn!(namespace = state.logged_namespace.as_deref(),
+                service = %id, %error,
                 "cannot restore a service that a client registered before the restart; the agent \
                  tries again at its next start"),
         }
@@ -103,12 +104,12 @@ pub(super) fn add_stored_checks(
         if in_files.contains(&fold(&id)) {
             edits.push(RowEdit::DropCheck(id));
         } else if let Err(error) = state.add_check(definition, DefinitionSource::Api, now) {
-            tracing::warn!(check = %id, %error,
+            tracing::warn!(namespace = state.logged_namespace.as_deref(), check = %id, %error,
                 "cannot restore a check that a client registered before the restart; this agent \
                  deletes the check");
             edits.push(RowEdit::DropCheck(id));
         } else if !may_run {
-            tracing::warn!(check = %id,
+            tracing::warn!(namespace = state.logged_namespace.as_deref(), check = %id,
                 "a check that a client registered before the restart does not run, because \
                  enable_script_checks is off");
             state.forbid_check(&id, FORBIDDEN, now);
@@ -134,7 +135,8 @@ pub(super) fn add_file_services(
                 .get(&holder)
                 .is_some_and(|entry| entry.source == DefinitionSource::File)
             {
-                tracing::error!(service = %id, other = %holder,
+                tracing::error!(namespace = state.logged_namespace.as_deref(),
+                    service = %id, other = %holder,
                     "service ignored: its ID differs only in case from the ID of another service; \
                      rename one of them");
                 continue;
@@ -192,7 +194,7 @@ fn make_way_for_check(
         return Ok(true);
     };
     if state.checks.get(&holder).is_some_and(|entry| entry.source == DefinitionSource::File) {
-        tracing::error!(check = %id, other = %holder,
+        tracing::error!(namespace = state.logged_namespace.as_deref(), check = %id, other = %holder,
             "check ignored: its ID differs only in case from the ID of another check; rename one \
              of them");
         return Ok(false);

@@ -81,7 +81,11 @@ impl LocalRegistry {
 
     /// Creates an empty registry of the same node, for a namespace other than `default`.
     pub(crate) fn sibling(&self, namespace: &Name) -> (Arc<Self>, SyncWaiters) {
-        Self::new(Name::clone(namespace), self.state().for_copy(), Arc::clone(&self.shared))
+        Self::new(
+            Name::clone(namespace),
+            self.state().for_copy(namespace),
+            Arc::clone(&self.shared),
+        )
     }
 
     pub(crate) fn namespace(&self) -> &Name {
@@ -90,6 +94,11 @@ impl LocalRegistry {
 
     pub(crate) fn is_default(&self) -> bool {
         &*self.namespace == DEFAULT_NAMESPACE
+    }
+
+    /// Returns the namespace for a field of the log, which is left out for `default`.
+    pub(crate) fn logged_namespace(&self) -> Option<&str> {
+        (!self.is_default()).then_some(&self.namespace)
     }
 
     /// Returns the numbers of services and of checks.
@@ -251,7 +260,7 @@ impl LocalRegistry {
             }
         };
         if let Err(error) = self.saved(ticket).await {
-            tracing::debug!(check = id, %error,
+            tracing::debug!(namespace = self.logged_namespace(), check = id, %error,
                 "cannot save the new status of a TTL check to disk; it may be lost when the agent \
                  restarts");
         }
@@ -428,7 +437,11 @@ impl LocalRegistry {
         let before = state.version();
         let next = state.ttl_tick(id, generation, now, draw);
         if state.version() != before {
-            tracing::warn!(check = id, "check is critical now: no update arrived within its TTL");
+            tracing::warn!(
+                namespace = self.logged_namespace(),
+                check = id,
+                "check is critical now: no update arrived within its TTL"
+            );
             self.announce();
             // Delete the stored report of the expired check. The report may have been stored when
             // the TTL was longer, and a restart would then restore the old status.
@@ -447,7 +460,7 @@ impl LocalRegistry {
         let reaped = self.change(|state| {
             let mut edits = Vec::new();
             for (service, check) in state.to_reap(now) {
-                tracing::info!(%service, %check,
+                tracing::info!(namespace = self.logged_namespace(), %service, %check,
                     "deregistering service: its check was critical for longer than \
                      deregister_critical_service_after");
                 edits.extend(state.remove_service(&service)?);
@@ -456,7 +469,7 @@ impl LocalRegistry {
         });
         problems::REAPING.note("", &reaped);
         if let Err(error) = reaped {
-            tracing::warn!(%error,
+            tracing::warn!(namespace = self.logged_namespace(), %error,
                 "cannot deregister services that were critical for too long; retrying");
         }
     }

@@ -73,9 +73,25 @@ pub(crate) struct LocalState {
     pub(super) node_checks: NodeChecks,
     /// True outside of `default`, where the catalog has a copy of the node, which the servers write.
     pub(super) is_on_copy: bool,
+    /// The namespace, for log lines. `None` for `default`.
+    pub(super) logged_namespace: Option<Name>,
     /// True once the namespace is gone. No change is accepted then.
     pub(super) is_closed: bool,
     version: u64,
+}
+
+/// Whether `added` further definitions from `source` would exceed a limit. Those of files count separately
+/// from all others, so that clients can never make a reload or a start fail.
+fn exceeds(
+    existing: impl ExactSizeIterator<Item = DefinitionSource>,
+    source: DefinitionSource,
+    added: usize,
+    limit: usize,
+) -> bool {
+    let is_file = |source| source == DefinitionSource::File;
+    // The first comparison spares nearly all registrations the count.
+    existing.len() + added > limit
+        && existing.filter(|other| is_file(*other) == is_file(source)).count() + added > limit
 }
 
 impl LocalState {
@@ -86,12 +102,13 @@ impl LocalState {
     }
 
     /// Returns an empty state of the same node, for another namespace.
-    pub(super) fn for_copy(&self) -> Self {
+    pub(super) fn for_copy(&self, namespace: &Name) -> Self {
         Self {
             rules: LocalSettings { server: false, ..self.rules.clone() },
             tokens: self.tokens.clone(),
             node: Arc::clone(&self.node),
             is_on_copy: true,
+            logged_namespace: Some(Name::clone(namespace)),
             ..Self::default()
         }
     }
@@ -134,12 +151,14 @@ impl LocalState {
         let id = Arc::clone(&definition.service.id);
         refuse_same("Service", &id, self.services.holder(&id))?;
         let limit = self.part_of(SERVICES_MAX);
-        if !self.services.contains_key(&id) && self.services.len() >= limit {
-            return Err(LocalError::Full { what: "services", limit });
+        let sources = self.services.values().map(|entry| entry.source);
+        if !self.services.contains_key(&id) && exceeds(sources, source, 1, limit) {
+            let what = if self.is_on_copy { "services in this namespace" } else { "services" };
+            return Err(LocalError::Full { what, limit });
         }
         let checks = std::mem::take(&mut definition.checks);
         let dropped = self.replaced_checks(&id, source, replace_checks.then_some(&checks[..]));
-        self.admit_checks(&checks, &dropped)?;
+        self.admit_checks(&checks, source, &dropped)?;
         let listed = self.is_listed(&id);
         let mut edits = Vec::new();
         for check in dropped {
@@ -197,7 +216,12 @@ impl LocalState {
     /// Refuses the new checks if there would be too many checks, or if two checks would have ids
     /// that differ only in case. `dropped` lists existing checks that will be removed before the
     /// new ones are added, so they do not count.
-    fn admit_checks(&self, new: &[CheckDefinition], dropped: &[Name]) -> Result<(), LocalError> {
+    fn admit_checks(
+        &self,
+        new: &[CheckDefinition],
+        source: DefinitionSource,
+        dropped: &[Name],
+    ) -> Result<(), LocalError> {
         let mut ids: BTreeMap<Name, &Name> = BTreeMap::new();
         let mut added = 0;
         for check in new {
@@ -208,8 +232,10 @@ impl LocalState {
             added += usize::from(holder.is_none());
         }
         let limit = self.part_of(CHECKS_MAX);
-        if self.checks.len() - dropped.len() + added > limit {
-            return Err(LocalError::Full { what: "checks", limit });
+        let sources = self.checks.values().map(|entry| entry.source);
+        if added > dropped.len() && exceeds(sources, source, added - dropped.len(), limit) {
+            let what = if self.is_on_copy { "checks in this namespace" } else { "checks" };
+            return Err(LocalError::Full { what, limit });
         }
         Ok(())
     }
@@ -252,7 +278,7 @@ impl LocalState {
         if !service.is_empty() && !self.services.contains_key(service) {
             return Err(LocalError::MissingService(service.to_string()));
         }
-        self.admit_checks(std::slice::from_ref(&definition), &[])?;
+        self.admit_checks(std::slice::from_ref(&definition), source, &[])?;
         let listed = self.is_listed(service);
         Ok(self.put_check(definition, source, listed, now).into_iter().collect())
     }

@@ -159,7 +159,8 @@ impl LocalState {
             let Some((id, entry)) = self.services.by_folded(&key) else {
                 let target = SyncTarget::Service(key);
                 if !self.unsynced.contains(&target) {
-                    tracing::info!(service = %remote.id,
+                    tracing::info!(namespace = self.logged_namespace.as_deref(),
+                        service = %remote.id,
                         "removing a service from the catalog, because this agent does not have it; \
                          register the services of this node at /v1/agent/service/register");
                 }

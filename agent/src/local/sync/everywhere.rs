@@ -53,10 +53,10 @@ impl LocalRegistry {
             Ok(_) if is_claimed => {}
             Ok(ticket) => {
                 refused.ticket = refused.ticket.max(ticket);
-                tracing::info!(%service,
+                tracing::info!(namespace = self.logged_namespace(), %service,
                     "service removed: a client has deregistered it everywhere");
             }
-            Err(error) => tracing::debug!(%service, %error,
+            Err(error) => tracing::debug!(namespace = self.logged_namespace(), %service, %error,
                 "a client has deregistered this service everywhere; this agent no longer had it"),
         }
         !is_claimed
@@ -71,7 +71,7 @@ impl LocalRegistry {
     /// continues to refuse the services.
     pub(crate) async fn save_refused(&self, refused: RefusedServices) {
         let Err(error) = self.saved(refused.ticket).await else { return };
-        tracing::warn!(%error,
+        tracing::warn!(namespace = self.logged_namespace(), %error,
             "cannot delete services from this agent's disk after a client has deregistered them \
              everywhere; the catalog continues to refuse them");
         let mut state = self.state();

@@ -177,7 +177,7 @@ impl CatalogSyncer {
                 Err(_) if self.local.state().is_closed => return,
                 Err(error) => {
                     tracing::warn!(
-                        %error,
+                        namespace = self.local.logged_namespace(), %error,
                         "cannot compare local services and checks with the catalog; retrying"
                     );
                     let now = self.clock.now();
@@ -219,7 +219,7 @@ impl CatalogSyncer {
                 }
             }
             Err(error) => {
-                tracing::warn!(%error,
+                tracing::warn!(namespace = self.local.logged_namespace(), %error,
                     "not all changes of local services and checks were written to the catalog; \
                      retrying");
                 *rt::lock(&self.local.sync_error) = Some(error.clone());
@@ -271,7 +271,7 @@ impl CatalogSyncer {
             let pushes = self.local.state().pending(&failed);
             if pushes.is_empty() {
                 if let Err(error) = self.report_failures(&unreported).await {
-                    tracing::warn!(%error,
+                    tracing::warn!(namespace = self.local.logged_namespace(), %error,
                         "cannot report failing checks with the agent's token; retrying");
                 }
                 return first_error.map_or(Ok(permitted), Err);
@@ -319,10 +319,11 @@ impl CatalogSyncer {
             for (report, result) in batch.iter().zip(self.send(batch).await?) {
                 let check = failing_checks(report).next().unwrap_or_default();
                 match result {
-                    Ok(()) => tracing::warn!(%check,
+                    Ok(()) => tracing::warn!(namespace = self.local.logged_namespace(), %check,
                         "failing check reported with the agent's token, because its own token is \
                          refused; it stays failing until it is registered with a valid token"),
-                    Err(error) => tracing::debug!(%check, %error,
+                    Err(error) => tracing::debug!(namespace = self.local.logged_namespace(),
+                        %check, %error,
                         "failing check not reported with the agent's token"),
                 }
             }
@@ -362,18 +363,21 @@ impl CatalogSyncer {
         let outcome = PushOutcome::of(&push.op, &result);
         self.local.state().settle(push, outcome);
         let Err(error) = result else {
-            tracing::debug!(changes = %push.changes(), "changes written to the catalog");
+            tracing::debug!(namespace = self.local.logged_namespace(),
+                changes = %push.changes(), "changes written to the catalog");
             return Ok(outcome);
         };
         match outcome {
             PushOutcome::Done => {}
             PushOutcome::Refused => {
-                tracing::warn!(changes = %push.changes(), %error,
+                tracing::warn!(namespace = self.local.logged_namespace(),
+                    changes = %push.changes(), %error,
                     "changes not written to the catalog: their ACL token lacks the permission");
                 *rt::lock(&self.local.sync_error) = Some(error);
             }
             PushOutcome::Failed => {
-                tracing::warn!(changes = %push.changes(), %error,
+                tracing::warn!(namespace = self.local.logged_namespace(),
+                    changes = %push.changes(), %error,
                     "changes not written to the catalog: the servers rejected them; retrying");
                 failed.extend(push.covers.iter().map(|(target, _)| target.clone()));
                 return Err(error);
@@ -387,7 +391,7 @@ impl CatalogSyncer {
     async fn send(&self, pushes: &[CatalogPush]) -> Result<Vec<Result<(), RpcError>>, RpcError> {
         match self.write(pushes).await {
             Err(error) if !error.is_temporary() && pushes.len() > 1 => {
-                tracing::warn!(%error,
+                tracing::warn!(namespace = self.local.logged_namespace(), %error,
                     "the servers rejected a batch of catalog changes; sending them one by one");
             }
             Err(error) if !error.is_temporary() => return Ok(vec![Err(error)]),
