@@ -460,6 +460,8 @@ interface FullNode extends Pick<CatalogNode, 'ID' | 'Node' | 'Address' | 'Tagged
   Services: (NodeService & Indexes)[];
   /** Checks of the node and of its services. */
   Checks: (HealthCheck & Indexes)[];
+  /** Where else the node has services, checks or sessions. */
+  OtherNamespaces?: string[];
 }
 
 /** Numbers of objects by their worst check. */
@@ -719,6 +721,8 @@ interface CheckedRules {
   Problems: Problem[];
   /** Unknown rules and settings, which have no effect. */
   Warnings: Problem[];
+  /** The namespaces with the mark `home = true`. */
+  Homes: string[];
   Rules: PolicyRule[];
 }
 

@@ -23,7 +23,7 @@ fn every_route_has_its_methods_and_no_others() {
              status/leader status/peers operator/raft/configuration operator/autopilot/health \
              operator/autopilot/state operator/usage operator/history peerings acl/replication acl/tokens acl/token/self \
              acl/policies acl/policy/name/x acl/roles acl/role/name/x acl/auth-methods \
-             acl/users lock/queue/x \
+             acl/users lock/queue/x internal/acl/namespace \
              acl/binding-rules acl/templated-policies acl/templated-policy/name/x agent/monitor \
              agent/profile internal/ui/nodes internal/ui/node/x internal/ui/services \
              internal/ui/catalog-overview internal/ui/locks internal/ui/exported-services \

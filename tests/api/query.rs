@@ -85,7 +85,7 @@ fn a_query_lives_from_its_creation_to_its_deletion(namespace: Option<&str>) {
     assert_eq!((deleted.status, &*deleted.text()), (200, ""));
     for path in [&*path, "/v1/query/cache/execute", "/v1/query/cache/explain"] {
         let gone = dev.get(path);
-        assert_eq!((gone.status, &*gone.text()), (404, "Query not found"), "{path}");
+        assert_eq!((gone.status, gone.text()), (404, dev.missing("Query not found")), "{path}");
     }
 
     // A blocking query for the list of definitions returns when a definition is added.
@@ -338,6 +338,7 @@ fn wrong_requests_have_consuls_errors(namespace: Option<&str>) {
         ("PUT", "/v1/query", String::new(), 405, "method PUT not allowed".to_owned()),
     ] {
         let answer = dev.http(method, path, &body);
+        let text = if status == 404 { dev.missing(&text) } else { text };
         assert_eq!((answer.status, answer.text()), (status, text), "{method} {path} {body}");
     }
 }

@@ -78,7 +78,7 @@ fn a_session_is_created_shown_renewed_and_destroyed(namespace: Option<&str>) {
     assert_eq!(dev.json(&format!("/v1/session/info/{id}")), json!([]));
     let renewed = dev.http("PUT", &format!("/v1/session/renew/{id}"), "");
     assert_eq!(renewed.status, 404);
-    assert_eq!(renewed.text(), format!("Session id '{id}' not found"));
+    assert_eq!(renewed.text(), dev.missing(&format!("Session id '{id}' not found")));
 }
 
 fn a_destroyed_session_frees_its_lock_after_the_lock_delay(namespace: Option<&str>) {

@@ -342,6 +342,14 @@ impl Muster {
         format!("{}:8500", self.ip)
     }
 
+    /// Returns Consul's text for a missing object, as the HTTP API gives it in the present namespace.
+    pub fn missing(&self, text: &str) -> String {
+        match &self.namespace {
+            Some(namespace) => format!("{text} (namespace {namespace:?})"),
+            None => text.to_owned(),
+        }
+    }
+
     /// Creates a namespace, and names it in later requests and commands. The methods that
     /// wait for nodes still read `default`.
     #[track_caller]

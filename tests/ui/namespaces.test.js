@@ -80,3 +80,11 @@ test('two namespaces are compared, and a file is copied as a draft', async (t) =
   assert.equal(await selector(page).inputValue(), 'prod');
   assert.equal(await (await agent.request('GET', '/v1/appconfig/file/shop/db.yml?ns=prod')).text(), 'pool: 10');
 });
+
+test('a node links to the other namespaces in which it has something', async (t) => {
+  await agent.put('/v1/namespace', { Name: 'team' });
+  await agent.put('/v1/agent/service/register?ns=team', { Name: 'cart' });
+  const page = await open(t, agent, '/ui/dc1/nodes/s1');
+  await page.getByRole('status').getByRole('link', { name: 'team' }).click();
+  await page.getByRole('link', { name: 'cart' }).first().waitFor();
+});

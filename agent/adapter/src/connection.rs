@@ -6,15 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use listener::{WaiterLimit, WaiterPermit};
+use cluster::{Waiter, WaiterLimit, WaiterPermit};
+use model::Name;
 use model::backend::BoxFuture;
 use model::rpc::RpcError;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::AdapterContext;
 use crate::memory::MemoryAccount;
+use crate::{AdapterContext, Sender};
 
 /// Number of equal polls that are answered without a pause within [`REPEAT_PERIOD`].
 const REPEATS_MAX: u32 = 5;
@@ -108,9 +109,19 @@ impl ClientConnection {
 
     /// Admits a long poll, which blocks its connection while it holds the result. If too many do so, closes
     /// the connection, so that heartbeats and registrations still find room.
-    pub fn admit_long_poll(&self, context: &AdapterContext) -> Result<WaiterPermit, RpcError> {
+    pub fn admit_long_poll(
+        &self,
+        context: &AdapterContext,
+        sender: &Sender,
+    ) -> Result<WaiterPermit, RpcError> {
         let per_client_max = context.agent.connections.per_address_max();
-        self.waiters.admit(Some(self.peer.ip()), per_client_max).ok_or_else(|| {
+        let waiter = Waiter {
+            address: Some(self.peer.ip()),
+            namespace: Name::clone(&sender.namespace),
+            token: Name::clone(&sender.token),
+        };
+
+        self.waiters.admit(waiter, per_client_max).ok_or_else(|| {
             metrics::counter!("muster.http.waiters_refused").increment(1);
             self.close();
             RpcError::Busy

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
+use cluster::WaiterLimit;
 use cluster::acl::{AclError, LoginClient, LoginError};
 use cluster::appconfig::{FileAnswer, FileClient};
 use cluster::feed::{FeedClient, FeedScope};
 use cluster::leases::{ClientScope, HeartbeatAnswer};
 use cluster::view::{ASK_HOLD, ViewAnswer, ViewQuery};
-use listener::WaiterLimit;
 use model::Name;
 use model::acl::{Access, Resource};
 use model::appconfig::{AppClient, AppRead};
@@ -119,7 +119,7 @@ impl AdapterContext {
     }
 
     /// With the setting [`TEAM_NAMESPACES`], moves a client that may read no file in the listener's
-    /// namespace to the only one in which it may. It is for protocols that cannot name a namespace.
+    /// namespace to that of its team. It is for protocols that cannot name a namespace.
     pub async fn in_team_namespace(&self, sender: Sender) -> Sender {
         if !self.agent.acl_enabled || self.settings.bool(TEAM_NAMESPACES.name) != Some(true) {
             return sender;
@@ -129,11 +129,7 @@ impl AdapterContext {
         else {
             return sender;
         };
-        let here = caller.in_namespace(&sender.namespace);
-        if here.authority().allows_some(Resource::AppConfig, Access::Read) {
-            return sender;
-        }
-        let namespace = here.authority().only_namespace_with_files().unwrap_or(sender.namespace);
+        let namespace = caller.home().for_files(caller.authority(), &sender.namespace);
         Sender { namespace, ..sender }
     }
 

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use cluster::WaiterLimit;
 use cluster::fake::FakeMembership;
-use listener::WaiterLimit;
 use model::Name;
 use model::backend::Backend;
 use model::rpc::ClientProtocol;

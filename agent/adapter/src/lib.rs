@@ -40,7 +40,7 @@ mod tags;
 #[cfg(test)]
 mod tests;
 
-pub use listener::WaiterLimit;
+pub use cluster::WaiterLimit;
 
 pub use self::connection::{ClientConnection, ClientStream, ConnectionHandler};
 pub use self::context::{AdapterContext, AgentServices, HeartbeatResult, Sender, TEAM_NAMESPACES};

@@ -332,7 +332,8 @@ async fn only_a_client_that_repeats_its_poll_is_slowed_down() {
 async fn long_polls_leave_connections_for_other_requests() {
     let context = context();
     context.agent.connections.set_per_address_max(32);
-    let poll = || connection(&context).admit_long_poll(&context).ok();
+    let sender = context.sender(None, None);
+    let poll = || connection(&context).admit_long_poll(&context, &sender).ok();
     let mut polls: Vec<_> = std::iter::from_fn(poll).collect();
     assert_eq!(polls.len(), 30);
 

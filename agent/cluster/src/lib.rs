@@ -23,6 +23,7 @@
 //! | `link` | asks the leader for its state |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
 //! | `shared_limit` | keeps a reserve of watches for the tokens that hold few |
+//! | `waiter_limit` | keeps waiting requests from taking all connections and streams |
 //! | `recent_writes` | the configuration files that clients have just changed |
 //! | [`record`] | encodes the records in the agent's files |
 //! | `settings` | the settings that these modules need |
@@ -51,6 +52,7 @@ mod settings;
 mod shared_limit;
 pub mod traffic;
 pub mod view;
+mod waiter_limit;
 
 pub use deadline::Deadline;
 pub use dismissal::ClientDismissal;
@@ -60,3 +62,4 @@ pub use link::{Patience, ask_twice};
 pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, AnswerLimits, ClusterSettings, LastKnownSettings};
+pub use waiter_limit::{STREAMS_MAX, Waiter, WaiterLimit, WaiterPermit};

@@ -5,6 +5,12 @@ use std::time::Duration;
 
 use model::acl::DownPolicy;
 
+/// Time between two checks of a token on a server, where a check needs no network.
+const SERVER_RECHECK: Duration = Duration::from_secs(1);
+
+/// Shortest time between two checks of a token, however short `acl.token_ttl` is.
+const RECHECK_MIN: Duration = Duration::from_millis(250);
+
 /// Settings for permissions and for answers during an outage. They cannot change while the process
 /// runs.
 #[derive(Debug, Clone)]
@@ -22,6 +28,17 @@ pub struct ClusterSettings {
     pub last_known: LastKnownSettings,
     /// Settings of access control.
     pub acl: AclSettings,
+}
+
+impl ClusterSettings {
+    /// Returns the time between two checks of a token whose clients wait for changes.
+    pub(crate) fn token_recheck_interval(&self) -> Duration {
+        match self.server {
+            true => SERVER_RECHECK,
+            // The last third of the time is left for reading the rows again.
+            false => (self.acl.token_ttl / 3 * 2).max(RECHECK_MIN),
+        }
+    }
 }
 
 /// The answers that a client agent stores for the time in which no server can be reached.

@@ -34,9 +34,20 @@ impl SharedLimit {
         namespace: &Name,
         token: &Name,
     ) -> Result<(), RpcError> {
-        let reserve = max / RESERVE_DIVISOR;
+        self.check_with_reserve(limit, max, max / RESERVE_DIVISOR, namespace, token)
+    }
+
+    /// Like [`SharedLimit::check`], with a reserve of this size.
+    pub(crate) fn check_with_reserve(
+        &mut self,
+        limit: &str,
+        max: usize,
+        reserve: usize,
+        namespace: &Name,
+        token: &Name,
+    ) -> Result<(), RpcError> {
         if self.total < max {
-            self.has_warned &= self.total >= max - reserve;
+            self.has_warned &= self.total >= max.saturating_sub(reserve);
             return Ok(());
         }
         let held = self.held.get(&key(namespace, token)).copied().unwrap_or(0);

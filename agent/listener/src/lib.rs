@@ -9,7 +9,6 @@
 //! | `listener` | binds TCP ports and Unix sockets |
 //! | `accept` | the accept loop: applies the limit of connections, and starts a task for each |
 //! | `https` | the TLS handshake |
-//! | `waiter_limit` | keeps waiting requests from taking all connections and streams |
 //! | `guard` | closes slow or idle connections |
 //! | `closing` | closes connections that are not served, so that the client can read why |
 
@@ -18,7 +17,6 @@ mod closing;
 mod guard;
 mod https;
 mod listener;
-mod waiter_limit;
 
 pub use self::accept::{ConnectionServer, accept};
 pub use self::guard::{ConnectionActivity, GuardedStream, HEAD, RequestGuard};
@@ -26,4 +24,3 @@ pub use self::https::{HttpsAcceptor, HttpsTls};
 pub use self::listener::{
     AcceptedConnection, BindError, HttpListen, Listener, SocketFile, foreign_address, with_ipv6,
 };
-pub use self::waiter_limit::{STREAMS_MAX, WaiterLimit, WaiterPermit};

@@ -16,15 +16,15 @@ use axum::extract::Request;
 use axum::handler::Handler;
 use axum::response::Response;
 use bytes::Bytes;
+use cluster::{Waiter, WaiterLimit, WaiterPermit};
 use futures_util::FutureExt as _;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode, Uri, Version};
 use hyper::body::Body as _;
-use listener::{WaiterLimit, WaiterPermit};
-use model::DEFAULT_NAMESPACE;
 use model::backend::BoxFuture;
 use model::rpc::RpcError;
+use model::{DEFAULT_NAMESPACE, Name};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::Level;
@@ -204,16 +204,32 @@ impl HttpDispatcher {
     fn prepare(self: &Arc<Self>, request: Request) -> Result<Task, Response> {
         let (parts, incoming) = request.into_parts();
         let target = self.find(&parts)?;
+        let token =
+            CallToken::new(&target.params, &parts.headers, self.context.authorizer.tokens());
         if !is_waiter(&self.table.route(target.route).route, &target.params) {
-            return Ok(self.task(parts, incoming, target, None));
+            return Ok(self.task(parts, incoming, target, token, None));
         }
 
         let per_client_max = self.context.reloadable.borrow().http_max_conns_per_client;
-        let waiter = self.waiters.admit(self.client, per_client_max);
+        let waiter = self.waiters.admit(self.waiter(&parts, &target, &token), per_client_max);
         if waiter.is_none() {
             return Err(too_many_waiters(parts.version));
         }
-        Ok(self.task(parts, incoming, target, waiter))
+        Ok(self.task(parts, incoming, target, token, waiter))
+    }
+
+    /// Returns the client for which a waiting request counts.
+    fn waiter(&self, parts: &Parts, target: &Target, token: &CallToken) -> Waiter {
+        let has_acls = self.context.config.acl.enabled;
+        let follows_token = has_acls && !namespace::is_named(&target.params, &parts.headers);
+        let home =
+            follows_token.then(|| self.context.authorizer.last_home(&token.secret)).flatten();
+
+        Waiter {
+            address: self.client,
+            namespace: home.unwrap_or_else(|| namespace::named(&target.params, &parts.headers)),
+            token: Name::clone(&token.secret),
+        }
     }
 
     /// Finds the route of a request, and checks everything except the token and the body.
@@ -304,6 +320,7 @@ impl HttpDispatcher {
         parts: Parts,
         incoming: Body,
         target: Target,
+        token: CallToken,
         waiter: Option<WaiterPermit>,
     ) -> Task {
         let served = self.table.route(target.route);
@@ -333,7 +350,6 @@ impl HttpDispatcher {
         let headers = if route.blocking { kept(&parts.headers) } else { parts.headers };
         let is_logged = !route.blocking || (!parks && tracing::enabled!(Level::DEBUG));
         let uri = is_logged.then_some(parts.uri);
-        let token = CallToken::new(&params, &headers, self.context.authorizer.tokens());
         let default_token = token.is_default;
         let call = Call {
             context: ContextRef(Arc::clone(self)),
@@ -392,12 +408,18 @@ impl HttpDispatcher {
         route: usize,
         call: Call,
     ) -> BoxFuture<'static, Result<ApiResponse, ApiError>> {
+        let served = &self.table.route(route).route;
         if !home_namespace::may_move(&call) {
-            return handle(&self.table.route(route).route, call);
+            return handle(served, call);
+        }
+
+        let waits = is_waiter(served, &call.params);
+        if self.context.authorizer.stays_in_default(&call.token.secret) {
+            return home_namespace::answer_here(call, waits, |call| handle(served, call));
         }
 
         let this = Arc::clone(self);
-        Box::pin(home_namespace::answer(call, move |mut call| {
+        Box::pin(home_namespace::answer(call, waits, move |mut call| {
             if call.watch.is_some() {
                 call.watch =
                     Some(this.watch_group(route, &call.namespace, &call.params, &call.rest));

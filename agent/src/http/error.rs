@@ -118,6 +118,17 @@ impl ApiError {
         }
     }
 
+    /// Adds a note in parentheses to a refusal, or to the error for a missing object.
+    pub(crate) fn with_note(mut self, note: &str) -> Self {
+        if let ApiError::Forbidden(text)
+        | ApiError::NotFound(text)
+        | ApiError::Rpc(RpcError::PermissionDenied(text) | RpcError::NotFound(text)) = &mut self
+        {
+            text.push_str(&format!(" ({note})"));
+        }
+        self
+    }
+
     /// If the agent's default token was refused, adds a note about this token to the text. Without
     /// the note, the client could not know which token was refused, because it sent none.
     pub(crate) fn of_default_token(self) -> Self {

@@ -165,6 +165,8 @@ impl Driver {
                 leaves: Arc::clone(leaves),
                 authorizer: Arc::clone(authorizer),
                 token: status.definition.token.as_ref().unwrap_or(&default_token).0.clone(),
+                token_chooses_namespace: config.acl.enabled
+                    && status.definition.token.as_ref().is_some_and(|it| !it.0.is_empty()),
                 vault: Arc::clone(&self.vault),
                 file: status.definition.destination.path.clone(),
                 client: client.clone(),

@@ -10,8 +10,8 @@ use model::acl::{Access, Resource};
 use model::appconfig::{AppClient, AppRead, AppReply, ContentBody, FileView};
 use model::connect::{CaRoots, ConnectOp, ConnectReply};
 use model::row::AppFormatV1;
-use model::rpc::{Body, Consistency, Op, Reply};
-use model::{LogIndex, Name};
+use model::rpc::{Body, Consistency, Op, Reply, RpcError};
+use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use rt::Backoff;
 use template::{AppFile, CaRoot, DataAnswer, DataRequest};
 use tokio::time::sleep;
@@ -47,6 +47,8 @@ pub(super) struct ReadFollower {
     pub(super) file: PathBuf,
     /// Secret of the template's token.
     pub(super) token: Name,
+    /// True if access control is on and the template has its own token. The agent's default token never does.
+    pub(super) token_chooses_namespace: bool,
     /// This node as grey rules see it.
     pub(super) client: AppClient,
     /// The setting `translate_wan_addrs`.
@@ -82,7 +84,7 @@ impl ReadFollower {
         };
         let mut pause = RETRY.first;
         loop {
-            let error = self.until_error(&question, report, &mut pause).await;
+            let error = self.follow_in_namespace(&question, report, &mut pause).await;
             report(match &error {
                 ViewError::Rpc(refusal) if !is_outage(refusal) => {
                     DataAnswer::Failed(error.to_string())
@@ -124,6 +126,46 @@ impl ReadFollower {
             });
             after = LogIndex::ZERO;
             sleep(RETRY.longest).await;
+        }
+    }
+
+    /// Like [`ReadFollower::until_error`]. A question without a namespace follows that of the token.
+    async fn follow_in_namespace(
+        &self,
+        question: &ViewQuery,
+        report: Report<'_>,
+        pause: &mut Duration,
+    ) -> ViewError {
+        if !question.namespace.is_empty() {
+            return self.until_error(question, report, pause).await;
+        }
+        let moved_to =
+            |namespace: &str| ViewQuery { namespace: namespace.into(), ..question.clone() };
+        if !self.token_chooses_namespace {
+            return self.until_error(&moved_to(DEFAULT_NAMESPACE), report, pause).await;
+        }
+
+        loop {
+            let question = match self.authorizer.home(&self.token).await {
+                Ok(Some(home)) => match home.choices() {
+                    Some(choices) => return ViewError::Rpc(needs_namespace(choices)),
+                    None => moved_to(home.namespace()),
+                },
+                // An empty list from `default` would replace that of the token's namespace.
+                Ok(None) => return ViewError::Outage,
+                Err(AclError::Rpc(error)) if error.is_denied() || error.is_temporary() => {
+                    return ViewError::Rpc(error);
+                }
+                // The servers have no access control yet, or refuse all reads with this token.
+                Err(_) => moved_to(DEFAULT_NAMESPACE),
+            };
+
+            let mut watch = self.authorizer.watch_home(&self.token, &question.namespace);
+            tokio::select! {
+                biased;
+                _ = watch.moved_from(&question.namespace) => sleep(RETRY.first).await,
+                error = self.until_error(&question, report, pause) => return error,
+            }
         }
     }
 
@@ -233,6 +275,12 @@ impl ReadFollower {
             }
         }
     }
+}
+
+/// Returns the error for a token that would read only empty lists in `default`.
+fn needs_namespace(choices: &[Name]) -> RpcError {
+    let choices = choices.join(", ");
+    RpcError::Forbidden(format!("the template must name one of its token's namespaces: {choices}"))
 }
 
 async fn poll(read: &DataRequest, pause: Duration, report: Report<'_>) {

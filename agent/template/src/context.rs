@@ -158,8 +158,7 @@ impl<'a> RenderContext<'a> {
     }
 
     pub(crate) fn namespace(&self, named: &str) -> Name {
-        let names = [named, &self.options.namespace];
-        names.into_iter().find(|name| !name.is_empty()).unwrap_or("default").into()
+        if named.is_empty() { self.options.namespace.as_str() } else { named }.into()
     }
 
     /// Like [`RenderContext::read`], for a [`DataRequest::Cluster`].

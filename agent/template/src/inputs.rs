@@ -21,7 +21,8 @@ use crate::vault::{VaultAnswer, VaultRequest};
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[expect(missing_docs, reason = "the line above each variant says what its fields are")]
 pub enum DataRequest {
-    /// Keys, services, nodes or datacenters. `dc` is empty for our datacenter.
+    /// Keys, services, nodes or datacenters. `dc` is empty for our datacenter, and `namespace` for that
+    /// of the token.
     Cluster { op: Op, dc: Name, namespace: Name },
     /// A file of the configuration centre, with the content that this node should have.
     AppFile { file: AppFileIdV1, namespace: Name },

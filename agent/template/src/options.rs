@@ -48,7 +48,7 @@ pub struct Options {
     pub denied_functions: Vec<String>,
     /// The folder outside which `file` reads nothing.
     pub sandbox: Option<String>,
-    /// The namespace of reads that name none; `default` if it is empty.
+    /// The namespace of reads that name none. If it is empty, the token chooses it.
     pub namespace: String,
     /// For confd: the prefix that keys lose before the template sees them.
     pub prefix: String,

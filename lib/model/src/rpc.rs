@@ -394,7 +394,8 @@ pub enum Op {
     /// Sums up what the token may read of the catalog. Fallback for older servers: [`Op::FullNodes`].
     CatalogSummary(SummaryScope),
     /// Tells the agent of a node in which other namespaces the node has something, and what it has in
-    /// `rows_of`. Never blocks. With older servers, agents have nothing outside of `default`.
+    /// `rows_of`. Never blocks. With older servers, agents have nothing outside of `default`. If `rows_of` is
+    /// `default`, a namespace in which the node has only sessions is listed too, except by servers of 0.4.0.
     NodeCopies { node: Name, rows_of: Option<Name> },
 }
 

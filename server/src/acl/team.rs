@@ -108,13 +108,18 @@ impl Team<'_> {
         }))
     }
 
-    /// Whether a role would let the account of the team's programs write or approve drafts. Owners know
-    /// its password, and could then approve their own changes.
+    /// Whether a role would let the account of any team's programs write or approve drafts. An owner of
+    /// both teams knows its password, and could then approve their own changes.
     fn lends_identity(&self, role: TeamRole, token: &AclTokenV1) -> bool {
-        let name = TeamRole::App.name(self.namespace);
+        let own = TeamRole::App.name(self.namespace);
+        let is_of_programs = |policy: &Arc<AclPolicyV1>| {
+            policy.name.eq_ignore_ascii_case(&own)
+                || TeamRole::is_app_policy(&policy.name, &policy.rules)
+        };
+
         self.has_approvals
             && role != TeamRole::Reader
-            && self.policies_of(token).iter().any(|policy| policy.name.eq_ignore_ascii_case(&name))
+            && self.policies_of(token).iter().any(is_of_programs)
     }
 
     /// Whether a role would lift a `deny` of the token, or lower one of its levels. It can, because

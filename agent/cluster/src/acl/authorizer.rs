@@ -5,16 +5,17 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use model::acl::{
-    Access, AclIdentity, AclRead, DownPolicy, PasswordLogin, Resource, SignedText, TokenVerdict,
-    secret_hash,
+    Access, AclIdentity, AclRead, DownPolicy, PasswordLogin, Resource, SignedText, TokenHome,
+    TokenVerdict, UNKNOWN_SECRET, secret_hash,
 };
 use model::backend::Backend;
 use model::row::SecretV1;
 use model::rpc::{Consistency, Op, Request, RpcError};
-use model::{AclId, DEFAULT_NAMESPACE, Name};
+use model::{AclId, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
 use super::confirmation::ConfirmationWait;
+use super::homes::{HomeWatch, WatchedHomes};
 use super::known::{ENTRIES_MAX, SECRET_BYTES_MAX};
 use super::login::{LoginClient, Logins};
 use super::login_archive::LoginArchive;
@@ -41,6 +42,8 @@ type ResolvedToken = Result<Arc<Caller>, AclError>;
 pub struct Authorizer {
     settings: AclSettings,
     server: bool,
+    /// Time between two checks of a token that has waiting reads.
+    recheck_interval: Duration,
     tokens: Arc<TokenStore>,
     backend: Arc<dyn Backend>,
     contact: Contact,
@@ -56,6 +59,7 @@ pub struct Authorizer {
     archive: LoginArchive,
     confirmation: ConfirmationWait,
     writers: WriterTokens,
+    homes: WatchedHomes,
 }
 
 impl Authorizer {
@@ -68,10 +72,14 @@ impl Authorizer {
         clock: Clock,
         tasks: &Tasks,
     ) -> Arc<Self> {
-        let known = SharedTokens::new(config.acl.token_ttl);
+        let recheck_interval = config.token_recheck_interval();
+        // A server uses what it remembers only for `stays_in_default`.
+        let ttl = if config.server { recheck_interval } else { config.acl.token_ttl };
+        let known = SharedTokens::new(ttl);
         Arc::new(Self {
             settings: config.acl,
             server: config.server,
+            recheck_interval,
             logins: Arc::new(Logins::new(
                 config,
                 Arc::clone(&backend),
@@ -92,6 +100,7 @@ impl Authorizer {
             requests: SharedRequests::new(ENTRIES_MAX),
             unlimited: Arc::new(Caller::unlimited()),
             writers: WriterTokens::default(),
+            homes: WatchedHomes::default(),
             recovery: Arc::new(Caller::recovery(&config.node_name)),
         })
     }
@@ -349,12 +358,18 @@ impl Authorizer {
     /// Returns what the servers last said about a token, also before the agent's restart. It then
     /// counts as fresh for a short time.
     fn last_known(&self, secret: &Name) -> Option<TokenResolution> {
-        let extended = || self.known.with(|known| known.extend(secret, self.clock.now()));
-        extended().or_else(|| {
+        self.stored_resolution(secret)?;
+        self.known.with(|known| known.extend(secret, self.clock.now()))
+    }
+
+    /// Like [`Authorizer::last_known`], but the answer does not become fresh.
+    fn stored_resolution(&self, secret: &Name) -> Option<TokenResolution> {
+        self.resolution(secret).or_else(|| {
             let identity = self.known.with(|known| known.saved_identity(secret))?;
             let permissions = self.compiled(secret, identity).ok()?;
+            self.homes.publish(secret, permissions.caller.home().namespace());
             self.known.with(|known| known.restore(secret, permissions, self.clock.now()));
-            extended()
+            self.resolution(secret)
         })
     }
 
@@ -399,39 +414,66 @@ impl Authorizer {
         self.resolution(secret).is_some_and(|it| it.caller(self.clock.wall_ms()).is_err())
     }
 
-    /// Whether the last known permissions of a token leave its requests in `default`. Old ones are renewed in
-    /// the background, so that such requests never wait.
-    pub fn is_known_without_home(self: &Arc<Self>, secret: &Name) -> bool {
-        let known = self.known.with(|known| known.get(secret, self.clock.now()));
-        let Some((state, is_fresh)) = known else { return false };
-        let caller = state.caller(self.clock.wall_ms());
-        let stays = caller.is_ok_and(|it| it.is_checked() && it.home_namespace().is_none());
+    /// Returns the namespace for a token's requests that name none. While servers can be reached, this
+    /// resolves the token. Without them, its last known permissions decide, whatever `down_policy` then
+    /// allows, and the result is `None` if there are none.
+    pub async fn home(self: &Arc<Self>, secret: &Name) -> Result<Option<Arc<TokenHome>>, AclError> {
+        let resolved = match self.resolution(secret) {
+            // The token may have been created since.
+            Some(TokenResolution::Missing) if self.contact.has_leader() => {
+                Box::pin(self.ask(secret)).await
+            }
+            _ => self.resolve(secret).await,
+        };
 
-        if stays
-            && !is_fresh
-            && !self.contact.is_unreachable()
-            && let Some(request) = self.request(secret)
-        {
-            self.tasks.spawn_until_stop("acl-refresh", request.map(drop));
-        }
-        stays
+        let caller = match resolved {
+            Ok(caller) if caller.is_checked() => Some(caller),
+            Ok(_) => self.stored_caller(secret).transpose()?,
+            Err(AclError::Rpc(error)) if is_outage(&error) && !is_undecided(&error) => {
+                self.stored_caller(secret).transpose()?
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(caller.map(|caller| Arc::clone(caller.home())))
     }
 
-    /// Returns the namespace for a token's requests that name none, or `None` if its permissions are not
-    /// known. Without servers, the last known ones decide, whatever `down_policy` then allows.
-    pub async fn home_namespace(self: &Arc<Self>, secret: &Name) -> Option<Name> {
-        let mut caller = self.resolve(secret).await.ok()?;
-        if !caller.is_checked() {
-            caller = match self.resolution(secret) {
-                Some(known) => known.caller(self.clock.wall_ms()).ok()?,
-                None => {
-                    let identity = self.known.with(|known| known.saved_identity(secret))?;
-                    Arc::new(Caller::new(&identity).ok()?)
-                }
-            };
-        }
+    fn stored_caller(&self, secret: &Name) -> Option<ResolvedToken> {
+        Some(self.stored_resolution(secret)?.caller(self.clock.wall_ms()))
+    }
 
-        Some(caller.home_namespace().cloned().unwrap_or_else(|| DEFAULT_NAMESPACE.into()))
+    /// Whether a fresh answer of the servers says that a token belongs in `default`, so that a request need
+    /// not wait for [`Authorizer::home`]. Does not allocate.
+    pub fn stays_in_default(&self, secret: &Name) -> bool {
+        match self.known.with(|known| known.get(secret, self.clock.now())) {
+            Some((TokenResolution::Valid(it), true)) => **it.caller.home() == TokenHome::NONE,
+            _ => false,
+        }
+    }
+
+    /// Returns the namespace that a token has chosen last, without asking the servers. It may be outdated.
+    pub fn last_home(&self, secret: &Name) -> Option<Name> {
+        self.resolution(secret)?.caller(self.clock.wall_ms()).ok()?.home().chosen().cloned()
+    }
+
+    /// Follows a token for which [`Authorizer::home`] has just returned `namespace`. One task checks the token
+    /// regularly while any read follows it. Every other answer of the servers about it counts too.
+    pub fn watch_home(self: &Arc<Self>, secret: &Name, namespace: &Name) -> HomeWatch {
+        let (watch, is_new) = self.homes.subscribe(secret, namespace);
+        if is_new {
+            let recheck = Arc::clone(self).recheck_while_watched(Name::clone(secret));
+            self.tasks.spawn_until_stop("acl-homes", recheck);
+        }
+        watch
+    }
+
+    async fn recheck_while_watched(self: Arc<Self>, secret: Name) {
+        loop {
+            tokio::time::sleep(self.recheck_interval).await;
+            if self.homes.remove_if_unused(&secret) {
+                return;
+            }
+            _ = self.ask(&secret).await;
+        }
     }
 
     /// Resolves a token without waiting, if that is possible.
@@ -442,6 +484,9 @@ impl Authorizer {
         if matches!(&**secret, "allow" | "deny" | "manage") {
             // Old releases of Consul had built-in tokens with these names.
             return Some(Err(AclError::Internal("Cannot resolve root ACL".to_owned())));
+        }
+        if &**secret == UNKNOWN_SECRET {
+            return Some(Err(RpcError::AclNotFound.into()));
         }
         if self.tokens.is_recovery(secret) {
             return Some(Ok(Arc::clone(&self.recovery)));
@@ -496,6 +541,8 @@ impl Authorizer {
         match answer {
             Ok(identity) => {
                 let permissions = self.compiled(secret, identity)?;
+                // This comes first, so that a read in the new namespace never sees the old one as a move.
+                self.homes.publish(secret, permissions.caller.home().namespace());
                 let (now, now_ms) = (self.clock.now(), self.clock.wall_ms());
                 self.known.with(|known| {
                     known.put_compiled(secret, Arc::clone(&permissions), (now, now_ms))
@@ -544,7 +591,7 @@ impl Authorizer {
             TokenPermissions::compile(identity, &self.known.with(|known| known.rules()))?;
         self.writers.on_new_permissions(secret);
         let caller = &permissions.caller;
-        let home = caller.home_namespace().cloned().unwrap_or_else(|| DEFAULT_NAMESPACE.into());
+        let home = Name::from(caller.home().namespace());
         if caller.authority().in_namespace(&home).allows_some(Resource::Service, Access::Write) {
             self.writers.note(secret, &home);
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use model::acl::{
     ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, ParsedPolicyCache, PolicyRules, Resource,
+    TokenHome,
 };
 use model::{AclId, DEFAULT_NAMESPACE, Name};
 use serde_json::json;
@@ -15,8 +16,7 @@ use super::AclError;
 pub struct Caller {
     authority: Authority,
     token: TokenName,
-    /// The namespace for requests that name none, unless it is `default`.
-    home: Option<Name>,
+    home: Arc<TokenHome>,
 }
 
 /// How errors refer to the token.
@@ -33,13 +33,13 @@ enum TokenName {
 impl Caller {
     /// Returns a caller that may do everything, for agents without ACLs.
     pub(super) fn unlimited() -> Self {
-        Self { authority: Authority::unlimited(), token: TokenName::Anonymous, home: None }
+        Self::without_home(Authority::unlimited(), TokenName::Anonymous)
     }
 
     /// Returns a caller whose token could not be checked. With `allow`, it may do everything except
     /// manage ACLs. Otherwise, it may do nothing.
     pub(super) fn unchecked(allow: bool) -> Self {
-        Self { authority: Authority::new([], allow), token: TokenName::Unchecked, home: None }
+        Self::without_home(Authority::new([], allow), TokenName::Unchecked)
     }
 
     /// Returns the caller with the recovery token, which can manage the agent of this node.
@@ -50,7 +50,11 @@ impl Caller {
         });
         let rules = PolicyRules::parse_stored(&rules.to_string()).expect("these rules are valid");
         let authority = Authority::new([("agent-recovery".into(), rules)], false);
-        Self { authority, token: TokenName::Recovery, home: None }
+        Self::without_home(authority, TokenName::Recovery)
+    }
+
+    fn without_home(authority: Authority, token: TokenName) -> Self {
+        Self { authority, token, home: Arc::new(TokenHome::NONE) }
     }
 
     /// Compiles what a server said about a token, for a single use.
@@ -71,10 +75,7 @@ impl Caller {
             accessor => TokenName::Accessor(accessor),
         };
 
-        // Agents of all datacenters must choose the same namespace, or one lock could get two holders.
-        let is_same_everywhere = identity.policies.iter().all(|it| it.datacenters.is_empty());
-        let home = authority.home_namespace().filter(|_| is_same_everywhere);
-
+        let home = Arc::new(TokenHome::of(identity, &authority));
         Ok(Self { authority, token, home })
     }
 
@@ -85,12 +86,12 @@ impl Caller {
             return self;
         }
         let authority = self.authority.in_namespace(namespace);
-        Arc::new(Self { authority, token: self.token, home: self.home.clone() })
+        Arc::new(Self { authority, token: self.token, home: Arc::clone(&self.home) })
     }
 
-    /// Returns the namespace for requests that name none, unless it is `default`.
-    pub fn home_namespace(&self) -> Option<&Name> {
-        self.home.as_ref()
+    /// Returns the namespace for the token's requests that name none.
+    pub fn home(&self) -> &Arc<TokenHome> {
+        &self.home
     }
 
     /// Returns the accessor id of the token, if a server has named one.

@@ -7,6 +7,7 @@
 //! | `resolution` | the servers' answer about a token |
 //! | `known`, `shared` | the one store of these answers, for requests and for the file (no I/O); the handle that shares it |
 //! | `authorizer` | asks the servers about tokens, and applies `acl.down_policy` in an outage |
+//! | `homes` | tells waiting reads that their token has moved to another namespace |
 //! | `confirmation` | ends the wait for slow servers if the agent knows the token or the login |
 //! | `login` | turns passwords and signatures of clients into tokens |
 //! | `login_cache` | the passwords and signing keys that servers have accepted (no I/O) |
@@ -24,6 +25,7 @@ mod confirmation;
 mod error;
 mod failed_credentials;
 mod file;
+mod homes;
 mod known;
 mod login;
 mod login_archive;
@@ -41,6 +43,7 @@ mod writers;
 pub use authorizer::Authorizer;
 pub use caller::Caller;
 pub use error::{AclError, LoginError};
+pub use homes::HomeWatch;
 pub(crate) use known::{SecretHash, TokenFile};
 pub use login::LoginClient;
 pub(crate) use origin::OriginCluster;

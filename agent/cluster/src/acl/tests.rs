@@ -1,3 +1,4 @@
+mod homes;
 mod known;
 mod logins;
 

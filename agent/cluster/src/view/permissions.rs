@@ -20,12 +20,6 @@ use super::{ASK_HOLD, ViewQuery, is_outage};
 use crate::last_known::names_hash;
 use crate::settings::ClusterSettings;
 
-/// Time between two checks of a token on a server, where a check needs no network.
-const SERVER_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Shortest time between two checks of a token, however short `acl.token_ttl` is.
-const INTERVAL_MIN: Duration = Duration::from_millis(250);
-
 /// A datacenter and the secret of a token. Each datacenter has its own copy of the policies.
 type TokenKey = (Name, Name);
 
@@ -46,11 +40,7 @@ impl PermissionWatch {
         backend: Arc<dyn Backend>,
         tasks: &Tasks,
     ) -> Option<Arc<Self>> {
-        let interval = match config.server {
-            true => SERVER_INTERVAL,
-            // The last third of the time is left for reading the rows again.
-            false => (config.acl.token_ttl / 3 * 2).max(INTERVAL_MIN),
-        };
+        let interval = config.token_recheck_interval();
         let new = || Self { interval, backend, tasks: tasks.clone(), tokens: Mutex::default() };
         config.acl.enabled.then(|| Arc::new(new()))
     }

@@ -131,7 +131,7 @@ impl LongPoll<'_> {
             self.connection.pace(context, &poll).await;
             return Ok(changes);
         }
-        let _permit = self.connection.admit_long_poll(context)?;
+        let _permit = self.connection.admit_long_poll(context, self.sender)?;
         let _listed = context.agent.cluster.files.enlist(&client, files);
         tokio::select! {
             biased;

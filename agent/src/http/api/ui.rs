@@ -4,17 +4,20 @@ use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::Name;
 use model::acl::{Access, Resource};
 use model::api::json::Json;
 use model::api::ui;
+use model::catalog::node_copy::NodeCopies;
 use model::catalog::overview::{CatalogHealth, FullNode};
 use model::catalog::summary::{CatalogSummary, SummaryScope};
 use model::gossip::members::Members;
-use model::row::NameMap;
+use model::row::{NameMap, SERF_HEALTH};
 use model::rpc::{Body, Consistency, Instance, LockHolders, LockedKey, Meta, Op, Reply, RpcError};
 use model::text::filter::{FULL_NODE, FullNodeRecord, HEALTH, HealthRecord};
+use model::{DEFAULT_NAMESPACE, LogIndex, Name};
+use tokio::time::timeout;
 
 use super::discovery::{elsewhere, filter, shown_dc};
 use crate::http::call::{Call, unexpected_reply};
@@ -27,6 +30,9 @@ use crate::http::route::Route;
 
 /// Key of the node metadata that holds the Consul version of the node's agent.
 const VERSION: &str = "consul-version";
+
+/// Longest wait for the other namespaces of a node. The node is shown without them after this time.
+const COPIES_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Maximum and default number of locks in a response.
 const LOCKS_MAX: u32 = 100_000;
@@ -120,13 +126,38 @@ async fn node(call: Call) -> Result<ApiResponse, ApiError> {
     let (meta, source, nodes) = full_nodes(&call, &options, Some(name)).await?;
     let answer = match nodes.first().filter(|_| !elsewhere) {
         Some(node) => {
+            // Without a leader, the question would only delay the answer.
+            let is_current = meta.known_leader && !matches!(source, CacheStatus::LastKnown { .. });
+            let others = match is_current {
+                true => Box::pin(other_namespaces(&call, &options, node)).await,
+                false => None,
+            };
+
             let mut json = Json::default().in_namespace(&call.namespace);
-            ui::full_node(&mut json, node);
+            ui::node_with_namespaces(&mut json, node, &others.unwrap_or_default());
             ApiResponse::json(json.into_bytes())
         }
         None => ApiResponse::missing(),
     };
     Ok(source.add_headers(answer.meta(&meta)))
+}
+
+/// Returns the other namespaces in which the node of an agent has services, checks or sessions. The servers
+/// tell this to a token with `node:write` for the node in `default`.
+async fn other_namespaces(call: &Call, options: &Options, full: &FullNode) -> Option<Vec<Name>> {
+    let node = Name::clone(&full.node.name);
+    let has_agent = full.checks.iter().any(|check| &*check.id == SERF_HEALTH);
+    if !has_agent || &*call.namespace != DEFAULT_NAMESPACE {
+        return None;
+    }
+    if !call.caller().await.ok()?.allows(Resource::Node, Access::Write, &node) {
+        return None;
+    }
+
+    let op = Op::NodeCopies { node, rows_of: Some(Name::clone(&call.namespace)) };
+    let options = Options { min_index: LogIndex::ZERO, ..options.clone() };
+    let copies = timeout(COPIES_WAIT_MAX, call.send_for::<NodeCopies>(&options, op)).await;
+    Some(copies.ok()?.ok()?.namespaces)
 }
 
 /// Asks for a summary of the catalog. Older servers send all rows for it.

@@ -142,6 +142,27 @@ impl ApiResponse {
         self
     }
 
+    /// Ends an endless body as soon as `last_line` is ready, with this line.
+    pub(crate) fn ending_with(
+        mut self,
+        last_line: impl Future<Output = Bytes> + Send + 'static,
+    ) -> Self {
+        if self.endless
+            && let Some(body) = self.stream.take()
+        {
+            let running = Some((body, Box::pin(last_line)));
+            self.stream = Some(Box::pin(futures_util::stream::unfold(running, |running| async {
+                let (mut body, mut last_line) = running?;
+                tokio::select! {
+                    biased;
+                    line = &mut last_line => Some((Ok(line), None)),
+                    part = body.next() => Some((part?, Some((body, last_line)))),
+                }
+            })));
+        }
+        self
+    }
+
     /// 200 with JSON of about `size` bytes. The JSON is encoded while it is sent, and it is never
     /// indented.
     pub(crate) fn json_parts(parts: BodyParts, size: usize) -> Self {
@@ -152,6 +173,15 @@ impl ApiResponse {
     /// the index with which the client waits for the object.
     pub(crate) fn not_found(text: impl Into<Bytes>) -> Self {
         Self::text(text).status(StatusCode::NOT_FOUND)
+    }
+
+    /// Adds a note in parentheses to the text of [`ApiResponse::not_found`]. An empty body stays empty.
+    pub(crate) fn with_note(self, note: &str) -> Self {
+        if self.content != ContentType::Text || self.body.is_empty() {
+            return self;
+        }
+        let text = format!("{} ({note})", String::from_utf8_lossy(&self.body));
+        Self { body: text.into(), forms: None, ..self }
     }
 
     /// 404 with an empty body and no content type: the object does not exist.

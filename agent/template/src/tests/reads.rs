@@ -14,7 +14,7 @@ use crate::{
 };
 
 fn local(op: Op) -> DataRequest {
-    DataRequest::Cluster { op, dc: "".into(), namespace: "default".into() }
+    DataRequest::Cluster { op, dc: "".into(), namespace: "".into() }
 }
 
 fn row(key: &'static str, value: &'static str) -> Arc<KvV1> {
@@ -192,10 +192,7 @@ fn appconfig_reads_files_and_properties_and_hides_secrets() {
         let file =
             content.map(|content| AppFile { content: content.into(), is_properties, is_secret });
         (
-            DataRequest::AppFile {
-                file: AppFileIdV1::new("shop", name),
-                namespace: "default".into(),
-            },
+            DataRequest::AppFile { file: AppFileIdV1::new("shop", name), namespace: "".into() },
             DataAnswer::AppFile(file),
         )
     };

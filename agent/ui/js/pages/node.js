@@ -5,6 +5,7 @@
  * ones show the checks first.
  */
 
+import { pathOf } from '../address.js';
 import { agent } from '../agent.js';
 import { copyable } from '../components/copy.js';
 import { badge, healthOf, isMaintenance } from '../components/health.js';
@@ -63,6 +64,7 @@ export default function node(page) {
     return [
       isDead(full) && failureNotice(page, full, history),
       maintenanceNotice(own),
+      namespacesNotice(page, full),
       h('div.node',
         h('section.node-parts', { 'aria-label': say.onNode },
           hasTabs && tabs(page, 'part', say.onNode, [
@@ -124,6 +126,18 @@ function isAgentCheck({ CheckID }) {
 function maintenanceNotice(checks) {
   const maintenance = checks.filter((check) => isMaintenance(check) && check.Status !== 'passing');
   return maintenance.length > 0 && notice(say.inMaintenance(reasonOf(maintenance)));
+}
+
+/**
+ * Links to the same node in the other namespaces in which it has something.
+ *
+ * @param {import('../page.js').Page} page
+ * @param {FullNode} full
+ */
+function namespacesNotice(page, { Node, OtherNamespaces = [] }) {
+  const links = OtherNamespaces.flatMap((name, position) =>
+    [position > 0 ? ', ' : '', h('a', { href: pathOf(page.datacenter, ['nodes', Node], name) }, name)]);
+  return links.length > 0 && notice(say.otherNamespaces, ...links);
 }
 
 /**

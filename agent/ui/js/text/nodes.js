@@ -70,6 +70,7 @@ export const say = texts({
     en: `Clients do not find the services of this node, because it is in maintenance${reason && `: ${reason}`}`,
     zh: `该节点处于维护中，客户端无法发现其服务${reason && `。原因：${reason}`}`,
   }),
+  otherNamespaces: { en: 'This node also has services, checks or sessions in: ', zh: '该节点在以下命名空间中还有服务、健康检查或会话：' },
   onNode: { en: 'On this node', zh: '该节点上的内容' },
   otherRelease: (/** @type {string} */ release, /** @type {string} */ own) => ({
     en: `${release}; this agent runs ${own}`,

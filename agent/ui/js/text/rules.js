@@ -65,6 +65,10 @@ export const say = texts({
   inNamespace: (/** @type {string} */ text, /** @type {string} */ names) => (names === '*'
     ? { en: `${text} in all namespaces`, zh: `${text}（所有命名空间）` }
     : { en: `${text} in namespace ${names}`, zh: `${text}（命名空间 ${names}）` }),
+  home: (/** @type {string} */ name) => ({
+    en: `Requests without a namespace go to ${name}`,
+    zh: `未指定命名空间的请求进入 ${name}`,
+  }),
   everything: { en: 'Everything', zh: '全部权限' },
   readEverything: { en: 'Read everything', zh: '读取全部内容' },
   nothing: { en: 'Nothing', zh: '无权限' },

@@ -220,31 +220,19 @@ impl Authority {
         }
     }
 
-    /// Returns the namespace in which the token may read configuration files, if its rules name exactly
-    /// one such namespace.
-    pub fn only_namespace_with_files(&self) -> Option<Name> {
-        let named: BTreeSet<&str> =
-            self.layers.iter().flat_map(|layer| layer.named_namespaces()).collect();
-        let mut readable = named
-            .into_iter()
-            .map(Name::from)
-            .filter(|name| self.in_namespace(name).allows_some(Resource::AppConfig, Access::Read));
-        readable.next().filter(|_| readable.next().is_none())
+    /// Returns the namespaces other than `default` for which the token has rules in a block `namespace`.
+    pub(super) fn named_namespaces(&self) -> BTreeSet<&str> {
+        self.layers.iter().flat_map(|layer| layer.named_namespaces()).collect()
     }
 
-    /// Returns the namespace for requests that name none, unless it is `default`: the token may do
-    /// nothing there, and its rules name exactly one other namespace. `self` must be for `default`.
-    pub fn home_namespace(&self) -> Option<Name> {
-        let mut named = self.layers.iter().flat_map(|layer| layer.named_namespaces());
-        let first = named.next()?;
+    /// Whether the token has rules in a block `namespace_prefix`.
+    pub(super) fn has_namespace_prefixes(&self) -> bool {
+        self.layers.iter().any(|layer| layer.has_namespace_prefixes())
+    }
 
-        let is_only = named.all(|other| other == first)
-            && !self.layers.iter().any(|layer| layer.has_namespace_prefixes());
-        // These permissions apply to each namespace, and so to `default` too.
-        let operates = [Resource::Operator, Resource::Acl]
-            .iter()
-            .any(|it| self.allows(*it, Access::Read, b""));
-        (is_only && !operates && !self.allows_reading_something()).then(|| first.into())
+    /// Returns the namespaces that the token's policies mark with `home = true`.
+    pub(super) fn home_marks(&self) -> BTreeSet<&str> {
+        self.layers.iter().flat_map(|layer| &layer.home_marks).map(String::as_str).collect()
     }
 
     /// Whether at least one object of the namespace may be read.
@@ -424,8 +412,8 @@ impl Authority {
 
     /// Returns the text of a refusal, without the leading `Permission denied: `. `accessor` is
     /// `None` for the anonymous token, and `name` is `None` for resources without names. The text
-    /// omits an empty name, such as the prefix of all keys, and the namespace `default`. The texts
-    /// are Consul's.
+    /// omits an empty name, such as the prefix of all keys. It names the namespace `default` only for
+    /// a token with rules for another one. The texts are Consul's.
     pub fn denied(
         &self,
         accessor: Option<AclId>,
@@ -443,7 +431,7 @@ impl Authority {
         if let Some(name) = name.filter(|name| !name.is_empty()) {
             let _ = write!(text, " on {}", quote(&String::from_utf8_lossy(name)));
         }
-        if let Some(namespace) = self.namespace.as_ref().filter(|_| resource.is_namespaced()) {
+        if let Some(namespace) = self.shown_namespace().filter(|_| resource.is_namespaced()) {
             let _ = write!(text, " in namespace {}", quote(namespace));
         }
         if accessor.is_none() {
@@ -452,5 +440,11 @@ impl Authority {
             );
         }
         text
+    }
+
+    /// Returns the namespace that a refusal names.
+    fn shown_namespace(&self) -> Option<&str> {
+        let names_others = || self.layers.iter().any(|it| it.named_namespaces().next().is_some());
+        self.namespace.as_deref().or_else(|| names_others().then_some(DEFAULT_NAMESPACE))
     }
 }

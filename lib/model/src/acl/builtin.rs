@@ -16,6 +16,8 @@ pub const ANONYMOUS_ACCESSOR: AclId = reserved(2);
 pub const UNCHECKED_ACCESSOR: AclId = reserved(0);
 /// Secret of the token that is used for requests without a token.
 pub const ANONYMOUS_SECRET: &str = "anonymous";
+/// A secret that no token can have, because it begins with [`RESERVED_PREFIX`].
+pub const UNKNOWN_SECRET: &str = "00000000-0000-0000-0000-0000000000ff";
 /// Id of the policy that allows everything.
 pub const GLOBAL_MANAGEMENT: AclId = reserved(1);
 /// Id of the policy that allows reading everything except secrets.

@@ -8,7 +8,7 @@ use crate::text::hcl::Data;
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum PolicyValue {
     Null,
-    Bool,
+    Bool(bool),
     /// A text, or a number as text.
     Text(String),
     List(Vec<PolicyValue>),
@@ -41,7 +41,7 @@ impl PolicyValue {
         match self {
             PolicyValue::Null => Some(""),
             PolicyValue::Text(text) => Some(text),
-            PolicyValue::Bool | PolicyValue::List(_) | PolicyValue::Object(_) => None,
+            PolicyValue::Bool(_) | PolicyValue::List(_) | PolicyValue::Object(_) => None,
         }
     }
 }
@@ -49,7 +49,7 @@ impl PolicyValue {
 impl From<Data> for PolicyValue {
     fn from(data: Data) -> Self {
         match data {
-            Data::Bool(_) => PolicyValue::Bool,
+            Data::Bool(value) => PolicyValue::Bool(value),
             Data::Number(number) => PolicyValue::Text(number.to_string()),
             Data::Text(text) => PolicyValue::Text(text),
             Data::List(items) => {
@@ -66,7 +66,7 @@ impl From<BodyValue<'_>> for PolicyValue {
     fn from(value: BodyValue<'_>) -> Self {
         match value {
             BodyValue::Null => PolicyValue::Null,
-            BodyValue::Bool(_) => PolicyValue::Bool,
+            BodyValue::Bool(value) => PolicyValue::Bool(value),
             BodyValue::Number(number) => PolicyValue::Text(match number.as_f64() {
                 // Unlike `Number`, `f64` writes 1.0 as "1".
                 Some(float) if number.is_f64() => float.to_string(),

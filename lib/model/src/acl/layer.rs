@@ -1,7 +1,7 @@
 //! The combined rules of some policies. A token has a few such layers, so that it can share those
 //! of its large policies with tokens whose other policies differ.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::authority::Resource;
@@ -21,6 +21,8 @@ pub(super) struct RuleLayer {
     namespaces: BTreeMap<String, Arc<RuleLayer>>,
     /// The rules of `namespace_prefix` blocks, by prefix.
     prefixes: BTreeMap<String, Arc<RuleLayer>>,
+    /// The namespaces that the policies mark with `home = true`.
+    pub(super) home_marks: BTreeSet<String>,
     /// Empty unless the layer is shared.
     pub(super) source: LayerSource,
 }
@@ -32,14 +34,16 @@ impl RuleLayer {
     pub(super) fn new(policies: impl IntoIterator<Item = (Name, PolicyRules)>) -> Self {
         let mut outer = MergedRules::new();
         let mut blocks: BTreeMap<Arc<NamespaceBlock>, MergedRules> = BTreeMap::new();
+        let mut home_marks = BTreeSet::new();
         for (policy, rules) in policies {
+            home_marks.extend(rules.home_marks);
             merge(&mut outer, rules.outer, &policy, None);
             for (block, rules) in rules.blocks {
                 let block = Arc::new(block);
                 merge(blocks.entry(Arc::clone(&block)).or_default(), rules, &policy, Some(&block));
             }
         }
-        let mut layer = Self::without_blocks(outer);
+        let mut layer = Self { home_marks, ..Self::without_blocks(outer) };
         for (block, rules) in blocks {
             let by_name = if block.prefix { &mut layer.prefixes } else { &mut layer.namespaces };
             by_name.insert(block.name.clone(), Arc::new(Self::without_blocks(rules)));
@@ -58,6 +62,7 @@ impl RuleLayer {
             tables: builders.map(|builder| builder.map(|builder| Box::new(builder.build()))),
             namespaces: BTreeMap::new(),
             prefixes: BTreeMap::new(),
+            home_marks: BTreeSet::new(),
             source: LayerSource::default(),
         }
     }
@@ -94,6 +99,7 @@ impl RuleLayer {
         size_of::<Self>()
             + tables.map(|table| size_of::<RuleTable>() + table.bytes()).sum::<usize>()
             + blocks.map(|(name, block)| 2 * name.len() + block.bytes()).sum::<usize>()
+            + self.home_marks.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>()
     }
 }
 

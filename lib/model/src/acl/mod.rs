@@ -5,6 +5,8 @@
 //! | `rules` | parses the rules of a policy |
 //! | `item` | values in rules, from HCL or JSON |
 //! | `authority` | combines policies and decides what they allow |
+//! | `home` | chooses the namespace for a token's requests that name none |
+//! | `mark_support` | finds the agents that are too old for the mark `home = true` |
 //! | `layer`, `shared` | parsed policies, which tokens share |
 //! | `table` | finds the rule for a name |
 //! | `builtin` | policies and templates that every cluster has |
@@ -20,8 +22,10 @@ mod authority;
 mod builtin;
 mod down_policy;
 mod grant;
+mod home;
 mod item;
 mod layer;
+mod mark_support;
 mod recheck;
 mod request;
 mod rules;
@@ -37,11 +41,13 @@ mod user;
 pub use authority::{Access, AclDecision, Authority, Resource};
 pub use builtin::{
     ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, PolicyTemplate,
-    RESERVED_PREFIX, TemplateError, UNCHECKED_ACCESSOR, builtin_policies, is_identity_name,
-    synthetic_policies, template, templates,
+    RESERVED_PREFIX, TemplateError, UNCHECKED_ACCESSOR, UNKNOWN_SECRET, builtin_policies,
+    is_identity_name, synthetic_policies, template, templates,
 };
 pub use down_policy::DownPolicy;
 pub use grant::{GrantReply, GrantRequest, GrantTerms, NamePattern, PublicKey, SignedGrant};
+pub use home::TokenHome;
+pub use mark_support::objection_to_marks;
 pub use recheck::{
     RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint, TokenVerdict, secret_hash,
 };
@@ -52,7 +58,7 @@ pub use request::{
 };
 pub use rules::{AccessLevel, ListedRule, PolicyRules, RulesError};
 pub use shared::{ParsedPolicyCache, UnreadablePolicy};
-pub use team::{TeamEdition, TeamMember, TeamRole};
+pub use team::{HomePolicy, TeamEdition, TeamMember, TeamRole};
 pub use tokens::AgentTokens;
 pub use user::{
     ACCESS_KEY_PREFIX, AclUser, AclUserInput, LOGIN_REFUSED, PASSWORD_BYTES_MAX, PasswordLogin,

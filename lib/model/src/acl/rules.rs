@@ -1,10 +1,11 @@
 //! Reads the rules of a policy, in HCL or as the equivalent JSON (Consul docs, "ACL rules").
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::authority::Resource;
 use super::item::PolicyValue;
 use crate::namespace::{DEFAULT_NAMESPACE, NAME_BYTES_MAX, check_name};
+use crate::row::AclPolicyV1;
 use crate::text::duration::quote;
 use crate::text::{hcl, shortened};
 
@@ -97,6 +98,9 @@ pub struct PolicyRules {
     pub(super) outer: BTreeMap<RuleSelector, AccessLevel>,
     /// The rules of all other blocks.
     pub(super) blocks: BTreeMap<NamespaceBlock, BTreeMap<RuleSelector, AccessLevel>>,
+    /// The namespaces whose blocks have the mark `home = true`. The mark grants nothing, so a block with
+    /// only the mark is not in `blocks`.
+    pub(super) home_marks: BTreeSet<String>,
 }
 
 /// One rule of a policy, for showing it.
@@ -125,6 +129,21 @@ impl PolicyRules {
                 ListedRule { namespace, resource, prefix, name, level }
             })
         })
+    }
+
+    /// Returns the namespaces that the rules mark with `home = true`.
+    pub fn home_marks(&self) -> &BTreeSet<String> {
+        &self.home_marks
+    }
+
+    /// Parses the rules of a stored policy. One that is limited to datacenters has no marks, because the
+    /// agents of the other datacenters would not see them.
+    pub fn of_policy(policy: &AclPolicyV1) -> Result<Self, RulesError> {
+        let mut rules = Self::parse_stored(&policy.rules)?;
+        if !policy.datacenters.is_empty() {
+            rules.home_marks.clear();
+        }
+        Ok(rules)
     }
 
     /// Parses the rules of a new policy. A setting that is given twice is an error.
@@ -184,6 +203,9 @@ impl RulesParser {
         };
         for (key, value) in &root {
             self.add(key, value)?;
+        }
+        if self.rules.home_marks.len() > 1 {
+            self.warn(|| "home = true in more than one namespace".to_owned());
         }
         if let more @ 1.. = self.unknown - self.warnings.len() {
             self.warnings.push(format!("{more} more unknown rules or settings have no effect"));
@@ -264,11 +286,39 @@ impl RulesParser {
                         let added = self.add_named(inner, resource, prefix, value);
                         self.unless_stored(added)?;
                     }
+                    None if inner == "home" => {
+                        let added = self.add_home_mark(value);
+                        self.unless_stored(added)?;
+                    }
                     None => self.warn(|| {
                         let (name, key) = (quote(name), quote(&shortened(key)));
                         format!("{rule} {name}: inside a namespace, the rule {key}")
                     }),
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the setting `home` of the current block.
+    fn add_home_mark(&mut self, value: &PolicyValue) -> Result<(), RulesError> {
+        let namespace = match &self.block {
+            Some(NamespaceBlock { prefix: true, name }) => {
+                let name = quote(name);
+                return Err(syntax(format!(
+                    "namespace_prefix {name}: home needs a block namespace"
+                )));
+            }
+            Some(block) => &block.name,
+            None => DEFAULT_NAMESPACE,
+        };
+
+        match value {
+            PolicyValue::Bool(true) => _ = self.rules.home_marks.insert(namespace.to_owned()),
+            PolicyValue::Bool(false) | PolicyValue::Null => {}
+            _ => {
+                let name = quote(namespace);
+                return Err(syntax(format!("namespace {name}: home must be true or false")));
             }
         }
         Ok(())

@@ -109,7 +109,7 @@ impl ParsedPolicyCache {
         }
         let parsed = policies.iter().map(|row| {
             let policy = Name::clone(&row.name);
-            match PolicyRules::parse_stored(&row.rules) {
+            match PolicyRules::of_policy(row) {
                 Ok(rules) => Ok((policy, rules)),
                 Err(cause) => Err(UnreadablePolicy { policy, cause }),
             }

@@ -44,6 +44,31 @@ pub struct TeamMember {
     pub role: TeamRole,
 }
 
+/// The policy with which an account makes a team's namespace its home. It grants nothing, and belongs to
+/// no role.
+#[derive(Debug, Clone, Copy)]
+pub struct HomePolicy<'a> {
+    /// The namespace of the team, which must be a valid name.
+    pub namespace: &'a str,
+}
+
+impl HomePolicy<'_> {
+    /// Returns the name of the policy.
+    pub fn name(self) -> String {
+        format!("{}-home", self.namespace)
+    }
+
+    /// Returns the rules of the policy.
+    pub fn rules(self) -> String {
+        format!("namespace \"{}\" {{\n  home = true\n}}\n", self.namespace)
+    }
+
+    /// Whether a text has exactly the rules of the policy, in any layout.
+    pub fn has_rules(self, text: &str) -> bool {
+        PolicyRules::parse_stored(text) == PolicyRules::parse_stored(&self.rules())
+    }
+}
+
 impl TeamRole {
     /// All roles.
     pub const ALL: [Self; 5] =
@@ -70,6 +95,14 @@ impl TeamRole {
     /// Returns the name of the role and of its policy.
     pub fn name(self, namespace: &str) -> String {
         format!("{namespace}-{}", self.word())
+    }
+
+    /// Whether a policy is that of the role `app` of any team. This stays true after an edit of its rules,
+    /// as long as they name the team's namespace, because the team still knows its accounts.
+    pub fn is_app_policy(name: &str, rules: &str) -> bool {
+        let Ok(rules) = PolicyRules::parse_stored(rules) else { return false };
+        let mut blocks = rules.blocks.keys().filter(|block| !block.prefix);
+        blocks.any(|block| Self::App.name(&block.name).eq_ignore_ascii_case(name))
     }
 
     /// Returns the level that the role has for all objects of each resource.

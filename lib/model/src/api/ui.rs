@@ -12,6 +12,11 @@ use crate::rpc::LockedKey;
 
 /// Writes a node with its services and checks.
 pub fn full_node(json: &mut Json, full: &FullNode) {
+    node_with_namespaces(json, full, &[]);
+}
+
+/// Like [`full_node`], and names the other namespaces in which the node has something, if there are any.
+pub fn node_with_namespaces(json: &mut Json, full: &FullNode, others: &[Name]) {
     let node = &*full.node;
     json.object(|fields| {
         node_id(fields.name("ID"), node);
@@ -21,6 +26,9 @@ pub fn full_node(json: &mut Json, full: &FullNode) {
         name_map_or_null(fields.name("Meta"), node.meta.as_ref());
         fields.name("Services").array(&full.services, |json, row| catalog::service(json, row));
         catalog::checks(fields.name("Checks"), &full.checks);
+        if !others.is_empty() {
+            fields.name("OtherNamespaces").texts(others);
+        }
     });
 }
 

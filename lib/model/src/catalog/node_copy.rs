@@ -18,7 +18,8 @@ const PREFIX: &str = "_node:";
 /// Content of [`Body::NodeCopies`](crate::rpc::Body::NodeCopies).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeCopies {
-    /// The namespaces other than `default` in which the node has services or checks.
+    /// The namespaces other than `default` in which the node has services or checks, or on request
+    /// also sessions.
     pub namespaces: Vec<Name>,
     /// Whether the namespace that the request names exists.
     pub presence: NamespacePresence,

@@ -38,6 +38,8 @@ pub enum ErrorCause {
     UnknownServiceOrCheck,
     /// A client has deregistered the service everywhere.
     DeregisteredEverywhere,
+    /// A namespace has a node of its own with the name of an agent.
+    OwnNode,
     /// Any other cause. The variant of the error may say more.
     Other,
 }
@@ -53,6 +55,11 @@ const DISK_FULL: &str = "disk space exhausted: ";
 const NEEDS_VERSION: &str = " needs state version ";
 /// Text of [`RpcError::passwords_limited`].
 const PASSWORDS_LIMITED: &str = "too many wrong passwords from this address, try again later";
+/// The beginning and the end of the text of [`Rejection::own_node`].
+const OWN_NODE: (&str, &str) = (
+    "the namespace ",
+    ", so the agent of this name cannot register services there; deregister that node first",
+);
 /// The text of [`Rejection::missing_namespace`] before and after the name.
 const MISSING: (&str, &str) = ("Namespace \"", "\" does not exist");
 /// The text of [`RpcError::without_namespaces`] before the name.
@@ -165,6 +172,12 @@ impl Rejection {
         Self::Other(format!("{}{name}{}", MISSING.0, MISSING.1))
     }
 
+    /// Creates the error for an agent whose name a node of the namespace has. The text is part of the
+    /// replicated outcome, and agents recognise it, so it must not change.
+    pub fn own_node(namespace: &str, node: &str) -> Self {
+        Self::Other(format!("{}{namespace} has its own node \"{node}\"{}", OWN_NODE.0, OWN_NODE.1))
+    }
+
     /// Creates the error for an agent that registers a service which a client has deregistered
     /// everywhere. The text is part of the replicated outcome, and agents recognise it, so it must
     /// not change. There is no variant for this error, because earlier releases could not decode
@@ -190,6 +203,7 @@ fn classify_rejection(text: &str) -> ErrorCause {
         _ if text.starts_with(UNKNOWN_SERVICE) => ErrorCause::UnknownServiceOrCheck,
         _ if text.starts_with(UNKNOWN_CHECK) => ErrorCause::UnknownServiceOrCheck,
         _ if is_between(MISSING) => ErrorCause::MissingNamespace,
+        _ if is_between(OWN_NODE) => ErrorCause::OwnNode,
         _ if is_between(DEREGISTERED) => ErrorCause::DeregisteredEverywhere,
         _ if after_quoted_kind().is_some_and(|rest| rest.starts_with(NEEDS_VERSION)) => {
             ErrorCause::UpgradeNeeded

@@ -8,6 +8,7 @@ mod config_entries;
 mod etcd;
 mod filters;
 mod grants;
+mod home;
 mod objects;
 mod permissions;
 mod ranges;

@@ -74,7 +74,13 @@ fn builtin_name(id: AclId) -> Option<Name> {
 /// Fails if the rules are invalid, and logs the parts of them that have no effect.
 fn check_rules(input: &AclPolicyInput) -> Result<(), RpcError> {
     let parsed = PolicyRules::parse_with_warnings(&input.rules);
-    let (_, warnings) = parsed.map_err(|error| rejected(error.to_string()))?;
+    let (rules, warnings) = parsed.map_err(|error| rejected(error.to_string()))?;
+    if !rules.home_marks().is_empty() && !input.datacenters.is_empty() {
+        return Err(rejected(
+            "Invalid Policy: a policy with home = true cannot be limited to datacenters",
+        ));
+    }
+
     for warning in warnings {
         tracing::warn!(policy = %input.name, "rules of a policy: {warning}");
     }

@@ -10,7 +10,7 @@
 //! | `config_entry` | changes of config entries, see [`crate::config_entry`] |
 //! | `appconfig` | the configuration centre, see [`crate::appconfig`] |
 //! | `traffic` | traffic rules, and the buckets of global limits |
-//! | `node_copy` | permissions for the writes of agents outside of `default` |
+//! | `node_copy` | permissions for the writes of agents outside of `default`; nodes that are in their way |
 //! | `newcomer` | requests for nodes that the catalog does not know yet |
 
 mod appconfig;
@@ -96,6 +96,9 @@ impl Endpoint {
                 if !ops.iter().all(|op| matches!(op, Op::Register(_) | Op::Deregister { .. })) {
                     return Err(rejected("agents can only send registrations and deregistrations"));
                 }
+                if ops.is_empty() {
+                    node_copy::require_room(&self.parts.consensus.state(), frame.namespace, *id)?;
+                }
                 if let Some(Op::Register(first)) = ops.first()
                     && &**frame.namespace != DEFAULT_NAMESPACE
                 {
@@ -160,7 +163,11 @@ impl Endpoint {
                 let id = session::id(frame.retry, &self.parts.rng);
                 let row = session::check(new, id, config.session_ttl_min)?;
                 self.await_session_node(&row).await;
-                let (index, _) = self.propose(frame, Command::SessionCreateV1(row)).await?;
+                let created = self.propose(frame, Command::SessionCreateV1(row)).await;
+                let (index, _) = created.map_err(|error| {
+                    let state = self.parts.consensus.state();
+                    node_copy::explain_session_error(error, &state, frame.namespace, &new.node)
+                })?;
                 Ok((index, Body::Session(id)))
             }
             Op::SessionDestroy { id } => match id.parse::<SessionId>() {

@@ -54,11 +54,7 @@ pub(super) fn needed_copy(
     let original = OriginalNode::find(state.space(DEFAULT_NAMESPACE), &key);
 
     if agent.is_some() && exists && !space.node_copies.contains_key(&key) {
-        return Err(Rejection::Other(format!(
-            "the namespace {} has its own node \"{name}\", so the agent of this name cannot \
-             register services there; deregister that node first",
-            envelope.namespace
-        )));
+        return Err(Rejection::own_node(&envelope.namespace, name));
     }
     if agent.is_some() && original.as_ref().is_none_or(|it| it.row.id != agent) {
         let text = format!("the node \"{name}\" of this agent is not in the catalog yet");

@@ -42,7 +42,10 @@ impl Space {
 
 pub(super) fn read(state: &State, node: &Name, rows_of: Option<&Name>) -> QueryResult {
     let node = fold(node);
-    let is_used = |namespace: &&Name| state.space(namespace).has_registrations_on(&node);
+    // A copy without services and checks has sessions.
+    let counts_sessions = rows_of.is_some_and(|namespace| &**namespace == DEFAULT_NAMESPACE);
+    let is_used =
+        |namespace: &&Name| counts_sessions || state.space(namespace).has_registrations_on(&node);
     let namespaces = state.namespaces_with_copy(&node).filter(is_used).cloned().collect();
     let mut found = NodeCopies { namespaces, ..NodeCopies::default() };
 

@@ -36,7 +36,7 @@ impl HttpApi {
             None if changed.is_empty() => {}
             None => call.request.connection.pace(context, text.as_bytes()).await,
             Some(ms) => {
-                let _permit = call.request.connection.admit_long_poll(context)?;
+                let _permit = call.request.connection.admit_long_poll(context, sender)?;
                 let wait = ms.saturating_sub(MARGIN_MS).clamp(WAIT_MS.0, WAIT_MS.1);
                 let mut listeners = FileListeners::new(&self.configs);
                 listeners.add(sender, &client, files)?;

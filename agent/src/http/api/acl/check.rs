@@ -47,6 +47,7 @@ fn checked(text: &str, is_stored: bool) -> Vec<u8> {
     Json::build_object(|fields| {
         fields.name("Problems").array(error, problem);
         fields.name("Warnings").array(warnings.iter().map(|warning| located(warning)), problem);
+        fields.name("Homes").texts(rules.home_marks());
         fields.name("Rules").array(rules.list(), |json, rule| {
             json.object(|fields| {
                 fields.text("Resource", rule.resource.word());

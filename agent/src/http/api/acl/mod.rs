@@ -11,6 +11,7 @@
 //! | `oidc` | logins at an OpenID Connect provider |
 //! | `template` | templates for policies, which the agent answers itself |
 //! | `authorize` | questions about permissions |
+//! | `home` | says which namespace the token chooses |
 //! | `check` | reads the rules of a policy for editors |
 //! | `explain` | says which rule of some policies decides about an access |
 //!
@@ -22,6 +23,7 @@ mod authorize;
 mod binding_rule;
 mod check;
 mod explain;
+mod home;
 mod login;
 mod oidc;
 mod password;
@@ -56,6 +58,7 @@ pub(crate) fn routes() -> Vec<Route> {
         binding_rule::routes(),
         check::routes(),
         explain::routes(),
+        home::routes(),
         in_any_namespace(login::routes()),
         in_any_namespace(oidc::routes()),
         in_any_namespace(password::routes()),

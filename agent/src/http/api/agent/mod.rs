@@ -43,7 +43,7 @@ pub(crate) use token::routes as token_routes;
 /// and checks.
 pub fn routes(local: &Arc<LocalRegistries>) -> Vec<Route> {
     [
-        in_any_namespace(node::routes(local.of_default())),
+        in_any_namespace(node::routes(local)),
         in_any_namespace(members::routes()),
         in_any_namespace(gossip::routes()),
         in_any_namespace(metrics::routes(local.of_default())),

@@ -16,25 +16,30 @@ use crate::http::context::{AgentCommand, RoutePermission};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::local::LocalRegistry;
+use crate::registries::LocalRegistries;
 
 /// Placeholder for the build date that Consul reports. Clients only need a valid time.
 const BUILD_DATE: &str = "1970-01-01T00:00:01Z";
 
-pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
+pub(super) fn routes(all: &Arc<LocalRegistries>) -> Vec<Route> {
     vec![
-        Route::get("/v1/agent/self", with(local, myself)).needs(RoutePermission::AgentRead),
+        Route::get("/v1/agent/self", with(all, myself)).needs(RoutePermission::AgentRead),
         Route::get("/v1/agent/version", version).needs(RoutePermission::Open),
         Route::get("/v1/agent/host", host).needs(RoutePermission::OperatorRead),
         Route::put("/v1/agent/reload", reload).needs(RoutePermission::AgentWrite),
-        Route::put("/v1/agent/maintenance", with(local, maintenance))
+        Route::put("/v1/agent/maintenance", with(all.of_default(), maintenance))
             .needs(RoutePermission::NodeWrite),
     ]
 }
 
 /// Answers `/v1/agent/self`. Every top-level value is an object, because the Go client decodes the
 /// response into a map of maps.
-async fn myself(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn myself(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse, ApiError> {
     call.check_namespace()?;
+    let local = all.of_default();
+    let mut groups = stats_of(local, &call);
+    groups.extend(stats_of_namespaces(&all, &call).await?);
+
     let config = &call.context.config;
     let members = call.context.gossip.members();
     let body = Json::build_object(|top| {
@@ -87,7 +92,7 @@ async fn myself(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, Ap
             Some(me) => members::member(top.name("Member"), me),
             None => top.name("Member").null(),
         }
-        top.name("Stats").object(|stats| write_stats(stats, &stats_of(&local, &call)));
+        top.name("Stats").object(|stats| write_stats(stats, &groups));
         json::map(top, "Meta", local.node().meta.as_ref());
         // Leave out `xDS`: clients would read it as the port of a gRPC server, which does not exist
         // here.
@@ -151,6 +156,27 @@ fn stats_of(local: &LocalRegistry, call: &Call) -> BTreeMap<String, BTreeMap<Str
     groups.insert("runtime".into(), runtime);
     groups.insert("serf_lan".into(), call.context.gossip.stats());
     groups
+}
+
+/// Returns a group of statistics for each other namespace in which this agent has something, and in which the
+/// token may read something.
+async fn stats_of_namespaces(
+    all: &LocalRegistries,
+    call: &Call,
+) -> Result<BTreeMap<String, BTreeMap<String, String>>, ApiError> {
+    let mut groups = BTreeMap::new();
+    for registry in all.all().into_iter().filter(|it| !it.is_default() && !it.is_empty()) {
+        let caller = call.caller().await?.in_namespace(registry.namespace());
+        if !caller.authority().allows_reading_something() {
+            continue;
+        }
+
+        let (services, checks) = registry.counts();
+        let counts = [("checks", checks), ("services", services)];
+        let counts = counts.map(|(name, count)| (name.to_owned(), count.to_string()));
+        groups.insert(format!("namespace {}", registry.namespace()), counts.into());
+    }
+    Ok(groups)
 }
 
 async fn version(call: Call) -> Result<ApiResponse, ApiError> {

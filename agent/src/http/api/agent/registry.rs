@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Name;
-use model::rpc::{Op, RpcError};
+use model::rpc::{ErrorCause, Op, RpcError};
 
 use crate::http::{ApiError, Call};
 use crate::local::LocalRegistry;
@@ -36,14 +36,29 @@ pub(super) async fn open(
     if is_new {
         all.require_room(&call.namespace)?;
     }
-    if all.get(&call.namespace).is_none() {
-        confirm(call, Op::AgentWrites { id: call.context.config.node_id, ops: Vec::new() }).await?;
+
+    let no_writes = || Op::AgentWrites { id: call.context.config.node_id, ops: Vec::new() };
+    match all.get(&call.namespace) {
+        None => confirm(call, no_writes()).await?,
+        Some(registry) if may_lack_copy(&registry) => match confirm(call, no_writes()).await {
+            Err(ApiError::Rpc(error)) if error.classify() == ErrorCause::OwnNode => {
+                return Err(error.into());
+            }
+            // A missing namespace may be about to be restored.
+            _ => {}
+        },
+        Some(_) => {}
     }
     Ok(all.open(&call.namespace)?)
 }
 
-/// Sends an operation without effect. Fails if the servers lack the namespace, or are too old to support
-/// the operation there.
+/// Whether the namespace may have no copy of this node. Only then can it have its own node of this name.
+fn may_lack_copy(registry: &LocalRegistry) -> bool {
+    !registry.is_default() && (registry.is_empty() || registry.last_sync_error().is_some())
+}
+
+/// Sends an operation without effect. Fails if the servers lack the namespace, are too old to support the
+/// operation there, or have a node there that is in the way of this agent's.
 async fn confirm(call: &Call, op: Op) -> Result<(), ApiError> {
     if !call.context.view.contact().has_leader() {
         return Ok(());

@@ -242,42 +242,67 @@ async fn local(
 /// The name is that of a service or of a prepared query, by itself or as callers of DNS write it.
 async fn service(call: Call) -> Result<ApiResponse, ApiError> {
     let mut options = Options { hold: HOLD, ..call.discovery_options()? };
-    let mut selection = InstanceSelection::parse(&call, false)?;
+    let selection = InstanceSelection::parse(&call, false)?;
+    let lookup = parse_dns_name(&call.context.config, &selection.service, &mut options);
+
+    let judged = Box::pin(judge_name(&call, &options, selection, lookup)).await;
+    judged.map_err(|error| with_dns_advice(error, &call, &options))
+}
+
+/// Adds advice to an error if a name of DNS means `default`, although the caller is in another namespace.
+fn with_dns_advice(error: ApiError, call: &Call, options: &Options) -> ApiError {
+    if &*options.namespace != DEFAULT_NAMESPACE || call.namespace == options.namespace {
+        return error;
+    }
+    error.with_note(&format!(
+        "a name of DNS without .ns means the namespace default: write .{}.ns before the domain",
+        call.namespace
+    ))
+}
+
+async fn judge_name(
+    call: &Call,
+    options: &Options,
+    mut selection: InstanceSelection,
+    lookup: Option<DnsLookup>,
+) -> Result<ApiResponse, ApiError> {
     let respond = |findings| Ok(ApiResponse::json(report(findings).to_string()));
 
-    let lookup = parse_dns_name(&call.context.config, &selection.service, &mut options);
     let mut query = None;
     match &lookup {
         Some(DnsLookup::Service { service, tag, .. }) => {
             selection.service = service.as_str().into();
             selection.tags.extend(tag.as_deref().map(Name::from));
         }
-        Some(DnsLookup::Query { name, .. }) => match find_query(&call, &options, name).await {
+        Some(DnsLookup::Query { name, .. }) => match find_query(call, options, name).await {
             Ok(row) => {
                 selection.service = Name::clone(&row.service.service);
                 query = Some(name.as_str().into());
             }
             Err(ApiError::Rpc(error)) if error.is_denied() => return Err(error.into()),
-            Err(error) => return respond(judge_missing_query(name, &error.to_string())),
+            Err(error) => {
+                let error = with_dns_advice(error, call, options);
+                return respond(judge_missing_query(name, &error.to_string()));
+            }
         },
         _ => {}
     }
 
     let is_missing =
         |evidence: &ServiceEvidence| evidence.instances.as_ref().is_ok_and(Vec::is_empty);
-    let mut evidence = Box::pin(examine(&call, &options, &selection)).await?;
+    let mut evidence = Box::pin(examine(call, options, &selection)).await?;
     // A template that matches any name would turn each mistyped service into a query.
     if is_missing(&evidence)
         && lookup.is_none()
-        && let Ok(row) = find_query(&call, &options, &selection.service).await
+        && let Ok(row) = find_query(call, options, &selection.service).await
         && !row.name.is_empty()
     {
         query = Some(std::mem::replace(&mut selection.service, Name::clone(&row.service.service)));
-        evidence = Box::pin(examine(&call, &options, &selection)).await?;
+        evidence = Box::pin(examine(call, options, &selection)).await?;
     }
 
     if is_missing(&evidence) {
-        evidence.similar = similar_service(&call, &options, &selection.service).await;
+        evidence.similar = similar_service(call, options, &selection.service).await;
     }
     respond(judge_service(&ServiceEvidence { query, ..evidence }))
 }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::Name;
 use model::row::{NameMap, PreparedQueryV1};
 use model::rpc::{Body, Consistency, Op, RpcError};
 use model::text::{case, suggest};
+use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::timeout;
 
 use crate::config::Config;
@@ -44,9 +44,8 @@ pub(super) fn parse_dns_name(
     if let Some(datacenter) = datacenter {
         options.dc = if datacenter == config.datacenter { "" } else { datacenter }.into();
     }
-    if let Some(namespace) = namespace {
-        options.namespace = namespace.into();
-    }
+    // DNS knows neither the token nor the namespace of the caller.
+    options.namespace = namespace.unwrap_or(DEFAULT_NAMESPACE).into();
     Some(lookup)
 }
 

@@ -90,7 +90,7 @@ function showPolicy(page) {
       data && !rules && notice(policies.unreadableRules),
       code(withoutReturns(policy.Rules).trimEnd(), policies.rules),
     ], [
-      rules && card(say.allows, phraseList(summary(rules))),
+      rules && card(say.allows, phraseList(summary(rules, data?.homes))),
       card(say.usedBy, usage.isKnown() && usage.view(policy.Name)),
       card(policies.checkPolicy, check({ policies: rules && [policy] })),
       card(say.details, pairs([

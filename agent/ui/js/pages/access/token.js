@@ -52,7 +52,7 @@ export default accessPage((page) => {
   function wordsOf(read) {
     if (!read?.rules) return undefined;
     const { Datacenters } = read.policy;
-    return isValidIn(read.policy, page.datacenter) ? summary(read.rules) : [say.onlyValidIn((Datacenters ?? []).join(', '))];
+    return isValidIn(read.policy, page.datacenter) ? summary(read.rules, read.homes) : [say.onlyValidIn((Datacenters ?? []).join(', '))];
   }
 
   /** @param {ExpandedToken} token */

@@ -1,5 +1,6 @@
 //! Tests of the rule language and of decisions.
 
+mod home;
 mod namespaces;
 mod properties;
 mod shared;

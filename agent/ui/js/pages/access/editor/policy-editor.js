@@ -111,7 +111,7 @@ export function policyEditor(page, id, finish) {
     const { latest } = read(draft.rules);
     const valid = latest?.Problems.length === 0 ? latest : undefined;
     return [
-      card(access.allows, valid ? phraseList(summary(valid.Rules)) : latest && h('p.muted', say.incomplete)),
+      card(access.allows, valid ? phraseList(summary(valid.Rules, valid.Homes)) : latest && h('p.muted', say.incomplete)),
       valid?.Warnings.map((warning) => notice(code.problem(warning))),
       card(say.checkPolicy, check({ policies: valid && [{ Rules: valid.text }] })),
     ];

@@ -32,8 +32,8 @@ export function policyWords(page, policies) {
    */
   async function read(id, key) {
     try {
-      const { rules } = await readPolicy(await page.get('/v1/acl/policy/', { name: id }));
-      known.set(key, cached(() => rules && summary(rules)));
+      const { rules, homes } = await readPolicy(await page.get('/v1/acl/policy/', { name: id }));
+      known.set(key, cached(() => rules && summary(rules, homes)));
       redraw();
     } catch {
       // Ignore the error, and show only the name of the policy. The policy's page explains the

@@ -9,9 +9,9 @@ const LEVELS = ['read', 'list', 'write', 'deny'];
 export const PLAIN = ['acl', 'keyring', 'mesh', 'operator', 'peering'];
 
 /**
- * A policy with its rules. `rules` is `undefined` if they cannot be read.
+ * A policy with its rules, and the namespaces that it marks with `home = true`. `rules` is `undefined` if they cannot be read.
  *
- * @typedef {{ policy: AclPolicy, rules: PolicyRule[] | undefined }} ReadPolicy
+ * @typedef {{ policy: AclPolicy, rules: PolicyRule[] | undefined, homes?: string[] }} ReadPolicy
  */
 
 /**
@@ -27,8 +27,8 @@ export async function checkRules(text, stored) {
  * @returns {Promise<ReadPolicy>}
  */
 export async function readPolicy(policy) {
-  const { Problems, Rules } = await checkRules(policy.Rules, true);
-  return { policy, rules: Problems.length > 0 ? undefined : Rules };
+  const { Problems, Rules, Homes } = await checkRules(policy.Rules, true);
+  return { policy, rules: Problems.length > 0 ? undefined : Rules, homes: Homes };
 }
 
 /**

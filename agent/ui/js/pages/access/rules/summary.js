@@ -17,9 +17,10 @@ const NAMES_MAX = 5;
  * Returns phrases such as `Change keys app/*`; none if the rules allow nothing.
  *
  * @param {PolicyRule[]} rules
+ * @param {string[]} [homes] the namespaces that the rules mark with `home = true`
  * @returns {string[]}
  */
-export function summary(rules) {
+export function summary(rules, homes = []) {
   const outside = rules.filter(({ Namespace }) => Namespace === undefined);
   const level = ['write', 'read'].find((wanted) => ALL.every((resource) =>
     outside.some((rule) => rule.Resource === resource && rule.Level === wanted && isWhole(rule))));
@@ -29,6 +30,7 @@ export function summary(rules) {
   return [
     ...level ? [level === 'write' ? say.everything : say.readEverything] : [],
     ...[...blocks].flatMap(([names, inside]) => phrases(inside).map((text) => (names ? say.inNamespace(text, names) : text))),
+    ...homes.map((name) => say.home(name)),
   ];
 }
 
