@@ -24,6 +24,7 @@ pub mod init;
 mod kv;
 mod lock;
 mod namespace;
+mod node_namespaces;
 pub mod offline;
 mod operator;
 mod query;

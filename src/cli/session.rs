@@ -10,7 +10,7 @@ use super::client::{self, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 use super::console::out;
 use super::kv::consul_error;
-use super::{Command, CommandResult, Failure, no_arguments};
+use super::{Command, CommandResult, Failure, no_arguments, node_namespaces};
 
 /// The flag that chooses between a table and JSON.
 pub static FORMAT: Flag = flag("format", Kind::Value, "pretty or json. Default pretty.");
@@ -66,7 +66,7 @@ when it has a TTL and is not renewed.
         client: true,
         run: |given| {
             no_arguments(given)?;
-            list(given, "/v1/session/list")
+            list(given, &BlockingClient::new(given)?, "/v1/session/list")
         },
     },
     Command {
@@ -77,7 +77,10 @@ when it has a TTL and is not renewed.
         client: true,
         run: |given| {
             let node = only(given, "NODE")?;
-            list(given, &client::path("/v1/session/node", node))
+            let agent = BlockingClient::new(given)?;
+            list(given, &agent, &client::path("/v1/session/node", node))?;
+            node_namespaces::mention(&agent, node);
+            Ok(())
         },
     },
     Command {
@@ -169,9 +172,9 @@ fn create(given: &ParsedArgs) -> CommandResult {
     Ok(())
 }
 
-fn list(given: &ParsedArgs, path: &str) -> CommandResult {
+fn list(given: &ParsedArgs, agent: &BlockingClient, path: &str) -> CommandResult {
     let json = wants_json(given)?;
-    let answer = BlockingClient::new(given)?.ok(Method::GET, path, &[], None)?;
+    let answer = agent.ok(Method::GET, path, &[], None)?;
     if json {
         return indented(&answer);
     }
@@ -193,10 +196,12 @@ fn info(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let json = wants_json(given)?;
     let path = client::path("/v1/session/info", id);
-    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, &[], None)?;
+    let agent = BlockingClient::new(given)?;
+    let answer = agent.ok(Method::GET, &path, &[], None)?;
     let sessions: Vec<Session> = parse(&answer)?;
     let Some(session) = sessions.into_iter().next() else {
-        return Err(consul_error(format!("No session exists with id: {id}")));
+        let note = agent.namespace_note();
+        return Err(consul_error(format!("No session exists with id: {id}{note}")));
     };
     if json {
         return indented(&answer);
@@ -224,9 +229,11 @@ fn renew(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let json = wants_json(given)?;
     let path = client::path("/v1/session/renew", id);
-    let answer = BlockingClient::new(given)?.call(Method::PUT, &path, &[], Some(Vec::new()))?;
+    let agent = BlockingClient::new(given)?;
+    let answer = agent.call(Method::PUT, &path, &[], Some(Vec::new()))?;
     let Some(body) = answer.found()? else {
-        let text = format!("No session exists with id: {id}; it has ended, create a new one");
+        let note = agent.namespace_note();
+        let text = format!("No session exists with id: {id}{note}; it has ended, create a new one");
         return Err(consul_error(text));
     };
     if json {

@@ -41,7 +41,8 @@ fn a_session_is_made_shown_renewed_and_destroyed(namespace: Option<&str>) {
     assert_eq!(code, 1);
     assert!(err.starts_with(&format!("Error! No session exists with id: {id}")), "{err}");
     let (code, _, err) = run(&dev, &["session", "info"], &[id]);
-    assert_eq!((code, err), (1, format!("Error! No session exists with id: {id}\n")));
+    let note = namespace.map(|name| format!(" (namespace {name})")).unwrap_or_default();
+    assert_eq!((code, err), (1, format!("Error! No session exists with id: {id}{note}\n")));
 }
 
 fn checks_and_node_are_chosen(namespace: Option<&str>) {

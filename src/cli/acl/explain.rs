@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::super::client::{BlockingClient, parse};
 use super::super::session::wants_json;
+use super::moves::home_of;
 use super::object::TOKEN;
 use super::show::{FieldLines, Permissions, Policy, Token};
 use super::{Command, CommandResult, FORMAT, Failure, out};
@@ -104,11 +105,7 @@ fn explain(given: &ParsedArgs) -> CommandResult {
     let mut question = AccessQuestion::parse(&given.rest)?;
     let json = wants_json(given)?;
     let mut agent = BlockingClient::new(given)?;
-    if let Some(namespace) = agent.namespace().filter(|_| question.resource.is_namespaced()) {
-        let namespace = namespace.to_ascii_lowercase();
-        model::namespace::check_name(&namespace)?;
-        question.namespace = Some(namespace.into());
-    }
+    let named = agent.named_namespace().map(str::to_ascii_lowercase);
     // Tokens belong to no namespace.
     agent.leave_namespace();
     let path = match given.get("accessor-id") {
@@ -116,6 +113,16 @@ fn explain(given: &ParsedArgs) -> CommandResult {
         None => TOKEN.path("self"),
     };
     let token: Token = parse(&agent.ok(Method::GET, &path, &[("expanded", "")], None)?)?;
+
+    if question.resource.is_namespaced() {
+        // The agent's default token, which stands in for a missing one, never chooses a namespace.
+        let may_choose = agent.has_token() || given.get("accessor-id").is_some();
+        let chosen = || Some(home_of(&token).filter(|_| may_choose)?.namespace().to_owned());
+        let namespace = named.or_else(chosen).filter(|name| name != model::DEFAULT_NAMESPACE);
+        namespace.as_deref().map(model::namespace::check_name).transpose()?;
+        question.namespace = namespace.map(Name::from);
+    }
+
     let datacenter =
         match token.expanded_policies.iter().all(|policy| policy.datacenters.is_empty()) {
             true => String::new(),

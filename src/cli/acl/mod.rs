@@ -5,6 +5,9 @@
 //! | `bootstrap`, `token`, `user`, `policy`, `role`, `auth_method`, `binding_rule`, `templated_policy`, `agent_token` | the commands for one kind of object |
 //! | `login` | logs in with a password or with credentials of another system, and out |
 //! | `team` | gives a team its namespace and roles, and chooses its members |
+//! | `team_objects`, `team_deletion` | finds what belongs to a team; plans and carries out its removal |
+//! | `accounts` | reads and names all users and tokens |
+//! | `moves` | warns if an edit moves tokens to another namespace |
 //! | `password` | reads passwords from a file or the terminal |
 //! | `oidc` | waits for a browser in which the user logs in |
 //! | `explain` | says which rule gives or denies a token a permission |
@@ -13,12 +16,14 @@
 //! | `templates` | flags for templated policies |
 //! | `show` | the objects as text |
 
+mod accounts;
 mod agent_token;
 mod auth_method;
 mod binding_rule;
 mod bootstrap;
 mod explain;
 mod login;
+mod moves;
 mod object;
 mod oidc;
 mod password;
@@ -27,6 +32,8 @@ mod policy;
 mod role;
 mod show;
 mod team;
+mod team_deletion;
+mod team_objects;
 mod templated_policy;
 mod templates;
 mod token;
@@ -40,6 +47,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 pub(crate) use self::login::write_secret;
+pub(crate) use self::team_objects::warn_of_programs_that_edit;
 use super::client::{BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};

@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 
 use super::super::client::{self, BlockingClient, parse};
 use super::super::{CommandResult, Failure};
+use super::moves::{Edited, warn_of_moves};
 use super::{body, required};
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
@@ -24,6 +25,8 @@ pub(super) struct ObjectKind {
     pub(super) all: &'static str,
     /// Field of an object that contains its id.
     id: &'static str,
+    /// Names an object by its id, if its changes can move tokens to another namespace.
+    edited: Option<fn(&str) -> Edited<'_>>,
     /// Short name of an object that every cluster has, and its id.
     builtin: Option<(&'static str, &'static str)>,
 }
@@ -34,6 +37,7 @@ pub(super) static TOKEN: ObjectKind = ObjectKind {
     one: "/v1/acl/token",
     all: "/v1/acl/tokens",
     id: "AccessorID",
+    edited: Some(|id| Edited::Token(id)),
     builtin: Some(("anonymous", "00000000-0000-0000-0000-000000000002")),
 };
 pub(super) static USER: ObjectKind = ObjectKind {
@@ -42,6 +46,7 @@ pub(super) static USER: ObjectKind = ObjectKind {
     one: "/v1/acl/user",
     all: "/v1/acl/users",
     id: "Name",
+    edited: Some(|name| Edited::User(name)),
     builtin: None,
 };
 pub(super) static POLICY: ObjectKind = ObjectKind {
@@ -50,6 +55,7 @@ pub(super) static POLICY: ObjectKind = ObjectKind {
     one: "/v1/acl/policy",
     all: "/v1/acl/policies",
     id: "ID",
+    edited: Some(|id| Edited::Policy(id)),
     builtin: Some(("global-management", "00000000-0000-0000-0000-000000000001")),
 };
 pub(super) static ROLE: ObjectKind = ObjectKind {
@@ -58,6 +64,7 @@ pub(super) static ROLE: ObjectKind = ObjectKind {
     one: "/v1/acl/role",
     all: "/v1/acl/roles",
     id: "ID",
+    edited: Some(|id| Edited::Role(id)),
     builtin: None,
 };
 pub(super) static BINDING_RULE: ObjectKind = ObjectKind {
@@ -66,6 +73,7 @@ pub(super) static BINDING_RULE: ObjectKind = ObjectKind {
     one: "/v1/acl/binding-rule",
     all: "/v1/acl/binding-rules",
     id: "ID",
+    edited: None,
     builtin: None,
 };
 
@@ -134,8 +142,21 @@ impl ObjectKind {
         agent: &BlockingClient,
         object: Map<String, Value>,
     ) -> Result<Vec<u8>, Failure> {
-        let path = self.path(object.get(self.id).and_then(Value::as_str).unwrap_or_default());
-        Ok(agent.put(&path, &[], body(object))?)
+        let id = object.get(self.id).and_then(Value::as_str).unwrap_or_default().to_owned();
+        self.edit(agent, &id, || Ok(agent.put(&self.path(&id), &[], body(object))?))
+    }
+
+    /// Carries out a change of the object with this id, and warns if it moves tokens.
+    pub(super) fn edit<T>(
+        &self,
+        agent: &BlockingClient,
+        id: &str,
+        change: impl FnOnce() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        match self.edited {
+            Some(edited) => warn_of_moves(agent, edited(id), change),
+            None => change(),
+        }
     }
 
     /// Deletes the object that `-id` or `-name` selects.
@@ -155,7 +176,7 @@ impl ObjectKind {
 
     /// Deletes the object with this id.
     pub(super) fn delete(&self, agent: &BlockingClient, id: &str) -> CommandResult {
-        agent.ok(Method::DELETE, &self.path(id), &[], None)?;
+        self.edit(agent, id, || Ok(agent.ok(Method::DELETE, &self.path(id), &[], None)?))?;
         out::line(format!("{} \"{id}\" deleted successfully", self.title));
         Ok(())
     }

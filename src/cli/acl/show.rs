@@ -15,7 +15,7 @@ where
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct AclLink {
     #[serde(rename = "ID")]
@@ -23,7 +23,7 @@ pub(super) struct AclLink {
     pub(super) name: String,
 }
 
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct ServiceIdentity {
     pub(super) service_name: String,
@@ -31,14 +31,14 @@ pub(super) struct ServiceIdentity {
     pub(super) datacenters: Vec<String>,
 }
 
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct NodeIdentity {
     pub(super) node_name: String,
     pub(super) datacenter: String,
 }
 
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct TemplatedPolicy {
     pub(super) template_name: String,
@@ -47,7 +47,7 @@ pub(super) struct TemplatedPolicy {
     pub(super) datacenters: Vec<String>,
 }
 
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(default)]
 pub(super) struct PolicyVariables {
     #[serde(alias = "Name")]
@@ -62,7 +62,7 @@ impl TemplatedPolicy {
 }
 
 /// The permissions of a token or role.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct Permissions {
     #[serde(deserialize_with = "list")]
@@ -93,7 +93,7 @@ pub(super) struct Token {
     pub(super) accessor: String,
     #[serde(rename = "SecretID")]
     secret: String,
-    description: String,
+    pub(super) description: String,
     local: bool,
     auth_method: String,
     create_time: String,
@@ -113,9 +113,9 @@ pub(super) struct Token {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct User {
-    name: String,
+    pub(super) name: String,
     #[serde(flatten)]
-    token: Token,
+    pub(super) token: Token,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

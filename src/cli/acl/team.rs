@@ -1,15 +1,17 @@
-//! `team create|members|grant|revoke`.
+//! `team create|delete|members|grant|revoke`.
 
 use model::DEFAULT_NAMESPACE;
-use model::acl::{TeamEdition, TeamRole};
+use model::acl::{HomePolicy, TeamEdition, TeamRole};
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::accounts::{Account, AclReader, short_list};
 use super::object::{POLICY, ROLE, USER};
-use super::{Command, CommandResult, Failure, password, required};
-use crate::client::{self, BlockingClient, parse};
+use super::team_objects::{OtherDatacenters, TeamObjects, binding_rules};
+use super::{Command, CommandResult, Failure, password, required, team_deletion};
+use crate::client::{self, ApiResult, BlockingClient, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
-use crate::console::out;
+use crate::console::{input, out};
 use crate::fields::text;
 use crate::namespace::name_and_meta;
 use crate::session::{FORMAT, indented, only, wants_json};
@@ -22,13 +24,14 @@ static MEMBER: Flag = flag("user", Kind::Value, "Name of an existing user.");
 static MEMBER_ROLE: Flag =
     flag("role", Kind::Value, "reader, editor or publisher. With acl:write, also owner.");
 
-pub(super) const COMMANDS: [Command; 4] = [
+pub(super) const COMMANDS: [Command; 5] = [
     Command {
         name: "team create",
         summary: "Gives a team its namespace, its roles, and its first user as owner.
 The roles are NAME-owner, NAME-publisher, NAME-editor, NAME-reader and NAME-app, each with a policy
-of the same name. The command creates only what is missing, and changes no password. It gives the
-roles of an earlier release their current permissions.
+of the same name. The policy NAME-home makes the namespace the home of an account. The command creates
+only what is missing, and changes no password. It gives the roles of an earlier release their current
+permissions, and names the accounts that are left over from an earlier team.
 
     muster team create shop -user=ann",
         arguments: "<name>",
@@ -37,12 +40,30 @@ roles of an earlier release their current permissions.
         run: create,
     },
     Command {
+        name: "team delete",
+        summary: "Deletes a team: its namespace with all data, its roles and its policies.
+It also deletes the users and tokens that have no other permission. It first shows what it will delete,
+and asks. While another datacenter has the namespace, or cannot be asked, it deletes only the namespace
+of this datacenter.
+
+    muster team delete shop",
+        arguments: "<name>",
+        flags: || vec![input::YES],
+        client: true,
+        run: |given| {
+            let id = only(given, "NAME")?;
+            let agent = connect(given)?;
+            let name = agent.run(agent.namespace_for(id))?;
+            team_deletion::delete(&agent, given, &name)
+        },
+    },
+    Command {
         name: "team members",
         summary: "Lists the members of a team.",
         arguments: "<name>",
         flags: || vec![FORMAT],
         client: true,
-        run: |given| send(given, Method::GET, &[], None),
+        run: |given| send(given, &connect(given)?, Method::GET, &[], None).map(drop),
     },
     Command {
         name: "team grant",
@@ -53,11 +74,7 @@ The role replaces the one that the user had in this team. The team's owner needs
         arguments: "<name>",
         flags: || vec![MEMBER, MEMBER_ROLE, FORMAT],
         client: true,
-        run: |given| {
-            let member =
-                json!({"User": required(given, "user")?, "Role": required(given, "role")?});
-            send(given, Method::PUT, &[], Some(&member))
-        },
+        run: grant,
     },
     Command {
         name: "team revoke",
@@ -78,24 +95,16 @@ fn connect(given: &ParsedArgs) -> Result<BlockingClient, Failure> {
     Ok(agent)
 }
 
-/// Sends a request about the members, and prints those that the team has afterwards.
+/// Sends a request about the members. Prints and returns those that the team has afterwards.
 fn send(
     given: &ParsedArgs,
-    method: Method,
-    query: &[(&str, &str)],
-    body: Option<&Value>,
-) -> CommandResult {
-    members_after(given, method, query, body).map(drop)
-}
-
-/// Like [`send`], and returns the members.
-fn members_after(
-    given: &ParsedArgs,
+    agent: &BlockingClient,
     method: Method,
     query: &[(&str, &str)],
     body: Option<&Value>,
 ) -> Result<Vec<Value>, Failure> {
-    let (is_json, id, agent) = (wants_json(given)?, only(given, "NAME")?, connect(given)?);
+    let is_json = wants_json(given)?;
+    let id = only(given, "NAME")?;
     let path = client::path(MEMBERS, &agent.run(agent.namespace_for(id))?);
     let answer = agent.ok(method, &path, query, body.map(|body| body.to_string().into_bytes()))?;
     let members: Vec<Value> = parse(&answer)?;
@@ -108,9 +117,20 @@ fn members_after(
     Ok(members)
 }
 
+fn grant(given: &ParsedArgs) -> CommandResult {
+    let user = required(given, "user")?;
+    let member = json!({"User": user, "Role": required(given, "role")?});
+    let agent = connect(given)?;
+
+    USER.edit(&agent, user, || send(given, &agent, Method::PUT, &[], Some(&member))).map(drop)
+}
+
 fn revoke(given: &ParsedArgs) -> CommandResult {
     let user = required(given, "user")?;
-    let members = members_after(given, Method::DELETE, &[("user", user)], None)?;
+    let agent = connect(given)?;
+
+    let request = || send(given, &agent, Method::DELETE, &[("user", user)], None);
+    let members = USER.edit(&agent, user, request)?;
     if members.iter().any(|it| text(it, "User").to_lowercase() == user.to_lowercase()) {
         return Err(format!("{user} is still an owner: removing one needs acl:write").into());
     }
@@ -126,11 +146,13 @@ fn create(given: &ParsedArgs) -> CommandResult {
     // Find all objections, and ask for the password, before the first change.
     let mut missing: Vec<(&str, Value)> = Vec::new();
     let is_new = find(&agent, &USER.path(user))?.is_none();
-    if find(&agent, &client::path(NAMESPACE, &name))?.is_none() {
+    let is_new_here = find(&agent, &client::path(NAMESPACE, &name))?.is_none();
+    if is_new_here {
         missing.push((NAMESPACE, json!({"Name": name, "Meta": meta})));
     }
     let roles = TeamRole::ALL.into_iter().map(|role| StoredRole::read(&agent, role, &name));
     let roles = roles.collect::<Result<Vec<_>, _>>()?;
+    let leftovers = leftovers(&agent, given, &name, user, is_new_here)?;
     if is_new {
         let new = json!({"Name": user, "Password": password::read(given, true)?});
         missing.insert(0, (USER.one, new));
@@ -141,15 +163,29 @@ fn create(given: &ParsedArgs) -> CommandResult {
     let edition = supported_edition(&agent, &name)?;
     roles.iter().try_for_each(|role| role.complete(&agent, &name, edition))?;
 
+    let home = HomePolicy { namespace: &name };
+    let has_home = complete_home(&agent, home)?;
+    let home_flag = if has_home { format!(" -policy-name={}", home.name()) } else { String::new() };
+
     let owner = json!({"User": user, "Role": TeamRole::Owner.word()}).to_string();
-    agent.put(&client::path(MEMBERS, &name), &[], Some(owner.into_bytes()))?;
+    let add_owner =
+        || Ok(agent.put(&client::path(MEMBERS, &name), &[], Some(owner.into_bytes()))?);
+    if is_new { add_owner() } else { USER.edit(&agent, user, add_owner) }?;
+
+    if !leftovers.is_empty() {
+        out::error(format!(
+            "warning: these already have roles or policies of {name}: {}. If they are left over from \
+             an earlier team, take these away, or run muster team delete and begin again",
+            short_list(&leftovers)
+        ));
+    }
     let (app, password) =
         (TeamRole::App.name(&name), if is_new { "" } else { ", and keeps the password" });
     let next = format!(
         "{user} owns the namespace {name}{password}.
 
 Next, create a login for the team's applications, and users for its people:
-  muster acl user create -name={app} -role-name={app}
+  muster acl user create -name={app} -role-name={app}{home_flag}
   muster acl user create -name=USER
 {user} then gives them roles, in the web UI under Namespaces, or with:
   muster login -user={user} -token-sink-file=token
@@ -159,7 +195,71 @@ Next, create a login for the team's applications, and users for its people:
     Ok(())
 }
 
-fn create_object(agent: &BlockingClient, path: &str, object: &Value) -> CommandResult {
+/// Describes the accounts and binding rules that have the team's permissions before it is created.
+///
+/// There are none if the command only repeats or extends a team that `owner` has: the namespace exists
+/// already, here or in another datacenter.
+fn leftovers(
+    agent: &BlockingClient,
+    given: &ParsedArgs,
+    namespace: &str,
+    owner: &str,
+    is_new_here: bool,
+) -> Result<Vec<String>, Failure> {
+    let reader = AclReader::new(agent);
+    let accounts = TeamObjects::read(&reader, namespace)?.accounts(&reader)?;
+    let is_owner = |account: &Account| {
+        account.user.as_ref().is_some_and(|name| name.to_lowercase() == owner.to_lowercase())
+    };
+    let exists_elsewhere =
+        || OtherDatacenters::ask(agent, given, namespace).is_ok_and(|it| !it.having.is_empty());
+    if accounts.iter().any(is_owner) && (!is_new_here || exists_elsewhere()) {
+        return Ok(Vec::new());
+    }
+
+    let others = accounts.iter().filter(|account| !is_owner(account)).map(Account::describe);
+    Ok(others.chain(binding_rules(&reader, namespace)).collect())
+}
+
+/// Creates the policy with the team's mark if it is missing. Returns whether the team has it then, and
+/// otherwise says why not.
+fn complete_home(agent: &BlockingClient, home: HomePolicy<'_>) -> Result<bool, Failure> {
+    let name = home.name();
+    if let Some(found) = find(agent, &format!("{}/name/{name}", POLICY.one))? {
+        let is_teams = home.has_rules(text(&found, "Rules")) && is_empty(&found["Datacenters"]);
+        if !is_teams {
+            out::error(format!(
+                "The policy {name} has other rules than the team's, and is left alone."
+            ));
+        }
+        return Ok(is_teams);
+    }
+
+    // An agent that does not know this request would not refuse the mark either.
+    let objection = if agent.run(agent.ask_for_namespace())?.is_none() {
+        "this agent runs a release that ignores home = true".to_owned()
+    } else {
+        let description = format!("Makes {} the home of an account", home.namespace);
+        let policy = json!({"Name": name, "Description": description, "Rules": home.rules()});
+        match create_object(agent, POLICY.one, &policy) {
+            Ok(()) => return Ok(true),
+            Err(error) if error.is_outage() => return Err(error.into()),
+            Err(error) => error.into(),
+        }
+    };
+
+    out::error(format!(
+        "The policy {name} is left out: {objection}. Repeat this command once all agents of all \
+         datacenters are upgraded."
+    ));
+    Ok(false)
+}
+
+fn is_empty(list: &Value) -> bool {
+    list.as_array().is_none_or(Vec::is_empty)
+}
+
+fn create_object(agent: &BlockingClient, path: &str, object: &Value) -> ApiResult<()> {
     agent.put(path, &[], Some(object.to_string().into_bytes()))?;
     let kind = path.rsplit('/').next().unwrap_or_default();
     out::line(format!("Created {kind} {}", text(object, "Name")));
@@ -200,7 +300,6 @@ impl StoredRole {
                  delete it, and repeat this command"
             ))
         };
-        let is_empty = |list: &Value| list.as_array().is_none_or(Vec::is_empty);
 
         let with_edition = |found: Value| {
             let edition = role.edition_of(namespace, text(&found, "Rules"));

@@ -7,8 +7,8 @@ use super::super::client::{BlockingClient, parse};
 use super::object::USER;
 use super::permissions::{self, OF_TOKENS, SHARED};
 use super::{
-    Command, CommandResult, OUTPUT, OutputFormat, body, no_arguments, password, print_list,
-    required, set_texts, show,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, password,
+    print_list, required, set_texts, show,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
@@ -113,23 +113,37 @@ fn create(given: &ParsedArgs) -> CommandResult {
 fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = BlockingClient::new(given)?;
-    let path = USER.path(required(given, "name")?);
+    let name = required(given, "name")?;
     let changes_password = given.is("change-password") || given.get("password-file").is_some();
     let password = changes_password.then(|| password::read(given, true)).transpose()?;
+
+    let path = USER.path(name);
+    let answer =
+        USER.edit(&agent, name, || write_update(&agent, given, &path, password.as_deref()))?;
+    output.print(&answer, show::user)
+}
+
+/// Applies the flags to the user at `path`. Returns the agent's JSON.
+fn write_update(
+    agent: &BlockingClient,
+    given: &ParsedArgs,
+    path: &str,
+    password: Option<&str>,
+) -> Result<Vec<u8>, Failure> {
     for _ in 0..ATTEMPTS_MAX {
-        let mut user: Map<String, Value> = parse(&USER.read(&agent, &path)?)?;
+        let mut user: Map<String, Value> = parse(&USER.read(agent, path)?)?;
         let roles = user.get("Roles").and_then(Value::as_array).into_iter().flatten();
         let roles = roles.filter_map(|role| role["ID"].as_str()).collect::<Vec<_>>().join(",");
         if given.is("no-merge") {
             user.retain(|field, _| field == "Description");
         }
         set_texts(&mut user, given, &FIELDS);
-        permissions::append(&mut user, permissions::from_flags(&agent, given, "")?);
-        user.extend(password.as_deref().map(|text| ("Password".to_owned(), Value::from(text))));
+        permissions::append(&mut user, permissions::from_flags(agent, given, "")?);
+        user.extend(password.map(|text| ("Password".to_owned(), Value::from(text))));
         // The owner of a namespace may give or take a role in the meantime.
-        let answer = agent.call(Method::PUT, &path, &[("if-roles", &roles)], body(user))?;
+        let answer = agent.call(Method::PUT, path, &[("if-roles", &roles)], body(user))?;
         if answer.status != StatusCode::CONFLICT {
-            return output.print(&answer.accepted()?.body, show::user);
+            return Ok(answer.accepted()?.body);
         }
     }
     Err("others keep changing the roles of this user: try again".into())

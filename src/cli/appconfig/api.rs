@@ -138,8 +138,8 @@ impl<'a> AppConfigApi<'a> {
         }
 
         let reason = String::from_utf8_lossy(response.body.trim_ascii());
-        let namespace = self.agent.namespace().unwrap_or(model::DEFAULT_NAMESPACE);
-        let hint = self.similar_file(file, namespace).map(|it| format!("; did you mean {it}?"));
+        let namespace = self.agent.run(self.agent.shown_namespace());
+        let hint = self.similar_file(file, &namespace).map(|it| format!("; did you mean {it}?"));
         Err(format!("{reason} (namespace {namespace}){}", hint.unwrap_or_default()).into())
     }
 

@@ -10,7 +10,7 @@ use super::{YES, confirm, display};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, wants_json};
-use crate::{Command, CommandResult, Failure, no_arguments};
+use crate::{Command, CommandResult, Failure, acl, no_arguments};
 
 static POLICY: &[Flag] = &[
     flag("keep-releases", Kind::Value, "Releases of each file to keep, whatever their age."),
@@ -108,7 +108,10 @@ fn policy(given: &ParsedArgs) -> CommandResult {
 
 /// Says so if a requirement of approvals does not have the effect that the user expects.
 fn warn_about_approvals(api: &AppConfigApi, app: &str, wanted: u64, policy: &Value) {
-    let namespace = api.agent.namespace().unwrap_or(model::DEFAULT_NAMESPACE);
+    let namespace = api.agent.run(api.agent.shown_namespace());
+    if wanted > 0 {
+        acl::warn_of_programs_that_edit(&api.agent, &namespace);
+    }
     if policy["Approvals"] != wanted {
         let needed = &policy["Approvals"];
         out::error(format!(

@@ -168,7 +168,7 @@ fn import(given: &ParsedArgs) -> CommandResult {
 
 /// Fails if the namespace would refuse a file for its size, before any file is compared or printed.
 fn check_sizes(api: &AppConfigApi, source: &ImportSource) -> CommandResult {
-    let namespace = api.agent.namespace().unwrap_or(model::DEFAULT_NAMESPACE);
+    let namespace = &api.agent.run(api.agent.namespace())?;
     // Without the namespace's own limit, the highest possible one applies.
     let found =
         api.agent.get::<Value>(&client::path("/v1/namespace", namespace), &[]).unwrap_or_default();

@@ -184,6 +184,9 @@ fn services(given: &ParsedArgs) -> CommandResult {
     if services.is_empty() {
         agent.explain_empty_list("service");
     }
+    if let Some(node) = given.get("node") {
+        crate::node_namespaces::mention(&agent, node);
+    }
     for tags in services.values_mut() {
         tags.sort();
         tags.dedup();

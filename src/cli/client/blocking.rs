@@ -99,9 +99,22 @@ impl BlockingClient {
         Ok(answers[0]["Allow"] == false)
     }
 
+    /// Returns the end of a message about a missing object, which names the namespace unless it is `default`.
+    pub(crate) fn namespace_note(&self) -> String {
+        match self.run(self.shown_namespace()).as_str() {
+            model::DEFAULT_NAMESPACE => String::new(),
+            namespace => format!(" (namespace {namespace})"),
+        }
+    }
+
     /// Explains an empty list on stderr, if the token may not read all objects of this kind.
     pub fn explain_empty_list(&self, resource: &str) {
-        if self.denies_read(resource, "", &[]) == Ok(true) {
+        // Unlike the list, this question stays in `default` unless it names a namespace.
+        let namespace = self.run(self.shown_namespace());
+        let in_namespace = [("ns", &*namespace)];
+        let query = if self.named_namespace().is_none() { &in_namespace[..] } else { &[] };
+
+        if self.denies_read(resource, "", query) == Ok(true) {
             out::error(match self.has_token() {
                 true => {
                     format!("The list has only what your token may read, with {resource}:read.")

@@ -6,6 +6,7 @@
 //! | `request`, `response`, `stream`, `error` | one request, and what can come of it |
 //! | `session`, `transaction` | the parts of the API that several commands share |
 //! | `address`, `connections`, `https`, `credential` | where requests go, and what proves who sends them |
+//! | `namespace_id`, `token_namespace` | the namespace that a user means, and the one that a token chooses |
 //! | `blocking` | the same client for commands that send one request after the other |
 
 pub mod address;
@@ -20,6 +21,7 @@ mod request;
 mod response;
 mod session;
 mod stream;
+mod token_namespace;
 mod transaction;
 
 use std::sync::Arc;
@@ -165,8 +167,8 @@ impl ApiClient {
         self.headers.push((name, value));
     }
 
-    /// Returns the namespace that the requests name, unless it is `default`.
-    pub fn namespace(&self) -> Option<&str> {
+    /// Returns the namespace that the requests name, unless it is `default`. See [`ApiClient::pin_namespace`].
+    pub fn pinned_namespace(&self) -> Option<&str> {
         self.named_namespace().filter(|name| !name.eq_ignore_ascii_case(model::DEFAULT_NAMESPACE))
     }
 

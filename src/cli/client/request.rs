@@ -244,6 +244,7 @@ impl<'a> ApiRequest<'a> {
         if response.is_unavailable() {
             connections.leave(agent);
         }
+        response.hint_at_namespaces();
         Ok(response)
     }
 }

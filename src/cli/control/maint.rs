@@ -6,12 +6,12 @@ use model::text::duration::quote;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::client::identity::TargetAgent;
+use crate::client::identity::{AgentIdentity, TargetAgent};
 use crate::client::{self, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::{FORMAT, wants_json};
-use crate::{Command, CommandResult, Failure, no_arguments};
+use crate::{Command, CommandResult, Failure, no_arguments, node_namespaces};
 
 static FLAGS: &[Flag] = &[
     flag("enable", Kind::Bool, "Begin the maintenance."),
@@ -59,9 +59,17 @@ fn run(given: &ParsedArgs) -> CommandResult {
         if enable || disable { TargetAgent::First } else { TargetAgent::FirstThatResponds };
     let agent = target.connect(given)?;
     match enable || disable {
-        true => set(&agent, enable, service, reason.unwrap_or_default()),
-        false => list(&agent, json),
+        true => set(&agent, enable, service, reason.unwrap_or_default())?,
+        false => list(&agent, json)?,
     }
+
+    if service.is_none()
+        && !disable
+        && let Ok(identity) = AgentIdentity::of(&agent)
+    {
+        node_namespaces::mention(&agent, &identity.node_name);
+    }
+    Ok(())
 }
 
 fn set(agent: &BlockingClient, enable: bool, service: Option<&str>, reason: &str) -> CommandResult {

@@ -148,7 +148,11 @@ fn job(words: &[String], shell: bool, wait: Duration) -> Result<Value, Failure> 
 
 fn run(given: &ParsedArgs) -> CommandResult {
     let options = Options::read(given)?;
-    let agent = BlockingClient::new(given)?;
+    let mut agent = BlockingClient::new(given)?;
+    if agent.named_namespace().is_none() && agent.has_token() {
+        // Agents look for the job in `default`, whichever namespace the token chooses.
+        agent.enter_namespace(model::DEFAULT_NAMESPACE);
+    }
     let plan = SessionPlan::new(&agent, given.get("datacenter")).map_err(no_session)?;
     agent.run(execute(&agent, &options, &plan))
 }

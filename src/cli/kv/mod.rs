@@ -181,7 +181,7 @@ fn get(given: &ParsedArgs) -> CommandResult {
     }
     let answer = agent.call(Method::GET, &path(key), &[], None).map_err(not_answered)?;
     let Some(body) = answer.found().map_err(not_answered)? else {
-        return Err(consul_error(format!("No key exists at: {key}")));
+        return Err(consul_error(format!("No key exists at: {key}{}", agent.namespace_note())));
     };
     let entries: Vec<KvEntry> = parse(body)?;
     if json {

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use model::DEFAULT_NAMESPACE;
+use reqwest::Method;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::super::client::BlockingClient;
+use super::super::client::{ApiClient, BlockingClient};
 use super::super::{Command, CommandResult, Failure, no_arguments};
 use crate::console::flags::{Kind, ParsedArgs, flag};
 use crate::console::out;
+use crate::fields::text;
 use crate::session::{FORMAT, wants_json};
 
 /// Spaces between columns.
@@ -44,6 +47,9 @@ struct Usage {
     billable_service_instances: u64,
     connect_service_instances: BTreeMap<String, u64>,
     nodes: u64,
+    /// The usage of the other namespaces that have instances. The command adds it.
+    #[serde(skip_deserializing, skip_serializing_if = "BTreeMap::is_empty")]
+    other_namespaces: BTreeMap<String, Usage>,
 }
 
 fn instances(given: &ParsedArgs) -> CommandResult {
@@ -55,10 +61,17 @@ fn instances(given: &ParsedArgs) -> CommandResult {
     let json = wants_json(given)?;
     let all = given.is("all-datacenters");
     let query: &[(&str, &str)] = if all { &[("global", "")] } else { &[] };
-    let found: Answer = BlockingClient::new(given)?
+    let agent = BlockingClient::new(given)?;
+    let found: Answer = agent
         .get("/v1/operator/usage", query)
         .map_err(|error| Failure::Verbatim(format!("Error fetching usage information: {error}")))?;
-    let usage = found.usage;
+    let mut usage = found.usage;
+    if agent.named_namespace().is_none() {
+        let own = agent.run(agent.shown_namespace());
+        for (datacenter, usage) in &mut usage {
+            usage.other_namespaces = of_other_namespaces(&agent, datacenter, &own);
+        }
+    }
     if json {
         out::value(&json!(usage));
         return Ok(());
@@ -94,7 +107,45 @@ fn instances(given: &ParsedArgs) -> CommandResult {
         out::line("Connect Services");
         out::lines(table(&head, kinds.collect(), all));
     }
+    if !connect {
+        print_other_namespaces(&usage, all);
+    }
     Ok(())
+}
+
+/// Counts the namespaces of a datacenter that the token can see, except `own`. Leaves out those without
+/// instances.
+fn of_other_namespaces(agent: &BlockingClient, dc: &str, own: &str) -> BTreeMap<String, Usage> {
+    let mut client = ApiClient::clone(agent);
+    client.leave_datacenter();
+    let get = |path: &str, namespace: &str| {
+        agent.run(client.request(Method::GET, path).query(&[("dc", dc), ("ns", namespace)]))
+    };
+    let count = |name: &str| {
+        let mut answer: Answer = get("/v1/operator/usage", name).ok()?.json().ok()?;
+        let usage = answer.usage.remove(dc).filter(|usage| usage.services > 0)?;
+        Some((name.to_owned(), usage))
+    };
+
+    let listed = get("/v1/namespaces", DEFAULT_NAMESPACE).and_then(|response| response.list());
+    let namespaces: Vec<Value> = listed.unwrap_or_default();
+    let names = namespaces.iter().map(|namespace| text(namespace, "Name"));
+    names.filter(|name| *name != own).filter_map(count).collect()
+}
+
+fn print_other_namespaces(usage: &BTreeMap<String, Usage>, all: bool) {
+    let mut rows = Vec::new();
+    for (datacenter, usage) in usage {
+        for (namespace, usage) in &usage.other_namespaces {
+            let numbers = vec![usage.services, usage.billable_service_instances];
+            rows.push((vec![&**datacenter, &**namespace], numbers));
+        }
+    }
+
+    if !rows.is_empty() {
+        out::lines(["", "Other Namespaces"]);
+        out::lines(table(&["Datacenter", "Namespace", "Services", "Service instances"], rows, all));
+    }
 }
 
 /// Formats a table. Each row consists of texts, beginning with the datacenter, and numbers. With

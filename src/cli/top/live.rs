@@ -29,7 +29,7 @@ const REDRAW_EVERY: Duration = Duration::from_secs(1);
 fn sources(agent: &ApiClient) -> impl Iterator<Item = DataSource> {
     DataSource::ALL
         .into_iter()
-        .filter(|source| *source != DataSource::Sessions || agent.namespace().is_none())
+        .filter(|source| *source != DataSource::Sessions || agent.pinned_namespace().is_none())
 }
 
 /// Reads all sources once. Fails if none of them can be read.
@@ -39,7 +39,8 @@ pub(super) async fn load(
     agent: &ApiClient,
     datacenter: Option<&str>,
 ) -> Result<ClusterFacts, Failure> {
-    let chosen_namespace = agent.namespace().map(str::to_ascii_lowercase);
+    let namespace = agent.shown_namespace().await;
+    let chosen_namespace = (namespace != model::DEFAULT_NAMESPACE).then_some(namespace);
     let mut facts = ClusterFacts { chosen_namespace, ..ClusterFacts::default() };
     read_into(&mut facts, agent, DataSource::Agent).await;
     facts.elsewhere =

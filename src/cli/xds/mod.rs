@@ -132,7 +132,12 @@ fn settings(given: &ParsedArgs, client: &str) -> Result<BootstrapSettings, Strin
     if !labels.is_empty() {
         metadata.insert("labels".to_owned(), labels.into());
     }
-    let namespace = given.get("namespace").map(str::to_owned).or_else(|| environment("NAMESPACE"));
+    let token = Credential::token(given, environment)?.value();
+    let named = given.get("namespace").map(str::to_owned).or_else(|| environment("NAMESPACE"));
+    let namespace = match named {
+        None if token.is_some() => namespace_of_token(given)?,
+        named => named,
+    };
     if let Some(namespace) = namespace {
         metadata.insert("namespace".to_owned(), namespace.into());
     }
@@ -142,11 +147,25 @@ fn settings(given: &ParsedArgs, client: &str) -> Result<BootstrapSettings, Strin
     };
     Ok(BootstrapSettings {
         node_id: given.get("node-id").unwrap_or(client).to_owned(),
-        token: Credential::token(given, environment)?.value(),
+        token,
         metadata,
         tls_files: if agent.is_tls { TlsFiles::new(given)? } else { TlsFiles::default() },
         agent,
     })
+}
+
+/// Asks the agent for the namespace of the token, which clients of xDS must name unless it is `default`.
+fn namespace_of_token(given: &ParsedArgs) -> Result<Option<String>, String> {
+    let agent = BlockingClient::new(given)?;
+    match agent.run(agent.namespace()) {
+        Ok(namespace) => Ok((namespace != model::DEFAULT_NAMESPACE).then_some(namespace)),
+        // With this flag, the command works where no agent runs.
+        Err(_) if given.get("xds-addr").is_some() => {
+            out::error("warning: no agent tells the token's namespace; a team needs -namespace");
+            Ok(None)
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Asks an agent for its port for xDS.

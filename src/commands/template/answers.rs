@@ -77,6 +77,10 @@ impl AnswerSource<'_> {
         query.push(("ns", namespace));
         query.retain(|(_, value)| !value.is_empty());
         let response = self.agent.call(Method::GET, path, &query, None)?;
+        // Such a token would read only empty lists.
+        if response.namespace_choices().is_some() {
+            return Err(ApiError::Refused(StatusCode::FORBIDDEN, "this needs -namespace".into()));
+        }
         // A missing key has no text, and a missing file has an index. Anything else is an error, such
         // as a missing namespace.
         let is_absent = response.status == StatusCode::NOT_FOUND

@@ -74,8 +74,9 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let mut agent = BlockingClient::new(given)?;
     let mut warnings = Vec::new();
     let tree = settings(given.list("config"))?;
-    let (definition, has_destination) = definition(given, &tree, agent.namespace(), &mut warnings)?;
-    // Each read names its namespace. A token that the user gives replaces that of the template.
+    let (definition, has_destination) =
+        definition(given, &tree, agent.named_namespace(), &mut warnings)?;
+    // Each read names its namespace, or leaves it to the token. A token that the user gives replaces that of the template.
     agent.leave_namespace();
     if let Some(secret) = definition.token.as_ref().filter(|_| !agent.has_token()) {
         agent.replace_token(Credential::fixed(&secret.0));

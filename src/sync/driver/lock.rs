@@ -58,7 +58,7 @@ impl SyncLock {
     /// Tries to get the lock. Waiting in this way writes nothing.
     pub(super) async fn try_acquire(&self) -> ApiResult<LockAttempt> {
         self.release().await;
-        match self.home.namespace() {
+        match self.home.pinned_namespace() {
             Some(_) => self.acquire_with_lease().await,
             None => self.acquire_with_session().await,
         }
@@ -165,7 +165,7 @@ pub(super) async fn holder(home: &ApiClient, title: &str) -> ApiResult<Option<St
         #[serde(rename = "Session")]
         session: Option<String>,
     }
-    if home.namespace().is_some() {
+    if home.pinned_namespace().is_some() {
         return Ok(LockKey::read(home, title).await?.holder);
     }
     let keys: Vec<KeyRow> = request(home, Method::GET, &key_path(title, "lock")).await?.list()?;

@@ -152,11 +152,13 @@ impl SyncDriver {
             return Err(format!("-name must have 1 to {NAME_BYTES_MAX} {rule}").into());
         }
         let (is_dry_run, is_cleanup) = (given.is("dry-run"), given.is("cleanup"));
-        let muster = ApiClient::new(given).await?;
+        let mut muster = ApiClient::new(given).await?;
         let is_once =
             is_dry_run || is_cleanup || given.is("once") || given.get("cleanup-id").is_some();
+        pin_namespace(&mut muster, is_once).await?;
         let home = home_of(&muster, is_once).await?;
-        let namespace = muster.namespace().map(|it| format!("@{}", dns_label(it, usize::MAX)));
+        let namespace =
+            muster.pinned_namespace().map(|it| format!("@{}", dns_label(it, usize::MAX)));
         let title = format!("{name}{}", namespace.unwrap_or_default());
         let selection = selectors
             .iter()
@@ -351,7 +353,9 @@ impl SyncDriver {
     /// Returns the operation that makes a transaction of Muster fail unless this process has the lock.
     /// There is none if the lock is in another namespace, because a transaction has only one.
     pub(crate) fn lock_condition(&self) -> Option<Value> {
-        self.lock.condition().filter(|_| self.muster.namespace() == self.home.namespace())
+        self.lock
+            .condition()
+            .filter(|_| self.muster.pinned_namespace() == self.home.pinned_namespace())
     }
 
     /// Returns the name with an id, which tells this sync from those of other clusters and namespaces.
@@ -382,6 +386,20 @@ impl SyncDriver {
     }
 }
 
+/// Fixes the namespace of the sync, on which its lock and the marks of its copies depend. Unless `is_once`,
+/// it waits until Muster responds.
+async fn pin_namespace(muster: &mut ApiClient, is_once: bool) -> Result<(), String> {
+    let report = SyncReport::default();
+    loop {
+        match muster.pin_namespace().await {
+            Ok(()) => return Ok(()),
+            Err(why) if is_once => return Err(why.into()),
+            Err(why) => report.fail(why.into()),
+        }
+        sleep(TICK).await;
+    }
+}
+
 /// Returns the client for the lock and the status. Unless `is_once`, it waits until Muster responds.
 async fn home_of(muster: &ApiClient, is_once: bool) -> Result<ApiClient, String> {
     #[derive(serde::Deserialize)]
@@ -394,7 +412,7 @@ async fn home_of(muster: &ApiClient, is_once: bool) -> Result<ApiClient, String>
     usual.change_any_agent();
     let question = json!([{"Resource": "service", "Segment": SYNC_SERVICE, "Access": "write"}]);
     let report = SyncReport::default();
-    while muster.namespace().is_some() {
+    while muster.pinned_namespace().is_some() {
         let response =
             request(&usual, Method::POST, "/v1/internal/acl/authorize").json(&question).await;
         match response.and_then(|response| response.json::<[Verdict; 1]>()) {

@@ -30,11 +30,12 @@ fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let is_json = wants_json(given)?;
     let syncs = client::run(async {
-        let muster = ApiClient::new(given).await?;
+        let mut muster = ApiClient::new(given).await?;
+        muster.pin_namespace().await?;
         let mut home = muster.clone();
         home.enter_namespace(model::DEFAULT_NAMESPACE);
         let mut syncs = read(&home, status_service::instances(&home).await?).await?;
-        if muster.namespace().is_some() {
+        if muster.pinned_namespace().is_some() {
             syncs.extend(read(&muster, Vec::new()).await?);
         }
         syncs.sort_by(|a, b| a.name.cmp(&b.name));

@@ -36,7 +36,7 @@ impl<'a> StatusService<'a> {
     /// Returns `None` for the sync of a team, because agents have services only in `default`.
     pub(super) fn new(home: &'a ApiClient, title: &str) -> Option<Self> {
         let id = format!("{SYNC_SERVICE}:{title}");
-        home.namespace().is_none().then_some(Self { home, id, registered: None })
+        home.pinned_namespace().is_none().then_some(Self { home, id, registered: None })
     }
 
     /// Sends a heartbeat, and the report if it has changed.

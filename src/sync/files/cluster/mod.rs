@@ -59,7 +59,7 @@ pub(super) async fn run(given: &ParsedArgs, address: &str, shared: SharedOptions
         SyncDescription { kind: "files", address: &title, selectors: &["app", "prefix"] },
     )
     .await?;
-    let namespace = given.get("from-namespace").or(driver.muster.namespace());
+    let namespace = given.get("from-namespace").or(driver.muster.pinned_namespace());
     let flags = namespace.map_or_else(|| given.clone(), |it| given.with("from-namespace", it));
     let agent = parsed.client(&flags, SOURCE, &parsed.base).await?;
     let apps = given.list("app");

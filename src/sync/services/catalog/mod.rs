@@ -72,7 +72,8 @@ impl<'a> CatalogConnector<'a> {
     /// Creates a connector for Muster.
     pub(crate) fn of_muster(agent: ApiClient, layout: CopyLayout) -> Self {
         // Not the agent's address: a process that takes over may use another one.
-        let origin = format!("muster/{}", agent.namespace().unwrap_or(model::DEFAULT_NAMESPACE));
+        let origin =
+            format!("muster/{}", agent.pinned_namespace().unwrap_or(model::DEFAULT_NAMESPACE));
         Self::new("Muster", agent, origin, layout)
     }
 

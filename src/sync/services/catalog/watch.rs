@@ -151,7 +151,7 @@ impl ServiceReader<'_> {
     /// A catalog leaves out what a token may not read, which would look as if it had been removed.
     /// Old releases of Consul do not say so, but every catalog has the service of its servers.
     fn require_all(&self, response: &ApiResponse, has_servers: bool) -> Result<(), String> {
-        match response.is_filtered() || (!has_servers && self.agent.namespace().is_none()) {
+        match response.is_filtered() || (!has_servers && self.agent.pinned_namespace().is_none()) {
             true => Err(FILTERED.to_owned()),
             false => Ok(()),
         }
