@@ -13,10 +13,12 @@ from runner import run
 from shop import ShopOnServersScenarios, ShopScenarios
 from shop_balancer import ShopBehindBalancerScenarios
 from sync import EurekaSyncScenarios, NacosSyncScenarios
+from teams import TeamScenarios
 
 GROUPS = {
     "example": ExampleScenarios,
     "connect": ConnectScenarios,
+    "teams": TeamScenarios,
     "shop-agents": ShopScenarios,
     "shop-servers": ShopOnServersScenarios,
     "shop-balancer": ShopBehindBalancerScenarios,

@@ -1,4 +1,4 @@
-//! Requests that name no namespace, with a token that has rights in only one.
+//! Requests that name no namespace, with a token that has no mark.
 
 use serde_json::json;
 use support::dns::addresses;

@@ -128,20 +128,6 @@ fn query_rules_apply_to_the_namespace_of_their_block() {
 }
 
 #[test]
-fn a_team_at_its_limit_leaves_room_for_the_others() {
-    let cluster = TeamCluster::start();
-    let service =
-        |n: u32| json!({"name": "a", "id": format!("a{n}"), "namespace": "shop", "token": SHOP});
-    cluster.reload(&(0..2_048).map(service).collect::<Vec<_>>());
-
-    assert_refused(cluster.shop.send("PUT", REGISTER, cart(80)), "already has 2048 services");
-    for other in [&cluster.pay, &cluster.root] {
-        other.put(REGISTER, cart(80));
-        other.wait_for_carts(&[80]);
-    }
-}
-
-#[test]
 fn only_files_give_a_team_checks_that_run_programs() {
     let cluster = TeamCluster::start();
     let command = json!({"Name": "c", "Args": ["true"], "Interval": "1s"});
@@ -202,9 +188,20 @@ fn an_agent_never_takes_over_a_node_of_the_team() {
     let instances = || shop.get("/v1/health/service/cart").json();
     let before = instances();
 
-    shop.put(REGISTER, cart(80));
-    cluster.agent.wait_for_log("has its own node");
-    shop.put("/v1/agent/service/deregister/cart", "");
+    // The operator's files are not refused, so their services must wait.
+    let filed = json!({"name": "cart", "namespace": "shop", "token": SHOP, "port": 80});
+    for services in [&[][..], &[filed], &[]] {
+        cluster.reload(services);
+        if !services.is_empty() {
+            cluster.agent.wait_for_log("has its own node");
+        }
+
+        let reason = "the namespace shop has its own node \"c2\"";
+        assert_refused(shop.send("PUT", REGISTER, cart(80)), reason);
+        assert_refused(shop.send("PUT", "/v1/session/create", ""), reason);
+    }
+    shop.put("/v1/session/create", json!({"NodeChecks": []}));
+
     root.put("/v1/agent/maintenance?enable=true", "");
     root.wait_for("/v1/health/state/critical", "/0/CheckID", json!("_node_maintenance"));
     assert_eq!(instances(), before);

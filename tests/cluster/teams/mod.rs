@@ -1,9 +1,12 @@
 //! Two teams that share an agent. The agent's tokens have the rules that `init` gives them.
 
 mod agents;
+mod commands;
 mod deletion;
 mod home_namespace;
 mod isolation;
+mod shared_agent;
+mod sharing;
 
 use serde_json::{Value, json};
 use support::appconfig::AppClient;
@@ -90,12 +93,55 @@ impl TeamCluster {
         self.agent.wait_for_leader();
     }
 
+    /// Runs a command at the client agent. `words` is its name, and `arguments` are separated by spaces.
+    fn command(&self, token: &str, words: &str, arguments: &str) -> Output {
+        let token = format!("-token={token}");
+        let words: Vec<&str> = words.split(' ').collect();
+        let arguments: Vec<&str> =
+            [&*token].into_iter().chain(arguments.split_whitespace()).collect();
+
+        let (code, stdout, stderr) = self.agent.command(&words, &arguments);
+        Output { code, stdout, stderr }
+    }
+
+    /// Runs a command that must succeed, with the management token.
+    #[track_caller]
+    fn manage(&self, words: &str, arguments: &str) -> Output {
+        let output = self.command(ROOT, words, arguments);
+        assert_eq!(output.code, 0, "{words}: {output:?}");
+        output
+    }
+
+    /// Creates a user with these roles, and returns the secret of its token.
+    #[track_caller]
+    fn create_user(&self, name: &str, roles: &[&str]) -> String {
+        let roles: Vec<Value> = roles.iter().map(|role| json!({"Name": role})).collect();
+        self.root.put("/v1/acl/user", json!({"Name": name, "Password": "first", "Roles": roles}));
+
+        let login = json!({"Name": name, "Password": "first"});
+        let token = Caller::anonymous(&self.agent).send("POST", "/v1/acl/login/password", login);
+        token.json()["SecretID"].as_str().expect("a secret").to_owned()
+    }
+
     /// Creates a token with these rules. Its caller names no namespace.
     fn caller_with(&self, policy: &str, rules: &str) -> Caller {
         self.root.put("/v1/acl/policy", json!({"Name": policy, "Rules": rules}));
         let token = self.root.put("/v1/acl/token", json!({"Policies": [{"Name": policy}]})).json();
         Caller::new(&self.agent, token["SecretID"].as_str().expect("a secret"))
     }
+}
+
+/// The result of a command.
+#[derive(Debug)]
+struct Output {
+    code: i32,
+    stdout: String,
+    stderr: String,
+}
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in {text:?}");
 }
 
 fn create_teams_and_tokens(server: &Muster) {
