@@ -54,13 +54,14 @@ impl Dialer {
     pub(super) async fn connect(&self, host: &str, port: u16) -> Result<TcpStream, String> {
         let found =
             self.addresses(host).await.map_err(|cause| format!("lookup {host}: {cause}"))?;
-        connect_to_any(&found, port).await.map_err(|cause| text_of(&cause))
+        connect_to_any(&found, port, TcpStream::connect).await.map_err(|cause| text_of(&cause))
     }
 
-    /// Like [`Dialer::connect`], but only says how the port has answered.
+    /// Like [`Dialer::connect`], but only says how the port has answered. A firewall's rejection by
+    /// ICMP says nothing about the port, so it counts as silence.
     pub(super) async fn port_state(&self, host: &str, port: u16) -> PortState {
         let Ok(found) = self.addresses(host).await else { return PortState::Silent };
-        match connect_to_any(&found, port).await {
+        match connect_to_any(&found, port, rt::net::connect_for_probe).await {
             Ok(_) => PortState::Accepting,
             Err(cause) if cause.kind() == io::ErrorKind::ConnectionRefused => PortState::Refusing,
             Err(_) => PortState::Silent,
@@ -141,7 +142,11 @@ impl Dialer {
     }
 }
 
-async fn connect_to_any(addresses: &[SocketAddr], port: u16) -> io::Result<TcpStream> {
+async fn connect_to_any<F: Future<Output = io::Result<TcpStream>>>(
+    addresses: &[SocketAddr],
+    port: u16,
+    connect: fn(SocketAddr) -> F,
+) -> io::Result<TcpStream> {
     let mut rest = addresses.iter().take(ADDRESSES_MAX).peekable();
     let mut attempts = FuturesUnordered::new();
     let mut first_failure = None;
@@ -149,7 +154,8 @@ async fn connect_to_any(addresses: &[SocketAddr], port: u16) -> io::Result<TcpSt
         if let Some(address) = rest.next() {
             let mut address = *address;
             address.set_port(port);
-            attempts.push(connect(address));
+            attempts
+                .push(connect(address).map(move |stream| reject_self_connection(stream?, address)));
         }
         tokio::select! {
             biased;
@@ -164,10 +170,9 @@ async fn connect_to_any(addresses: &[SocketAddr], port: u16) -> io::Result<TcpSt
     Err(first_failure.unwrap_or_else(|| io::Error::other("no such host")))
 }
 
-async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(address).await?;
-    // Reject a TCP self-connection. If nothing listens on a local port, the kernel may choose that
-    // port as the source port, and the socket is then connected to itself.
+/// Rejects a TCP self-connection. If nothing listens on a local port, the kernel may choose that port as
+/// the source port, and the socket is then connected to itself.
+fn reject_self_connection(stream: TcpStream, address: SocketAddr) -> io::Result<TcpStream> {
     if stream.local_addr()? == address {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }

@@ -67,6 +67,12 @@ pub fn bind_detached(address: SocketAddr, buffer: usize) -> io::Result<DetachedU
     Ok(socket)
 }
 
+/// Opens a TCP connection to learn whether a program listens on the port. From Linux 5.8, only a reset
+/// gives [`io::ErrorKind::ConnectionRefused`], and a firewall's rejection by ICMP does not.
+pub async fn connect_for_probe(address: SocketAddr) -> io::Result<TcpStream> {
+    os::connect_for_probe(address).await
+}
+
 /// Lets the system close the connection if the other host is gone.
 pub fn keep_alive(stream: &TcpStream, keepalive: KeepAlive) -> io::Result<()> {
     set_keepalive(&SockRef::from(stream), keepalive)

@@ -10,6 +10,7 @@
 //! | `process`, `open_files` | shells, process groups, pipes, and the limit of open files |
 //! | `signals`, `service` | signals and Ctrl-C; systemd and the services of Windows |
 //! | `sockets`, `datagram` | options of TCP and UDP sockets |
+//! | `refusal` | whether a closed port or a firewall has refused a connection |
 //! | `local_sockets` | Unix sockets, syslog, and the socket of Docker |
 //! | `machine` | facts about the machine and about this process |
 //! | `terminal` | passwords and single keys |
@@ -51,6 +52,7 @@ pub use self::system::process::{
     command, editor_command, ending_signal, output_text, raise_thread_priority, replace_process,
     run_main, shell_words, user_shell_words,
 };
+pub(crate) use self::system::refusal::connect_for_probe;
 pub use self::system::service::{SystemService, notify_systemd, service_state};
 pub use self::system::signals::SignalListener;
 pub use self::system::sockets::{answer_or_refusal, bind_tcp, bind_udp};

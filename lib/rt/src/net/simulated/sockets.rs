@@ -53,6 +53,10 @@ pub fn bind_detached(address: SocketAddr, _buffer: usize) -> io::Result<Detached
     Ok(UdpSocket { socket: network()?.bind(address)?, peer: OnceLock::new() })
 }
 
+pub async fn connect_for_probe(address: SocketAddr) -> io::Result<TcpStream> {
+    TcpStream::connect(address).await
+}
+
 pub fn keep_alive(stream: &TcpStream, keepalive: KeepAlive) -> io::Result<()> {
     stream.0.keep_alive(keepalive);
     Ok(())

@@ -7,6 +7,7 @@ pub(super) mod local_sockets;
 pub(super) mod machine;
 pub(super) mod open_files;
 pub(super) mod process;
+pub(super) mod refusal;
 pub(super) mod service;
 pub(super) mod signals;
 pub(super) mod sockets;
