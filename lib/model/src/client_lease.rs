@@ -5,6 +5,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,24 @@ pub const RENEWALS_MAX: usize = 8_192;
 
 /// Maximum number of leases in one [`LeaseReply::Leases`].
 pub const PAGE_LEASES_MAX: u32 = 10_000;
+
+/// Time in which a running client registers again after its connection has closed, also if a load balancer
+/// must restart or a leader must be elected first.
+pub const RECONNECT_GRACE: Duration = Duration::from_secs(10);
+
+/// Clients are many if they are at least [`MANY_MIN`], and more than this percentage of all.
+const MANY_PERCENT: usize = 15;
+const MANY_MIN: usize = 5;
+
+/// Whether `some` of `all` clients are many, so that a shared fault explains their silence better than crashes do.
+pub fn are_many(some: usize, all: usize) -> bool {
+    some >= MANY_MIN && some * 100 > all * MANY_PERCENT
+}
+
+/// Like [`are_many`], but also true for all clients if they are at least two.
+pub fn are_many_or_all(some: usize, all: usize) -> bool {
+    are_many(some, all) || some >= all.max(2)
+}
 
 /// Body of [`Command::ClientLeaseV1`](crate::command::Command::ClientLeaseV1).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! Ends client leases whose time has run out (runs the logic in `timers`), unless `brake` keeps them.
 
 mod brake;
+mod lease_timer;
 mod probes;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! Runs the timers against a real state, on a clock that the test advances.
 
 mod brake;
+mod heard_clients;
 
 use std::time::Duration;
 
@@ -96,6 +97,12 @@ impl TestLeader {
             self.apply_lease(ClientLeaseCommandV1::Revive(late));
         }
         self.lease(key).is_some()
+    }
+
+    fn disconnect(&self, key: LeaseKeyV1) {
+        let row = self.lease(key).expect("it is registered");
+        let namespace = DEFAULT_NAMESPACE.into();
+        self.timers.on_disconnect(&namespace, row, 700, self.now()).expect("it leads");
     }
 
     fn due(&self) -> Vec<ClientLeaseCommandV1> {

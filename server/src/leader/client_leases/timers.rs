@@ -19,7 +19,8 @@ use model::{LogIndex, Name};
 use state::{ClientLeases, ClientTablesReader, State};
 use tokio::time::Instant;
 
-use super::brake::{BRAKED_KINDS, BrakeContext, CountedLease, KEPT_MAX_MS, RemovalBrake};
+use super::brake::{BrakeContext, LeaseVerdict, RemovalBrake};
+use super::lease_timer::{LeaseTimer, TimersByKey};
 use crate::leader::probing::{PortProbe, ProbeRange};
 use crate::leader::timers::{TICK, TimerClock};
 use crate::planted::{Bug, planted};
@@ -93,7 +94,7 @@ struct RunningTimers {
 /// The timers of one namespace. Those of ended leases stay until they are due.
 #[derive(Debug, Default)]
 struct SpaceTimers {
-    by_key: BTreeMap<LeaseKeyV1, LeaseTimer>,
+    by_key: TimersByKey,
     /// Each timer once, by [`LeaseTimer::queued_ms`].
     due: BTreeSet<(u64, LeaseKeyV1)>,
     brake: RemovalBrake,
@@ -101,26 +102,6 @@ struct SpaceTimers {
     kept: BTreeSet<LeaseKeyV1>,
     /// The owners that have reported silence, for timers with time that this leader has added.
     silent_owners: BTreeMap<LeaseKeyV1, BTreeSet<Name>>,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct LeaseTimer {
-    /// Modify index of the row for which the timer runs.
-    stamp: LogIndex,
-    ttl_ms: u64,
-    deadline_ms: u64,
-    /// When to look at the timer. A renewal only moves the deadline, which is cheaper.
-    queued_ms: u64,
-    /// Time from which the lease is late.
-    late_ms: u64,
-    is_overdue: bool,
-    /// Whether a command to expire the lease, or to mark it as kept, may have been proposed.
-    is_expiring: bool,
-    /// Whether its connection has closed. Renewals and writes that were still on their way add no time.
-    is_disconnected: bool,
-    /// The deadline that follows from the renewals and writes at this leader; 0 if it has had none.
-    /// Only the time beyond it can be taken back.
-    promised_ms: u64,
 }
 
 impl LeaseTimers {
@@ -145,8 +126,12 @@ impl LeaseTimers {
                 spaces.entry(Name::clone(namespace)).or_default().start(row, start_ms);
             }
         }
-        let timers = spaces.values_mut().flat_map(|timers| timers.by_key.values_mut());
-        timers.filter(|timer| !timer.is_overdue).for_each(|timer| timer.promised_ms = 0);
+        for timer in spaces.values_mut().flat_map(|timers| timers.by_key.values_mut()) {
+            timer.heard_ms = None;
+            if !timer.is_overdue {
+                timer.promised_ms = 0;
+            }
+        }
         let running = RunningTimers { clock: TimerClock::new(now), seen: state.applied(), spaces };
         *rt::lock(&self.running) = Some(running);
     }
@@ -196,10 +181,7 @@ impl LeaseTimers {
 
         let timers = running.spaces.entry(Name::clone(namespace)).or_default();
         timers.start(row, now_ms);
-        if let Some(timer) = timers.shorten(row.key, now_ms.saturating_add(grace_ms)) {
-            timer.is_disconnected = true;
-            timer.late_ms = timer.late_ms.min(now_ms);
-        }
+        timers.on_disconnect(row.key, grace_ms, now_ms);
         Ok(())
     }
 
@@ -305,7 +287,7 @@ impl SpaceTimers {
         if old.is_some_and(|old| old.stamp >= row.modify_index) {
             return;
         }
-        if let Some(old) = old.filter(|old| old.is_disconnected) {
+        if let Some(old) = old.filter(|old| old.closed_ms.is_some()) {
             self.by_key.insert(row.key, LeaseTimer { stamp: row.modify_index, ..old });
             return;
         }
@@ -324,9 +306,11 @@ impl SpaceTimers {
             deadline_ms,
             queued_ms: deadline_ms,
             late_ms,
+            // The leader itself stores a lease as overdue. All other writes come from its client.
+            heard_ms: (!row.is_overdue).then_some(now_ms),
+            closed_ms: None,
             is_overdue: row.is_overdue,
             is_expiring: false,
-            is_disconnected: false,
             promised_ms: deadline_ms,
         };
         self.by_key.insert(row.key, timer);
@@ -336,7 +320,7 @@ impl SpaceTimers {
     /// Returns false if restarting the timer is not enough to keep the lease.
     fn renew(&mut self, row: &ClientLeaseV1, tables: ClientTablesReader<'_>, now_ms: u64) -> bool {
         match self.by_key.get_mut(&row.key).filter(|timer| timer.stamp >= row.modify_index) {
-            Some(timer) if timer.is_disconnected => true,
+            Some(timer) if timer.closed_ms.is_some() => true,
             Some(timer) if timer.is_overdue || timer.is_expiring => false,
             // An earlier leader has kept it.
             Some(timer) if timer.promised_ms == 0 && tables.is_marked_kept(row.key) => false,
@@ -345,12 +329,25 @@ impl SpaceTimers {
                 timer.promised_ms = deadline(row, now_ms);
                 timer.deadline_ms = timer.deadline_ms.max(timer.promised_ms);
                 timer.late_ms = late_from(row, timer.deadline_ms);
+                timer.heard_ms = Some(now_ms);
                 true
             }
             None => {
                 self.start(row, now_ms);
                 !row.is_overdue
             }
+        }
+    }
+
+    fn on_disconnect(&mut self, key: LeaseKeyV1, grace_ms: u64, now_ms: u64) {
+        // Clients that were heard before this moment say nothing about this one.
+        let Some(late_ms) = self.by_key.get(&key).map(|it| it.late_ms.min(now_ms)) else { return };
+        let Some(timer) = self.shorten(key, now_ms.saturating_add(grace_ms)) else { return };
+        timer.late_ms = late_ms;
+
+        if timer.closed_ms.is_none() {
+            timer.closed_ms = Some(now_ms);
+            self.brake.on_disconnect(key);
         }
     }
 
@@ -395,13 +392,12 @@ impl SpaceTimers {
     fn take_due(&mut self, at: BrakeContext<'_>, due: &mut DueLeases) {
         let BrakeContext { namespace, now_ms, .. } = at;
         let tables = at.state.clients(namespace);
-        if self.brake.holds() {
-            self.count_late(at);
-        }
+        self.brake.on_tick(at, &self.by_key);
 
         let mut shared = Vec::new();
         let mut shared_rows = 0;
         let mut marked = Vec::new();
+        let next_step_ms = (now_ms + 1).next_multiple_of(KEPT_STEP_MS);
         let rows_of = |key| tables.instances_of(key).take(COMMAND_ROWS_MAX).count().max(1);
         let expire = |leases| (Name::clone(namespace), ClientLeaseCommandV1::Expire(leases));
         while due.rows < TICK_ROWS_MAX
@@ -415,31 +411,35 @@ impl SpaceTimers {
                 self.by_key.remove(&key);
                 continue;
             };
-            if timer.deadline_ms > now_ms {
-                timer.queued_ms = timer.deadline_ms;
-            } else if self.is_kept(at, key, &timer) {
-                timer.queued_ms = (now_ms + 1).next_multiple_of(KEPT_STEP_MS);
-                self.kept.insert(key);
-                // Most leases are only kept until their first probe has ended.
-                if was_kept && !timer.is_expiring {
-                    timer.is_expiring = true;
-                    due.rows += rows_of(key);
-                    marked.push((key, timer.stamp));
+            let has_run_out = timer.deadline_ms <= now_ms;
+            match has_run_out.then(|| self.brake.decide(at, &self.by_key, key)) {
+                None => timer.queued_ms = timer.deadline_ms,
+                Some(LeaseVerdict::AwaitsReconnection) => timer.queued_ms = next_step_ms,
+                Some(LeaseVerdict::Kept) => {
+                    timer.queued_ms = next_step_ms;
+                    self.kept.insert(key);
+                    // Most leases are only kept until their first probe has ended.
+                    if was_kept && !timer.is_expiring {
+                        timer.is_expiring = true;
+                        due.rows += rows_of(key);
+                        marked.push((key, timer.stamp));
+                    }
                 }
-            } else {
-                (timer.is_expiring, timer.queued_ms) = (true, now_ms + RETRY_MS);
-                due.count += 1;
-                if tables.keys_of(key).next().is_some() {
-                    due.rows += OWN_COMMAND_ROWS;
-                    due.commands.push(expire(vec![(key, timer.stamp)]));
-                } else {
-                    let rows = rows_of(key);
-                    (due.rows, shared_rows) = (due.rows + rows, shared_rows + rows);
-                    shared.push((key, timer.stamp));
-                }
-                if shared_rows >= COMMAND_ROWS_MAX {
-                    shared_rows = 0;
-                    due.commands.push(expire(std::mem::take(&mut shared)));
+                Some(LeaseVerdict::Expires) => {
+                    (timer.is_expiring, timer.queued_ms) = (true, now_ms + RETRY_MS);
+                    due.count += 1;
+                    if tables.keys_of(key).next().is_some() {
+                        due.rows += OWN_COMMAND_ROWS;
+                        due.commands.push(expire(vec![(key, timer.stamp)]));
+                    } else {
+                        let rows = rows_of(key);
+                        (due.rows, shared_rows) = (due.rows + rows, shared_rows + rows);
+                        shared.push((key, timer.stamp));
+                    }
+                    if shared_rows >= COMMAND_ROWS_MAX {
+                        shared_rows = 0;
+                        due.commands.push(expire(std::mem::take(&mut shared)));
+                    }
                 }
             }
             self.by_key.insert(key, timer);
@@ -452,26 +452,6 @@ impl SpaceTimers {
         if !marked.is_empty() && at.state.version() >= ClientLeaseCommandV1::MARK_STATE_VERSION {
             due.commands.push((Name::clone(namespace), ClientLeaseCommandV1::MarkKept(marked)));
         }
-    }
-
-    /// Whether the brake keeps a lease whose time has run out.
-    fn is_kept(&mut self, at: BrakeContext<'_>, key: LeaseKeyV1, timer: &LeaseTimer) -> bool {
-        // The grace of an overdue lease adds nothing to the limit.
-        let since_ms = if timer.is_overdue { timer.late_ms } else { timer.deadline_ms };
-        if !BRAKED_KINDS.contains(&key.kind) || at.now_ms >= since_ms + KEPT_MAX_MS {
-            return false;
-        }
-        self.count_late(at);
-        at.now_ms < since_ms + self.brake.kept_max_ms(at.now_ms) && self.brake.keeps(at, key)
-    }
-
-    fn count_late(&mut self, at: BrakeContext<'_>) {
-        let timers = self.by_key.iter().map(|(key, timer)| CountedLease {
-            key: *key,
-            ttl_ms: timer.ttl_ms,
-            is_late: timer.late_ms <= at.now_ms,
-        });
-        self.brake.count(at, timers);
     }
 }
 

@@ -267,7 +267,7 @@ impl<'a> ClientTablesReader<'a> {
     }
 
     /// Returns an instance by its key in lower case.
-    pub(super) fn instance(self, key: &InstanceKeyV1) -> Option<CatalogInstance> {
+    pub fn instance(self, key: &InstanceKeyV1) -> Option<CatalogInstance> {
         let (space, InstanceKeyV1 { node, id }) = (self.0, key);
         let service = space.services.get(node, id)?;
         let rows = instance(space, node, service, space.checks.of_instance(node, id))?;

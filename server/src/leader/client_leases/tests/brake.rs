@@ -36,13 +36,6 @@ impl TestLeader {
         all - overdue
     }
 
-    fn disconnect(&self, id: u64) {
-        let row = self.lease(key(id)).expect("it is registered");
-        self.timers
-            .on_disconnect(&DEFAULT_NAMESPACE.into(), row, 700, self.now())
-            .expect("it leads");
-    }
-
     fn is_marked(&self, id: u64) -> bool {
         self.state.clients(DEFAULT_NAMESPACE).is_marked_kept(key(id))
     }
@@ -59,7 +52,7 @@ fn the_ports_decide_while_many_clients_are_silent() {
         (40, 7, Accepting, 40),
         (40, 40, Refusing, 0),
         (40, 20, Silent, 20),
-        (40, 21, Silent, 40),
+        (40, 40, Silent, 40),
     ] {
         let mut leader = TestLeader::with_instances(all, ports);
         assert_eq!(leader.run_hearing(silent..all, 15), left, "{silent} of {all}: {ports:?}");
@@ -87,12 +80,12 @@ fn the_last_clients_have_one_lease_to_return() {
 #[test]
 fn one_closed_connection_counts_after_its_grace_but_many_do_not() {
     let mut leader = TestLeader::with_instances(7, Accepting);
-    leader.disconnect(0);
+    leader.disconnect(key(0));
     assert!(leader.renew(key(0)), "this renewal was still on its way");
     assert_eq!(leader.run_hearing(1..7, 1), 6);
 
     for id in 1..7 {
-        leader.disconnect(id);
+        leader.disconnect(key(id));
         leader.run_until(leader.now_ms + 50);
     }
     assert_eq!(leader.run_hearing(0..0, 60), 6);
@@ -107,8 +100,8 @@ fn a_silent_group_stays_until_the_silence_of_the_others_could_show() {
     {
         let mut leader = TestLeader::with_instances(2, ports);
         leader.register(other.kind, other.id..other.id + 1);
-        leader.disconnect(0);
-        leader.disconnect(1);
+        leader.disconnect(key(0));
+        leader.disconnect(key(1));
 
         for wanted in left {
             for _ in 0..30 {
