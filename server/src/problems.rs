@@ -111,8 +111,9 @@ pub(crate) static SNAPSHOT_SWEEP: ProblemKind = ProblemKind::new(
 pub(crate) static SILENT_CLIENTS: ProblemKind = ProblemKind::new(
     "silent-clients",
     "hear many clients of Nacos, Eureka or Polaris",
-    "Their instances stay for at most ten minutes. Check the load balancer and the network between \
-     the programs and their agents.",
+    "Their instances stay for at most ten minutes, and may be dead. Either the programs have lost their \
+     way to their agents: check the load balancer and the network. Or many have ended without \
+     deregistering, as in a scale-down or a power failure: check that they run.",
 )
 .at_once();
 

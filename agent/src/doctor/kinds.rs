@@ -442,6 +442,11 @@ pub(super) static IN_MAINTENANCE: FindingKind = problem(
     "{instance} on {node} is taken out: {reason}",
     "End this with `muster maint -disable` on its node, or on the service's page in the web UI.",
 );
+pub(super) static CLIENT_SILENT: FindingKind = problem(
+    ("client-silent", Warning, "checks"),
+    "{instance} on {node} may be dead: its client is silent, and only the brake on removals keeps it.",
+    "Check that the program runs, and the load balancer and the network between it and its agent.",
+);
 pub(super) static WEIGHT_ZERO: FindingKind = problem(
     ("weight-zero", Warning, "weight"),
     "{instance} on {node} has the weight 0.",

@@ -8,6 +8,7 @@ use cluster::traffic::{ClientRejection, ExclusionReason};
 use model::Name;
 use model::catalog::protection::is_maintenance_check;
 use model::connect::{Intention, WILDCARD, decide};
+use model::instance::owners::is_kept;
 use model::row::Status;
 use model::rpc::Instance;
 use model::text::case;
@@ -154,6 +155,9 @@ fn problem(instance: &InstanceEvidence, route: &str) -> Option<Finding> {
         let output = or(&check.output, &"it has no output".into());
         let finding = about(&CHECK_FAILING).with("check", or(&check.name, &check.id));
         return Some(finding.with("output", output));
+    }
+    if checks.iter().any(|check| is_kept(check)) {
+        return Some(about(&CLIENT_SILENT));
     }
     if instance.weight <= 0.0 {
         return Some(about(&WEIGHT_ZERO));

@@ -12,7 +12,8 @@ use model::diagnosis::{
     SYNC_SERVICE,
 };
 use model::gossip::members::Members;
-use model::row::{NameMap, SERF_HEALTH, Status};
+use model::instance::owners::is_kept;
+use model::row::{CheckV1, NameMap, SERF_HEALTH, Status};
 use model::rpc::{Body, Instance, Op};
 use model::text::case;
 use model::{DEFAULT_NAMESPACE, Name};
@@ -156,8 +157,12 @@ fn reads(token: &AclSubject, instance: &Instance) -> bool {
         && token.reads(Resource::Node, &instance.node.name)
 }
 
+/// An instance that only the brake on removals keeps may be dead, so it counts as a warning.
 fn worst(instance: &Instance) -> Status {
-    instance.checks.iter().map(|check| check.status).max().unwrap_or(Status::Passing)
+    let status = |check: &Arc<CheckV1>| {
+        if is_kept(check) { check.status.max(Status::Warning) } else { check.status }
+    };
+    instance.checks.iter().map(status).max().unwrap_or(Status::Passing)
 }
 
 fn sync(instance: &Instance) -> Option<FailingSync> {

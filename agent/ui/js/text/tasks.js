@@ -40,7 +40,7 @@ export const CHINESE_TASKS = {
   'server-requests': ['完成发往 Server 的后台请求', '其应答可能已过时。请检查 Server 的负载、限制和网络。'],
   'service-certificate': ['续期服务的证书', '请在证书过期前检查各 Server 和 `muster connect ca get-config`。'],
   'service-removal': ['注销长时间处于严重状态的服务', '请检查其数据目录的剩余空间和权限。'],
-  'silent-clients': ['收到大量 Nacos、Eureka 或 Polaris 客户端的心跳', '这些实例最多保留十分钟。请检查应用与 Agent 之间的负载均衡器和网络。'],
+  'silent-clients': ['收到大量 Nacos、Eureka 或 Polaris 客户端的心跳', '这些实例最多保留十分钟，其中可能有已停止的实例。原因可能是应用无法连接 Agent：请检查负载均衡器和网络；也可能是大量应用未注销就已停止，例如缩容或断电：请确认它们仍在运行。'],
   'snapshot-sweep': ['删除中断的快照传输留下的文件', '请检查其数据目录的权限。'],
   'subscribers': ['上报配置文件的订阅者', '请检查 acl.tokens.agent 的权限。'],
   'vault-secret': ['读取或续期 Vault 机密', '请检查 Vault 以及 Agent 令牌在其中的策略。'],

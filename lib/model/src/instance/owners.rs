@@ -38,6 +38,11 @@ pub const KEPT_OUTPUT: &str =
 const PREFIX: &str = "Heard by: ";
 const SEPARATOR: &str = ", ";
 
+/// Whether a check says that the leader keeps its instance although the client is silent.
+pub fn is_kept(check: &CheckV1) -> bool {
+    &*check.output == KEPT_OUTPUT
+}
+
 /// Whether the node with this name can be an owner.
 pub fn is_valid(node: &str) -> bool {
     (1..=NAME_BYTES_MAX).contains(&node.len()) && !node.contains(SEPARATOR)
