@@ -62,7 +62,8 @@ class Session:
                     hosts = body["serviceInfo"]["hosts"]
                     self.healthy_hosts = [host["ip"] for host in hosts if host["healthy"] and host["enabled"]]
                 if stream == self.pushes:
-                    self.send_on_stream("NotifySubscriberResponse", {"requestId": body["requestId"], "resultCode": 200})
+                    kind = decode(decode(message)[2][0])[3][0].decode().replace("Request", "Response")
+                    self.send_on_stream(kind, {"requestId": body["requestId"], "resultCode": 200})
                 elif stream == call:
                     response = body
         return response

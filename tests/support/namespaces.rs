@@ -123,6 +123,14 @@ impl Namespaces {
         ip(&format!("-n {} rule add {rule} blackhole pref 100", self.name(0))).expect("a rule");
     }
 
+    /// Answers all packets to server `n` with the ICMP message "port unreachable", as a firewall's `REJECT`
+    /// does. Needs `nft`. [`Self::mend`] does not end this.
+    pub fn reject(&self, n: u8) {
+        let rule = format!("ip daddr {} reject", Network::apart().ip(n));
+        let chain = format!("chain forward {{ type filter hook forward priority 0; {rule}; }}");
+        self.inside(0, &format!("nft add table ip firewall {{ {chain}; }}")).expect("a rule");
+    }
+
     /// Restores all links.
     pub fn mend(&self) {
         while ip(&format!("-n {} rule del pref 100", self.name(0))).is_ok() {}

@@ -52,6 +52,11 @@ impl JavaClient {
         client
     }
 
+    /// Closes the connections at the same moment, as a load balancer does that is killed.
+    pub(super) fn disconnect_all(clients: &[Self]) {
+        clients.iter().for_each(|client| client.connection.client.disconnect());
+    }
+
     /// Sets a header of all further requests.
     pub(super) fn set_header(&mut self, name: &str, value: &str) {
         self.connection.headers.insert(name.to_owned(), value.to_owned());

@@ -5,6 +5,7 @@ mod archives;
 mod checks;
 mod client;
 mod config;
+mod ended_programs;
 mod failures;
 mod fuzzy_watches;
 mod heartbeats;

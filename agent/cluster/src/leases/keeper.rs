@@ -1,7 +1,7 @@
 //! Renews client leases at the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -55,6 +55,8 @@ pub struct LeaseKeeper {
     pub(super) clock: Clock,
     /// Whether this agent has accepted registrations that the leader does not have yet.
     pub(super) has_unwritten: AtomicBool,
+    /// Number of leases that [`LeaseKeeper::hold`] renews.
+    pub(super) held: AtomicUsize,
     started: Instant,
     confirmed: Mutex<ScopeQueues<WaitingRenewal>>,
     /// The leases to renew in the background, with the times of their heartbeats. Each scope in this
@@ -94,6 +96,7 @@ impl LeaseKeeper {
             started: clock.now(),
             clock,
             has_unwritten: AtomicBool::new(false),
+            held: AtomicUsize::new(0),
             confirmed: Mutex::default(),
             background: Mutex::default(),
             lost: Mutex::default(),
@@ -163,10 +166,13 @@ impl LeaseKeeper {
                     }
                 }
             };
+
+            keeper.held.fetch_add(1, Ordering::Relaxed);
             tokio::select! {
                 () = report.closed() => {}
                 () = renewing => {}
             }
+            keeper.held.fetch_sub(1, Ordering::Relaxed);
         });
         HeldLease { losses }
     }

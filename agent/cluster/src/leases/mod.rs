@@ -32,6 +32,7 @@ use model::rpc::{ClientProtocol, Op, Request};
 
 pub use self::backup::BackupChange;
 pub use self::keeper::{HeldLease, LeaseKeeper, RenewalAnswer};
+pub use self::owned::OpenConnection;
 pub use self::registrar::{ConnectionEnd, HeartbeatAnswer, InstanceRegistrar};
 pub use self::writer::InstanceWriter;
 
@@ -56,11 +57,6 @@ pub struct ChangeTarget {
     /// The connection for which the lease lasts, if it needs no heartbeats.
     pub connection: Option<Weak<OpenConnection>>,
 }
-
-/// Exists for as long as a client's connection is open. Until then, the agent keeps the instances of the
-/// connection in the catalog, even if others remove them.
-#[derive(Debug, Default)]
-pub struct OpenConnection;
 
 impl ClientScope {
     fn request(&self, op: Op) -> Request {

@@ -3,11 +3,13 @@
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use model::Name;
 use model::acl::{Access, Resource};
 use model::backend::BoxFuture;
+use model::client_lease::{RECONNECT_GRACE, are_many_or_all};
 use model::command::Rejection;
 use model::instance::{InstanceChangeV1, InstanceStatementV1};
 use model::rpc::RpcError;
@@ -15,7 +17,7 @@ use tokio::time::{sleep, sleep_until};
 
 use super::disconnects::DisconnectReports;
 use super::owned::{ClientChange, EntryKey, HeartbeatEffect, OwnedInstances, entry_key};
-use super::{ChangeTarget, ClientScope, InstanceWriter};
+use super::{ChangeTarget, ClientScope, InstanceWriter, OpenConnection};
 use crate::acl::{AclError, RestoreGuard};
 use crate::merge::PeerSource;
 use crate::view::is_outage;
@@ -36,6 +38,8 @@ const TIMEOUT_GRACE: Duration = Duration::from_secs(7);
 pub struct InstanceRegistrar {
     owned: Arc<OwnedInstances>,
     disconnects: Arc<DisconnectReports>,
+    /// Number of leases whose connections have closed, and whose grace this agent waits for.
+    closing: AtomicUsize,
 }
 
 /// Why the connection of a lease has ended.
@@ -72,7 +76,8 @@ impl InstanceRegistrar {
         source: Option<Arc<PeerSource>>,
     ) -> Arc<Self> {
         let disconnects = DisconnectReports::new(Arc::clone(&writer.keeper));
-        Arc::new(Self { owned: OwnedInstances::start(node, writer, source), disconnects })
+        let owned = OwnedInstances::start(node, writer, source);
+        Arc::new(Self { owned, disconnects, closing: AtomicUsize::new(0) })
     }
 
     /// Accepts the changes again that the last run could not write, and saves new ones from now on.
@@ -230,17 +235,10 @@ impl InstanceRegistrar {
         }
         let (this, end) = (Arc::clone(self), InstanceChangeV1::EndLease(id));
         self.owned.writer.keeper.tasks.spawn_until_stop("end of lease", async move {
-            let now = this.owned.writer.keeper.clock.now();
-            let has_stalled = this.owned.change(|table| table.has_just_stalled(now));
-            let is_timeout = has_stalled || cause == ConnectionEnd::TimedOut;
-            let grace = if is_timeout { TIMEOUT_GRACE } else { CLOSE_GRACE };
-            if this.leave_to_leader(&scope, id, grace).await {
-                return;
-            }
-
-            sleep_until(now + grace).await;
-            // This server would not see the new registration, so the client counts as one that was sent away.
-            if is_timeout && this.owned.contact.status().may_be_cut_off() {
+            this.closing.fetch_add(1, Ordering::Relaxed);
+            let must_end = this.wait_for_grace(&scope, id, cause).await;
+            this.closing.fetch_sub(1, Ordering::Relaxed);
+            if !must_end {
                 return;
             }
 
@@ -258,6 +256,44 @@ impl InstanceRegistrar {
                 }
             }
         });
+    }
+
+    /// Gives the client of a closed connection time to return. Returns whether this agent must then end the
+    /// lease itself.
+    async fn wait_for_grace(&self, scope: &ClientScope, id: u64, cause: ConnectionEnd) -> bool {
+        let now = self.owned.writer.keeper.clock.now();
+        let has_stalled = self.owned.change(|table| table.has_just_stalled(now));
+        let is_timeout = has_stalled || cause == ConnectionEnd::TimedOut;
+        let grace = if is_timeout { TIMEOUT_GRACE } else { CLOSE_GRACE };
+        if self.leave_to_leader(scope, id, grace).await {
+            return false;
+        }
+        let is_leaderless = !self.owned.contact.has_leader();
+        sleep_until(now + grace).await;
+
+        // Only a leader has a brake on removals. In the longer time, the clients return or a leader is elected.
+        if is_leaderless && self.have_many_closed() {
+            sleep_until(now + RECONNECT_GRACE).await;
+            if self.leave_to_leader(scope, id, CLOSE_GRACE).await {
+                return false;
+            }
+        }
+
+        // This server would not see the new registration, so the client counts as one that was sent away.
+        !(is_timeout && self.owned.contact.status().may_be_cut_off())
+    }
+
+    /// Whether many of this agent's connections with instances are within their grace.
+    fn have_many_closed(&self) -> bool {
+        let closing = self.closing.load(Ordering::Relaxed);
+        let open = self.owned.writer.keeper.held.load(Ordering::Relaxed);
+        are_many_or_all(closing, closing + open)
+    }
+
+    /// Registers the instances again that a connection has lost. Call this when its client answers the request
+    /// of [`OpenConnection::poll_question`].
+    pub fn on_sign_of_life(&self, connection: &OpenConnection) {
+        self.owned.change(|table| table.on_sign_of_life(connection));
     }
 
     /// Reports a closed connection. Returns false if this agent must end its lease itself: there is no

@@ -77,7 +77,7 @@ impl OwnedTable {
             self.take_from_others(made.key, &entry);
         }
         let stays = match stored {
-            Some(stored) => entry.on_catalog(stored, &self.node, now),
+            Some(stored) => entry.on_catalog(made.key, stored, &self.node, now),
             None => entry.has_lease() || entry.accepted.is_some(),
         };
         match stays && has_room {

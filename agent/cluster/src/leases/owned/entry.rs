@@ -11,8 +11,7 @@ use model::{LogIndex, Name, wire};
 use peers::{ClientOffer, RemovedInstance};
 use tokio::time::Instant;
 
-use super::Moment;
-use crate::leases::OpenConnection;
+use super::{EntryKey, Moment, OpenConnection};
 
 /// Time beyond its TTL after which a new leader has expired a lease, with a margin.
 const LEADER_EXTRA: Duration = Duration::from_secs(15);
@@ -110,6 +109,12 @@ pub(super) struct OwnedRegistration {
     pub(super) terms: Option<InstanceLeaseV1>,
     /// The instances as the catalog has them, or will have them.
     pub(super) rows: Vec<CatalogInstance>,
+    /// The instances that a connection has lost, until its client gives a sign of life. The client may have
+    /// moved to another connection and removed them there, so the catalog does not get these rows.
+    pub(super) lost: Vec<CatalogInstance>,
+    /// Whether peers still get `lost`. They do only if the loss has shown at the end of an outage: the lease has
+    /// then probably expired, and their answers must not lack the instances until the client answers.
+    pub(super) is_lost_offered: bool,
     pub(super) accepted: Option<Box<AcceptedChange>>,
     pub(super) liveness: ClientLiveness,
     pub(super) heard: Instant,
@@ -142,6 +147,8 @@ impl OwnedRegistration {
             heard_as: service,
             terms: None,
             rows: Vec::new(),
+            lost: Vec::new(),
+            is_lost_offered: false,
             accepted: None,
             liveness: ClientLiveness::Beating,
             heard: now,
@@ -158,7 +165,8 @@ impl OwnedRegistration {
     /// Returns the memory that the registration counts as, in bytes.
     pub(super) fn size(&self) -> usize {
         let removed = self.accepted.as_ref().map_or(0, |it| wire::encoded_length(&it.removed));
-        ENTRY_BYTES + wire::encoded_length(&self.rows) + removed
+        let lost: usize = self.lost.iter().map(wire::encoded_length).sum();
+        ENTRY_BYTES + wire::encoded_length(&self.rows) + lost + removed
     }
 
     pub(super) fn ttl(&self) -> Duration {
@@ -246,6 +254,7 @@ impl OwnedRegistration {
     /// Compares the registration with what the catalog has. Returns false if it can be forgotten.
     pub(super) fn on_catalog(
         &mut self,
+        key: &EntryKey,
         stored: CatalogRegistration,
         node: &str,
         now: Moment,
@@ -257,8 +266,8 @@ impl OwnedRegistration {
                 && self.need == Some(CatalogNeed::Confirmation)
                 && self.rows.first().is_some_and(|own| !owners::is_overdue(&own.rows))
         };
-        if self.is_connected() && stored.instances.len() < self.rows.len() {
-            self.need = Some(CatalogNeed::Repair);
+        if self.is_connected() && stored.instances.len() < self.rows.len() + self.lost.len() {
+            self.on_loss(key, &stored.instances);
         } else if let Some(first) = stored.instances.first().filter(|it| !is_ending(it)) {
             let is_owner = owners::of(&first.rows).any(|owner| owner == node);
             self.need = (!is_owner).then_some(CatalogNeed::Owner);
@@ -290,6 +299,30 @@ impl OwnedRegistration {
             return self.is_silent();
         }
         true
+    }
+
+    /// Sets aside the rows that are not among those `stored`, and asks the client for a sign of life.
+    fn on_loss(&mut self, key: &EntryKey, stored: &[CatalogInstance]) {
+        let was_offered = self.lost.is_empty() || self.is_lost_offered;
+        self.is_lost_offered = was_offered && self.need == Some(CatalogNeed::Confirmation);
+
+        let stored: BTreeSet<_> = stored.iter().map(|row| row.key().folded()).collect();
+        self.lost.extend(self.rows.extract_if(.., |row| !stored.contains(&row.key().folded())));
+        self.need = None;
+
+        if let ClientLiveness::Connected(open) = &self.liveness
+            && let Some(open) = open.upgrade()
+        {
+            open.ask(key);
+        }
+    }
+
+    /// Has the lost instances registered again, because their client has answered.
+    pub(super) fn on_sign_of_life(&mut self) {
+        if self.is_connected() && !self.lost.is_empty() {
+            self.rows.extend(std::mem::take(&mut self.lost));
+            self.need = Some(CatalogNeed::Repair);
+        }
     }
 
     /// Has the rows written again, as a change at this time.
@@ -334,6 +367,7 @@ impl OwnedRegistration {
     ) -> bool {
         if matches!(self.liveness, ClientLiveness::Connected(_)) && !self.is_connected() {
             (self.liveness, self.heard) = (ClientLiveness::Away, now);
+            self.lost = Vec::new();
         }
         if watch != LeaseWatch::Interrupted {
             self.accepted.take_if(|accepted| accepted.end.is_some_and(|end| end <= now));
@@ -413,6 +447,9 @@ impl OwnedRegistration {
             }
             ClientLiveness::Dormant => {}
             _ => offer.instances.extend_from_slice(&self.rows),
+        }
+        if self.is_lost_offered {
+            offer.instances.extend_from_slice(&self.lost);
         }
         if let Some(AcceptedChange { service, removed, removed_ms, .. }) = self.accepted.as_deref()
         {

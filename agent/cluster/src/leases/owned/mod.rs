@@ -9,6 +9,7 @@
 //! | `entry` | one registration (no I/O) |
 //! | `table` | all of them (no I/O) |
 //! | `changes` | what the requests of clients change in it (no I/O) |
+//! | `connection` | asks the client of a connection for a sign of life (no I/O) |
 //! | `rows` | translates between registrations and rows (no I/O) |
 //! | `statements` | what the catalog must be told about one registration (no I/O) |
 //! | `saved` | the part that outlasts a restart (no I/O) |
@@ -16,6 +17,7 @@
 //! | `follower` | brings the changes of others into the table |
 
 mod changes;
+mod connection;
 mod entry;
 mod follower;
 mod reconcile;
@@ -38,6 +40,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 pub(super) use self::changes::{ClientChange, entry_key};
+pub use self::connection::OpenConnection;
 use self::follower::ChangeFollowers;
 use self::saved::{SavedChange, SavedInstances};
 use self::table::TICK;

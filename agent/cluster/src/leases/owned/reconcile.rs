@@ -92,8 +92,7 @@ pub(super) async fn run(owned: Arc<OwnedInstances>) {
             for (request, answer) in requests.into_iter().zip(answers) {
                 let is_answered = answer.is_ok();
                 finish(&owned, table, &request, answer);
-                let need = table.get(&request.key).and_then(|entry| entry.need);
-                must_pause |= need == Some(CatalogNeed::Repair);
+                must_pause |= table.get(&request.key).is_some_and(|entry| !entry.lost.is_empty());
                 let retry = (CatalogNeed::Owner, request.key);
                 if is_answered && table.due.remove(&retry) {
                     unowned.insert(retry.1);
@@ -305,12 +304,12 @@ fn finish(
                 entry.on_written(is_found, now.instant);
             }
             match registration {
-                Some(stored) => entry.on_catalog(stored, &node, now),
+                Some(stored) => entry.on_catalog(key, stored, &node, now),
                 None => entry.accepted.is_some() || entry.need.is_some(),
             }
         }
         Ok(CatalogAnswer::Outdated) => false,
-        Ok(CatalogAnswer::Unowned(stored)) => entry.on_catalog(stored, &node, now),
+        Ok(CatalogAnswer::Unowned(stored)) => entry.on_catalog(key, stored, &node, now),
         Ok(CatalogAnswer::Selected(stored)) => {
             for copy in entry.repair(&stored, &node, now.wall_ms) {
                 // The instance matters more than its override, so the result is not awaited.

@@ -11,8 +11,8 @@ use model::{LogIndex, Name};
 use peers::ClientOffer;
 use tokio::time::Instant;
 
-use super::Moment;
 use super::entry::{CatalogNeed, ClientLiveness, LINGER, LeaseWatch, OwnedRegistration};
+use super::{Moment, OpenConnection};
 use crate::contact::ContactPhase;
 use crate::leases::ClientScope;
 
@@ -238,6 +238,16 @@ impl OwnedTable {
         });
     }
 
+    /// Records that the client of a connection has answered the request for a sign of life.
+    pub(in crate::leases) fn on_sign_of_life(&mut self, connection: &OpenConnection) {
+        for key in connection.take_waiting() {
+            self.update(&key, |entry| {
+                entry.on_sign_of_life();
+                true
+            });
+        }
+    }
+
     /// Takes over a change that others have made in the catalog.
     pub(super) fn on_foreign_change(
         &mut self,
@@ -257,7 +267,7 @@ impl OwnedTable {
             let need = stored.instances.is_empty().then(|| self.need_of_doubt());
             self.update(&key, |entry| {
                 (entry.accepted, entry.need) = (None, need);
-                entry.on_catalog(stored, &node, now)
+                entry.on_catalog(&key, stored, &node, now)
             });
         }
     }

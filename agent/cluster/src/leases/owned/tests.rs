@@ -1,5 +1,7 @@
 //! Tests of the table of owned registrations.
 
+mod lost_instances;
+
 use model::LogIndex;
 use model::instance::{
     CatalogRegistration, InstanceChangeV1, InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1,
@@ -10,7 +12,7 @@ use model::row::ClientKindV1;
 use super::entry::{CatalogNeed, LINGER};
 use super::*;
 use crate::contact::{ContactPhase, OutageCause};
-use crate::leases::{ChangeTarget, ClientScope, OpenConnection};
+use crate::leases::{ChangeTarget, ClientScope};
 
 const TTL: Duration = Duration::from_secs(15);
 const LOST: ContactPhase = ContactPhase::Lost(OutageCause::NoServer);
@@ -95,6 +97,12 @@ impl OwnerFixture {
 
     fn accept(&mut self, change: &InstanceChangeV1) {
         self.change(change, |table, made, now| table.accept(made, now).expect("room"));
+    }
+
+    /// Compares the registration of `a` with the catalog's answer to a request.
+    fn compare(&mut self, stored: CatalogRegistration, now: Moment) {
+        let key = key(&add("a", 1));
+        self.table.update(&key, |entry| entry.on_catalog(&key, stored, "own", now));
     }
 
     fn enter(&mut self, phase: ContactPhase) {
@@ -193,7 +201,7 @@ fn lease_that_has_expired_without_a_leader_is_stated_again_if_its_client_runs() 
         owner.enter(ContactPhase::Returning);
         let (missing, now) =
             (CatalogRegistration { instances: Vec::new(), ..stored(9) }, owner.now);
-        owner.table.update(&key(&add("a", 1)), |entry| entry.on_catalog(missing, "own", now));
+        owner.compare(missing, now);
         assert_eq!(owner.need(), Some(need), "after {silence} s");
     }
 }
@@ -271,7 +279,7 @@ fn new_leader_learns_of_a_client_that_stays_silent() {
 
 #[test]
 fn closed_connection_removes_only_what_it_has_registered() {
-    let (mut owner, open) = (OwnerFixture::new(), Arc::new(OpenConnection));
+    let (mut owner, open) = (OwnerFixture::new(), Arc::new(OpenConnection::default()));
     let (change, registered_ms) = (add("a", 1), owner.now.wall_ms);
     let connection = Some(Arc::downgrade(&open));
     let target = ChangeTarget { service: "Web".into(), connection, ..ChangeTarget::default() };
@@ -332,7 +340,7 @@ fn client_that_ended_before_the_catalog_had_it_is_not_kept_once_there_is_a_leade
 
 #[test]
 fn deregistration_also_ends_an_earlier_connection_to_an_agent_whose_clock_is_ahead() {
-    let (mut owner, open) = (OwnerFixture::new(), Arc::new(OpenConnection));
+    let (mut owner, open) = (OwnerFixture::new(), Arc::new(OpenConnection::default()));
     let (connection, registered_ms) = (Some(Arc::downgrade(&open)), owner.now.wall_ms);
     let target = ChangeTarget { service: "Web".into(), connection, ..ChangeTarget::default() };
     let removal = InstanceRegistrationV1 { instances: Vec::new(), ..registration("a", 1) };
@@ -409,7 +417,7 @@ fn lease_that_is_overdue_after_an_outage_is_written_again() {
     owner.enter(ContactPhase::Returning);
     let (now, mut overdue) = (owner.now, stored(9));
     Arc::make_mut(&mut overdue.instances[0].rows.checks[0]).output = owners::OVERDUE_OUTPUT.into();
-    owner.table.update(&key(&add("a", 1)), |entry| entry.on_catalog(overdue, "own", now));
+    owner.compare(overdue, now);
     assert_eq!((owner.run(TICK), owner.need()), ((1, 0), Some(CatalogNeed::Write)));
 }
 
@@ -444,7 +452,7 @@ fn lease_is_stated_again_with_the_age_of_its_heartbeat_from_before_a_stall() {
     owner.now.instant += TICK * 5;
     owner.enter(ContactPhase::Returning);
     let (missing, now) = (CatalogRegistration { instances: Vec::new(), ..stored(9) }, owner.now);
-    owner.table.update(&key(&add("a", 1)), |entry| entry.on_catalog(missing, "own", now));
+    owner.compare(missing, now);
     assert_eq!(Vec::from_iter(owner.statements().iter().map(|(_, age)| *age)), [9]);
 }
 

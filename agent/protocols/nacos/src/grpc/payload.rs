@@ -15,6 +15,9 @@ use crate::fields::{RequestFields, object, parse_json, sized_object};
 /// The type of the response to a request that was not understood. Clients send it again at once.
 pub(super) const ERROR_RESPONSE: &str = "ErrorResponse";
 
+/// The type of the answer to a [`detection_request`].
+pub(super) const DETECTION_RESPONSE: &str = "ClientDetectionResponse";
+
 #[derive(prost::Message)]
 struct Payload {
     #[prost(message, optional, tag = "2")]
@@ -61,6 +64,11 @@ impl GrpcMessage {
         let payload = Payload::decode(bytes).map_err(|it| NacosError::invalid(it.to_string()))?;
         let json = payload.body.unwrap_or_default().value;
         Ok(Self { metadata: payload.metadata.unwrap_or_default(), json })
+    }
+
+    /// Returns the name of its type.
+    pub(super) fn kind(&self) -> &str {
+        &self.metadata.kind
     }
 
     pub(crate) fn parse(&self) -> NacosResult<GrpcRequest<'_>> {
@@ -124,6 +132,11 @@ pub(super) fn response(
         json.extend_from_slice(rest);
     }
     encode(kind, json)
+}
+
+/// Encodes the request for a sign of life, which clients answer with [`DETECTION_RESPONSE`].
+pub(super) fn detection_request() -> EncodedMessage {
+    push("ClientDetectionRequest", "internal", &|_| {})
 }
 
 /// Encodes a request to clients. Many can get the same one, because any acknowledgement only counts

@@ -16,7 +16,7 @@ use futures_util::stream;
 use tokio::time::Sleep;
 
 use super::GrpcApi;
-use super::payload::{GrpcMessage, push};
+use super::payload::{GrpcMessage, detection_request, push};
 use super::session::GrpcSession;
 
 /// Time without a message after which the client is asked for one. Clients send one every 5 s.
@@ -92,7 +92,7 @@ impl PushStream {
             tokio::select! {
                 biased;
                 received = self.reader.next_message() => match received? {
-                    Some(_) => session.touch(),
+                    Some(message) => session.on_acknowledgement(message),
                     None => return Ok(None),
                 },
                 message = poll_fn(|cx| session.poll_push(cx)) => {
@@ -111,7 +111,7 @@ impl PushStream {
                         return Err(SILENT);
                     } else {
                         self.timer.as_mut().reset(now + DETECTION_MAX);
-                        return Ok(Some(push("ClientDetectionRequest", "internal", &|_| {})));
+                        return Ok(Some(detection_request()));
                     }
                 }
             }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use adapter::grpc::EncodedMessage;
 use adapter::{AdapterContext, Sender};
+use bytes::Bytes;
 use cluster::leases::{ChangeTarget, ConnectionEnd, OpenConnection};
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
@@ -19,7 +20,7 @@ use model::text::case::fold;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
-use super::payload::{GrpcRequest, push};
+use super::payload::{DETECTION_RESPONSE, GrpcMessage, GrpcRequest, detection_request, push};
 use crate::config::listeners::{FileListeners, ListenedFile};
 use crate::config::{ConfigService, TAG_LABEL};
 use crate::error::{NacosError, NacosResult};
@@ -172,6 +173,19 @@ impl GrpcSession {
         self.last_heard.send_replace(self.context.clock.now());
     }
 
+    /// Records a message on the stream. Only the answer to a request for a sign of life brings lost instances
+    /// back. Any other message may have been delayed since before the client gave up this connection.
+    pub(super) fn on_acknowledgement(&self, message: Bytes) {
+        self.touch();
+
+        let connection = rt::lock(&self.state).connection.clone();
+        if let Some(connection) = connection.filter(|it| it.awaits_answer())
+            && GrpcMessage::decode(message).is_ok_and(|it| it.kind() == DETECTION_RESPONSE)
+        {
+            self.context.agent.cluster.instances.on_sign_of_life(&connection);
+        }
+    }
+
     pub(super) fn last_heard(&self) -> Instant {
         *self.last_heard.borrow()
     }
@@ -318,6 +332,9 @@ impl GrpcSession {
     pub(super) fn poll_push(&self, cx: &mut Context<'_>) -> Poll<Option<EncodedMessage>> {
         let mut state = rt::lock(&self.state);
         state.waker = Some(cx.waker().clone());
+        if state.connection.as_ref().is_some_and(|it| it.poll_question(cx).is_ready()) {
+            return Poll::Ready(Some(detection_request()));
+        }
         if let Poll::Ready(change) = state.files.poll_change(cx) {
             return Poll::Ready(change.ok().map(|changed| file_push(&changed)));
         }

@@ -93,7 +93,8 @@ impl NacosSession {
                 "NotifySubscriberRequest" => self.hosts = nacos::usable_hosts(&body["serviceInfo"]),
                 _ => {}
             }
-            self.send(self.pushes, "NotifySubscriberResponse", &json!({"resultCode": 200}));
+            let kind = payload.metadata.kind.replace("Request", "Response");
+            self.send(self.pushes, &kind, &json!({"resultCode": 200}));
         }
     }
 }
