@@ -1,21 +1,24 @@
 """Applies the table that decides instead of rules 4 and 6 while many clients are silent.
 
 A history does not show when the leader notices a silence. So the brake must hold only if many running programs have
-lost their way, while it may hold if they are many together with those that have just crashed.
+lost their way, while it may hold if they are many together with those that have just crashed. In the same way, a
+running program must stay until another one may have been heard, and a dead one may stay until another one surely is.
 """
 
 from collections.abc import Iterable
 from math import inf
 
-from contract import BRAKE_TIME, RECOVERY_TIME, are_many
+from contract import BRAKE_TIME, HEARD_TIME, RECOVERY_TIME, are_many
 from programs import Program
 from spans import Spans
 
 
 class Brake:
-    def __init__(self, programs: Iterable[Program], with_leader: Spans) -> None:
-        self.programs = [program for program in programs if not program.has_check]
-        self.with_leader = with_leader
+    def __init__(self, programs: Iterable[Program], with_leader: Spans, with_all_agents: Spans) -> None:
+        """`with_all_agents` has the times at which no agent or link between agents has a fault."""
+        self.all_programs = list(programs)
+        self.programs = [program for program in self.all_programs if not program.has_check]
+        self.with_leader, self.with_all_agents = with_leader, with_all_agents
         self.silences = {program: possible_silence(program) for program in self.programs}
 
         times = set[float]()
@@ -32,6 +35,8 @@ class Brake:
                 silent_port = program.unreachable.first_overlap(start, end)
                 if silent_port and not self.is_most_surely_unreachable(program, start):
                     end = silent_port[0]
+                elif silent_port:
+                    end = min(end, max(silent_port[0], self.may_be_contradicted(program, start)))
                 spans.append((start, min(end, holding[1], start + BRAKE_TIME)))
         return Spans(spans)
 
@@ -44,8 +49,35 @@ class Brake:
         for start, end in program.unreachable:
             noticed = start + program.client.lease
             if self.may_hold.overlaps(start, noticed) and self.may_most_be_unreachable(program, start):
-                spans.append((start, min(end, start + BRAKE_TIME)))
+                heard = self.surely_heard(self.same_service(program), start, program)
+                spans.append((start, min(end, start + BRAKE_TIME, heard)))
+
+        # The port accepts again while another program has the address.
+        if self.may_hold.overlaps(program.end, program.end + program.client.lease):
+            for other in self.all_programs:
+                if other.address == program.address and other.start >= program.end:
+                    counts = not other.has_check and other.subject != program.subject
+                    heard = self.surely_heard([other] if counts else [], other.start, program)
+                    spans.append((other.start, min(other.end, program.end + BRAKE_TIME, heard)))
         return Spans(spans)
+
+    def may_be_contradicted(self, program: Program, since: float) -> float:
+        """Returns the earliest time at which the service has had a heard instance for long enough."""
+        later = Spans([(since, inf)])
+        spans = []
+        for other in self.same_service(program):
+            running = Spans([(other.start, other.end)]).without(other.wayless).common(later)
+            spans += [(start, end + other.client.lease) for start, end in running]
+        return Spans(spans).lasted(HEARD_TIME, since)
+
+    def surely_heard(self, others: list[Program], since: float, dead: Program) -> float:
+        """Returns the time from which one leader hears one of the others, for as long as rule 6 gives `dead`."""
+        heard = Spans(span for it in others for span in Spans([(it.registered, it.end)]).without(it.wayless))
+        wait = dead.client.lease + RECOVERY_TIME
+        return heard.common(self.with_all_agents).lasted(wait, since) - wait
+
+    def same_service(self, program: Program) -> list[Program]:
+        return [it for it in self.programs if it.subject == program.subject and it is not program]
 
     def have_many_lost_their_way(self, time: float) -> bool:
         running = [program for program in self.programs if program.runs(time)]

@@ -12,6 +12,8 @@ ANSWER_TIME = 3
 STARVING_TIME = 10
 # The longest time for which the brake keeps a silent instance.
 BRAKE_TIME = 600
+# The time for which a heard client must contradict a silent one, until the brake lets that one leave.
+HEARD_TIME = 40
 
 
 def are_many(silent: int, clients: int) -> bool:

@@ -16,7 +16,7 @@ class Knowledge:
         self.history, self.topology = history, topology
         self.several_faults = several_faults(history)
         self.programs = collect(history)
-        self.brake = Brake(self.programs.values(), topology.connected(MAJORITY, MAJORITY))
+        self.brake = Brake(self.programs.values(), topology.connected(MAJORITY, MAJORITY), topology.with_all_agents())
         # The times at which the contract promises no progress.
         self.unbounded = self.several_faults.without(topology.repaired_for(RECOVERY_TIME - NEWS_TIME))
 

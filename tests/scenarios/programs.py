@@ -11,6 +11,7 @@ from spans import Spans
 class Program:
     client: Client
     subject: str
+    address: str
     start: float
     # The times at which it reaches no agent, and those at which its port does not respond either.
     wayless: Spans
@@ -38,12 +39,16 @@ def wayless(history: History, name: str, kinds: tuple[str, ...] = WAYLESS) -> Sp
 
 
 def collect(history: History) -> dict[str, Program]:
-    programs = {}
+    programs: dict[str, Program] = {}
     for change in sorted(history.changes, key=lambda change: change.time):
         name = change.client
         if change.action == "start":
             ways = wayless(history, name), wayless(history, name, ("isolated",))
-            programs[name] = Program(history.clients[name], change.subject, change.time, *ways, change.done)
+            for earlier in programs.values():
+                if earlier.address == change.value:
+                    earlier.unreachable = earlier.unreachable.without(Spans([(change.time, inf)]))
+            client = history.clients[name]
+            programs[name] = Program(client, change.subject, change.value, change.time, *ways, change.done)
             if change.done < inf:
                 programs[name].owners[change.agent] = change.done
         elif change.action in ENDINGS:

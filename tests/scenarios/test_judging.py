@@ -78,6 +78,14 @@ def crowd(kind: str, lost: str, end: float = 200) -> Story:
     return story
 
 
+def vanished(names: str) -> Story:
+    """Returns the story of `crowd` in which these programs end, and their ports fall silent."""
+    story = crowd("isolated", "")
+    for name in names.split():
+        story.program(name, "vanish", 20)
+    return story
+
+
 def all_but(names: str = "") -> str:
     return " ".join(name for name in ("old", *"abcdefghi") if name not in names.split())
 
@@ -208,13 +216,25 @@ class LimitsTest(TestCase):
         self.assertEqual(crowd("no-way", all_but()).program("a", "crash", 30).broken({103: all_but()}), ["6 dead"])
 
     def test_silent_ports_stay_only_if_they_are_most_of_their_service(self) -> None:
-        for names, if_missing, if_listed in ("a b c d e", [], ["6 dead"]), ("a b c d e f", ["4 missing"], []):
+        for names, if_missing in ("a b c d e", []), ("a b c d e f", ["4 missing"]):
             self.assertEqual(crowd("isolated", names).broken({15: all_but(), 50: all_but(names)}), if_missing)
 
-            story = crowd("isolated", "")
-            for name in names.split():
-                story.program(name, "vanish", 20)
-            self.assertEqual((story.broken({100: all_but()}), story.broken({700: all_but()})), (if_listed, ["6 dead"]))
+    def test_silent_ports_stay_only_until_another_instance_was_heard_for_40_seconds(self) -> None:
+        most = "a b c d e f"
+        self.assertEqual(crowd("isolated", most).broken({15: all_but(), 61: all_but(most)}), [])
+        self.assertEqual(crowd("isolated", all_but()).broken({15: all_but(), 150: all_but(most)}), ["4 missing"])
+
+        self.assertEqual(vanished(most).broken({90: all_but()}), [])
+        self.assertEqual(vanished(most).broken({93: all_but()}), ["6 dead"])
+        self.assertEqual(vanished(all_but()).broken({600: all_but()}), [])
+        self.assertEqual(vanished(all_but()).broken({700: all_but()}), ["6 dead"])
+
+    def test_instance_leaves_once_a_heard_client_of_another_service_has_its_address(self) -> None:
+        for moves, if_listed in ("on-error", ["6 dead"]), ("never", []):
+            story = vanished(all_but())
+            story.history.clients["heir"] = Client(SERVERS, moves, interval=2, lease=12)
+            story.history.changes.append(Change("heir", "start", "db", "a", 30, 30, "s1"))
+            self.assertEqual((story.broken({100: "a"}), story.broken({103: "a"})), ([], if_listed))
 
     def test_instance_whose_only_agent_is_down_or_beyond_a_partition_may_count_as_dead(self) -> None:
         for faults in down("killed", "a2"), cut("a2", "s1 s2 s3 a1"):

@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable
 from math import inf
 
-from history import DOWN, REFUSING, Fault, History
+from history import DOWN, REFUSING, WAYLESS, Fault, History
 from spans import Spans
 
 # Stands for the part of the network that can elect a leader, wherever an agent's name is expected.
@@ -104,6 +104,10 @@ class Topology:
 
     def faultless(self) -> Spans:
         return self.when("faultless", lambda network: not network.faults)
+
+    def with_all_agents(self) -> Spans:
+        """Returns the times at which only clients have faults."""
+        return self.when("with all agents", lambda network: all(fault.kind in WAYLESS for fault in network.faults))
 
     def repaired_for(self, length: float) -> Spans:
         """Returns the times at which the last repair is this long ago. A minority may have been lost for good."""

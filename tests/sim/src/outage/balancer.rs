@@ -4,7 +4,7 @@
 //! or to all if none does. An open connection stays with its server until one side closes it.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,8 +17,6 @@ use super::clients::{Connections, consul, within};
 use super::scenario::AgentId;
 use super::settings::{CONSUL_PORT, EUREKA_PORT, NACOS_GRPC_PORT, NACOS_PORT, POLARIS_PORT};
 use super::world::{Process, World};
-
-pub(super) const BALANCER_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 3, 3));
 
 /// Seconds between two probes of a server, and the timeout of each.
 const PROBE_SECONDS: u64 = 2;
@@ -35,7 +33,7 @@ pub(super) struct Balancer {
 impl Balancer {
     /// Starts the load balancer. Killing its process closes all its connections.
     pub(super) fn start(world: &Arc<World>) -> Process {
-        let process = world.process("balancer", BALANCER_IP, Duration::ZERO, None);
+        let process = world.process("balancer", world.balancer_address(), Duration::ZERO, None);
         let balancer = Arc::new(Self {
             world: Arc::clone(world),
             tasks: process.tasks(),
@@ -64,7 +62,8 @@ impl Balancer {
     }
 
     async fn serve(self: Arc<Self>, port: u16) {
-        let listening = rt::net::listen(SocketAddr::new(BALANCER_IP, port), 1, None);
+        let listening =
+            rt::net::listen(SocketAddr::new(self.world.balancer_address(), port), 1, None);
         let listener = listening.await.expect("only one load balancer runs");
 
         for turn in 0.. {

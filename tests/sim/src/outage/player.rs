@@ -9,12 +9,12 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::balancer::Balancer;
-use super::clients::provider::ProviderProcess;
+use super::clients::provider::{AddressFate, ProviderProcess};
 use super::clients::{caller, readiness};
 use super::machine::Machine;
 use super::network::Firewall;
 use super::operator::Operator;
-use super::scenario::{AgentId, OutageScenario, Step};
+use super::scenario::{AgentId, OutageScenario, ProviderKind, Route, Step};
 use super::world::{Process, World};
 
 /// Seconds at the beginning and at the end of a long wait in which callers ask.
@@ -88,13 +88,18 @@ impl Player<'_> {
         match *step {
             Step::Wait(seconds) => self.wait(seconds).await,
             Step::Start(kind, ref route) => {
-                let number = self.providers.len();
-                self.providers.push(ProviderProcess::start(world, number, kind, route.clone()));
-                self.filter_ports();
+                let ip = [10, 0, 1, self.providers.len() as u8 + 1].into();
+                self.start_provider(kind, route, ip);
+            }
+            Step::StartAt(kind, ref route, number) => {
+                let ip = self.providers[number].instance.ip;
+                world.network.change_firewall(|it| it.occupy(ip));
+                self.start_provider(kind, route, ip);
             }
             Step::Stop(number) => self.providers[number].stop(),
-            Step::Crash(number) => self.providers[number].crash(false),
-            Step::Vanish(number) => self.providers[number].crash(true),
+            Step::Crash(number) => self.providers[number].crash(AddressFate::Refuses),
+            Step::Vanish(number) => self.providers[number].crash(AddressFate::Off),
+            Step::Evict(number) => self.providers[number].crash(AddressFate::Vacant),
             Step::Call(kind, subject, ref route) => {
                 self.callers += 1;
                 caller::start(world, self.callers, kind, subject, route.clone());
@@ -104,8 +109,11 @@ impl Player<'_> {
                 self.balancer.get_or_insert_with(|| Balancer::start(world));
                 world.history().end_faults(world.now(), |it| it.kind == "balancer-down");
             }
-            Step::StopBalancer => {
+            Step::StopBalancer | Step::PowerOffBalancer => {
                 if let Some(balancer) = self.balancer.take() {
+                    if *step == Step::PowerOffBalancer {
+                        world.fail_over_balancer();
+                    }
                     balancer.kill();
                     world.begin_client_fault("balancer-down", None);
                 }
@@ -149,6 +157,11 @@ impl Player<'_> {
             }
         }
         Ok(())
+    }
+
+    fn start_provider(&mut self, kind: ProviderKind, route: &Route, ip: IpAddr) {
+        self.providers.push(ProviderProcess::start(self.world, ip, kind, route.clone()));
+        self.filter_ports();
     }
 
     fn machine(&mut self, agent: AgentId) -> &mut Machine {

@@ -135,18 +135,25 @@ pub enum Step {
     Wait(u64),
     /// Starts a program with an instance. Programs are numbered from 0 in the order of their starts.
     Start(ProviderKind, Route),
+    /// Like [`Step::Start`], at the address of an ended program of another kind.
+    StartAt(ProviderKind, Route, usize),
     /// The program deregisters and ends.
     Stop(usize),
     /// The program is killed, which closes its connections.
     Crash(usize),
     /// The machine of the program is switched off.
     Vanish(usize),
+    /// Like [`Step::Crash`], and the address falls silent, as that of a container does.
+    Evict(usize),
     /// Starts a caller, which asks until the end of the run.
     Call(CallerKind, Subject, Route),
     /// Starts the load balancer for [`Moves::Balanced`].
     StartBalancer,
     /// Kills the load balancer, which closes its connections.
     StopBalancer,
+    /// Switches the load balancer's machine off, so its connections stay open at the servers. The next load
+    /// balancer runs on another machine.
+    PowerOffBalancer,
     /// Starts a program that probes the readiness of all servers.
     ProbeReadiness,
     /// Registers the persistent instance with this number at an agent.

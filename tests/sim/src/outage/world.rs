@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub(super) struct World {
     addresses: Mutex<BTreeMap<AgentId, IpAddr>>,
     /// For each client of the load balancer, the server of its latest connection.
     backends: Mutex<BTreeMap<IpAddr, AgentId>>,
+    /// Number of machines of the load balancer that were switched off.
+    balancer_failovers: AtomicU8,
     are_callers_paused: AtomicBool,
 }
 
@@ -56,6 +58,7 @@ impl World {
             history: Mutex::new(history),
             addresses: Mutex::default(),
             backends: Mutex::default(),
+            balancer_failovers: AtomicU8::new(0),
             are_callers_paused: AtomicBool::new(false),
         })
     }
@@ -75,6 +78,16 @@ impl World {
 
     pub(super) fn set_address(&self, agent: AgentId, ip: IpAddr) {
         rt::lock(&self.addresses).insert(agent, ip);
+    }
+
+    pub(super) fn balancer_address(&self) -> IpAddr {
+        [10, 0, 3, 3 + self.balancer_failovers.load(Ordering::Relaxed)].into()
+    }
+
+    /// Switches the load balancer's machine off, and directs the clients' new connections to the next one.
+    pub(super) fn fail_over_balancer(&self) {
+        self.network.change_firewall(|it| _ = it.off.insert(self.balancer_address()));
+        self.balancer_failovers.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(super) fn backend(&self, client: IpAddr) -> Option<AgentId> {

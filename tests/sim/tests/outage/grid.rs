@@ -41,6 +41,8 @@ struct Fault {
     steps: Vec<Step>,
     /// Empty if the fault is over after its steps.
     repair: Vec<Step>,
+    /// Whether each service then gets a program at the address of an ended one of another service.
+    reuses_addresses: bool,
 }
 
 /// Returns each fault with its name, and the set-ups in which it can occur. CI runs only the first set-up.
@@ -58,8 +60,9 @@ fn rows() -> Vec<(&'static str, &'static [SetUp], Fault)> {
     new_address.insert(1, Step::Readdress(C2));
 
     let balancer_restart = vec![Step::StopBalancer, Step::Wait(1), Step::StartBalancer];
-    let balancer_stop =
-        Fault { steps: vec![Step::StopBalancer], repair: vec![Step::StartBalancer] };
+    let balancer_stop = Fault::new(vec![Step::StopBalancer], vec![Step::StartBalancer]);
+    let scale_down = Fault::evict(&[Role::Roams, Role::Stops, Role::Crashes]);
+    let replacement = Fault { reuses_addresses: true, ..Fault::evict(&Role::FIRST) };
     let zone = [Role::Roams, Role::Crashes].into_iter().flat_map(Role::programs);
 
     vec![
@@ -85,6 +88,9 @@ fn rows() -> Vec<(&'static str, &'static [SetUp], Fault)> {
         ("way-lost", &[List, Agents, Balancer], Fault::lose_way(Ports::Open)),
         ("programs-isolated", &[List, Agents, Balancer], Fault::lose_way(Ports::Silent)),
         ("programs-off", &[List, Agents, Balancer], Fault::brief(zone.map(Step::Vanish).collect())),
+        ("scale-down", &[List, Agents, Balancer], scale_down),
+        ("all-replaced", &[Balancer, Agents, List], replacement),
+        ("balancer-failover", &[Balancer], Fault::balancer_failover()),
         ("balancer-restart", &[Balancer], Fault::brief(balancer_restart)),
         ("balancer-stop", &[Balancer], balancer_stop),
     ]
@@ -111,19 +117,31 @@ fn single_faults_break_no_rule() {
 }
 
 impl Fault {
+    fn new(steps: Vec<Step>, repair: Vec<Step>) -> Self {
+        Self { steps, repair, reuses_addresses: false }
+    }
+
     fn brief(steps: Vec<Step>) -> Self {
-        Self { steps, repair: Vec::new() }
+        Self::new(steps, Vec::new())
     }
 
     fn until_healed(steps: Vec<Step>) -> Self {
-        Self { steps, repair: vec![Step::Heal] }
+        Self::new(steps, vec![Step::Heal])
     }
 
     fn halt(servers: &[AgentId], how: Halt) -> Self {
-        Self {
-            steps: servers.iter().map(|server| Step::Halt(*server, how)).collect(),
-            repair: servers.iter().copied().map(Step::Revive).collect(),
-        }
+        let halts = servers.iter().map(|server| Step::Halt(*server, how));
+        Self::new(halts.collect(), servers.iter().copied().map(Step::Revive).collect())
+    }
+
+    fn evict(roles: &[Role]) -> Self {
+        Self::brief(roles.iter().copied().flat_map(Role::programs).map(Step::Evict).collect())
+    }
+
+    /// Programs deregister as soon as they have new connections, long before the old ones time out.
+    fn balancer_failover() -> Self {
+        let failover = [Step::PowerOffBalancer, Step::Wait(3), Step::StartBalancer, Step::Wait(6)];
+        Self::brief(failover.into_iter().chain(Role::Stops.programs().map(Step::Stop)).collect())
     }
 
     /// Spares the programs that stop, so that they can deregister while the others are silent.
@@ -135,6 +153,9 @@ impl Fault {
 }
 
 impl Role {
+    /// The roles of the programs that run before the fault.
+    const FIRST: [Self; 4] = [Self::Stays, Self::Roams, Self::Stops, Self::Crashes];
+
     /// Returns the numbers of the programs with this role.
     fn programs(self) -> impl Iterator<Item = usize> {
         let count = ProviderKind::ALL.len();
@@ -146,6 +167,10 @@ impl SetUp {
     fn scenario(self, fault: &Fault, namespace: Option<&'static str>) -> OutageScenario {
         let mut steps = self.beginning();
         steps.extend_from_slice(&fault.steps);
+        if fault.reuses_addresses {
+            steps.push(Step::Wait(2));
+            steps.extend(self.successors());
+        }
         steps.push(Step::Wait(12));
         steps.extend(self.changes());
         if !fault.repair.is_empty() {
@@ -179,7 +204,7 @@ impl SetUp {
             List => vec![Step::ProbeReadiness],
             Balancer => vec![Step::StartBalancer],
         };
-        for role in [Role::Stays, Role::Roams, Role::Stops, Role::Crashes] {
+        for role in Role::FIRST {
             steps.extend(self.providers(role));
             steps.push(Step::Wait(1));
         }
@@ -202,21 +227,36 @@ impl SetUp {
     }
 
     fn providers(self, role: Role) -> [Step; 5] {
+        ProviderKind::ALL.map(|kind| Step::Start(kind, self.provider_route(role, kind)))
+    }
+
+    fn provider_route(self, role: Role, kind: ProviderKind) -> Route {
         let home = match role {
             Role::Stays => self.home(C2, S1),
             Role::Roams => self.home(C1, S3),
             Role::Stops | Role::Starts => self.home(C2, S2),
             Role::Crashes => self.home(C2, S3),
         };
-        let route = |kind| match kind {
+        match kind {
             // A service of Consul's API belongs to one agent.
             ProviderKind::Consul => Route(Moves::Never, vec![home]),
             ProviderKind::Nacos | ProviderKind::Eureka if role == Role::Roams => {
                 self.route(home, Moves::EachRequest)
             }
             _ => self.route(home, Moves::OnError),
-        };
-        ProviderKind::ALL.map(|kind| Step::Start(kind, route(kind)))
+        }
+    }
+
+    /// Returns a program for each service with leases, at the address of the next such service's first program.
+    /// The leader does not hear the programs of Consul's API, so these get no such address.
+    fn successors(self) -> Vec<Step> {
+        let all = ProviderKind::ALL.into_iter().zip(Role::Stays.programs());
+        let leased: Vec<_> = all.filter(|(kind, _)| *kind != ProviderKind::Consul).collect();
+
+        let pairs = leased.iter().zip(leased.iter().cycle().skip(1));
+        let start =
+            |kind, number| Step::StartAt(kind, self.provider_route(Role::Starts, kind), number);
+        pairs.map(|((kind, _), (_, number))| start(*kind, *number)).collect()
     }
 
     /// Returns a caller for each subject in its own protocol, and one that stays with its agent on

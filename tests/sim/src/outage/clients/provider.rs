@@ -32,6 +32,17 @@ pub(in crate::outage) struct ProviderProcess {
     ending: CancellationToken,
 }
 
+/// What happens to the address of a program that is killed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::outage) enum AddressFate {
+    /// Its machine goes on, and refuses connections to the port.
+    Refuses,
+    /// The program's connections close, and new ones get no answer.
+    Vacant,
+    /// Its machine is switched off, so no connection closes.
+    Off,
+}
+
 struct Provider {
     kind: ProviderKind,
     instance: Instance,
@@ -45,12 +56,11 @@ impl ProviderProcess {
     /// Starts a program on a machine of its own.
     pub(in crate::outage) fn start(
         world: &Arc<World>,
-        number: usize,
+        ip: IpAddr,
         kind: ProviderKind,
         route: Route,
     ) -> Self {
-        let instance =
-            Instance { service: kind.service(), ip: [10, 0, 1, number as u8 + 1].into() };
+        let instance = Instance { service: kind.service(), ip };
         let lease = match kind {
             ProviderKind::Consul => consul::LEASE_SECONDS,
             ProviderKind::Nacos => nacos::LEASE_SECONDS,
@@ -107,17 +117,21 @@ impl ProviderProcess {
         self.world.network.change_firewall(|it| _ = it.fenced.insert(self.instance.ip, open_port));
     }
 
-    /// Kills the program. With `is_silent`, its machine is switched off.
-    pub(in crate::outage) fn crash(&self, is_silent: bool) {
+    /// Kills the program.
+    pub(in crate::outage) fn crash(&self, fate: AddressFate) {
         if self.ending.is_cancelled() {
             return;
         }
         self.ending.cancel();
-        if is_silent {
-            self.world.network.change_firewall(|it| _ = it.off.insert(self.instance.ip));
-        }
+        self.world.network.change_firewall(|firewall| match fate {
+            AddressFate::Refuses => {}
+            AddressFate::Vacant => _ = firewall.vacant.insert(self.instance.ip),
+            AddressFate::Off => _ = firewall.off.insert(self.instance.ip),
+        });
         self.process.kill();
-        record_change(&self.world, self.instance, if is_silent { "vanish" } else { "crash" });
+
+        let action = if fate == AddressFate::Refuses { "crash" } else { "vanish" };
+        record_change(&self.world, self.instance, action);
     }
 }
 
@@ -139,7 +153,7 @@ fn record_change(world: &World, instance: Instance, action: &'static str) -> usi
 /// Keeps the port of the instance open, for the probes of servers.
 async fn accept_connections(instance: Instance) {
     let listening = rt::net::listen(SocketAddr::new(instance.ip, INSTANCE_PORT), 1, None);
-    let listener = listening.await.expect("each program has its own address");
+    let listener = listening.await.expect("no other running program has this address");
     while listener.accept().await.is_ok() {}
 }
 

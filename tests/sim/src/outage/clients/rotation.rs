@@ -4,7 +4,6 @@ use std::net::IpAddr;
 
 use rt::Rng;
 
-use crate::outage::balancer::BALANCER_IP;
 use crate::outage::scenario::{AgentId, Moves, Route};
 use crate::outage::world::World;
 
@@ -25,7 +24,7 @@ impl Rotation {
     /// Returns where the next request goes.
     pub(super) fn address(&self, world: &World) -> IpAddr {
         match self.route.0 {
-            Moves::Balanced => BALANCER_IP,
+            Moves::Balanced => world.balancer_address(),
             _ => world.address(self.agent(world)),
         }
     }

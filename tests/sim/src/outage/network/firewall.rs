@@ -14,6 +14,8 @@ const SLOW_LINK_DELAY: Duration = Duration::from_millis(300);
 pub(in crate::outage) struct Firewall {
     /// Machines that neither send nor receive.
     pub(in crate::outage) off: BTreeSet<IpAddr>,
+    /// Addresses of ended programs, at which no new connection arrives. Open ones can still be closed.
+    pub(in crate::outage) vacant: BTreeSet<IpAddr>,
     /// Directions in which all packets are lost.
     pub(in crate::outage) cut: BTreeSet<(IpAddr, IpAddr)>,
     /// Directions in which only the packets of open connections arrive.
@@ -27,9 +29,16 @@ pub(in crate::outage) struct Firewall {
 }
 
 impl Firewall {
-    /// Ends all faults. Machines that are off stay so.
+    /// Ends all faults. Machines that are off, and vacant addresses, stay so.
     pub(in crate::outage) fn heal(&mut self) {
-        *self = Self { off: take(&mut self.off), ..Self::default() };
+        *self =
+            Self { off: take(&mut self.off), vacant: take(&mut self.vacant), ..Self::default() };
+    }
+
+    /// Lets an address answer again, because a new program has it.
+    pub(in crate::outage) fn occupy(&mut self, ip: IpAddr) {
+        self.off.remove(&ip);
+        self.vacant.remove(&ip);
     }
 
     /// Silences an address, and moves the faults of its links to the new one.
@@ -63,6 +72,6 @@ impl Firewall {
 
     /// Whether a datagram or the first packet of a connection arrives.
     pub(super) fn admits(&self, from: IpAddr, to: IpAddr) -> bool {
-        self.passes(from, to) && !self.filtered.contains(&(from, to))
+        self.passes(from, to) && !self.filtered.contains(&(from, to)) && !self.vacant.contains(&to)
     }
 }
