@@ -1,5 +1,6 @@
 //! Packs ZIP archives, and unpacks them within limits.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor, Read, Seek, SeekFrom, Write as _};
 use std::path::Path;
@@ -146,7 +147,7 @@ fn unpack_entry<R: Read + Seek>(
 ) -> io::Result<Option<(String, Vec<u8>)>> {
     let entry = archive.by_index(index)?;
     // Apollo on Windows separates folders with backslashes.
-    let name = String::from_utf8_lossy(entry.name_raw()).replace('\\', "/");
+    let name = decode_name(entry.name_raw()).replace('\\', "/");
     if name.len() > PATH_BYTES_MAX {
         return Err(io::Error::other(format!("a path has more than {PATH_BYTES_MAX} bytes")));
     }
@@ -163,8 +164,18 @@ fn unpack_entry<R: Read + Seek>(
         ));
     }
     if name.contains('\u{fffd}') || name.split('/').count() > DEPTH_MAX {
-        return Err(failed(&format!("its path is not UTF-8, or has more than {DEPTH_MAX} parts")));
+        return Err(failed(&format!(
+            "its path is not UTF-8 or GBK, or has more than {DEPTH_MAX} parts"
+        )));
     }
     let content = read_bounded(entry, FILE_BYTES_MAX).map_err(|error| failed(&error))?;
     Ok(Some((name, content)))
+}
+
+/// Decodes the path of an entry. A Windows in Chinese writes paths in GBK, and does not say so.
+fn decode_name(bytes: &[u8]) -> Cow<'_, str> {
+    match str::from_utf8(bytes) {
+        Ok(name) => name.into(),
+        Err(_) => encoding_rs::GBK.decode_without_bom_handling(bytes).0,
+    }
 }
