@@ -14,9 +14,11 @@
 //! | `json`, `toml`, `xml`, `yaml` | the checks of the other formats |
 //! | `source` | decodes a content, and normalizes its line ends |
 //! | `report` | collects problems, and finds their lines and columns |
+//! | `doubts` | finds probable mistakes in well-formed files |
 //! | `difference` | compares two contents |
 
 mod difference;
+mod doubts;
 pub mod flat;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -33,6 +35,7 @@ mod yaml;
 use model::row::AppFormatV1;
 
 pub use self::difference::{COMPARED_BYTES_MAX, ComparedContent, Difference, KeyChanges, compare};
+pub use self::doubts::doubts;
 use self::report::ProblemReport;
 pub use self::report::{PROBLEMS_MAX, Problem};
 use self::source::DecodedText;

@@ -21,6 +21,8 @@ struct CheckedContent {
     text: PlainText,
     /// Whether the content is stored even if it has problems.
     is_tolerated: bool,
+    /// Whether clients get the content, so that its author should hear of probable mistakes.
+    is_published: bool,
 }
 
 impl FormatChecks {
@@ -50,10 +52,16 @@ impl FormatChecks {
                 },
                 edit => edit.content().cloned(),
             };
-            let is_tolerated =
-                write.ignore_problems || matches!(edit, FileEditV1::SaveDraft { .. });
+            let is_published = !matches!(edit, FileEditV1::SaveDraft { .. });
+            let is_tolerated = write.ignore_problems || !is_published;
             let file = file.clone();
-            checks.extend(text.map(|text| CheckedContent { file, format, text, is_tolerated }));
+            checks.extend(text.map(|text| CheckedContent {
+                file,
+                format,
+                text,
+                is_tolerated,
+                is_published,
+            }));
         }
         Ok(Self(checks))
     }
@@ -66,7 +74,12 @@ impl FormatChecks {
     /// Returns the problems that do not prevent the write, or fails with those that do.
     pub(crate) fn run(self) -> Result<Vec<FormatProblemV1>, AppRejectionV1> {
         let (mut tolerated, mut fatal) = (Vec::new(), Vec::new());
-        for CheckedContent { file, format, text, is_tolerated } in self.0 {
+        for CheckedContent { file, format, text, is_tolerated, is_published } in self.0 {
+            if is_published && tolerated.len() < PROBLEMS_MAX {
+                let doubts = formats::doubts(format, &text.0).into_iter();
+                tolerated.extend(doubts.map(|doubt| doubt.in_file(&file)));
+            }
+
             let problems: &mut Vec<_> = if is_tolerated { &mut tolerated } else { &mut fatal };
             if problems.len() < PROBLEMS_MAX {
                 let found = formats::check(format, &text.0).into_iter();

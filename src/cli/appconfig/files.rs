@@ -162,6 +162,9 @@ fn check(given: &ParsedArgs) -> CommandResult {
             true => has_problems = true,
             false => out::line(format!("{path}: valid {}", format.as_str())),
         }
+        for doubt in formats::doubts(format, &content) {
+            out::error(format!("warning: {path}, {doubt}"));
+        }
     }
     if has_problems { Err(Failure::Code(1)) } else { Ok(()) }
 }

@@ -185,6 +185,7 @@ fn set(given: &ParsedArgs) -> CommandResult {
     let outcome = api.outcome(response, &file, &label)?;
     let (id, release) = (display::text(&outcome["Rule"]), &outcome["Release"]);
     out::line(format!("Rule {id} gives release {release} of {file} to: {}", clients(&rule)));
+    display::warnings(&outcome);
     Ok(())
 }
 

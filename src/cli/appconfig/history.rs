@@ -78,6 +78,11 @@ With -at, and an app or a name that ends with /, it rolls back all these files i
         flags: || [ROLLBACK, &[OVERRIDE, VARIANT]].concat(),
         client: true,
         run: |given| {
+            if let [_, number] = &given.rest[..]
+                && number.parse::<u64>().is_ok()
+            {
+                return Err(format!("name the release with -to={number}, before the file").into());
+            }
             let ([argument], api) = (arguments(given, [FILE])?, AppConfigApi::new(given)?);
             let (app, name) = argument.split_once('/').unwrap_or((argument, ""));
             match is_folder(name) {

@@ -276,6 +276,7 @@ pub(super) async fn set_rule(call: Call) -> Result<ApiResponse, ApiError> {
     Ok(ApiResponse::json(encode::object(&|fields| {
         fields.text("Rule", &file.rule);
         fields.number("Release", file.release);
+        result.warnings(fields);
     })))
 }
 
