@@ -117,6 +117,10 @@ pub struct Request {
     /// like `client`, so older servers ignore it.
     #[serde(skip)]
     pub known: Option<ListVersion>,
+    /// The node whose agent the client has asked, for the audit log and the history of files. The
+    /// first server sets it. A server that forwards a write sends it like `client`.
+    #[serde(skip)]
+    pub agent: Option<crate::NodeId>,
 }
 
 impl Request {
@@ -137,6 +141,7 @@ impl Request {
             client: None,
             protocol: ClientProtocol::RPC,
             known: None,
+            agent: None,
         }
     }
 

@@ -13,8 +13,9 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use model::LogIndex;
+use model::NodeId;
 use model::catalog::delta::ListVersion;
-use model::rpc::{Body, ClientProtocol, Reply, Request, RpcError, RpcResult};
+use model::rpc::{Body, ClientProtocol, Op, Reply, Request, RpcError, RpcResult};
 use model::wire::{self, WireError, WireKind};
 
 use crate::Limits;
@@ -35,6 +36,10 @@ const LARGE_BYTES: usize = 256 << 10;
 const FORWARDED: u8 = 1;
 /// Flag in the head of a request: it is a read that may wait for a change.
 const WAITS: u8 = 2;
+/// Flag in the head of a request: the known list is only padding, and [`Request::agent`] follows it.
+const WITH_AGENT: u8 = 4;
+/// Size of the known list in the head of a request, in bytes.
+const KNOWN_BYTES: usize = 16;
 /// Flag in the head of an answer. See [`model::rpc::Meta::filtered`].
 const FILTERED: u8 = 1;
 /// Flag in the head of an answer. See [`model::query::QueryOutcome::protected`].
@@ -66,7 +71,13 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
     let forwarded = if forwarded { FORWARDED } else { 0 };
     let waits = if request.is_blocking_read() { WAITS } else { 0 };
 
-    let mut head = vec![forwarded | waits];
+    // Older servers take the padding for a known list, which only these operations ignore.
+    let allows_padding = || request.op.is_write() || matches!(request.op, Op::AppConfig(_));
+    let agent =
+        request.agent.filter(|_| forwarded != 0 && request.known.is_none() && allows_padding());
+    let with_agent = if agent.is_some() { WITH_AGENT } else { 0 };
+
+    let mut head = vec![forwarded | waits | with_agent];
     match request.client {
         None => head.push(0),
         Some(IpAddr::V4(ip)) => {
@@ -78,11 +89,15 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
             head.extend(ip.octets());
         }
     }
-    if request.protocol != ClientProtocol::RPC || request.known.is_some() {
+    if request.protocol != ClientProtocol::RPC || request.known.is_some() || agent.is_some() {
         head.push(request.protocol.0);
     }
     if let Some(ListVersion { index, context }) = request.known {
         head.extend([index.0, context].into_iter().flat_map(u64::to_be_bytes));
+    }
+    if let Some(agent) = agent {
+        head.extend([0; KNOWN_BYTES]);
+        head.extend(agent.0);
     }
     wire::append(prefixed(WireKind::Request, &head), WireKind::Request, request).into()
 }
@@ -104,8 +119,14 @@ pub fn decode_request(bytes: &[u8]) -> Result<ReceivedRequest, RpcError> {
         // The protocol follows the address, which begins with its length.
         let after = rest.first().and_then(|length| rest.get(1 + usize::from(*length)..));
         let (protocol, after) = after.and_then(<[u8]>::split_first).unwrap_or((&0, &[]));
-        let (protocol, known) = (ClientProtocol(*protocol), list_version(after));
-        let request = Request { client: address(rest)?, protocol, known, ..request };
+        let protocol = ClientProtocol(*protocol);
+        let (known, agent) = match flags & WITH_AGENT {
+            0 => (list_version(after), None),
+            _ => {
+                (None, after.get(KNOWN_BYTES..).and_then(<[u8]>::first_chunk).copied().map(NodeId))
+            }
+        };
+        let request = Request { client: address(rest)?, protocol, known, agent, ..request };
         let forwarded = flags & FORWARDED != 0;
         Ok(ReceivedRequest { request, forwarded, version: MessageVersion::V2 })
     });
@@ -222,7 +243,7 @@ fn split(kind: WireKind, bytes: &[u8]) -> Result<(Option<&[u8]>, &[u8]), WireErr
 mod tests {
     use model::LogIndex;
     use model::query::QueryOutcome;
-    use model::rpc::{Consistency, Meta, Op};
+    use model::rpc::{Consistency, Meta};
 
     use super::*;
 
@@ -254,6 +275,19 @@ mod tests {
             let request = Request { client, known, ..Request::new(model::rpc::Op::SessionList) };
             let received = decode_request(&encode_request(&request, false));
             assert_eq!(received.map(|it| it.request), Ok(request));
+        }
+    }
+
+    #[test]
+    fn only_a_forwarded_write_names_its_agent() {
+        let agent = Some(NodeId([7; 16]));
+        let write = Op::from(model::appconfig::AppOp::RotateDataKey);
+        for (op, forwarded, expected) in
+            [(write.clone(), true, agent), (write, false, None), (Op::SessionList, true, None)]
+        {
+            let request = Request { agent, ..Request::new(op) };
+            let received = decode_request(&encode_request(&request, forwarded));
+            assert_eq!(received.map(|it| it.request), Ok(Request { agent: expected, ..request }));
         }
     }
 

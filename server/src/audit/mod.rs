@@ -65,6 +65,7 @@ struct AuditFields {
     user: Option<Name>,
     protocol: &'static str,
     client: Option<IpAddr>,
+    node: Option<Name>,
     namespace: String,
     operation: &'static str,
     objects: Vec<String>,
@@ -95,6 +96,7 @@ impl AuditLine {
             user: None,
             protocol: request.protocol.name(),
             client: request.client,
+            node: None,
             namespace: operation::shortened(request.namespace.as_bytes()),
             operation,
             objects,
@@ -114,6 +116,11 @@ impl AuditLine {
             self.fields.accessor = Some(accessor.to_string());
             self.fields.user = Some(user).filter(|user| !user.is_empty());
         }
+    }
+
+    /// Names the node whose agent the client has asked.
+    pub(crate) fn name_node(&mut self, node: Option<Name>) {
+        self.fields.node = node;
     }
 
     /// Names the etcd user that has sent the request, in place of the user of its token.

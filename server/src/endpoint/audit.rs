@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use model::etcd_auth::EtcdCaller;
 use model::rpc::{Op, Reply, Request, RpcError};
+use model::{DEFAULT_NAMESPACE, Name};
 
 use super::Endpoint;
 use crate::acl::etcd;
@@ -52,6 +53,16 @@ impl Endpoint {
         }
     }
 
+    /// Returns the name of the node whose agent the client of a request has asked, if it is known.
+    pub(super) fn node_of(&self, request: &Request) -> Option<Name> {
+        let config = &self.parts.config;
+        if request.agent? == config.node_id {
+            return Some(config.node_name.as_str().into());
+        }
+        let node = self.parts.consensus.state().node_by_id(DEFAULT_NAMESPACE, request.agent?)?;
+        Some(Name::clone(&node.name))
+    }
+
     /// Opens a line, if there is an audit log.
     pub(super) fn audit_line(&self, request: &Request) -> Option<AuditLine> {
         let sink = Arc::clone(self.parts.config.audit.as_ref()?);
@@ -62,6 +73,7 @@ impl Endpoint {
             self.parts.clock.wall_ms(),
         );
         line.identify(|| self.resolver.holder(&request.token));
+        line.name_node(self.node_of(request));
         if let Some(caller) = EtcdCaller::decode(&request.token) {
             let state = self.parts.consensus.state();
             let tables = state.etcd_auth(&request.namespace);

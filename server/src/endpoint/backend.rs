@@ -82,6 +82,7 @@ impl LocalBackend {
     }
 
     async fn ask_now(&self, request: &mut Request, caller: Caller) -> RpcResult {
+        request.agent = Some(self.0.endpoint.parts.config.node_id);
         let needed = request.op.is_write() && request.retry.is_none();
         let retry = needed.then(|| self.0.ledger.open()).transpose()?;
         let restamp = || retry.as_ref().map(OpenWriteGuard::stamp);

@@ -98,6 +98,9 @@ impl HandlerState {
                 } else if let Some(error) = self.refusal(&request, caller, id) {
                     Err(error)
                 } else {
+                    if caller == Caller::Client {
+                        request.agent = Some(id);
+                    }
                     self.locate_login(&mut request, id, address);
                     self.endpoint.ask(&mut request, caller, || None).await
                 };

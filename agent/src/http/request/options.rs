@@ -73,6 +73,7 @@ impl Options {
             client: None,
             protocol: ClientProtocol::HTTP,
             known: None,
+            agent: None,
         }
     }
 }

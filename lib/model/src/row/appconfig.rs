@@ -131,10 +131,23 @@ pub struct AppAuthorV1 {
     pub accessor: Name,
     /// Name of the author for people; empty if unknown.
     pub user: Name,
-    /// Protocol of the request, such as `http`. It is `kv` for writes of bound keys.
+    /// Protocol of the request, such as `http`. It is `kv` for writes of bound keys. The row has no
+    /// field for the node that the client has asked, so `@` and its name may follow.
     pub protocol: Name,
     /// Address of the client, if known.
     pub address: Option<IpAddr>,
+}
+
+impl AppAuthorV1 {
+    /// Returns the text for the field `protocol`.
+    pub fn protocol_at(protocol: &str, node: Option<&str>) -> Name {
+        node.map_or_else(|| protocol.into(), |node| format!("{protocol}@{node}").into())
+    }
+
+    /// Returns the protocol, and the node that the client has asked; empty if that is unknown.
+    pub fn protocol_and_node(&self) -> (&str, &str) {
+        self.protocol.split_once('@').unwrap_or((&self.protocol, ""))
+    }
 }
 
 /// Says how a release was created.

@@ -253,7 +253,7 @@ async fn releases_name_their_author_also_if_a_key_was_written() {
     };
     let authors = releases.iter().map(|release| &release.info.author);
     assert!(authors.clone().all(|it| *it.accessor == id(7).to_string() && &*it.user == "Ada"));
-    let ways = Vec::from_iter(authors.map(|author| (&*author.protocol, author.address)));
+    let ways = Vec::from_iter(authors.map(|author| (author.protocol_and_node().0, author.address)));
     assert_eq!(ways, [("kv", None), ("http", client)]);
 
     let too_large = publish("shop/a", &"x".repeat(fake::config().kv_value_bytes_max + 1));

@@ -62,7 +62,7 @@ async fn a_line_says_who_changed_what_and_has_no_value() {
     assert!(found[0]["time"].take().as_str().is_some_and(|time| time.ends_with('Z')));
     let wanted = json!({
         "time": null, "accessor": id(7).to_string(), "user": "Ada", "protocol": "http",
-        "client": "10.0.0.7", "namespace": "default", "operation": "kv.write",
+        "client": "10.0.0.7", "node": null, "namespace": "default", "operation": "kv.write",
         "objects": ["key:a\n"], "result": "ok", "index": reply.meta.index.0, "reason": null,
         "trace_id": "5",
     });

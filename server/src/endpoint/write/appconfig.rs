@@ -150,10 +150,11 @@ impl Endpoint {
     fn author(&self, frame: &WriteScope<'_>, request: &Request) -> AppAuthorV1 {
         let accessor = actor(frame.subject);
         let holder = self.resolver.holder(&request.token).filter(|_| !accessor.is_empty());
+        let node = self.node_of(request);
         AppAuthorV1 {
             accessor,
             user: holder.map(|holder| holder.user).unwrap_or_default(),
-            protocol: request.protocol.name().into(),
+            protocol: AppAuthorV1::protocol_at(request.protocol.name(), node.as_deref()),
             address: request.client,
         }
     }

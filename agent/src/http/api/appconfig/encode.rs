@@ -93,7 +93,9 @@ pub(super) fn release(fields: &mut ObjectWriter<'_>, release: &ReleaseView) {
     fields.number("Base", if info.source > 0 { info.source } else { info.previous });
     author(fields, &info.author, info.time_ms);
     fields.text("AccessorID", &info.author.accessor);
-    fields.text("Protocol", &info.author.protocol);
+    let (protocol, node) = info.author.protocol_and_node();
+    fields.text("Protocol", protocol);
+    fields.text_unless_empty("Node", node);
     fields.text("Address", &info.author.address.map(|it| it.to_string()).unwrap_or_default());
     fields.text("Comment", &info.comment);
     fields.number("Index", info.create_index.0);
