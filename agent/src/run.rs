@@ -128,9 +128,9 @@ async fn start_agent(
     let reads = startup.start_reads().await;
     let direct_dns = startup.start_dns(dns_sockets, &reads)?;
     let leaves = startup.start_leaves(&reads).await;
-    let templates = startup.start_templates(&reads, &local, &leaves);
 
     let cluster = startup.start_cluster(&reads).await;
+    let templates = startup.start_templates(&reads, &local, &leaves, &cluster);
     if let Some(peers) = reads.peers {
         startup.start_peer_driver(peers, &cluster, &local).await;
     }

@@ -80,6 +80,16 @@ impl AppClient {
         })
     }
 
+    /// Waits until the only subscriber of a file has these fields.
+    #[track_caller]
+    pub fn wait_for_subscriber(&self, file: &str, fields: &Value) {
+        let wanted = fields.as_object().expect("an object");
+        eventually(&fields.to_string(), || match self.subscribers(file, 1).remove(0) {
+            found if wanted.iter().all(|(name, value)| found[name] == *value) => Ok(()),
+            found => Err(found.to_string()),
+        });
+    }
+
     /// Opens a stream, which must succeed.
     #[track_caller]
     pub fn watch(&self, wanted: &Value) -> Lines {

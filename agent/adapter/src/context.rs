@@ -178,8 +178,7 @@ impl AdapterContext {
 
     /// Returns a client as grey rules see it, without id, app and labels.
     pub fn app_client(&self, sender: &Sender) -> AppClient {
-        let node = Name::clone(&self.agent.node_name);
-        AppClient { address: sender.address, node, ..AppClient::default() }
+        AppClient::default().located(sender.address, &self.agent.node_name, self.agent.advertise)
     }
 
     /// Returns a client that follows the changes of a topic. For `needs_whole_ranges`, see

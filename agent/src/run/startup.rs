@@ -229,6 +229,7 @@ impl<'a> AgentStartup<'a> {
         reads: &ReadPath,
         local: &Arc<LocalRegistries>,
         leaves: &Arc<Leaves>,
+        cluster: &Cluster,
     ) -> TemplateStatuses {
         let has_services = local.all().iter().any(|registry| !registry.services().is_empty());
         let is_returning = self.outside.gossip.has_left_before() && has_services;
@@ -243,6 +244,7 @@ impl<'a> AgentStartup<'a> {
 
         let sources = TemplateDependencies {
             is_paused,
+            subscribers: Arc::clone(&cluster.files.subscribers),
             leaves: Arc::clone(leaves),
             config: Arc::clone(&self.config),
             settings: self.reloadable.subscribe(),

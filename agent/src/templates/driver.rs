@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cluster::acl::Authorizer;
+use cluster::appconfig::FileSubscribers;
 use cluster::view::View;
 use model::acl::AgentTokens;
 use model::appconfig::AppClient;
@@ -16,6 +17,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::follow::ReadFollower;
 use super::install::{self, AddressVariables, CommandRun, FileInstallOptions};
+use super::listing::{NOT_RENDERED, TemplateListing};
 use super::schedule::RenderSchedule;
 use super::status::{LastCommand, TemplateState, TemplateStatus, TemplateStatuses};
 use super::vault::VaultSession;
@@ -45,6 +47,7 @@ pub(crate) struct TemplateDependencies {
     pub(crate) view: Arc<View>,
     pub(crate) leaves: Arc<Leaves>,
     pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) subscribers: Arc<FileSubscribers>,
     pub(crate) clock: Clock,
     /// True while the catalog lacks this node only because its agent stops or starts.
     pub(crate) is_paused: watch::Receiver<bool>,
@@ -85,6 +88,7 @@ struct RunningTemplate {
     problem: ProblemHandle,
     schedule: Arc<Mutex<RenderSchedule>>,
     follower: Arc<ReadFollower>,
+    listing: TemplateListing,
     /// The reads that are followed. Dropping a guard ends its task.
     reads: HashMap<DataRequest, DropGuard>,
     /// Ends the task that looks for changes of the file by other programs.
@@ -102,6 +106,8 @@ struct Turn {
     needs_reload: bool,
     /// Whether the failure can pass without a change of the data.
     needs_retry: bool,
+    /// Whether the template has produced an output.
+    is_rendered: bool,
 }
 
 impl Turn {
@@ -135,7 +141,15 @@ impl Driver {
     /// Replaces all templates by those of the current settings. They are due at once.
     fn load(&mut self) {
         let TemplateDependencies {
-            config, settings, tokens, view, leaves, authorizer, clock, ..
+            config,
+            settings,
+            tokens,
+            view,
+            leaves,
+            authorizer,
+            subscribers,
+            clock,
+            ..
         } = &mut self.sources;
         let settings = Arc::clone(&settings.borrow_and_update());
         let default_token = tokens.borrow_and_update().default.clone();
@@ -172,6 +186,7 @@ impl Driver {
                 client: client.clone(),
                 translates_addresses: config.federation.translate_wan_addrs,
             }),
+            listing: TemplateListing::new(subscribers, &client),
             reads: HashMap::new(),
             file_watch: None,
             passes: 0,
@@ -263,8 +278,13 @@ impl Driver {
 
     /// Renders a template, and installs its file. Returns `None` if it needs further answers first.
     async fn turn(&mut self, index: usize) -> Option<Turn> {
-        let mut turn =
-            Turn { index, state: TemplateState::Current, needs_reload: false, needs_retry: false };
+        let mut turn = Turn {
+            index,
+            state: TemplateState::Current,
+            needs_reload: false,
+            needs_retry: false,
+            is_rendered: false,
+        };
         self.templates[index].file_watch = None;
         if let Some(cause) = &self.templates[index].status.definition.load_error {
             rt::lock(&self.templates[index].schedule).begin_rendering();
@@ -280,6 +300,7 @@ impl Driver {
         match outcome {
             Ok(RenderOutcome::Unanswered) => return None,
             Ok(RenderOutcome::Done(content)) => {
+                turn.is_rendered = true;
                 self.install(&mut turn, content).await;
                 return Some(turn);
             }
@@ -294,9 +315,10 @@ impl Driver {
         Some(turn)
     }
 
-    async fn render(&self, index: usize) -> Result<Rendering, String> {
-        let template = &self.templates[index];
+    async fn render(&mut self, index: usize) -> Result<Rendering, String> {
+        let template = &mut self.templates[index];
         let answers = rt::lock(&template.schedule).begin_rendering();
+        template.listing.on_rendering(&answers, template.follower.token_chooses_namespace);
         let (definition, host) = (Arc::clone(&template.status.definition), Arc::clone(&self.host));
         let (clock, stop) = (self.sources.clock.clone(), self.tasks.token());
         let rendering = tokio::task::spawn_blocking(move || {
@@ -413,7 +435,15 @@ impl Driver {
 
     /// Publishes the result of a turn. The log gets only changes of the state.
     fn finish(&mut self, turn: Turn) {
-        let RunningTemplate { status, schedule, problem, .. } = &mut self.templates[turn.index];
+        let RunningTemplate { status, schedule, problem, listing, reads, .. } =
+            &mut self.templates[turn.index];
+        let error = match &turn.state {
+            _ if !turn.is_rendered => Some(NOT_RENDERED),
+            TemplateState::Failed(cause) => Some(cause.as_str()),
+            _ => None,
+        };
+        listing.on_finished(error, |read| reads.contains_key(read));
+
         match turn.needs_retry {
             true => rt::lock(schedule).on_failure(self.sources.clock.now()),
             false => rt::lock(schedule).on_success(),

@@ -237,7 +237,9 @@ impl ReadFollower {
     fn answer(&self, question: &ViewQuery, reply: &Reply) -> DataAnswer {
         if let Body::AppConfig(found) = &reply.body {
             return match &**found {
-                AppReply::File(Some(view)) if !view.file.deleted => self.app_file(view),
+                AppReply::File(Some(view)) if !view.file.deleted => {
+                    self.app_file(view, &question.namespace)
+                }
                 _ => DataAnswer::AppFile(None),
             };
         }
@@ -259,13 +261,19 @@ impl ReadFollower {
         DataAnswer::of_rows(rows, reply.meta.filtered)
     }
 
-    fn app_file(&self, view: &FileView) -> DataAnswer {
-        let (release, _) = view.choose(&self.client);
+    fn app_file(&self, view: &FileView, namespace: &Name) -> DataAnswer {
+        let (release, rule) = view.choose(&self.client);
         match &release.content.body {
             ContentBody::Plain(text) => DataAnswer::AppFile(Some(AppFile {
                 content: text.0.clone(),
                 is_properties: release.info.format == AppFormatV1::Properties,
                 is_secret: release.content.secret,
+                origin: Some(template::AppFileOrigin {
+                    namespace: Name::clone(namespace),
+                    release: release.info.number,
+                    hash: release.content.hash,
+                    rule: rule.map(|rule| Name::clone(&rule.id)).unwrap_or_default(),
+                }),
             })),
             ContentBody::Hidden(cause) | ContentBody::Unavailable(cause) => {
                 DataAnswer::Failed(cause.clone())

@@ -15,12 +15,14 @@
 //! | `install` | checks a new file and puts it in place; runs commands |
 //! | `destination` | replaces a file atomically, and remembers that its reload is still to run |
 //! | `pause` | keeps the files while this node leaves the catalog and returns to it |
+//! | `listing` | lists templates as subscribers of configuration files, with the installed releases |
 //! | `status` | the state of each template, for the API |
 
 mod destination;
 mod driver;
 mod follow;
 mod install;
+mod listing;
 mod local_reads;
 pub(crate) mod pause;
 mod schedule;

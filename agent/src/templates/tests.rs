@@ -93,7 +93,16 @@ impl Fixture {
         let (backend, clock) = (self.servers.backend(), Clock::system());
         let view =
             View::new(self.servers.backend(), Clock::system(), Rng::from_seed(1), &self.tasks);
+        let files = cluster::appconfig::FileFollower::start(
+            &config.cluster(),
+            Arc::clone(&view),
+            self.servers.backend(),
+            Arc::clone(&tokens),
+            clock.clone(),
+            &self.tasks,
+        );
         let sources = TemplateDependencies {
+            subscribers: Arc::clone(&files.subscribers),
             authorizer: Authorizer::new(
                 &config.cluster(),
                 tokens,

@@ -103,6 +103,21 @@ pub struct AppFile {
     pub is_properties: bool,
     /// Whether the content must stay out of messages.
     pub is_secret: bool,
+    /// The release that has this content. An agent reports it as installed; rendering ignores it.
+    pub origin: Option<AppFileOrigin>,
+}
+
+/// Names the release of an [`AppFile`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AppFileOrigin {
+    /// Namespace of the file.
+    pub namespace: Name,
+    /// Number of the release.
+    pub release: u64,
+    /// Hash of its content.
+    pub hash: [u8; 32],
+    /// Id of the grey rule that chose it; empty if none.
+    pub rule: Name,
 }
 
 /// A root of the certificate authority.

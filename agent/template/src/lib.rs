@@ -45,7 +45,8 @@ pub use self::addresses::expand_addresses;
 pub use self::context::READS_MAX;
 pub use self::functions::matches_pattern;
 pub use self::inputs::{
-    AppFile, CaRoot, DataAnswer, DataRequest, HostFacts, Inputs, KnownAnswers, SrvRecord,
+    AppFile, AppFileOrigin, CaRoot, DataAnswer, DataRequest, HostFacts, Inputs, KnownAnswers,
+    SrvRecord,
 };
 pub use self::interface::InterfaceAddress;
 pub use self::options::{ConfdBackend, Dialect, Options};

@@ -1,15 +1,17 @@
 //! The folder that `export` writes and `import` reads.
 //!
 //! A file is at `<app>/<name>`, or at `<app>+<variant>/<name>`; no app has a `+` in its name. The
-//! manifest records what a path cannot say: format, description and flags. It also has the true
-//! names of the files that needed another path, such as `../x`, or `a/b` next to a file `a`.
+//! manifest records what a path cannot say: format, description, attributes and flags. It also has
+//! the true names of the files that needed another path, such as `../x`, or `a/b` next to a file `a`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 
-use model::row::AppFileV1;
+use model::appconfig::attributes::{self, FileAttributes};
+use model::appconfig::labels;
+use model::row::{AppFileV1, AppReleaseInfoV1};
 use model::text::encoding::decode;
 use rt::os;
 use serde::{Deserialize, Serialize};
@@ -45,11 +47,17 @@ pub struct ManifestEntry {
     /// Whether Apollo's clients of other apps get the file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub public: bool,
+    /// The labels of the file. If there are none, an existing file keeps its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub labels: Vec<String>,
+    /// Its other attributes, such as `appName`. An existing file keeps those that are missing.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: FileAttributes,
 }
 
 impl ManifestEntry {
-    /// Returns the entry for a stored file.
-    pub fn of(row: &AppFileV1) -> Self {
+    /// Returns the entry for a stored file with its current release.
+    pub fn of(row: &AppFileV1, current: &AppReleaseInfoV1) -> Self {
         let [app, variant, name] =
             [&row.id.app, &row.id.variant, &row.id.name].map(ToString::to_string);
         Self {
@@ -58,7 +66,14 @@ impl ManifestEntry {
             description: row.description.to_string(),
             secret: row.secret,
             public: row.public,
+            labels: labels::read(current.adapter_data.as_deref()),
+            attributes: attributes::read(current.adapter_data.as_deref()),
         }
+    }
+
+    /// Returns the adapter data that gives a file the labels and attributes of this entry.
+    pub fn adapter_data(&self) -> Option<String> {
+        attributes::encode(&self.labels, &self.attributes)
     }
 }
 
@@ -207,10 +222,18 @@ fn read_manifest(tree: &FileTree, path: &Path) -> Result<Manifest, String> {
     let manifest = match tree.read(path, MANIFEST_BYTES_MAX) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Manifest::new()),
         Err(error) => Err(error.to_string()),
-        Ok(bytes) => decode(&bytes)
-            .and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string())),
+        Ok(bytes) => decode(&bytes).and_then(|text| parse_manifest(&text)),
     };
     manifest.map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
+
+fn parse_manifest(text: &str) -> Result<Manifest, String> {
+    let mut manifest: Manifest = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    for entry in manifest.values_mut() {
+        entry.labels = labels::read(Some(&labels::encode(&entry.labels.join(","))?));
+        entry.attributes.retain(|name, value| attributes::belongs_to_file(name, value));
+    }
+    Ok(manifest)
 }
 
 #[cfg(test)]

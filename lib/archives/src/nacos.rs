@@ -4,14 +4,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use model::appconfig::attributes::belongs_to_file;
 use model::appconfig::has_cipher_prefix;
 use model::row::AppFormatV1;
+use model::text::encoding::decode;
 
+use crate::archive::ArchiveLimits;
 use crate::folder::ManifestEntry;
+use crate::name::FileName;
 use crate::tree::{FILE_BYTES_MAX, FileTree};
 
 pub(crate) const METADATA: &str = ".metadata.yml";
 pub(crate) const OLD_METADATA: &str = ".meta.yml";
+/// The attribute with the name of a file's application.
+pub(crate) const APP_NAME: &str = "appName";
 
 /// The fields of each item in the list of `.metadata.yml`, without the empty ones.
 pub(crate) type ListedItems = BTreeMap<String, BTreeMap<String, String>>;
@@ -49,6 +55,41 @@ pub(crate) fn describe(items: &ListedItems, files: &mut [(PathBuf, ManifestEntry
             item.get("type").map(|name| AppFormatV1::parse(name).unwrap_or(AppFormatV1::Text));
         entry.format = format.map(|format| format.as_str().to_owned());
         entry.description = item.get("desc").cloned().unwrap_or_default();
+        let attributes = item.iter().filter(|(name, value)| belongs_to_file(name, value));
+        entry.attributes.extend(attributes.map(|(name, value)| (name.clone(), value.clone())));
+    }
+}
+
+/// Adds to the files the names of their applications from the older metadata, if there is any.
+pub(crate) fn add_old_app_names(
+    tree: &FileTree,
+    root: &Path,
+    files: &mut [(PathBuf, ManifestEntry)],
+) -> Result<(), String> {
+    let path = root.join(OLD_METADATA);
+    if !tree.has_file(&path) {
+        return Ok(());
+    }
+    let unreadable = |why: String| format!("cannot read {OLD_METADATA}: {why}");
+    let content =
+        tree.read(&path, FILE_BYTES_MAX).map_err(|error| unreadable(error.to_string()))?;
+    let text = decode(&content).map_err(unreadable)?;
+    let pairs = text.split(['\r', '\n']).filter_map(|line| line.split_once('='));
+    let names: BTreeMap<_, _> = pairs.take(ArchiveLimits::OF_COMMANDS.entries).collect();
+
+    for (_, entry) in files {
+        if let Some(name) = names.get(&*old_key(&entry.file)) {
+            entry.attributes.entry(APP_NAME.to_owned()).or_insert_with(|| (*name).to_owned());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the key under which the old metadata has the application of a file.
+pub(crate) fn old_key(file: &FileName) -> String {
+    match file.name.rsplit_once('.') {
+        Some((stem, extension)) => format!("{}.{stem}~{extension}.app", file.app),
+        None => format!("{}.{}.app", file.app, file.name),
     }
 }
 

@@ -1,15 +1,13 @@
 //! The archives that Nacos's API exports and imports. Unlike the command, this import takes only the
-//! entries that Nacos would take, and keeps the names of their applications.
+//! entries that Nacos would take.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor};
 use std::path::{MAIN_SEPARATOR, Path};
 
-use model::text::encoding::decode;
-
 use crate::archive::{self, ArchiveLimits, ArchiveWriter};
 use crate::folder::{self, MANIFEST, ManifestEntry};
-use crate::nacos::{self, METADATA, OLD_METADATA};
+use crate::nacos::{self, APP_NAME, METADATA, OLD_METADATA, old_key};
 use crate::name::FileName;
 use crate::tree::{FILE_BYTES_MAX, FileTree};
 
@@ -38,7 +36,7 @@ pub enum NacosLayout {
 }
 
 impl NacosLayout {
-    /// Returns a ZIP archive. It also has Muster's manifest if a flag or a name would be lost without it.
+    /// Returns a ZIP archive. It also has Muster's manifest if a flag, a label or a name would be lost without it.
     pub fn pack(self, files: Vec<NacosFile>) -> io::Result<Vec<u8>> {
         let (name, metadata) = match self {
             Self::Old => (OLD_METADATA, files.iter().filter_map(old_line).collect()),
@@ -57,7 +55,8 @@ impl NacosLayout {
         }
 
         let mut entries = writer.manifest.iter();
-        if entries.any(|(path, it)| it.secret || it.public || !is_usual_path(path, &it.file)) {
+        let has_more = |it: &ManifestEntry| it.secret || it.public || !it.labels.is_empty();
+        if entries.any(|(path, it)| has_more(it) || !is_usual_path(path, &it.file)) {
             writer.add_manifest()?;
         }
         writer.finish()
@@ -82,20 +81,12 @@ impl NacosUpload {
         let mut unrecognized = paths(&tree);
         let has_manifest = unrecognized.remove(MANIFEST);
         let has_metadata = unrecognized.remove(METADATA);
-
-        let mut old_metadata = Vec::new();
-        if unrecognized.remove(OLD_METADATA) {
-            old_metadata =
-                tree.read(&root.join(OLD_METADATA), FILE_BYTES_MAX).map_err(unreadable)?;
-        }
-        let old_metadata =
-            decode(&old_metadata).map_err(|why| format!("cannot read {OLD_METADATA}: {why}"))?;
-        let old_pairs = old_metadata.split(['\r', '\n']).filter_map(|line| line.split_once('='));
-        let old_apps: BTreeMap<_, _> = old_pairs.take(ArchiveLimits::OF_REQUESTS.entries).collect();
+        unrecognized.remove(OLD_METADATA);
 
         let items = nacos::listed_items(&tree, root)?;
         let mut found = folder::read(&tree, root, None, &unrecognized, &mut Vec::new())?;
         nacos::describe(&items, &mut found);
+        nacos::add_old_app_names(&tree, root, &mut found)?;
         let mut listed: BTreeMap<_, _> =
             items.values().filter_map(|item| Some((nacos::listed_path(item)?, item))).collect();
 
@@ -108,11 +99,10 @@ impl NacosUpload {
             }
 
             let field = |name: &str| item?.get(name).cloned();
-            let old_app = old_apps.get(&*old_key(&entry.file)).map(ToString::to_string);
             unrecognized.remove(&relative(&path));
             files.push(NacosFile {
                 content_type: field("type").or_else(|| entry.format.clone()),
-                app_name: field("appName").or(old_app),
+                app_name: entry.attributes.get(APP_NAME).cloned(),
                 content: tree.read(&path, FILE_BYTES_MAX).map_err(unreadable)?,
                 entry,
             });
@@ -134,14 +124,6 @@ fn relative(path: &Path) -> String {
 /// Whether Nacos takes the entry at this path for this file.
 fn is_usual_path(path: &str, file: &FileName) -> bool {
     path == file.path() && !file.name.contains('/')
-}
-
-/// Returns the key under which the old metadata has the application of a file.
-fn old_key(file: &FileName) -> String {
-    match file.name.rsplit_once('.') {
-        Some((stem, extension)) => format!("{}.{stem}~{extension}.app", file.app),
-        None => format!("{}.{}.app", file.app, file.name),
-    }
 }
 
 fn old_line(file: &NacosFile) -> Option<String> {

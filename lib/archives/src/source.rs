@@ -84,6 +84,7 @@ impl ImportSource {
         let listed = nacos::listed_paths(&items);
         let mut files = folder::read(&tree, root, options.app, &listed, &mut warnings)?;
         nacos::describe(&items, &mut files);
+        nacos::add_old_app_names(&tree, root, &mut files)?;
         Ok(Self { tree, files, warnings, environments: Vec::new() })
     }
 }
@@ -126,6 +127,39 @@ mod tests {
             assert_eq!(entry.file.name, name);
             assert_eq!(source.read(path, entry).expect("read"), name.as_bytes());
         }
+    }
+
+    #[test]
+    fn an_export_in_a_folder_with_names_in_gbk_opens() {
+        // The second byte of the last character is a backslash in GBK.
+        let names = [("FOLDERNAME", "新建文件夹"), ("README", "说明乗")];
+        let mut writer = archive::ArchiveWriter::new();
+        for (path, content) in [
+            ("FOLDERNAME/.meta.yml", "shop.a~yml.app=cart"),
+            ("FOLDERNAME/shop/a.yml", "a: 1"),
+            ("FOLDERNAME/README.txt", "text"),
+        ] {
+            writer.add_metadata(path, content.as_bytes()).expect("written");
+        }
+        let mut packed = writer.finish().expect("packed");
+        for (placeholder, name) in names {
+            let name = encoding_rs::GBK.encode(name).0;
+            while let Some(at) =
+                packed.windows(name.len()).position(|it| it == placeholder.as_bytes())
+            {
+                packed[at..at + name.len()].copy_from_slice(&name);
+            }
+        }
+
+        let source =
+            ImportSource::of_upload("a.zip", &packed, ImportOptions::default()).expect("read");
+        let [(_, found)] = &source.files[..] else { panic!("{} files", source.files.len()) };
+        assert_eq!(
+            (found.file.path(), &*found.attributes["appName"]),
+            ("shop/a.yml".into(), "cart")
+        );
+        let warnings: Vec<_> = source.warnings.iter().map(ToString::to_string).collect();
+        assert!(matches!(&warnings[..], [only] if only.contains("说明乗.txt")), "{warnings:?}");
     }
 
     #[test]

@@ -14,8 +14,8 @@ use model::Name;
 use model::acl::{Access, Resource};
 use model::appconfig::limits::{LATEST_RELEASES, LISTED_REVIEWS_MAX, NEW_RELEASES_MAX};
 use model::appconfig::{
-    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, FileEditV1, FileSummary,
-    PlainText, ReviewChangeV1, SHARED_APP, file_name_hash,
+    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, DeliveryReport, FileEditV1,
+    FileSummary, PlainText, ReviewChangeV1, SHARED_APP, SubscriberReport, file_name_hash,
 };
 use model::row::{AppFileIdV1, AppTagV1};
 use model::rpc::{Body, RpcError};
@@ -37,10 +37,11 @@ impl AppPermissions<'_> {
             AppOp::Read { read, .. } => self.check_read(read),
             AppOp::Write(write) => write.changes.iter().try_for_each(|it| self.check_change(it)),
             AppOp::RotateDataKey | AppOp::RewrapDataKeys => self.operator(Access::Write),
-            AppOp::Subscribers(file) => self.file(Access::Read, file),
+            AppOp::Subscribers(file) | AppOp::Deliveries(file) => self.file(Access::Read, file),
             AppOp::Search(_) => Ok(()),
-            AppOp::Report(report) => {
-                self.subject.require(Resource::Node, Access::Write, report.node.as_bytes())
+            AppOp::Report(SubscriberReport { node, .. })
+            | AppOp::ReportDeliveries(DeliveryReport { node, .. }) => {
+                self.subject.require(Resource::Node, Access::Write, node.as_bytes())
             }
         };
         checked.inspect_err(|_| {

@@ -11,24 +11,24 @@
 //! | `store` | the rows and keys of a namespace that a request depends on |
 //! | `check` | checks the sizes and formats of contents |
 //! | `seal` | decides which contents are secret, and encrypts or hashes them |
-//! | `labels` | carries labels over to new releases |
+//! | `attributes` | carries the attributes of files over to new releases |
 //! | `reveal` | decrypts the contents of a reply, or hides them |
 //! | `monitor` | metrics and warnings about budgets and missing keys |
 //! | `subscribers` | the leader's list of the clients that watch files |
 
+mod attributes;
 mod check;
 mod cipher;
-mod labels;
 mod monitor;
 mod reveal;
 mod seal;
 mod store;
 mod subscribers;
 
+pub(crate) use self::attributes::keep_attributes;
 pub(crate) use self::check::FormatChecks;
-pub(crate) use self::labels::keep_labels;
 pub(crate) use self::monitor::{FileMonitor, missing_master_keys};
 pub(crate) use self::reveal::reveal;
 pub(crate) use self::seal::UnsealedChanges;
 pub(crate) use self::store::AppStore;
-pub(crate) use self::subscribers::SubscriberReports;
+pub(crate) use self::subscribers::{ReportKind, SubscriberReports};

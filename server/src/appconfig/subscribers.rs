@@ -6,8 +6,12 @@ use std::sync::{Arc, Mutex};
 
 use model::Name;
 use model::appconfig::limits::{REPORT_FILES_MAX, REPORT_LIFETIME};
-use model::appconfig::{AppClient, FileSubscriber, SubscriberList, SubscriberReport};
+use model::appconfig::{
+    AppClient, DeliveryList, DeliveryReport, DeliveryState, FileSubscriber, ListedClient,
+    SubscribedFile,
+};
 use model::row::AppFileIdV1;
+use state::AppTables;
 use tokio::time::Instant;
 
 /// Maximum memory of all reports in bytes. A report that does not fit is dropped.
@@ -21,6 +25,15 @@ const LISTED_MAX: usize = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct SubscriberReports(Mutex<Reports>);
 
+/// Says which releases a report names.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ReportKind {
+    /// Those that the clients have received.
+    Delivered,
+    /// Those that the clients should have. Agents of release 0.4.0 and older know no more.
+    Expected,
+}
+
 #[derive(Debug, Default)]
 struct Reports {
     by_node: BTreeMap<Name, StoredReport>,
@@ -31,7 +44,8 @@ struct Reports {
 
 #[derive(Debug)]
 struct StoredReport {
-    report: Arc<SubscriberReport>,
+    report: Arc<DeliveryReport>,
+    kind: ReportKind,
     bytes: usize,
     received: Instant,
 }
@@ -43,13 +57,13 @@ impl SubscriberReports {
     }
 
     /// Replaces the previous report of the same agent.
-    pub(crate) fn put(&self, report: &SubscriberReport, now: Instant) {
-        let clients = report.subscribers.iter();
+    pub(crate) fn put(&self, report: DeliveryReport, kind: ReportKind, now: Instant) {
+        let clients = report.clients.iter().map(|client| &client.subscriber);
         let files: usize = clients.clone().map(|client| client.files.len()).sum();
         let labels: usize = clients.clone().map(|client| client.client.labels.len()).sum();
         let entries = 1 + clients.len() + labels + files;
-        let bytes = model::wire::encoded_length(report) + entries * ENTRY_BYTES;
-        let report = Arc::new(report.clone());
+        let bytes = model::wire::encoded_length(&report) + entries * ENTRY_BYTES;
+        let report = Arc::new(report);
         let mut reports = rt::lock(&self.0);
         if let Some(old) = reports.by_node.remove(&report.node) {
             reports.bytes -= old.bytes;
@@ -59,7 +73,7 @@ impl SubscriberReports {
         } else if files > 0 {
             reports.bytes += bytes;
             let node = Name::clone(&report.node);
-            reports.by_node.insert(node, StoredReport { report, bytes, received: now });
+            reports.by_node.insert(node, StoredReport { report, kind, bytes, received: now });
         }
     }
 
@@ -70,47 +84,91 @@ impl SubscriberReports {
         reports.bytes = reports.by_node.values().map(|stored| stored.bytes).sum();
     }
 
-    /// Returns the clients of a file, ordered by the nodes of their agents.
-    pub(crate) fn of(&self, namespace: &str, file: &AppFileIdV1, now: Instant) -> SubscriberList {
+    /// Returns the clients of a file, ordered by the nodes of their agents. `tables` are those of the
+    /// namespace.
+    pub(crate) fn of(
+        &self,
+        tables: AppTables<'_>,
+        namespace: &str,
+        file: &AppFileIdV1,
+        now: Instant,
+    ) -> DeliveryList {
         self.expire(now);
         let (reports, mut complete) = {
             let all = rt::lock(&self.0);
-            let reports: Vec<_> = all.by_node.values().map(|it| Arc::clone(&it.report)).collect();
+            let stored = all.by_node.values();
+            let reports: Vec<_> = stored.map(|it| (Arc::clone(&it.report), it.kind)).collect();
             (reports, all.incomplete_at.is_none_or(|at| now - at >= REPORT_LIFETIME))
         };
-        let mut subscribers = Vec::new();
-        for report in &reports {
+
+        let mut clients = Vec::new();
+        for (report, kind) in &reports {
             complete &= !report.truncated;
-            for found in report.subscribers.iter().filter(|it| &*it.namespace == namespace) {
-                let Some(watched) = found.files.iter().find(|watched| watched.file == *file) else {
+            for reported in
+                report.clients.iter().filter(|it| &*it.subscriber.namespace == namespace)
+            {
+                let found = &reported.subscriber;
+                let Some(mut held) = found.files.iter().find(|it| it.file == *file).cloned() else {
                     continue;
                 };
-                if subscribers.len() == LISTED_MAX {
-                    return SubscriberList { subscribers, complete: false };
+                if clients.len() == LISTED_MAX {
+                    return DeliveryList { clients, complete: false };
                 }
-                subscribers.push(FileSubscriber {
-                    // The agent has the permission only for its own node.
-                    client: AppClient { node: Name::clone(&report.node), ..found.client.clone() },
+
+                // The agent has the permission only for its own node.
+                let node = Name::clone(&report.node);
+                let client =
+                    AppClient { node, loopback: reported.loopback, ..found.client.clone() };
+                let state = match kind {
+                    ReportKind::Delivered => compare(tables, &client, &mut held),
+                    ReportKind::Expected => DeliveryState::Unknown,
+                };
+                let subscriber = FileSubscriber {
+                    client,
                     protocol: Name::clone(&found.protocol),
                     namespace: Name::clone(&found.namespace),
-                    files: vec![watched.clone()],
+                    files: vec![held],
+                };
+                clients.push(ListedClient {
+                    subscriber,
+                    state,
+                    error: Name::clone(&reported.error),
                 });
             }
         }
-        SubscriberList { subscribers, complete }
+        DeliveryList { clients, complete }
     }
+}
+
+/// Compares a client's release with the one that it should have. If their contents are equal, as
+/// after a promotion, the client need not read again, and `held` gets the newer number and rule.
+fn compare(tables: AppTables<'_>, client: &AppClient, held: &mut SubscribedFile) -> DeliveryState {
+    let row = tables.live_file(&held.file);
+    let rule = row.and_then(|row| row.rules.iter().find(|rule| rule.matches(client)));
+    let wanted = rule.map(|rule| rule.release).or(row.map(|row| row.current)).unwrap_or(0);
+
+    let hash = |number| tables.release(&held.file, number).map(|release| release.content.hash);
+    let has_content = hash(wanted).is_some() && hash(wanted) == hash(held.release);
+    if held.release != wanted && !has_content {
+        return DeliveryState::Behind;
+    }
+
+    held.release = wanted;
+    held.rule = rule.map(|rule| Name::clone(&rule.id)).unwrap_or_default();
+    DeliveryState::Current
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use model::appconfig::SubscribedFile;
+    use model::appconfig::SubscriberReport;
+    use state::State;
 
     use super::*;
 
     /// Returns the report of an agent with one client, which has this release of the files.
-    fn report(node: &str, namespace: &str, names: &[&str], release: u64) -> SubscriberReport {
+    fn report(node: &str, namespace: &str, names: &[&str], release: u64) -> DeliveryReport {
         let files = names.iter().map(|name| SubscribedFile {
             file: AppFileIdV1::new("shop", *name),
             release,
@@ -124,15 +182,17 @@ mod tests {
             files: files.collect(),
         };
         SubscriberReport { node: node.into(), subscribers: vec![subscriber], truncated: false }
+            .into()
     }
 
     fn listed(reports: &SubscriberReports, now: Instant) -> (Vec<String>, bool) {
-        let list = reports.of("dev", &AppFileIdV1::new("shop", "a"), now);
-        let shown = |found: &FileSubscriber| match &found.files[..] {
-            [only] => format!("{} {}", found.client.node, only.release),
+        let state = State::default();
+        let list = reports.of(state.appconfig("dev"), "dev", &AppFileIdV1::new("shop", "a"), now);
+        let shown = |found: &ListedClient| match &found.subscriber.files[..] {
+            [only] => format!("{} {}", found.subscriber.client.node, only.release),
             files => panic!("{files:?}"),
         };
-        (list.subscribers.iter().map(shown).collect(), list.complete)
+        (list.clients.iter().map(shown).collect(), list.complete)
     }
 
     #[tokio::test(start_paused = true)]
@@ -140,13 +200,13 @@ mod tests {
         let (reports, start) = (SubscriberReports::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         reports.reset(start);
-        reports.put(&report("n1", "dev", &["b", "a"], 1), at(0));
-        reports.put(&report("n2", "dev", &["a"], 1), at(0));
-        reports.put(&report("n3", "prod", &["a"], 1), at(0));
-        reports.put(&report("n2", "dev", &["a"], 2), at(10));
+        reports.put(report("n1", "dev", &["b", "a"], 1), ReportKind::Delivered, at(0));
+        reports.put(report("n2", "dev", &["a"], 1), ReportKind::Delivered, at(0));
+        reports.put(report("n3", "prod", &["a"], 1), ReportKind::Delivered, at(0));
+        reports.put(report("n2", "dev", &["a"], 2), ReportKind::Delivered, at(10));
         assert_eq!(listed(&reports, at(10)), (vec!["n1 1".into(), "n2 2".into()], false));
         assert_eq!(listed(&reports, at(30)), (vec!["n2 2".into()], true));
-        reports.put(&report("n2", "dev", &[], 0), at(31));
+        reports.put(report("n2", "dev", &[], 0), ReportKind::Delivered, at(31));
         assert_eq!((listed(&reports, at(31)), rt::lock(&reports.0).bytes), ((vec![], true), 0));
     }
 
@@ -154,10 +214,11 @@ mod tests {
     async fn reports_above_the_limit_are_dropped_and_the_list_says_so() {
         let (reports, now) = (SubscriberReports::default(), Instant::now());
         let mut large = report("", "dev", &["a"], 1);
-        large.subscribers[0].client.id = "x".repeat(BYTES_MAX / 8).into();
+        large.clients[0].subscriber.client.id = "x".repeat(BYTES_MAX / 8).into();
         for node in 0..8 {
             assert!(listed(&reports, now).1);
-            reports.put(&SubscriberReport { node: node.to_string().into(), ..large.clone() }, now);
+            let report = DeliveryReport { node: node.to_string().into(), ..large.clone() };
+            reports.put(report, ReportKind::Delivered, now);
         }
         let (found, complete) = listed(&reports, now);
         assert_eq!((found.len(), complete), (7, false));

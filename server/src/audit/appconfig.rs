@@ -1,8 +1,8 @@
 //! Names the operations and objects of the configuration centre.
 
 use model::appconfig::{
-    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, ContentBody, ContentView, FileEditV1,
-    FileView, PlainText, ReviewChangeV1,
+    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, ContentBody, ContentView, DeliveryReport,
+    FileEditV1, FileView, PlainText, ReviewChangeV1, SubscriberReport,
 };
 use model::row::AppFileIdV1;
 
@@ -12,7 +12,12 @@ pub(super) fn is_audited_write(op: &AppOp) -> bool {
     match op {
         AppOp::Write(write) => !write.dry_run,
         AppOp::RotateDataKey | AppOp::RewrapDataKeys => true,
-        AppOp::Read { .. } | AppOp::Subscribers(_) | AppOp::Report(_) | AppOp::Search(_) => false,
+        AppOp::Read { .. }
+        | AppOp::Subscribers(_)
+        | AppOp::Deliveries(_)
+        | AppOp::Report(_)
+        | AppOp::ReportDeliveries(_)
+        | AppOp::Search(_) => false,
     }
 }
 
@@ -30,9 +35,12 @@ pub(super) fn describe(op: &AppOp) -> AuditedOperation {
         AppOp::RewrapDataKeys => ("appconfig.key.rewrap", Vec::new()),
         // The text is left out, because people search for passwords.
         AppOp::Search(_) => ("search", Vec::new()),
-        AppOp::Subscribers(id) => ("appconfig.subscribers.read", vec![file(id)]),
-        AppOp::Report(report) => {
-            ("appconfig.subscribers.report", vec![object("node", &*report.node)])
+        AppOp::Subscribers(id) | AppOp::Deliveries(id) => {
+            ("appconfig.subscribers.read", vec![file(id)])
+        }
+        AppOp::Report(SubscriberReport { node, .. })
+        | AppOp::ReportDeliveries(DeliveryReport { node, .. }) => {
+            ("appconfig.subscribers.report", vec![object("node", &**node)])
         }
     }
 }

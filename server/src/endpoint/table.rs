@@ -209,9 +209,13 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::AppConfig(op) => match **op {
             AppOp::Read { .. } | AppOp::Search(_) => OpRule::read(),
             AppOp::Write(_) | AppOp::RotateDataKey => OpRule::write(),
-            AppOp::RewrapDataKeys | AppOp::Report(_) => OpRule::write().harmless(),
+            AppOp::RewrapDataKeys | AppOp::Report(_) | AppOp::ReportDeliveries(_) => {
+                OpRule::write().harmless()
+            }
             // Only the leader has the subscribers, which it keeps in memory.
-            AppOp::Subscribers(_) => OpRule { target: OpLocation::Leader, ..OpRule::read() },
+            AppOp::Subscribers(_) | AppOp::Deliveries(_) => {
+                OpRule { target: OpLocation::Leader, ..OpRule::read() }
+            }
         },
         Op::History(op) if **op == HistoryOp::Status => OpRule::read().exempt(),
         Op::RangeTxn(_) | Op::History(_) if op.is_write() => OpRule::write(),

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use archives::FileName;
+use model::appconfig::attributes::FileAttributes;
 use model::text::suggest;
 use reqwest::{Method, StatusCode, Url};
 use serde::Deserialize;
@@ -41,6 +42,10 @@ pub(super) struct FileDescription {
     pub(super) secret: bool,
     #[serde(default)]
     pub(super) public: bool,
+    #[serde(default)]
+    pub(super) labels: Vec<String>,
+    #[serde(default)]
+    pub(super) attributes: FileAttributes,
     /// The revision of the draft, or 0.
     pub(super) draft: u64,
 }

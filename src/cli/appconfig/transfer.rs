@@ -35,7 +35,7 @@ pub(super) const COMMANDS: [Command; 2] = [
         name: "appconfig export",
         summary: "Writes the current files of some or all apps into a new folder.
 A file is at <app>/<name>, or at <app>+<variant>/<name>. The file .muster.json records formats,
-descriptions, and which files are secret. Secret files are written unencrypted, with mode 0600.",
+descriptions, labels, and which files are secret. Secret files are written unencrypted, with mode 0600.",
         arguments: "<folder> [<app>...]",
         flags: || vec![NO_SECRETS],
         client: true,
@@ -82,8 +82,11 @@ fn export(given: &ParsedArgs) -> CommandResult {
     let mut writer = FolderWriter::create(Path::new(root)).map_err(failed)?;
     let written = files.into_iter().try_for_each(|found| {
         let content = api.content(&found.file, found.release)?;
-        let FileDescription { file, format, description, secret, public, .. } = found;
-        let entry = ManifestEntry { file, format: Some(format), description, secret, public };
+        let FileDescription {
+            file, format, description, secret, public, labels, attributes, ..
+        } = found;
+        let format = Some(format);
+        let entry = ManifestEntry { file, format, description, secret, public, labels, attributes };
         writer.add(entry, &content).map_err(failed)
     });
     // Also an incomplete folder needs its manifest, which says which files are secret.
@@ -219,11 +222,16 @@ fn compare(
     let base = old.live_release();
     let old_content = if base == 0 { Vec::new() } else { api.content(file, base)? };
     let is_described = !entry.description.is_empty() && entry.description != old.description;
+    let is_labelled = !entry.labels.is_empty() && entry.labels != old.labels;
+    let mut attributes = entry.attributes.iter();
+    let has_other_attributes = attributes.any(|(name, it)| old.attributes.get(name) != Some(it));
     let reasons = [
         (base == 0, "new file"),
         (base != 0 && content != old_content, "other content"),
         (base != 0 && format.as_str() != old.format, "other format"),
         (base != 0 && is_described, "other description"),
+        (base != 0 && is_labelled, "other labels"),
+        (base != 0 && has_other_attributes, "other attributes"),
         (entry.secret && !old.secret, "becomes secret"),
         (entry.public && !old.public, "becomes public"),
     ];
@@ -252,7 +260,10 @@ fn compare(
 
 fn publish(api: &AppConfigApi, batch: &[Change]) -> CommandResult {
     let describe = |change: &Change| {
-        let mut file = json!(change.entry);
+        // A batch takes labels and attributes in the form in which releases store them.
+        let (labels, attributes) = Default::default();
+        let mut file = json!(ManifestEntry { labels, attributes, ..change.entry.clone() });
+        file["AdapterData"] = change.entry.adapter_data().into();
         file["ContentBase64"] = STANDARD.encode(&change.content).into();
         file["CAS"] = change.base.into();
         file

@@ -37,8 +37,12 @@ impl AnswerSource<'_> {
                 self.get(&path, vec![("variant", &file.variant)], namespace).map(|response| {
                     let is_properties = response.header("X-Muster-Format") == Some("properties");
                     // The user of this command may read the content, so errors may quote it.
-                    let file =
-                        AppFile { content: response.body.into(), is_properties, is_secret: false };
+                    let file = AppFile {
+                        content: response.body.into(),
+                        is_properties,
+                        is_secret: false,
+                        origin: None,
+                    };
                     DataAnswer::AppFile((response.status == StatusCode::OK).then_some(file))
                 })
             }

@@ -135,3 +135,26 @@ fn values_are_served_during_an_outage_and_polls_outlast_it() {
     assert!(waiting.join().expect("a notification") > known);
     assert_eq!(values(&client, path), json!({"a": "new"}));
 }
+
+#[test]
+fn a_client_is_listed_with_the_release_and_the_label_of_its_last_read() {
+    let agent = DevAgent::start(PORTS);
+    let (client, files) = (apollo(&agent), admin(&agent));
+    let (file, path) =
+        ("shop/application.properties", "shop/default/application?ip=10.0.0.5&label=canary");
+    files.put(&format!("file/{file}"), "v=old");
+    let first = notified(&client, "application", -1);
+    files.wait_for_subscriber(file, &json!({"Release": 0, "State": "behind"}));
+    wait_for_values(&client, path, &json!({"v": "old"}));
+
+    let rule = json!({"Match": [{"Labels": {"label": ["canary"]}}], "Content": "v=grey"});
+    files.put(&format!("grey/{file}"), rule.to_string());
+    notified(&client, "application", first);
+    let labels = json!({"label": "canary"});
+    files.wait_for_subscriber(file, &json!({"Release": 1, "State": "behind", "Labels": labels}));
+
+    wait_for_values(&client, path, &json!({"v": "grey"}));
+    files.wait_for_subscriber(file, &json!({"Release": 2, "Rule": "r1", "State": "current"}));
+    files.put(&format!("promote/{file}?rule=r1"), "");
+    files.wait_for_subscriber(file, &json!({"Release": 3, "Rule": "", "State": "current"}));
+}

@@ -193,3 +193,64 @@ fn bad_requests_about_files_change_nothing() {
     }
     assert_eq!(http.json("GET /v1/cs/history/configs"), json!([]));
 }
+
+#[test]
+fn a_listener_is_listed_with_the_sum_that_it_has_sent() {
+    let agent = DevAgent::start(PORT);
+    let (client, files) = (JavaClient::of(&agent), admin(&agent));
+    files.put("file/shop/app.yml", "a");
+    client.listen(&[("app.yml", MD5_A)]);
+    files.wait_for_subscriber("shop/app.yml", &json!({"Release": 1, "State": "current"}));
+
+    files
+        .put("grey/shop/app.yml", json!({"Match": [{"Percent": 100}], "Content": "b"}).to_string());
+    files.put("promote/shop/app.yml?rule=r1", "");
+    client.push(CHANGE);
+    client.listen(&[("app.yml", MD5_A)]);
+    // The report with this second file is newer than the push.
+    client.listen(&[("later", "")]);
+    files.subscribers("shop/later", 1);
+    files.wait_for_subscriber("shop/app.yml", &json!({"Release": 1, "State": "behind"}));
+    let listeners = HttpClient::of(&agent).json(&format!("GET /v1/cs/configs/listener?{FILE}"));
+    assert_eq!(listeners["lisentersGroupkeyStatus"], json!({CLIENT_IP: MD5_A}));
+
+    client.listen(&[("app.yml", MD5_B)]);
+    files.wait_for_subscriber("shop/app.yml", &json!({"Release": 3, "State": "current"}));
+}
+
+#[test]
+fn attributes_survive_each_kind_of_publication_and_an_export() {
+    let agent = DevAgent::start(PORT);
+    let (http, files) = (HttpClient::of(&agent), admin(&agent));
+    http.text(
+        "POST /v1/cs/configs?group=g&dataId=a&appName=cart&type=html&config_tags=pay&content=1",
+    );
+    let described = |namespace| {
+        let file = files.get(&format!("file/g/a?meta&ns={namespace}")).json();
+        json!([file["Labels"], file["Attributes"]])
+    };
+    let expected = json!([["pay"], {"appName": "cart", "type": "html"}]);
+
+    files.put("file/g/a", "2");
+    files.put("draft/g/a", "3");
+    files.put("file/g/a?draft=1", "");
+    files.put("grey/g/a", json!({"Match": [{"Percent": 1}], "Content": "4"}).to_string());
+    files.put("promote/g/a?rule=r1", "");
+    assert_eq!(described("default"), expected);
+
+    let path = |name| agent.dir.path().join(name).display().to_string();
+    assert_eq!(agent.command(&["appconfig", "export"], &[&path("folder")]).0, 0);
+    let wanted = json!({"Files": [{"App": "g", "Name": "a"}]}).to_string();
+    std::fs::write(path("own"), files.send("POST", "export", wanted).body).expect("written");
+    let of_nacos = http.send("GET /v1/cs/configs?exportV2=true&appName=cart&tenant=");
+    std::fs::write(path("nacos"), of_nacos.body).expect("written");
+    for source in ["folder", "own", "nacos"] {
+        files.put(&format!("/v1/namespace/{source}"), "{}");
+        for said in ["Published 1", "0 of 1 file would change"] {
+            let rest = [&*format!("-namespace={source}"), &path(source)];
+            let (_, out, err) = agent.command(&["appconfig", "import"], &rest);
+            assert!(out.contains(said), "{source}: {out}{err}");
+        }
+        assert_eq!(described(source), expected, "{source}");
+    }
+}

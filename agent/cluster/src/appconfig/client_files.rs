@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use model::appconfig::{AppClient, ContentBody, FileView, ReleaseView, SubscribedFile};
+use model::appconfig::{AppClient, ContentBody, FileView, ReleaseView};
 use model::row::AppFileIdV1;
 use model::rpc::RpcError;
 use model::{LogIndex, Name};
 use sha2::{Digest as _, Sha256};
 
+use super::HeldRelease;
 use super::hash::hash_text;
 
 /// A client's description of its copy of a file.
@@ -59,7 +60,6 @@ pub(super) enum FileFreshness {
 struct HeldFile {
     known: KnownFile,
     rule: Name,
-    since_ms: u64,
 }
 
 /// The files that one client has, all of one variant.
@@ -73,9 +73,9 @@ pub(super) struct ClientFiles {
 impl ClientFiles {
     /// Starts with the files that the client has named. It has no copy of those without release and
     /// hash.
-    pub(super) fn new(named: Vec<(AppFileIdV1, KnownFile)>, now_ms: u64) -> Self {
+    pub(super) fn new(named: Vec<(AppFileIdV1, KnownFile)>) -> Self {
         let held = named.into_iter().filter(|(_, known)| *known != KnownFile::default());
-        let copy = |known| HeldFile { known, rule: Name::default(), since_ms: now_ms };
+        let copy = |known| HeldFile { known, rule: Name::default() };
         Self { files: held.map(|(file, known)| (file, copy(known))).collect(), checksum: None }
     }
 
@@ -138,7 +138,7 @@ impl ClientFiles {
 
     /// Records a change. Returns whether the client must get it, because the content is another
     /// one.
-    pub(super) fn apply(&mut self, change: &FileChange, now_ms: u64) -> bool {
+    pub(super) fn apply(&mut self, change: &FileChange) -> bool {
         self.checksum = None;
         let old = self.files.remove(&change.file);
         let Some(release) = &change.release else { return true };
@@ -147,7 +147,6 @@ impl ClientFiles {
         let new = HeldFile {
             known: KnownFile { release: change.number, hash: Some(hash) },
             rule: Name::clone(&change.rule),
-            since_ms: same.as_ref().map_or(now_ms, |same| same.since_ms),
         };
         self.files.insert(change.file.clone(), new);
         same.is_none()
@@ -167,15 +166,15 @@ impl ClientFiles {
         self.checksum
     }
 
-    /// Returns the files for the list of subscribers.
-    pub(super) fn subscribed(&self) -> Vec<SubscribedFile> {
-        let entry = |(file, held): (&AppFileIdV1, &HeldFile)| SubscribedFile {
-            file: file.clone(),
-            release: held.known.release,
-            rule: Name::clone(&held.rule),
-            since_ms: held.since_ms,
-        };
-        self.files.iter().map(entry).collect()
+    /// Returns the files that the client has.
+    pub(super) fn names(&self) -> impl Iterator<Item = &AppFileIdV1> {
+        self.files.keys()
+    }
+
+    /// Returns the client's release of a file, for the list of subscribers.
+    pub(super) fn release_of(&self, file: &AppFileIdV1) -> Option<HeldRelease> {
+        let HeldFile { known, rule } = self.files.get(file)?;
+        Some(HeldRelease { number: known.release, hash: known.hash, rule: Name::clone(rule) })
     }
 }
 

@@ -6,13 +6,12 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::future::{AbortHandle, Abortable};
 use futures_util::stream::FuturesUnordered;
-use model::appconfig::{AppRead, FileView, SubscribedFile};
+use model::LogIndex;
+use model::appconfig::{AppRead, FileView};
 use model::backend::BoxFuture;
 use model::row::AppFileIdV1;
 use model::rpc::RpcError;
-use model::{LogIndex, Name};
 
-use super::subscribers::SubscriberGuard;
 use super::{FileClient, FileFollower, files_of};
 use crate::view::{ViewAnswer, ViewError, ViewSubscription};
 
@@ -48,8 +47,8 @@ impl FileAnswer {
 
 type NextAnswer = (AppFileIdV1, ViewSubscription, Result<Arc<ViewAnswer>, ViewError>);
 
-/// Reports the states of the files that one client follows, and lists it as their subscriber. It
-/// has no queue: a caller that reads slowly skips releases.
+/// Reports the states of the files that one client follows. It has no queue: a caller that reads
+/// slowly skips releases.
 pub struct FileWatch {
     follower: Arc<FileFollower>,
     client: FileClient,
@@ -58,10 +57,8 @@ pub struct FileWatch {
     /// Files whose first read is running.
     asked: BTreeSet<AppFileIdV1>,
     /// All files that are not queued.
-    files: BTreeMap<AppFileIdV1, (AbortHandle, SubscribedFile)>,
+    files: BTreeMap<AppFileIdV1, AbortHandle>,
     answers: FuturesUnordered<Abortable<BoxFuture<'static, NextAnswer>>>,
-    listed: Option<SubscriberGuard>,
-    is_listing_current: bool,
 }
 
 impl FileWatch {
@@ -74,8 +71,6 @@ impl FileWatch {
             asked: BTreeSet::new(),
             files: BTreeMap::new(),
             answers: FuturesUnordered::new(),
-            listed: None,
-            is_listing_current: true,
         }
     }
 
@@ -90,9 +85,8 @@ impl FileWatch {
     pub fn remove(&mut self, file: &AppFileIdV1) {
         self.queued.remove(file);
         self.asked.remove(file);
-        if let Some((waiting, _)) = self.files.remove(file) {
+        if let Some(waiting) = self.files.remove(file) {
             waiting.abort();
-            self.is_listing_current = false;
         }
     }
 
@@ -116,16 +110,9 @@ impl FileWatch {
             match self.follower.subscribe(&self.client, AppRead::File(file.clone())) {
                 Ok(subscription) => {
                     self.asked.insert(file.clone());
-                    self.wait_for(file, subscription, None);
+                    self.wait_for(file, subscription);
                 }
                 Err(error) => return (file, Err(error.into())),
-            }
-        }
-        if self.asked.is_empty() && !std::mem::replace(&mut self.is_listing_current, true) {
-            let files = self.files.values().map(|(_, listed)| listed.clone()).collect();
-            match &self.listed {
-                Some(listed) => listed.set_files(files),
-                None => self.listed = self.follower.enlist(&self.client, files),
             }
         }
         let (file, subscription, answer) = loop {
@@ -138,33 +125,16 @@ impl FileWatch {
         self.asked.remove(&file);
         let answer = answer.map_err(RpcError::from).and_then(FileAnswer::new);
         match &answer {
-            Ok(answer) => self.wait_for(file.clone(), subscription, answer.file()),
+            Ok(_) => self.wait_for(file.clone(), subscription),
             Err(_) => self.remove(&file),
         }
         (file, answer)
     }
 
-    /// Records the client's release of a file, and waits for the next answer about it.
-    fn wait_for(
-        &mut self,
-        file: AppFileIdV1,
-        mut subscription: ViewSubscription,
-        found: Option<&FileView>,
-    ) {
-        let chosen = found.map(|found| found.choose(&self.client.identity));
-        let release = chosen.map_or(0, |(release, _)| release.info.number);
-        let rule = chosen.and_then(|(_, rule)| rule).map(|rule| Name::clone(&rule.id));
-        let same = self.files.get(&file).filter(|(_, old)| old.release == release);
-        let since_ms = same.map_or_else(|| self.follower.clock.wall_ms(), |(_, old)| old.since_ms);
-        let listed = SubscribedFile {
-            file: file.clone(),
-            release,
-            rule: rule.unwrap_or_default(),
-            since_ms,
-        };
+    /// Waits for the next answer about a file.
+    fn wait_for(&mut self, file: AppFileIdV1, mut subscription: ViewSubscription) {
         let (waiting, registration) = AbortHandle::new_pair();
-        self.files.insert(file.clone(), (waiting, listed));
-        self.is_listing_current = false;
+        self.files.insert(file.clone(), waiting);
         let next: BoxFuture<'static, NextAnswer> = Box::pin(async move {
             let answer = subscription.answer().await;
             (file, subscription, answer)

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::appconfig::{AppRead, ContentBody, SubscribedFile};
+use model::LogIndex;
+use model::appconfig::{AppRead, ContentBody};
 use model::row::AppFileIdV1;
-use model::{LogIndex, Name};
 
-use super::subscribers::SubscriberGuard;
-use super::{FileClient, FileFollower, files_of};
+use super::{FileClient, FileFollower, HeldRelease, WaitKind, files_of};
 use crate::view::{ViewAnswer, ViewError};
 
 /// The version of a file that a client knows, and how long it waits for another one.
@@ -47,8 +46,7 @@ impl FileFollower {
         let mut timeout = std::pin::pin!(tokio::time::sleep(condition.wait));
         // The hash of the client's content, once it is known. It has none if there is no file.
         let mut known = condition.hash.map(Some);
-        let mut listed: Option<SubscriberGuard> = None;
-        let since_ms = self.clock.wall_ms();
+        let mut listed = self.subscribers.enlist(client, WaitKind::Poll);
         let mut newest = None;
         let mut answer = subscription.answer().await?;
         loop {
@@ -65,22 +63,15 @@ impl FileFollower {
                     known.get_or_insert(hash);
                 }
                 let is_hidden = content.is_some_and(|it| matches!(it.body, ContentBody::Hidden(_)));
-                if known != Some(hash) || is_hidden {
-                    newest = Some(answer);
-                    break;
-                }
-                let rule = chosen.and_then(|(_, rule)| rule);
-                let files = vec![SubscribedFile {
-                    file: file.clone(),
-                    release: chosen.map_or(0, |(release, _)| release.info.number),
-                    rule: rule.map(|rule| Name::clone(&rule.id)).unwrap_or_default(),
-                    since_ms,
-                }];
-                match &listed {
-                    Some(listed) => listed.set_files(files),
-                    None => listed = self.enlist(client, files),
+                // The client has this content already, or gets it in the response.
+                match is_hidden {
+                    true => listed.add(file),
+                    false => listed.confirm(file, chosen.map(HeldRelease::of).unwrap_or_default()),
                 }
                 newest = Some(answer);
+                if known != Some(hash) || is_hidden {
+                    break;
+                }
             }
             answer = tokio::select! {
                 biased;
@@ -88,6 +79,7 @@ impl FileFollower {
                 () = &mut timeout => break,
             };
         }
+        listed.expect_next_poll();
         let outage_age = subscription.outage_age()?;
         Ok(newest.map(|answer| PollAnswer { answer, outage_age }))
     }

@@ -12,13 +12,15 @@
 //! | `file_watch` | follows a changing set of files for the client of a protocol adapter |
 //! | `client_files` | finds what differs from the files that a client has (no I/O) |
 //! | `hash` | hashes of contents as text |
-//! | `subscribers` | lists the clients that wait, and reports them to the leader |
+//! | `subscribers` | lists the clients that follow files, and reports them to the leader |
+//! | `subscriber_table` | the releases that these clients have received (no I/O) |
 
 mod client_files;
 mod file_watch;
 mod hash;
 mod long_poll;
 mod stream;
+mod subscriber_table;
 mod subscribers;
 #[cfg(test)]
 mod tests;
@@ -27,7 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Name;
-use model::appconfig::{AppClient, AppRead, AppReply, FileSubscriber, FileView, SubscribedFile};
+use model::appconfig::{AppClient, AppRead, AppReply, FileView};
 use model::backend::Backend;
 use model::rpc::{Body, ClientProtocol, Reply, RpcError};
 use rt::{Clock, Tasks};
@@ -37,8 +39,8 @@ pub use self::file_watch::{FileAnswer, FileWatch};
 pub use self::hash::{hash_text, parse_hash};
 pub use self::long_poll::{PollAnswer, PollCondition};
 pub use self::stream::{FileStream, STREAM_FILES_MAX, StreamRequest, StreamUpdate};
-use self::subscribers::FileSubscribers;
-pub use self::subscribers::SubscriberGuard;
+pub use self::subscriber_table::HeldRelease;
+pub use self::subscribers::{FileSubscribers, SubscriberGuard, WaitKind};
 use crate::acl::TokenStore;
 pub use crate::last_known::{STREAM_CONTENT_BYTES_MAX, app_read};
 use crate::settings::ClusterSettings;
@@ -54,7 +56,8 @@ const FOLLOWED_ON_SERVER_MAX: usize = 100_000;
 /// Follows files for the clients of this agent.
 pub struct FileFollower {
     view: Arc<View>,
-    subscribers: Arc<FileSubscribers>,
+    /// The clients that follow files, with the releases that they have.
+    pub subscribers: Arc<FileSubscribers>,
     followed_max: usize,
     clock: Clock,
 }
@@ -87,7 +90,8 @@ impl FileFollower {
         clock: Clock,
         tasks: &Tasks,
     ) -> Arc<Self> {
-        let subscribers = Arc::new(FileSubscribers::new(settings.node_name.as_str().into()));
+        let node = settings.node_name.as_str().into();
+        let subscribers = Arc::new(FileSubscribers::new(node, clock.clone()));
         tasks.spawn_until_stop("subscribers", Arc::clone(&subscribers).report(backend, tokens));
         let followed_max =
             if settings.server { FOLLOWED_ON_SERVER_MAX } else { FOLLOWED_ON_CLIENT_MAX };
@@ -119,23 +123,6 @@ impl FileFollower {
             return Err(RpcError::Busy.into());
         }
         ViewSubscription::new(&self.view, question, hold)
-    }
-
-    /// Lists a client as a subscriber until the result is dropped. Clients of files in other
-    /// datacenters are not listed.
-    pub fn enlist(
-        &self,
-        client: &FileClient,
-        files: Vec<SubscribedFile>,
-    ) -> Option<SubscriberGuard> {
-        client.dc.is_empty().then(|| {
-            self.subscribers.add(FileSubscriber {
-                client: client.identity.clone(),
-                protocol: client.protocol.name().into(),
-                namespace: Name::clone(&client.namespace),
-                files,
-            })
-        })
     }
 }
 

@@ -18,8 +18,7 @@ use model::{LogIndex, Name};
 use tokio::time::Instant;
 
 use super::client_files::{ClientFiles, FileChange, FileFreshness, FileScope, KnownFile};
-use super::subscribers::SubscriberGuard;
-use super::{FileClient, FileFollower, files_of};
+use super::{FileClient, FileFollower, SubscriberGuard, WaitKind, files_of};
 use crate::last_known::app_read;
 use crate::view::{ViewAnswer, ViewError, ViewQuery, ViewSubscription, is_outage};
 
@@ -81,6 +80,7 @@ pub struct FileStream {
     /// heartbeat tries again.
     unconfirmed: Vec<(usize, Arc<ViewAnswer>)>,
     heartbeat: Instant,
+    /// `None` until all first reads have succeeded.
     listed: Option<SubscriberGuard>,
 }
 
@@ -101,7 +101,7 @@ impl FileStream {
             follower: Arc::clone(follower),
             client,
             variant,
-            files: ClientFiles::new(files, follower.clock.wall_ms()),
+            files: ClientFiles::new(files),
             scopes,
             answers: FuturesUnordered::new(),
             unconfirmed: Vec::new(),
@@ -120,7 +120,11 @@ impl FileStream {
                 stream.wait_for(at, subscription);
             }
         }
-        stream.listed = follower.enlist(&stream.client, stream.files.subscribed());
+
+        let mut listed = follower.subscribers.enlist(&stream.client, WaitKind::Connection);
+        stream.files.names().for_each(|file| list(&mut listed, &stream.files, file));
+        stream.listed = Some(listed);
+
         let first = stream.update(changes);
         Ok((stream, first))
     }
@@ -190,11 +194,13 @@ impl FileStream {
             changes.retain(|(direction, _)| !lags && *direction <= trusted);
             self.unconfirmed.push((at, answer));
         }
-        let (is_new, now_ms) = (!changes.is_empty(), self.follower.clock.wall_ms());
-        changes.retain(|(_, change)| self.files.apply(change, now_ms));
-        if let Some(listed) = self.listed.as_ref().filter(|_| is_new) {
-            listed.set_files(self.files.subscribed());
-        }
+        changes.retain(|(_, change)| {
+            let is_sent = self.files.apply(change);
+            if let Some(listed) = &mut self.listed {
+                list(listed, &self.files, &change.file);
+            }
+            is_sent
+        });
         Ok(changes.into_iter().map(|(_, change)| change).collect())
     }
 
@@ -233,5 +239,13 @@ impl FileStream {
             Err(ViewError::Rpc(error)) if is_outage(&error) => Ok(None),
             Err(error) => Err(error),
         }
+    }
+}
+
+/// Brings the list of subscribers up to date for one file.
+fn list(listed: &mut SubscriberGuard, files: &ClientFiles, file: &AppFileIdV1) {
+    match files.release_of(file) {
+        Some(held) => listed.confirm(file, held),
+        None => listed.remove(file),
     }
 }

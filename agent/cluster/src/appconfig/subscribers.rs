@@ -1,15 +1,22 @@
-//! Lists the clients that wait for changes of files, and reports them to the leader.
+//! Lists the clients that follow files, and reports them to the leader.
 
-use std::sync::{Arc, Mutex, Weak};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use model::Name;
-use model::appconfig::limits::{REPORT_FILES_MAX, REPORT_INTERVAL};
-use model::appconfig::{AppOp, FileSubscriber, SubscribedFile, SubscriberReport};
+use model::appconfig::limits::REPORT_INTERVAL;
+use model::appconfig::{AppClient, AppOp, DeliveryReport};
 use model::backend::Backend;
+use model::row::AppFileIdV1;
 use model::rpc::Request;
+use rt::Clock;
 use tokio::sync::Notify;
 
+use super::FileClient;
+use super::subscriber_table::{HeldRelease, SubscriberKey, SubscriberTable, TableTime};
 use crate::acl::TokenStore;
 use crate::problems;
 
@@ -19,58 +26,96 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// For each this many files in a report, the next one waits one [`PAUSE`] longer.
 const FILES_PER_PAUSE: usize = 2_500;
 
-/// The clients of this agent that wait for changes.
-pub(super) struct FileSubscribers {
+/// Maximum size of a template's error in a report, in bytes.
+const ERROR_BYTES_MAX: usize = 256;
+
+/// The clients of this agent that follow files.
+pub struct FileSubscribers {
     pub(super) node: Name,
-    /// Clients that have left are only removed from time to time. One release can end thousands of
-    /// long polls, which then need no common lock.
-    list: Mutex<Vec<Weak<Mutex<FileSubscriber>>>>,
+    table: Mutex<SubscriberTable>,
+    last_connection: AtomicU64,
     changed: Notify,
+    clock: Clock,
 }
 
-/// Keeps a client in the list.
+/// Says how a client waits for changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WaitKind {
+    /// On one connection, with which it leaves the list.
+    Connection,
+    /// In one request after the other. It is recognised by its description.
+    Poll,
+}
+
+/// Keeps a client in the list of the files that were added, and records its releases.
 pub struct SubscriberGuard {
-    subscriber: Arc<Mutex<FileSubscriber>>,
+    /// `None` for a client of another datacenter's files, which is not listed.
+    key: Option<Arc<SubscriberKey>>,
+    files: BTreeSet<AppFileIdV1>,
     all: Arc<FileSubscribers>,
 }
 
 impl FileSubscribers {
-    pub(super) fn new(node: Name) -> Self {
-        Self { node, list: Mutex::default(), changed: Notify::new() }
+    pub(super) fn new(node: Name, clock: Clock) -> Self {
+        let (table, last_connection, changed) = Default::default();
+        Self { node, table, last_connection, changed, clock }
     }
 
-    pub(super) fn add(self: &Arc<Self>, subscriber: FileSubscriber) -> SubscriberGuard {
-        let subscriber = Arc::new(Mutex::new(subscriber));
-        let mut list = rt::lock(&self.list);
-        if list.len() == list.capacity() {
-            list.retain(|entry| entry.strong_count() > 0);
-            let remaining = list.len();
-            list.reserve(remaining);
-        }
-        list.push(Arc::downgrade(&subscriber));
-        drop(list);
+    /// Returns the guard for a client, without any files.
+    pub fn enlist(self: &Arc<Self>, client: &FileClient, kind: WaitKind) -> SubscriberGuard {
+        let connection = if kind == WaitKind::Poll { 0 } else { self.next_connection() };
+        self.guard(client.dc.is_empty().then(|| key_of(client, connection)))
+    }
+
+    /// Returns the guard for a template of this agent, without any files.
+    pub fn enlist_template(
+        self: &Arc<Self>,
+        client: AppClient,
+        namespace: Name,
+    ) -> SubscriberGuard {
+        let connection = self.next_connection();
+        self.guard(Some(SubscriberKey { connection, client, protocol: "template", namespace }))
+    }
+
+    /// Records the releases that a client has read, if its polls say neither which ones it has nor
+    /// which label. `client` has that label, and is otherwise described as in its polls.
+    pub fn on_read<'a>(
+        &self,
+        client: &FileClient,
+        releases: impl Iterator<Item = (&'a AppFileIdV1, HeldRelease)>,
+    ) {
+        let mut key = key_of(client, 0);
+        let label = key.client.labels.pop();
+        let key = Arc::new(key);
+        self.change(|table, time| {
+            releases.for_each(|release| table.on_read(&key, label.clone(), release, time));
+        });
+    }
+
+    fn next_connection(&self) -> u64 {
+        self.last_connection.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    fn guard(self: &Arc<Self>, key: Option<SubscriberKey>) -> SubscriberGuard {
+        SubscriberGuard { key: key.map(Arc::new), files: BTreeSet::new(), all: Arc::clone(self) }
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut SubscriberTable, TableTime) -> T) -> T {
+        let time = TableTime { now: self.clock.now(), wall_ms: self.clock.wall_ms() };
+        let result = change(&mut rt::lock(&self.table), time);
         self.changed.notify_one();
-        SubscriberGuard { subscriber, all: Arc::clone(self) }
+        result
     }
 
-    /// Returns the current report, and the number of files in it.
-    fn current(&self) -> (SubscriberReport, usize) {
-        let mut list = rt::lock(&self.list);
-        list.retain(|entry| entry.strong_count() > 0);
-        let present: Vec<_> = list.iter().filter_map(Weak::upgrade).collect();
-        drop(list);
-        metrics::gauge!("muster.appconfig.subscribers").set(present.len() as f64);
-        let (mut subscribers, mut files, mut truncated) = (Vec::new(), 0, false);
-        for entry in &present {
-            let subscriber = rt::lock(entry);
-            if files + subscriber.files.len() > REPORT_FILES_MAX {
-                truncated = true;
-            } else if !subscriber.files.is_empty() {
-                files += subscriber.files.len();
-                subscribers.push(subscriber.clone());
-            }
-        }
-        (SubscriberReport { node: Name::clone(&self.node), subscribers, truncated }, files)
+    fn current(&self) -> DeliveryReport {
+        let now = self.clock.now();
+        let mut table = rt::lock(&self.table);
+        table.expire(now);
+        let (clients, truncated) = table.listed(now);
+        drop(table);
+
+        metrics::gauge!("muster.appconfig.subscribers").set(clients.len() as f64);
+        DeliveryReport { node: Name::clone(&self.node), clients, truncated }
     }
 
     /// Reports the clients soon after each change, and repeats the report while there are any.
@@ -83,19 +128,31 @@ impl FileSubscribers {
         loop {
             let pause = PAUSE * (1 + reported_files / FILES_PER_PAUSE) as u32;
             let changed = self.changed.notified();
-            if reported_files == 0 {
+            if reported_files == 0 && rt::lock(&self.table).is_empty() {
                 changed.await;
             } else {
                 let _ = tokio::time::timeout(REPORT_INTERVAL.saturating_sub(pause), changed).await;
             }
             tokio::time::sleep(pause).await;
-            let (report, files) = self.current();
+
+            // This report covers the changes during the pause, so they need no further one.
+            self.changed.notified().now_or_never();
+            let report = self.current();
+            let files = report.clients.iter().map(|client| client.subscriber.files.len()).sum();
             if std::mem::replace(&mut reported_files, files) + files == 0 {
                 continue;
             }
+
             let token = Name::clone(&tokens.current().for_agent().0);
-            let request = Request { token, ..Request::new(AppOp::Report(report).into()) };
-            let sent = backend.ask(request).await;
+            let send = |op: AppOp| {
+                backend.ask(Request { token: Name::clone(&token), ..Request::new(op.into()) })
+            };
+            let sent = match send(AppOp::ReportDeliveries(report)).await {
+                Err(error) if error.is_foreign() => {
+                    send(AppOp::Report(self.current().into())).await
+                }
+                sent => sent,
+            };
             problems::SUBSCRIBERS.note("", &sent);
             if let Err(error) = sent {
                 tracing::debug!(%error, "cannot report the subscribers of configuration files");
@@ -104,16 +161,69 @@ impl FileSubscribers {
     }
 }
 
+fn key_of(client: &FileClient, connection: u64) -> SubscriberKey {
+    SubscriberKey {
+        connection,
+        client: client.identity.clone(),
+        protocol: client.protocol.name(),
+        namespace: Name::clone(&client.namespace),
+    }
+}
+
 impl SubscriberGuard {
-    /// Records which releases the client has now.
-    pub(super) fn set_files(&self, files: Vec<SubscribedFile>) {
-        rt::lock(&self.subscriber).files = files;
-        self.all.changed.notify_one();
+    /// Lists the client for a file, with the release that it was last known to have. Call this only
+    /// once the servers have allowed the client to read the file.
+    pub fn add(&mut self, file: &AppFileIdV1) {
+        if let Some(key) = &self.key
+            && !self.files.contains(file)
+            && self.all.change(|table, time| table.on_waiting(key, file, time))
+        {
+            self.files.insert(file.clone());
+        }
+    }
+
+    /// Like [`SubscriberGuard::add`], for a release that the client has received or says that it has.
+    pub fn confirm(&mut self, file: &AppFileIdV1, held: HeldRelease) {
+        self.add(file);
+        self.change(|table, key, time| table.on_held(key, file, held, time.wall_ms));
+    }
+
+    /// Ends the listing for a file.
+    pub fn remove(&mut self, file: &AppFileIdV1) {
+        if self.files.remove(file) {
+            self.change(|table, key, time| table.on_left(key, file, time.now));
+        }
+    }
+
+    /// Keeps the client listed for a file until its next poll. It need not have been added, but a
+    /// client that is not known for this file stays unlisted.
+    pub fn expect_next_poll_for(&self, file: &AppFileIdV1) {
+        self.change(|table, key, time| table.on_answered(key, file, time.now));
+    }
+
+    /// Keeps the client listed for all its files until its next poll. Call this when the poll is
+    /// answered. A client that hangs up leaves the list at once.
+    pub fn expect_next_poll(&self) {
+        self.files.iter().for_each(|file| self.expect_next_poll_for(file));
+    }
+
+    /// Records why a template has not installed its file; empty if it has.
+    pub fn set_error(&self, error: &str) {
+        let error = &error[..error.floor_char_boundary(ERROR_BYTES_MAX)];
+        self.change(|table, key, _| table.set_error(key, error.into()));
+    }
+
+    fn change(&self, change: impl FnOnce(&mut SubscriberTable, &SubscriberKey, TableTime)) {
+        if let Some(key) = &self.key {
+            self.all.change(|table, time| change(table, key, time));
+        }
     }
 }
 
 impl Drop for SubscriberGuard {
     fn drop(&mut self) {
-        self.all.changed.notify_one();
+        self.change(|table, key, time| {
+            self.files.iter().for_each(|file| table.on_left(key, file, time.now));
+        });
     }
 }

@@ -7,6 +7,7 @@ use adapter::http::{
     HeaderValue, HttpParams, HttpResponse, StatusCode, empty, header, response, text,
 };
 use bytes::Bytes;
+use cluster::appconfig::HeldRelease;
 use formats::properties::write_property;
 use model::LogIndex;
 use model::appconfig::ContentBody;
@@ -81,6 +82,26 @@ impl ConfigRequest<'_> {
                 bytes_of(content)?;
             }
         }
+        let response =
+            self.respond(form, &asked, [app, cluster, namespace], first, &layers).await?;
+
+        let context = &self.reader.context;
+        let releases =
+            layers.iter().map(|it| (&it.view.file.id, HeldRelease::of((it.release, it.rule))));
+        let client = context.file_client(self.sender, client);
+        context.agent.cluster.files.subscribers.on_read(&client, releases);
+        Ok(response)
+    }
+
+    /// Returns the values of `layers`, which begin with `first`, unless the client has them already.
+    async fn respond(
+        &self,
+        form: ResponseForm,
+        asked: &NamespaceQuery,
+        [app, cluster, namespace]: [&str; 3],
+        first: ReleasedFile<'_>,
+        layers: &[ReleasedFile<'_>],
+    ) -> ApolloResult<HttpResponse> {
         let content_type = match first.release.info.format {
             AppFormatV1::Properties => None,
             AppFormatV1::Json => Some(JSON),
@@ -98,13 +119,13 @@ impl ConfigRequest<'_> {
                 raw
             }
             (ResponseForm::Raw | ResponseForm::Properties, _) => {
-                text(StatusCode::OK, self.values(&layers, false).await?)
+                text(StatusCode::OK, self.values(layers, false).await?)
             }
             (ResponseForm::Json, _) => {
-                response(StatusCode::OK, JSON, self.values(&layers, true).await?)
+                response(StatusCode::OK, JSON, self.values(layers, true).await?)
             }
             (ResponseForm::Config, _) => {
-                let key = release_key(&layers);
+                let key = release_key(layers);
                 // Some clients do not escape the plus sign between two keys.
                 if self.query.get("releaseKey").is_some_and(|own| own.replace(' ', "+") == key) {
                     return Ok(empty(StatusCode::NOT_MODIFIED));
@@ -116,7 +137,7 @@ impl ConfigRequest<'_> {
                     Value::from(used),
                     Value::from(namespace),
                 );
-                let values = self.values(&layers, true).await?;
+                let values = self.values(layers, true).await?;
                 response(StatusCode::OK, JSON, [head.as_bytes(), &values[..], &b"}"[..]].concat())
             }
         })

@@ -8,16 +8,15 @@ use std::time::Duration;
 
 use adapter::http::{HttpParams, HttpResponse, StatusCode, empty, response};
 use adapter::{ClientConnection, Sender};
-use cluster::appconfig::{FileAnswer, FileClient};
+use cluster::appconfig::{FileAnswer, WaitKind};
 use cluster::view::ViewSubscription;
 use futures_util::future::select_all;
-use model::Name;
-use model::appconfig::{FileView, SubscribedFile};
+use model::appconfig::{AppClient, FileView};
 use model::rpc::RpcError;
 use serde_json::{Map, Value, json};
 
 use crate::error::{ApolloError, ApolloResult, JSON};
-use crate::layers::{NamespaceQuery, ReleasedFile, notification_id};
+use crate::layers::{NamespaceQuery, notification_id};
 use crate::names;
 use crate::reader::FileReader;
 
@@ -96,11 +95,12 @@ impl LongPoll<'_> {
     async fn wait(&self, watched: &[WatchedNamespace]) -> ApolloResult<Vec<Value>> {
         let context = &self.reader.context;
         let app = names::app(self.query.get("appId").unwrap_or_default())?;
-        let client =
-            context.file_client(self.sender, self.reader.client(self.sender, &app, self.query));
+        // The list of subscribers has the label and the releases of the client's reads.
+        let identity = self.reader.client(self.sender, &app, self.query);
+        let client = context.file_client(self.sender, AppClient { labels: Vec::new(), ..identity });
+        let mut listed = context.agent.cluster.files.subscribers.enlist(&client, WaitKind::Poll);
         let mut wait = context.settings.duration("poll_timeout").unwrap_or(USUAL_WAIT);
-        let (mut changes, mut waits, mut files, mut failure) =
-            (Vec::new(), Vec::new(), Vec::new(), None);
+        let (mut changes, mut waits, mut failure) = (Vec::new(), Vec::new(), None);
         for group in watched.chunks(FIRST_READS_MAX) {
             let mut started = Vec::new();
             for namespace in group {
@@ -111,7 +111,8 @@ impl LongPoll<'_> {
                 match first_answer(subscription.map_err(RpcError::from)).await {
                     Ok((subscription, answer)) => {
                         changes.extend(self.notification(namespace, &answer).await);
-                        files.extend(self.subscribed(namespace, answer.files(), &client));
+                        let layers = namespace.query.layers(answer.files(), &client.identity);
+                        layers.iter().for_each(|layer| listed.add(&layer.view.file.id));
                         waits.push(Box::pin(self.next_change(namespace, subscription)));
                     }
                     Err(error) => {
@@ -128,16 +129,17 @@ impl LongPoll<'_> {
             let ids: Vec<u8> = watched.iter().flat_map(|it| it.known.to_le_bytes()).collect();
             let text = self.query.get("notifications").or(self.query.get("namespace"));
             let poll = [app.as_bytes(), text.unwrap_or_default().as_bytes(), &ids[..]].concat();
+            listed.expect_next_poll();
             self.connection.pace(context, &poll).await;
             return Ok(changes);
         }
         let _permit = self.connection.admit_long_poll(context, self.sender)?;
-        let _listed = context.agent.cluster.files.enlist(&client, files);
         tokio::select! {
             biased;
             (change, ..) = select_all(waits) => changes.extend(change),
             _ = tokio::time::timeout(wait, self.connection.closing()) => {}
         }
+        listed.expect_next_poll();
         Ok(changes)
     }
 
@@ -182,23 +184,6 @@ impl LongPoll<'_> {
             "notificationId": id,
             "messages": {"details": details},
         }))
-    }
-
-    /// Returns the entries for the list of subscribers.
-    fn subscribed(
-        &self,
-        namespace: &WatchedNamespace,
-        files: &[FileView],
-        client: &FileClient,
-    ) -> Vec<SubscribedFile> {
-        let since_ms = self.reader.context.clock.wall_ms();
-        let entry = |layer: ReleasedFile<'_>| SubscribedFile {
-            file: layer.view.file.id.clone(),
-            release: layer.release.info.number,
-            rule: layer.rule.map(|rule| Name::clone(&rule.id)).unwrap_or_default(),
-            since_ms,
-        };
-        namespace.query.layers(files, &client.identity).into_iter().map(entry).collect()
     }
 }
 

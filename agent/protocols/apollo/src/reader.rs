@@ -43,14 +43,15 @@ impl FileReader {
 
     /// Returns a client as grey rules see it.
     pub(crate) fn client(&self, sender: &Sender, app: &Name, query: &HttpParams) -> AppClient {
-        let client = self.context.app_client(sender);
+        let agent = &self.context.agent;
         let label = query.filled(LABEL).map(|label| (Name::from(LABEL), Name::from(label)));
-        AppClient {
+        let described = AppClient {
             app: Name::clone(app),
             labels: label.into_iter().collect(),
-            address: query.get("ip").and_then(|ip| ip.parse().ok()).or(client.address),
-            ..client
-        }
+            address: query.get("ip").and_then(|ip| ip.parse().ok()),
+            ..AppClient::default()
+        };
+        described.located(sender.address, &agent.node_name, agent.advertise)
     }
 
     /// Records a write, so that the next read of the file sees it.

@@ -189,8 +189,12 @@ fn connect_lists_proxies_and_a_leaf_is_secret() {
 fn appconfig_reads_files_and_properties_and_hides_secrets() {
     let file = |name: &str, content: Option<&'static str>| {
         let (is_properties, is_secret) = (name.ends_with("properties"), name == "password");
-        let file =
-            content.map(|content| AppFile { content: content.into(), is_properties, is_secret });
+        let file = content.map(|content| AppFile {
+            content: content.into(),
+            is_properties,
+            is_secret,
+            origin: None,
+        });
         (
             DataRequest::AppFile { file: AppFileIdV1::new("shop", name), namespace: "".into() },
             DataAnswer::AppFile(file),

@@ -14,7 +14,7 @@ use crate::row::{AppConditionV1, AppNetworkV1, AppRuleV1};
 use crate::text::network::IpNetwork;
 
 /// A client as grey rules see it. Clients describe themselves, so a grey rule is not a permission.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct AppClient {
     /// The id that the client has chosen; empty if none.
     pub id: Name,
@@ -26,9 +26,30 @@ pub struct AppClient {
     pub address: Option<IpAddr>,
     /// Node of the agent that the client asks.
     pub node: Name,
+    /// The loopback address in whose place `address` stands. Rules for it still match the client.
+    /// The released encoding has no room for it, so [`ReportedClient`](super::ReportedClient) repeats it.
+    #[serde(skip)]
+    pub loopback: Option<IpAddr>,
 }
 
 impl AppClient {
+    /// Completes a client's description of itself at the agent of `node`, for all protocols.
+    ///
+    /// The client counts with the address that it has reported, or else with `peer`, the address of
+    /// its connection. A loopback address is the same on all machines, so it gives way to the next
+    /// one, and at last to the address that the agent advertises.
+    pub fn located(self, peer: Option<IpAddr>, node: &Name, advertised: IpAddr) -> Self {
+        let is_loopback = |address: &IpAddr| address.to_canonical().is_loopback();
+        let distinct = self.address.into_iter().chain(peer).find(|it| !is_loopback(it));
+
+        Self {
+            address: Some(distinct.unwrap_or(advertised)),
+            loopback: self.address.or(peer).filter(is_loopback),
+            node: Name::clone(node),
+            ..self
+        }
+    }
+
     /// Returns the client's position among all clients, from 0 to 9,999. `None` if the client has
     /// neither an id nor an address.
     ///
@@ -61,7 +82,8 @@ impl AppConditionV1 {
             client.labels.iter().any(|(own, value)| own == name && values.contains(value))
         };
         let has_address = |network: &AppNetworkV1| {
-            network.checked().zip(client.address).is_some_and(|(it, own)| it.contains(own))
+            let mut own = client.address.into_iter().chain(client.loopback);
+            network.checked().is_some_and(|network| own.any(|own| network.contains(own)))
         };
         let is_on_node = |node: &Name| node.eq_ignore_ascii_case(&client.node);
         let is_in_share = |share: u16| {
@@ -156,6 +178,7 @@ mod tests {
             labels: vec![("zone".into(), "a".into()), ("ring".into(), "b".into())],
             address: "::ffff:10.1.2.3".parse().ok(),
             node: "node-1".into(),
+            loopback: None,
         };
         for (client, matches) in [
             (client(), true),
@@ -168,6 +191,31 @@ mod tests {
             (AppClient { app: "batch".into(), ..Default::default() }, true),
         ] {
             assert_eq!(rule.matches(&client), matches, "{client:?}");
+        }
+    }
+
+    #[test]
+    fn a_local_client_counts_with_its_agents_address_and_still_matches_its_own() {
+        let matches = |client: &AppClient, address: &str| {
+            let addresses = vec![address.parse().expect("valid")];
+            rule(vec![AppConditionV1 { addresses, ..Default::default() }]).matches(client)
+        };
+        for (reported, peer, counted, matches_loopback) in [
+            ("", "127.0.0.1", "10.0.0.1", true),
+            ("", "::ffff:127.0.0.1", "10.0.0.1", true),
+            ("", "::1", "10.0.0.1", false),
+            ("", "", "10.0.0.1", false),
+            ("", "10.0.0.2", "10.0.0.2", false),
+            ("10.0.0.3", "127.0.0.1", "10.0.0.3", false),
+            ("127.0.0.1", "10.0.0.2", "10.0.0.2", true),
+            ("127.0.1.1", "127.0.0.1", "10.0.0.1", false),
+        ] {
+            let client = AppClient { address: reported.parse().ok(), ..Default::default() };
+            let client = client.located(peer.parse().ok(), &"n1".into(), [10, 0, 0, 1].into());
+
+            assert_eq!(client.address, counted.parse().ok(), "{reported} from {peer}");
+            assert!(matches(&client, counted));
+            assert_eq!(matches(&client, "127.0.0.1"), matches_loopback, "{reported} from {peer}");
         }
     }
 

@@ -10,7 +10,8 @@
 //! | [`limits`] | the limits, and the check of a request against them |
 //! | `review` | approvals of drafts |
 //! | `grey` | chooses the grey rule for a client |
-//! | [`labels`] | the labels of files |
+//! | `delivery` | the releases that clients have received |
+//! | [`labels`], [`attributes`] | the labels of files, and what else a file keeps from release to release |
 //! | `search` | the search over services and files |
 //!
 //! A write takes three steps:
@@ -22,7 +23,9 @@
 //! 3. The state checks existence, conditions, the numbers of files and the budget, and assigns numbers
 //!    and times. It also finds the files that a tag or a rollback of a whole app concerns.
 
+pub mod attributes;
 mod command;
+mod delivery;
 mod grey;
 pub mod labels;
 pub mod limits;
@@ -37,6 +40,7 @@ pub use command::{
     AppAttributesV1, AppChangeV1, AppCommandV1, AppEditV1, EncryptedCopyV1, FileEditV1,
     OldReleasesV1, PolicyUpdateV1, RuleUpdateV1, WrappedKeyV1,
 };
+pub use delivery::{DeliveryList, DeliveryReport, DeliveryState, ListedClient, ReportedClient};
 pub use grey::AppClient;
 pub use names::{
     SHARED_APP, check_file_name, check_short_name, check_tag_name, file_name_hash,

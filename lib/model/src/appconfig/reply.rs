@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::delivery::DeliveryList;
 use super::grey::AppClient;
 use super::outcome::{AppOutcomeV1, FormatProblemV1};
 use super::request::{FileSubscriber, PlainText};
@@ -68,6 +69,8 @@ pub enum AppReply {
     Search(SearchResults),
     /// Releases in the order of their creation.
     NewReleases(Vec<NewRelease>),
+    /// The clients of a file, and whether they have their releases.
+    Deliveries(DeliveryList),
 }
 
 /// A release of any file, without its content.
@@ -122,6 +125,7 @@ impl AppReply {
             | Self::DataKeys(_)
             | Self::Written { .. }
             | Self::Subscribers(_)
+            | Self::Deliveries(_)
             | Self::Search(_)
             | Self::NewReleases(_)
             | Self::Withheld(_) => {}

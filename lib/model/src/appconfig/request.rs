@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::AppChangeV1;
+use super::delivery::DeliveryReport;
 use super::grey::AppClient;
 use super::search::SearchQuery;
 use crate::id::{LogIndex, Name};
@@ -37,14 +38,26 @@ pub enum AppOp {
     /// Searches services and files. Never blocks. Reply: `Search`. There is no fallback for older
     /// servers.
     Search(SearchQuery),
+    /// Like `Subscribers`, and says which clients lack their release. Reply: `Deliveries`. With older
+    /// servers, agents fall back to `Subscribers`.
+    Deliveries(AppFileIdV1),
+    /// Like `Report`, with the releases that were delivered. With older servers, agents fall back to
+    /// `Report`.
+    ReportDeliveries(DeliveryReport),
 }
 
 impl AppOp {
     /// See [`OpProperties::is_write`](crate::rpc::OpProperties::is_write).
     pub fn is_write(&self) -> bool {
         match self {
-            Self::Read { .. } | Self::Subscribers(_) | Self::Search(_) => false,
-            Self::Write(_) | Self::RotateDataKey | Self::RewrapDataKeys | Self::Report(_) => true,
+            Self::Read { .. } | Self::Subscribers(_) | Self::Search(_) | Self::Deliveries(_) => {
+                false
+            }
+            Self::Write(_)
+            | Self::RotateDataKey
+            | Self::RewrapDataKeys
+            | Self::Report(_)
+            | Self::ReportDeliveries(_) => true,
         }
     }
 }

@@ -99,9 +99,24 @@ fn subscribers() -> Vec<FileSubscriber> {
         labels: vec![("ring".into(), "a".into())],
         address: author().address,
         node: "n1".into(),
+        loopback: None,
     };
     let files = vec![SubscribedFile { file: id(), release: 4, rule: "r1".into(), since_ms: 2_000 }];
     vec![FileSubscriber { client, protocol: "http".into(), namespace: "dev".into(), files }]
+}
+
+fn delivery_report() -> DeliveryReport {
+    let loopback = Some([127, 0, 0, 1].into());
+    let client = |subscriber| ReportedClient { subscriber, loopback, error: "e".into() };
+    let clients = subscribers().into_iter().map(client).collect();
+    DeliveryReport { node: "n1".into(), clients, truncated: true }
+}
+
+fn deliveries() -> DeliveryList {
+    let states = [DeliveryState::Current, DeliveryState::Behind, DeliveryState::Unknown];
+    let client =
+        |state| ListedClient { subscriber: subscribers().remove(0), state, error: "e".into() };
+    DeliveryList { clients: states.map(client).into(), complete: true }
 }
 
 /// One change of each kind.
@@ -254,6 +269,8 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("appconfig rewrap", AppOp::RewrapDataKeys.into()),
         ("appconfig subscribers", AppOp::Subscribers(id()).into()),
         ("appconfig report", AppOp::Report(report).into()),
+        ("appconfig deliveries", AppOp::Deliveries(id()).into()),
+        ("appconfig report deliveries", AppOp::ReportDeliveries(delivery_report()).into()),
         ("appconfig search", AppOp::Search(search_query()).into()),
     ]
 }
@@ -427,6 +444,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
             AppReply::Written { outcome: outcome(), problems: problems() }.into(),
         ),
         ("appconfig subscribers", AppReply::Subscribers(subscribers).into()),
+        ("appconfig deliveries", AppReply::Deliveries(deliveries()).into()),
         ("appconfig search", AppReply::Search(search_results()).into()),
         (
             "appconfig withheld",

@@ -136,6 +136,7 @@ async fn each_operation_needs_its_permission() {
         (AppRead::Binding { key: "k/a".into() }.into(), "binder"),
         (AppRead::DataKeys.into(), "operator binder"),
         (AppOp::Subscribers(file("shop/b")).into(), "viewer releaser binder"),
+        (AppOp::Deliveries(file("shop/b")).into(), "viewer releaser binder"),
         (report("n1").into(), "operator"),
         (save("shop/a", "1", false).into(), "editor releaser partial binder"),
         (publish_draft("shop/a", 1).into(), writers),

@@ -15,7 +15,7 @@ use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use state::State;
 
 use super::WriteScope;
-use crate::appconfig::{FormatChecks, UnsealedChanges, keep_labels};
+use crate::appconfig::{FormatChecks, ReportKind, UnsealedChanges, keep_attributes};
 use crate::diagnosis::check_newest_key;
 use crate::endpoint::family::acl::actor;
 use crate::endpoint::{Endpoint, ReadConfirmation, WriteResult, rejected};
@@ -38,6 +38,10 @@ impl Endpoint {
         let (reports, namespace) = (&self.parts.duties.subscribers, &**frame.namespace);
         // A new leader must know which files its predecessor has made secret.
         self.confirm(ReadConfirmation::Lease).await?;
+        let clients_of = |file| {
+            let state = self.parts.consensus.state();
+            reports.of(state.appconfig(namespace), namespace, file, self.now())
+        };
         let body = match op {
             AppOp::Write(write) => {
                 let written = self.change_files(frame, request, write).await;
@@ -51,15 +55,20 @@ impl Endpoint {
             }
             AppOp::RotateDataKey => return self.rotate_data_key(frame).await,
             AppOp::RewrapDataKeys => return self.rewrap_data_keys(frame, request).await,
-            AppOp::Subscribers(file) => {
-                AppReply::Subscribers(reports.of(namespace, file, self.now())).into()
+            AppOp::Subscribers(file) => AppReply::Subscribers(clients_of(file).into()).into(),
+            AppOp::Deliveries(file) => AppReply::Deliveries(clients_of(file)).into(),
+            // The permission for a node of another namespace is none for an agent.
+            AppOp::Report(_) | AppOp::ReportDeliveries(_) if namespace != DEFAULT_NAMESPACE => {
+                return Err(rejected("agents belong to the namespace default"));
             }
-            AppOp::Report(report) if namespace == DEFAULT_NAMESPACE => {
-                reports.put(report, self.now());
+            AppOp::Report(report) => {
+                reports.put(report.clone().into(), ReportKind::Expected, self.now());
                 Body::Done
             }
-            // The permission for a node of another namespace is none for an agent.
-            AppOp::Report(_) => return Err(rejected("agents belong to the namespace default")),
+            AppOp::ReportDeliveries(report) => {
+                reports.put(report.clone(), ReportKind::Delivered, self.now());
+                Body::Done
+            }
             AppOp::Read { .. } | AppOp::Search(_) => {
                 return Err(rejected("this operation is not a write"));
             }
@@ -90,7 +99,7 @@ impl Endpoint {
                     on_other_thread(move || unsealed.seal(&rng)).await?
                 }
             };
-            keep_labels(consensus.state().appconfig(frame.namespace), &mut changes);
+            keep_attributes(consensus.state().appconfig(frame.namespace), &mut changes);
             if planted(Bug::BatchSplit) && changes.len() > 1 {
                 let first = vec![changes.remove(0)];
                 self.propose_changes(&WriteScope { retry: None, ..*frame }, first).await?;

@@ -125,7 +125,15 @@ fn publication(
     let old_app_name = old_attributes.as_ref().map_or("", |it| it.get("appName"));
     let usual = old.map_or(AppFormatV1::of_file_name(&entry.file.name), |view| view.file.format);
     let content_type = content_type.as_deref().unwrap_or(usual.as_str());
-    let fields = json!({"type": content_type, "appName": app_name}).into();
+    let mut fields = json!(entry.attributes);
+    fields["type"] = content_type.into();
+    if let Some(app_name) = app_name {
+        fields["appName"] = app_name.into();
+    }
+    if !entry.labels.is_empty() {
+        fields["configTags"] = entry.labels.join(",").into();
+    }
+    let fields = fields.into();
 
     let attributes = AppAttributesV1 {
         format: AppFormatV1::parse(content_type).filter(|format| *format != AppFormatV1::Text),

@@ -7,11 +7,11 @@ use std::task::{Context, Poll, ready};
 
 use adapter::Sender;
 use adapter::http::StatusCode;
-use cluster::appconfig::{FileAnswer, FileWatch};
+use cluster::appconfig::{FileAnswer, FileWatch, HeldRelease, SubscriberGuard, WaitKind};
 use futures_util::future::join_all;
 use model::Name;
 use model::api::json::ObjectWriter;
-use model::appconfig::AppClient;
+use model::appconfig::{AppClient, ReleaseView};
 use model::backend::BoxFuture;
 use model::row::AppFileIdV1;
 use model::rpc::RpcError;
@@ -37,15 +37,19 @@ pub(crate) struct ListenedFile {
     /// The id of the namespace as the client wrote it, and as it expects it in answers.
     pub(crate) tenant: Name,
     pub(crate) file: AppFileIdV1,
-    /// The MD5 sum of its copy. Empty if the file is missing or empty.
+    /// The MD5 sum of its copy, or of the content that it is told to fetch. Empty if the file is
+    /// missing or empty.
     pub(crate) md5: Name,
+    /// The MD5 sum that the client has sent.
+    sent_md5: Name,
 }
 
 impl ListenedFile {
     pub(crate) fn new(tenant: &str, file: AppFileIdV1, md5: &str) -> Self {
         // Any other text differs from all sums, so its length does not matter.
         let md5 = if md5 == EMPTY_MD5 { "" } else { &md5[..md5.floor_char_boundary(40)] };
-        Self { tenant: tenant.into(), file, md5: md5.into() }
+        let md5 = Name::from(md5);
+        Self { tenant: tenant.into(), file, sent_md5: Name::clone(&md5), md5 }
     }
 
     /// Writes the names by which the client finds the file.
@@ -96,6 +100,22 @@ impl ConfigService {
         Ok(changed)
     }
 
+    /// Keeps a client in the list of subscribers until its next poll, also if this one has failed.
+    pub(crate) fn expect_next_poll(
+        &self,
+        sender: &Sender,
+        client: &AppClient,
+        files: &[ListenedFile],
+    ) {
+        let context = &self.access.context;
+        for files in files.chunk_by(|one, next| one.tenant == next.tenant) {
+            let Ok(scope) = self.access.scope(sender, &files[0].tenant) else { continue };
+            let reader = context.file_client(&scope.sender, client.clone());
+            let listed = context.agent.cluster.files.subscribers.enlist(&reader, WaitKind::Poll);
+            files.iter().for_each(|it| listed.expect_next_poll_for(&it.file));
+        }
+    }
+
     async fn read_md5(
         &self,
         sender: &Sender,
@@ -112,11 +132,30 @@ impl ConfigService {
             _ => Ok(Name::default()),
         }
     }
+
+    /// Returns the release that has the sum which a client has sent, if the answer has it.
+    fn release_with(
+        &self,
+        md5: &str,
+        answer: &FileAnswer,
+        client: &AppClient,
+    ) -> Option<HeldRelease> {
+        let Some(view) = answer.file() else { return md5.is_empty().then(HeldRelease::default) };
+        let has_sum = |release: &ReleaseView| match release.content.size {
+            0 => md5.is_empty(),
+            _ => self.md5(release).is_ok_and(|sum| *sum == *md5),
+        };
+
+        let grey = view.grey.iter().zip(view.file.rules.iter().map(Some));
+        let mut releases = [view.choose(client), (&view.current, None)].into_iter().chain(grey);
+        releases.find(|(release, _)| has_sum(release)).map(HeldRelease::of)
+    }
 }
 
 /// The files that one client follows.
 pub(crate) struct FileListeners {
     configs: Arc<ConfigService>,
+    kind: WaitKind,
     tenants: BTreeMap<Name, TenantListeners>,
 }
 
@@ -125,16 +164,29 @@ struct TenantListeners {
     sender: Sender,
     client: AppClient,
     watch: FileWatch,
-    /// The sums that the client has, or that it was last told to fetch.
-    sums: BTreeMap<AppFileIdV1, Name>,
+    listed: SubscriberGuard,
+    sums: BTreeMap<AppFileIdV1, FileSums>,
     /// The files that are followed again after `pause`.
     failed: BTreeSet<AppFileIdV1>,
     pause: Option<BoxFuture<'static, ()>>,
 }
 
+/// See the fields of [`ListenedFile`].
+#[derive(Clone, PartialEq, Eq)]
+struct FileSums {
+    md5: Name,
+    sent_md5: Name,
+}
+
 impl FileListeners {
+    /// Creates the listeners of a connection.
     pub(crate) fn new(configs: &Arc<ConfigService>) -> Self {
-        Self { configs: Arc::clone(configs), tenants: BTreeMap::new() }
+        Self { configs: Arc::clone(configs), kind: WaitKind::Connection, tenants: BTreeMap::new() }
+    }
+
+    /// Creates the listeners of a long poll.
+    pub(crate) fn of_poll(configs: &Arc<ConfigService>) -> Self {
+        Self { kind: WaitKind::Poll, ..Self::new(configs) }
     }
 
     /// Follows further files. If the client has a new token or new labels, they also apply to its
@@ -147,7 +199,7 @@ impl FileListeners {
     ) -> NacosResult<()> {
         let access = &self.configs.access;
         let mut count: usize = self.tenants.values().map(|own| own.sums.len()).sum();
-        for ListenedFile { tenant, file, md5 } in files {
+        for ListenedFile { tenant, file, md5, sent_md5 } in files {
             let old = self.tenants.get(&tenant);
             let is_new = old.is_none_or(|old| !old.sums.contains_key(&file));
             count += usize::from(is_new);
@@ -157,18 +209,31 @@ impl FileListeners {
             if old.is_none_or(|old| old.sender.token != sender.token || old.client != *client) {
                 let sender = access.scope(sender, &tenant)?.sender;
                 let reader = access.context.file_client(&sender, client.clone());
-                let mut watch = FileWatch::new(&access.context.agent.cluster.files, reader);
-                let sums = self.tenants.remove(&tenant).map(|old| old.sums).unwrap_or_default();
+                let follower = &access.context.agent.cluster.files;
+                let (sums, listed) = match self.tenants.remove(&tenant) {
+                    Some(old) => (old.sums, (old.client == *client).then_some(old.listed)),
+                    None => (BTreeMap::new(), None),
+                };
+                let listed =
+                    listed.unwrap_or_else(|| follower.subscribers.enlist(&reader, self.kind));
+                let mut watch = FileWatch::new(follower, reader);
                 sums.keys().for_each(|file| watch.add(file.clone()));
                 let (client, failed) = (client.clone(), BTreeSet::new());
-                let new = TenantListeners { sender, client, watch, sums, failed, pause: None };
+                let new =
+                    TenantListeners { sender, client, watch, listed, sums, failed, pause: None };
                 self.tenants.insert(Name::clone(&tenant), new);
             }
             if let Some(own) = self.tenants.get_mut(&tenant) {
                 // The file may have changed since `md5` was compared. Then its state must come
                 // again.
-                if own.sums.insert(file.clone(), Name::clone(&md5)) != Some(md5) {
+                let sums = FileSums { md5, sent_md5 };
+                let old = own.sums.insert(file.clone(), sums.clone());
+                if old.as_ref() != Some(&sums) {
                     own.watch.remove(&file);
+                }
+                // That state also says which release the new sum belongs to.
+                if old.is_some_and(|old| old.sent_md5 != sums.sent_md5) {
+                    own.listed.remove(&file);
                 }
                 own.watch.add(file);
             }
@@ -181,6 +246,7 @@ impl FileListeners {
             if let Some(own) = self.tenants.get_mut(tenant) {
                 own.sums.remove(file);
                 own.failed.remove(file);
+                own.listed.remove(file);
                 own.watch.remove(file);
             }
         }
@@ -192,8 +258,9 @@ impl FileListeners {
     pub(crate) fn poll_change(&mut self, cx: &mut Context<'_>) -> Poll<NacosResult<ListenedFile>> {
         for (tenant, own) in &mut self.tenants {
             if let Poll::Ready(change) = own.poll_change(&self.configs, cx) {
-                let tenant = Name::clone(tenant);
-                return Poll::Ready(change.map(|(file, md5)| ListenedFile { tenant, file, md5 }));
+                return Poll::Ready(
+                    change.map(|(file, md5)| ListenedFile::new(tenant, file, &md5)),
+                );
             }
         }
         Poll::Pending
@@ -215,7 +282,14 @@ impl TenantListeners {
             // dropped.
             let (file, answer) = ready!(pin!(self.watch.next_answer()).poll(cx));
             let sum = match answer {
-                Ok(answer) => configs.md5_for(Some(&answer), &self.client).ok(),
+                Ok(answer) => {
+                    let sent = self.sums.get(&file).map(|sums| &sums.sent_md5);
+                    match sent.and_then(|md5| configs.release_with(md5, &answer, &self.client)) {
+                        Some(held) => self.listed.confirm(&file, held),
+                        None => self.listed.add(&file),
+                    }
+                    configs.md5_for(Some(&answer), &self.client).ok()
+                }
                 Err(error @ RpcError::AclNotFound) => return Poll::Ready(Err(error.into())),
                 Err(error) => {
                     self.failed.insert(file.clone());
@@ -225,7 +299,7 @@ impl TenantListeners {
                     error.is_missing_namespace().then(Name::default)
                 }
             };
-            if let (Some(sum), Some(known)) = (sum, self.sums.get_mut(&file))
+            if let (Some(sum), Some(FileSums { md5: known, .. })) = (sum, self.sums.get_mut(&file))
                 && *known != sum
             {
                 known.clone_from(&sum);

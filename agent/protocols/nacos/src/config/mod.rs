@@ -17,7 +17,9 @@ use bytes::Bytes;
 use cluster::appconfig::FileAnswer;
 use model::Name;
 use model::api::json::ObjectWriter;
-use model::appconfig::{AppClient, AppRead, AppReply, ContentBody, FileView, ReleaseView};
+use model::appconfig::{
+    AppClient, AppRead, AppReply, ContentBody, FileView, ReleaseSelector, ReleaseView,
+};
 use model::row::{AppFileIdV1, AppReleaseInfoV1, AppReleaseKindV1};
 use model::rpc::{Op, RpcError};
 use rt::{BoundedCache, MemoryShare};
@@ -193,6 +195,20 @@ impl ConfigService {
         };
         releases.retain(|release| release.info.kind != AppReleaseKindV1::Grey);
         Ok(releases)
+    }
+
+    /// Returns the MD5 sum of a release; `None` if it does not exist, or the token may not read it.
+    pub(crate) async fn md5_of_release(
+        &self,
+        sender: &Sender,
+        file: &AppFileIdV1,
+        number: u64,
+    ) -> NacosResult<Option<Name>> {
+        let read = AppRead::Release(file.clone(), ReleaseSelector::Number(number));
+        Ok(match self.ask(sender, read.into()).await? {
+            Some(AppReply::Release(Some((_, release)))) => self.md5(&release).ok(),
+            _ => None,
+        })
     }
 
     pub(crate) fn content(&self, release: &ReleaseView) -> NacosResult<ConfigContent> {

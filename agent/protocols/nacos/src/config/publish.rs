@@ -2,6 +2,7 @@
 
 use adapter::{ErrorKind, Sender};
 use model::Name;
+use model::appconfig::attributes::belongs_to_file;
 use model::appconfig::{
     AppAttributesV1, AppChangeV1, AppRead, AppRejectionV1, AppReply, AppWrite, FileEditV1,
     PlainText, RuleUpdateV1, has_cipher_prefix,
@@ -209,8 +210,8 @@ pub(super) fn encode_attributes(fields: RequestFields<'_>, old_app_name: &str) -
                 let value = fields.any(names).unwrap_or_default();
                 match names[0] {
                     "appName" if !is_given => own.text_unless_empty("appName", old_app_name),
-                    // The servers keep the old tags unless they get an empty list.
-                    "configTags" if is_given => own.text("configTags", &value),
+                    // The servers keep the old value unless they get an empty one.
+                    name if is_given && belongs_to_file(name, &value) => own.text(name, &value),
                     name => own.text_unless_empty(name, &value),
                 }
             }

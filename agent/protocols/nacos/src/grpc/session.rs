@@ -145,8 +145,8 @@ impl GrpcSession {
             });
             state.add_source(dismissed.boxed());
         }
-        let node = Name::clone(&context.agent.node_name);
-        let identity = AppClient { node, ..identity(setup, address) };
+        let agent = &context.agent;
+        let identity = identity(setup).located(Some(address), &agent.node_name, agent.advertise);
         Self {
             context: Arc::clone(context),
             labels: identity.labels.as_slice().into(),
@@ -389,7 +389,7 @@ impl SessionState {
 }
 
 /// Returns the client that a `ConnectionSetupRequest` describes, without its node.
-fn identity(setup: &GrpcRequest<'_>, address: IpAddr) -> AppClient {
+fn identity(setup: &GrpcRequest<'_>) -> AppClient {
     let given = pairs_of(&setup.body["labels"]).unwrap_or_default();
     let short = || given.iter().filter(|(key, value)| key.len() + value.len() <= LABEL_BYTES_MAX);
     let labels = short().take(LABELS_MAX).map(|(key, value)| {
@@ -405,7 +405,7 @@ fn identity(setup: &GrpcRequest<'_>, address: IpAddr) -> AppClient {
         app: app.map(|(_, name)| Name::clone(name)).unwrap_or_default(),
         labels: labels.collect(),
         // Beta releases name the addresses that clients report, as in Nacos.
-        address: Some(setup.client_ip.parse().unwrap_or(address)),
+        address: setup.client_ip.parse().ok(),
         ..AppClient::default()
     }
 }

@@ -1,5 +1,6 @@
 //! Reads, publishes and removes configuration files.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::{Duration, UNIX_EPOCH};
 
 use adapter::http::{self, HeaderValue, HttpResponse, StatusCode};
@@ -13,6 +14,9 @@ use crate::config::publish::PublishRequest;
 use crate::config::{BETA_RULE, ConfigContent, file_id, tag_rule};
 use crate::error::{NacosError, NacosResult};
 use crate::fields::object;
+
+/// Maximum number of releases that are read for a list of listeners. Further ones get an empty sum.
+const LISTED_RELEASES_MAX: usize = 32;
 
 impl HttpApi {
     /// Answers a read of a file, or one of the requests that differ from it only in a parameter.
@@ -107,21 +111,24 @@ impl HttpApi {
     /// Lists the clients of a file on all agents, with the MD5 sums of their contents.
     pub(super) async fn list_listeners(&self, call: &HttpCall) -> NacosResult<HttpAnswer> {
         let (file, sender) = (file_id(call.fields())?, &call.scope.sender);
-        let view = self.configs.current(sender, &file).await?;
         let is_local = call.version.is_v3() && call.fields().flag(&["aggregation"])? == Some(false);
         let mut sums = Map::new();
+        let mut sums_of_releases = BTreeMap::new();
         if let Some(AppReply::Subscribers(list)) =
-            self.configs.ask(sender, AppOp::Subscribers(file).into()).await?
+            self.configs.ask(sender, AppOp::Subscribers(file.clone()).into()).await?
         {
             for subscriber in list.subscribers {
                 if is_local && subscriber.client.node != self.access.context.agent.node_name {
                     continue;
                 }
                 let Some(address) = subscriber.client.address else { continue };
-                let number = subscriber.files.first().map(|file| file.release);
-                let mut releases = view.iter().flat_map(|it| it.grey.iter().chain([&it.current]));
-                let release = releases.find(|release| Some(release.info.number) == number);
-                let sum = release.and_then(|release| self.configs.md5(release).ok());
+                let number = subscriber.files.first().map_or(0, |file| file.release);
+                if sums_of_releases.len() < LISTED_RELEASES_MAX
+                    && let Entry::Vacant(entry) = sums_of_releases.entry(number)
+                {
+                    entry.insert(self.configs.md5_of_release(sender, &file, number).await?);
+                }
+                let sum = sums_of_releases.get(&number).cloned().flatten();
                 sums.insert(address.to_string(), json!(sum.unwrap_or_default()));
             }
         }

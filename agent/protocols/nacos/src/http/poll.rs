@@ -29,7 +29,11 @@ impl HttpApi {
         let text = call.fields().required("Listening-Configs")?;
         let (mut files, client) = (parse_listened(&text)?, call.identity(context));
         context.agent.cluster.dismissal.admit_read(sender.address, &text, true)?;
-        let mut changed = self.configs.compare(sender, &client, &mut files).await?;
+        let compared = self.configs.compare(sender, &client, &mut files).await;
+        if !compared.as_ref().is_ok_and(Vec::is_empty) {
+            self.configs.expect_next_poll(sender, &client, &files);
+        }
+        let mut changed = compared?;
         let timeout = call.lookup("Long-Pulling-Timeout").and_then(|ms| ms.parse::<u64>().ok());
         let no_wait = call.lookup("Long-Pulling-Timeout-No-Hangup") == Some("true");
         match timeout.filter(|_| changed.is_empty() && !no_wait) {
@@ -38,14 +42,15 @@ impl HttpApi {
             Some(ms) => {
                 let _permit = call.request.connection.admit_long_poll(context, sender)?;
                 let wait = ms.saturating_sub(MARGIN_MS).clamp(WAIT_MS.0, WAIT_MS.1);
-                let mut listeners = FileListeners::new(&self.configs);
-                listeners.add(sender, &client, files)?;
+                let mut listeners = FileListeners::of_poll(&self.configs);
+                listeners.add(sender, &client, files.clone())?;
                 tokio::select! {
                     biased;
                     file = poll_fn(|cx| listeners.poll_change(cx)) => changed.push(file?),
                     () = tokio::time::sleep(Duration::from_millis(wait)) => {}
                     () = call.request.connection.closing() => {}
                 }
+                self.configs.expect_next_poll(sender, &client, &files);
             }
         }
         Ok(HttpAnswer::Value(encode_changed(&changed).into()))

@@ -140,7 +140,7 @@ fn named_ids(call: &HttpCall) -> NacosResult<BTreeSet<u64>> {
 fn archived(view: &FileView) -> NacosResult<NacosFile> {
     let attributes = ConfigAttributes::of(&view.current.info);
     Ok(NacosFile {
-        entry: ManifestEntry::of(&view.file),
+        entry: ManifestEntry::of(&view.file, &view.current.info),
         content_type: Some(attributes.content_type(&view.current.info).to_owned()),
         app_name: Some(attributes.get("appName").to_owned()),
         content: bytes_of(&view.current)?.to_vec(),

@@ -8,12 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use adapter::{ErrorKind, Sender, if_namespace_exists};
-use cluster::appconfig::{FileAnswer, FileWatch, STREAM_FILES_MAX};
+use cluster::appconfig::{
+    FileAnswer, FileWatch, HeldRelease, STREAM_FILES_MAX, SubscriberGuard, WaitKind,
+};
 use cluster::traffic::LABELS_MAX;
 use cluster::view::{ViewAnswer, ViewQuery};
 use futures_util::future::select_all;
 use model::Name;
-use model::appconfig::{AppClient, AppRead, FileView};
+use model::appconfig::{AppClient, AppRead, ContentBody, FileView, ReleaseView};
 use model::hash::md5_text;
 use model::row::AppFileIdV1;
 use model::rpc::Consistency;
@@ -100,6 +102,8 @@ pub(crate) async fn group(call: Call, request: GroupRequest) -> PolarisResult<Gr
 /// The files of one namespace in a watch.
 struct WatchedFiles<'a> {
     watch: FileWatch,
+    client: AppClient,
+    listed: SubscriberGuard,
     /// The versions that the client knows.
     versions: BTreeMap<AppFileIdV1, u64>,
     namespace: &'a str,
@@ -107,9 +111,21 @@ struct WatchedFiles<'a> {
 
 /// Waits until a file has a higher version than the client knows, and names that file.
 pub(crate) async fn watch(call: Call, request: WatchRequest) -> PolarisResult<FileResponse> {
-    let (context, started) = (&call.context, call.context.clock.now());
     let mut namespaces = watched_files(&call, &request.files)?;
-    let mut end: Instant = started + WATCH_TIME;
+    let response = wait_for_change(&call, &request, &mut namespaces).await?;
+    for WatchedFiles { listed, versions, .. } in &namespaces {
+        versions.keys().for_each(|id| listed.expect_next_poll_for(id));
+    }
+    Ok(response)
+}
+
+async fn wait_for_change(
+    call: &Call,
+    request: &WatchRequest,
+    namespaces: &mut [WatchedFiles<'_>],
+) -> PolarisResult<FileResponse> {
+    let context = &call.context;
+    let mut end: Instant = context.clock.now() + WATCH_TIME;
     loop {
         let answers = namespaces.iter_mut().map(|it| Box::pin(it.watch.next_answer()));
         let ((id, answer), at) = tokio::select! {
@@ -118,8 +134,19 @@ pub(crate) async fn watch(call: Call, request: WatchRequest) -> PolarisResult<Fi
             () = context.clock.sleep_until(end) => return Ok(response(Code::NoChange, None)),
             () = call.connection.closing() => return Ok(response(Code::NoChange, None)),
         };
-        let WatchedFiles { versions, namespace, .. } = &namespaces[at];
+        let WatchedFiles { versions, namespace, client, listed, .. } = &mut namespaces[at];
         let known = versions.get(&id).copied().unwrap_or(0);
+        if let Ok(answer) = &answer {
+            // Some clients send the version of a notification, even if they could not read the file.
+            let chosen = answer.file().map(|view| view.choose(client));
+            let is_hidden = |(release, _): (&ReleaseView, _)| {
+                matches!(release.content.body, ContentBody::Hidden(_))
+            };
+            match answer.index().0 <= known && !chosen.is_some_and(is_hidden) {
+                true => listed.confirm(&id, chosen.map(HeldRelease::of).unwrap_or_default()),
+                false => listed.add(&id),
+            }
+        }
         match answer {
             // A file that has never existed has an index too.
             Ok(answer) if answer.files().is_empty() && known == 0 => {}
@@ -152,9 +179,13 @@ fn watched_files<'a>(call: &Call, files: &'a [FileQuery]) -> PolarisResult<Vec<W
                 return Err(PolarisError::invalid(text));
             }
             let sender = call.sender(namespace)?;
-            let client = call.context.file_client(&sender, identity(call, &sender, &query.labels));
-            let watch = FileWatch::new(&call.context.agent.cluster.files, client);
-            namespaces.push(WatchedFiles { watch, versions: BTreeMap::new(), namespace });
+            let client = identity(call, &sender, &query.labels);
+            let reader = call.context.file_client(&sender, client.clone());
+            let follower = &call.context.agent.cluster.files;
+            let listed = follower.subscribers.enlist(&reader, WaitKind::Poll);
+            let watch = FileWatch::new(follower, reader);
+            let versions = BTreeMap::new();
+            namespaces.push(WatchedFiles { watch, client, listed, versions, namespace });
         }
         // A file with an invalid name can never exist.
         if let Some(own) = namespaces.iter_mut().find(|it| it.namespace == namespace)

@@ -12,8 +12,9 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use cluster::appconfig::{KnownFile, STREAM_FILES_MAX, StreamRequest, parse_hash};
 use model::Name;
+use model::appconfig::attributes::{self, FileAttributes};
 use model::appconfig::{
-    AppAttributesV1, AppChangeV1, FileEditV1, PlainText, PolicyUpdateV1, RuleUpdateV1,
+    AppAttributesV1, AppChangeV1, FileEditV1, PlainText, PolicyUpdateV1, RuleUpdateV1, labels,
 };
 use model::row::{AppConditionV1, AppFileIdV1, AppNetworkV1};
 use model::text::duration::GoDuration;
@@ -173,6 +174,8 @@ struct BatchFileBody {
     description: Option<Name>,
     secret: Option<bool>,
     public: Option<bool>,
+    labels: Option<BoundedList<String>>,
+    attributes: Option<FileAttributes>,
     adapter_data: Option<String>,
 }
 
@@ -190,12 +193,15 @@ impl BatchBody {
             let (file, cas) =
                 (AppFileIdV1 { app: entry.app, name: entry.name, variant }, entry.cas);
             file.validate().map_err(ApiError::BadRequest)?;
+            let labels = items(entry.labels);
+            labels::encode(&labels.join(",")).map_err(ApiError::BadRequest)?;
+            let named = attributes::encode(&labels, &entry.attributes.unwrap_or_default());
             let attributes = AppAttributesV1 {
                 format: request::format(entry.format.as_deref().unwrap_or_default())?,
                 description: entry.description,
                 secret: entry.secret,
                 public: entry.public,
-                adapter_data: entry.adapter_data.map(|text| text.into_bytes().into()),
+                adapter_data: entry.adapter_data.or(named).map(|text| text.into_bytes().into()),
             };
             let content = content(entry.content, entry.content_base64)?;
             let edit = match (content, entry.draft, entry.delete == Some(true)) {

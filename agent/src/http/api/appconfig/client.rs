@@ -25,11 +25,9 @@ pub(super) fn identity(call: &Call) -> Result<AppClient, ApiError> {
     static FORWARDED: HeaderName = HeaderName::from_static("x-forwarded-for");
     let header = |name: &HeaderName| call.headers.get(name).map_or(&[][..], |it| it.as_bytes());
     let proxies = &call.context.config.http_access.trusted_proxies;
-    Ok(AppClient {
-        address: call.client.map(|peer| forwarded_client(peer, header(&FORWARDED), proxies)),
-        node: Name::clone(call.context.files.node()),
-        ..parse(header(&CLIENT)).map_err(ApiError::BadRequest)?
-    })
+    let peer = call.client.map(|peer| forwarded_client(peer, header(&FORWARDED), proxies));
+    let client = parse(header(&CLIENT)).map_err(ApiError::BadRequest)?;
+    Ok(client.located(peer, call.context.files.node(), call.context.config.advertise))
 }
 
 /// Returns the client of a request that waits for changes.

@@ -2,9 +2,10 @@
 
 use cluster::appconfig::hash_text;
 use model::api::json::{Json, ObjectWriter};
+use model::appconfig::attributes::{self, FileAttributes};
 use model::appconfig::{
-    AppSummary, DataKeySummary, DraftView, FileSubscriber, FileSummary, FormatProblemV1,
-    ReleaseView, TagSummary, labels,
+    AppSummary, DataKeySummary, DraftView, FileSummary, FormatProblemV1, ListedClient, ReleaseView,
+    TagSummary, labels,
 };
 use model::row::{
     AppAuthorV1, AppConditionV1, AppFileIdV1, AppFormatV1, AppPolicyV1, AppRuleV1, AppTagV1,
@@ -71,15 +72,28 @@ pub(super) fn file(fields: &mut ObjectWriter<'_>, summary: &FileSummary) {
     objects(fields.name("Rules"), row.map_or(&[][..], |row| &row.rules[..]), rule);
     if let Some(view) = &summary.file {
         let ReleaseView { info, content } = &view.current;
-        let labels = labels::read(info.adapter_data.as_deref());
-        if !labels.is_empty() {
-            fields.name("Labels").texts(labels);
-        }
+        let data = info.adapter_data.as_deref();
+        attributes(fields, &labels::read(data), &attributes::read(data));
         fields.text("Hash", &hash_text(&content.hash));
         fields.number("Size", content.size);
         author(fields, &info.author, info.time_ms);
         fields.number("CreateIndex", view.file.create_index.0);
         fields.number("ModifyIndex", view.file.modify_index.0);
+    }
+}
+
+pub(super) fn attributes(
+    fields: &mut ObjectWriter<'_>,
+    labels: &[String],
+    others: &FileAttributes,
+) {
+    if !labels.is_empty() {
+        fields.name("Labels").texts(labels);
+    }
+    if !others.is_empty() {
+        fields.name("Attributes").object(|object| {
+            others.iter().for_each(|(name, value)| object.key(name).text(value));
+        });
     }
 }
 
@@ -176,7 +190,8 @@ pub(super) fn tag(fields: &mut ObjectWriter<'_>, tag: &AppTagV1) {
     });
 }
 
-pub(super) fn subscriber(fields: &mut ObjectWriter<'_>, subscriber: &FileSubscriber) {
+pub(super) fn subscriber(fields: &mut ObjectWriter<'_>, listed: &ListedClient) {
+    let subscriber = &listed.subscriber;
     let (client, file) = (&subscriber.client, subscriber.files.first());
     fields.text("ID", &client.id);
     fields.text("App", &client.app);
@@ -191,6 +206,8 @@ pub(super) fn subscriber(fields: &mut ObjectWriter<'_>, subscriber: &FileSubscri
     fields.number("Release", file.map_or(0, |file| file.release));
     fields.text("Rule", file.map_or("", |file| &*file.rule));
     fields.text("Since", &rfc3339(file.map_or(0, |file| file.since_ms)));
+    fields.text("State", listed.state.as_str());
+    fields.text_unless_empty("Error", &listed.error);
 }
 
 pub(super) fn policy(fields: &mut ObjectWriter<'_>, policy: &AppPolicyV1, approvals: u32) {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use http::header::{HeaderName, HeaderValue};
 use model::Name;
 use model::appconfig::{
-    AppOp, AppRead, AppRejectionV1, AppReply, AppSummary, DataKeySummary, FileSummary,
-    SubscriberList, TagSummary,
+    AppOp, AppRead, AppRejectionV1, AppReply, AppSummary, DataKeySummary, DeliveryList,
+    FileSummary, SubscriberList, TagSummary,
 };
 use model::row::{AppFileIdV1, AppPolicyV1};
 use model::text::duration::quote;
@@ -172,10 +172,18 @@ pub(super) async fn tag(call: Call) -> Result<ApiResponse, ApiError> {
 
 pub(super) async fn subscribers(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
-    let op = AppOp::Subscribers(request::file(&call)?);
-    let list: SubscriberList = call.ask_for(&options, op.into()).await?.body;
+    let file = request::file(&call)?;
+    let asked = call.ask_for::<DeliveryList>(&options, AppOp::Deliveries(file.clone()).into());
+    let list = match asked.await {
+        Err(ApiError::Rpc(error)) if error.is_foreign() => {
+            let op = AppOp::Subscribers(file).into();
+            call.ask_for::<SubscriberList>(&options, op).await?.body.into()
+        }
+        reply => reply?.body,
+    };
+
     let is_complete = HeaderValue::from_static(if list.complete { "true" } else { "false" });
-    let response = ApiResponse::json(encode::list(&list.subscribers, encode::subscriber));
+    let response = ApiResponse::json(encode::list(&list.clients, encode::subscriber));
     Ok(response.header(HeaderName::from_static("x-muster-complete"), is_complete))
 }
 

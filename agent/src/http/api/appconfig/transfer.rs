@@ -52,7 +52,7 @@ async fn current(call: &Call, id: AppFileIdV1) -> Result<(ManifestEntry, Vec<u8>
         return Err(request::rejected(AppRejectionV1::NoFile(id)));
     };
 
-    Ok((ManifestEntry::of(&row), content::plain(&release.content)?.to_vec()))
+    Ok((ManifestEntry::of(&row, &release.info), content::plain(&release.content)?.to_vec()))
 }
 
 pub(super) async fn unpack(call: Call) -> Result<ApiResponse, ApiError> {
@@ -101,6 +101,7 @@ fn file(fields: &mut ObjectWriter<'_>, (entry, content): &(ManifestEntry, Vec<u8
     fields.text_unless_empty("Description", &entry.description);
     fields.bool_if_true("Secret", entry.secret);
     fields.bool_if_true("Public", entry.public);
+    encode::attributes(fields, &entry.labels, &entry.attributes);
     fields.text("ContentBase64", &STANDARD.encode(content));
 }
 

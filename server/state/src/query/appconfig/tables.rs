@@ -78,6 +78,16 @@ impl<'a> AppTables<'a> {
         self.space.appconfig.live_file(id)?.current().map(|release| &**release)
     }
 
+    /// Returns the row of a file, unless it is missing or deleted.
+    pub fn live_file(self, id: &AppFileIdV1) -> Option<&'a AppFileV1> {
+        self.space.appconfig.live_file(id).map(|file| &*file.row)
+    }
+
+    /// Returns a release that the history of a file still has.
+    pub fn release(self, id: &AppFileIdV1, number: u64) -> Option<&'a AppReleaseV1> {
+        self.space.appconfig.file(id)?.release(number).map(|release| &**release)
+    }
+
     /// Returns the files that are not deleted, in order, each with its current release.
     pub fn current_releases(self) -> impl Iterator<Item = (&'a AppFileV1, &'a AppReleaseV1)> {
         let files = self.space.appconfig.apps().values().flat_map(|app| app.live());

@@ -1,0 +1,351 @@
+//! The clients of this agent that follow files, each with the releases that it has received (no I/O).
+//!
+//! A client that polls is between two requests at the moment when a release reaches it, and a client
+//! of Apollo reads in yet another request. So all requests of such a client share its rows, which
+//! outlast them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::Name;
+use model::appconfig::limits::REPORT_FILES_MAX;
+use model::appconfig::{AppClient, FileSubscriber, ReleaseView, ReportedClient, SubscribedFile};
+use model::row::{AppFileIdV1, AppRuleV1};
+use tokio::time::Instant;
+
+/// Time for which a client stays listed after its poll was answered. Clients that work poll again
+/// within a few seconds.
+const NEXT_POLL_WITHIN: Duration = Duration::from_secs(30);
+
+/// Time for which a release is remembered while its client is not listed. It covers a poll of Apollo,
+/// which takes 60 s, and the longest pause of its client after errors, which takes 120 s.
+const REMEMBERED: Duration = Duration::from_secs(300);
+
+/// Maximum memory of all rows in bytes. Only half of it is for clients that are not listed.
+const BYTES_MAX: usize = 32 << 20;
+
+/// Estimated memory of a client, label or row in bytes, in addition to its texts.
+const ENTRY_BYTES: usize = 256;
+
+/// Identifies a client in the table.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SubscriberKey {
+    /// Number of the client's connection; 0 for a client that polls.
+    pub(super) connection: u64,
+    pub(super) client: AppClient,
+    pub(super) protocol: &'static str,
+    pub(super) namespace: Name,
+}
+
+/// The release of a file that a client has. The default stands for none, or for an unknown one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HeldRelease {
+    /// Number of the release.
+    pub number: u64,
+    /// Hash of its content.
+    pub hash: Option<[u8; 32]>,
+    /// Id of the grey rule that chose it; empty if none.
+    pub rule: Name,
+}
+
+impl HeldRelease {
+    /// Describes a release with the rule that chose it.
+    pub fn of((release, rule): (&ReleaseView, Option<&AppRuleV1>)) -> Self {
+        let rule = rule.map(|rule| Name::clone(&rule.id)).unwrap_or_default();
+        Self { number: release.info.number, hash: Some(release.content.hash), rule }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SubscriberTable {
+    clients: BTreeMap<Arc<SubscriberKey>, ClientRows>,
+    bytes: usize,
+    /// The last time at which a client that waits found no room.
+    overflowed_at: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct ClientRows {
+    files: BTreeMap<AppFileIdV1, FileRow>,
+    /// A label that the client sends only with its reads.
+    read_label: Option<(Name, Name)>,
+    error: Name,
+}
+
+#[derive(Debug)]
+struct FileRow {
+    held: HeldRelease,
+    since_ms: u64,
+    /// Number of requests that wait. Programs that describe themselves alike share a row.
+    waiting: usize,
+    /// Until when the client is listed although no request waits.
+    expected_until: Option<Instant>,
+    last_used: Instant,
+}
+
+/// The present time on both clocks.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TableTime {
+    pub(super) now: Instant,
+    pub(super) wall_ms: u64,
+}
+
+impl SubscriberTable {
+    /// Maximum size of the label in [`SubscriberTable::on_read`], in bytes. Longer ones are left out.
+    const READ_LABEL_BYTES_MAX: usize = 128;
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.clients.is_empty()
+    }
+
+    /// Lists a client for a file until [`SubscriberTable::on_left`]. Returns false if there is no room.
+    pub(super) fn on_waiting(
+        &mut self,
+        key: &Arc<SubscriberKey>,
+        file: &AppFileIdV1,
+        time: TableTime,
+    ) -> bool {
+        let Some(row) = self.row_within(BYTES_MAX, key, file, time) else {
+            self.overflowed_at = Some(time.now);
+            return false;
+        };
+        row.waiting += 1;
+        row.expected_until = None;
+        true
+    }
+
+    pub(super) fn on_left(&mut self, key: &SubscriberKey, file: &AppFileIdV1, now: Instant) {
+        let Some(row) = self.row(key, file) else { return };
+        row.waiting = row.waiting.saturating_sub(1);
+        row.last_used = now;
+        if key.connection == 0 {
+            return;
+        }
+
+        // No later request can have the number of this connection.
+        let Some(rows) = self.clients.get_mut(key) else { return };
+        rows.files.remove(file);
+        self.bytes -= row_bytes(file);
+        if rows.files.is_empty() {
+            self.clients.remove(key);
+            self.bytes -= key.bytes();
+        }
+    }
+
+    /// Keeps a known client listed until its next poll.
+    pub(super) fn on_answered(&mut self, key: &SubscriberKey, file: &AppFileIdV1, now: Instant) {
+        if let Some(row) = self.row(key, file) {
+            row.expected_until = Some(now + NEXT_POLL_WITHIN);
+            row.last_used = now;
+        }
+    }
+
+    /// Records the release that a known client has.
+    pub(super) fn on_held(
+        &mut self,
+        key: &SubscriberKey,
+        file: &AppFileIdV1,
+        held: HeldRelease,
+        wall_ms: u64,
+    ) {
+        let Some(row) = self.row(key, file) else { return };
+        if row.held.hash != held.hash && row.held.number != held.number {
+            row.since_ms = wall_ms;
+        }
+        row.held = held;
+    }
+
+    /// Records the release that a client has read. It is only listed if it also polls.
+    pub(super) fn on_read(
+        &mut self,
+        key: &Arc<SubscriberKey>,
+        label: Option<(Name, Name)>,
+        (file, held): (&AppFileIdV1, HeldRelease),
+        time: TableTime,
+    ) {
+        let Some(row) = self.row_within(BYTES_MAX / 2, key, file, time) else { return };
+        row.last_used = time.now;
+        self.on_held(key, file, held, time.wall_ms);
+
+        if let Some(rows) = self.clients.get_mut(key) {
+            rows.read_label = label.filter(|(_, value)| value.len() <= Self::READ_LABEL_BYTES_MAX);
+        }
+    }
+
+    pub(super) fn set_error(&mut self, key: &SubscriberKey, error: Name) {
+        if let Some(rows) = self.clients.get_mut(key) {
+            rows.error = error;
+        }
+    }
+
+    /// Forgets the clients that have not been seen for long.
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.clients.retain(|key, rows| {
+            let is_old = |row: &FileRow| row.waiting == 0 && now >= row.last_used + REMEMBERED;
+            for (file, _) in rows.files.extract_if(.., |_, row| is_old(row)) {
+                self.bytes -= row_bytes(&file);
+            }
+            if rows.files.is_empty() {
+                self.bytes -= key.bytes();
+            }
+            !rows.files.is_empty()
+        });
+    }
+
+    /// Returns the listed clients, and whether a limit has left some out.
+    pub(super) fn listed(&self, now: Instant) -> (Vec<ReportedClient>, bool) {
+        let mut is_truncated = self.overflowed_at.is_some_and(|at| now < at + REMEMBERED);
+        let mut clients = Vec::new();
+        let mut room = REPORT_FILES_MAX;
+        for (key, rows) in &self.clients {
+            let programs = rows.files.values().map(|row| row.programs(now)).max().unwrap_or(0);
+            for program in 0..programs {
+                let own = rows.files.iter().filter(|(_, row)| row.programs(now) > program);
+                let Some(left) = room.checked_sub(own.clone().count()) else {
+                    is_truncated = true;
+                    break;
+                };
+                room = left;
+                clients.push(rows.reported(key, own.map(subscribed).collect()));
+            }
+        }
+        (clients, is_truncated)
+    }
+
+    fn row(&mut self, key: &SubscriberKey, file: &AppFileIdV1) -> Option<&mut FileRow> {
+        self.clients.get_mut(key)?.files.get_mut(file)
+    }
+
+    /// Returns a row. Creates it if the table then has at most `bytes_max` bytes.
+    fn row_within(
+        &mut self,
+        bytes_max: usize,
+        key: &Arc<SubscriberKey>,
+        file: &AppFileIdV1,
+        time: TableTime,
+    ) -> Option<&mut FileRow> {
+        let needed = match self.clients.get(key) {
+            Some(rows) if rows.files.contains_key(file) => return self.row(key, file),
+            Some(_) => row_bytes(file),
+            None => row_bytes(file) + key.bytes(),
+        };
+        if self.bytes + needed > bytes_max {
+            return None;
+        }
+        self.bytes += needed;
+
+        let rows = self.clients.entry(Arc::clone(key)).or_default();
+        Some(rows.files.entry(file.clone()).or_insert(FileRow {
+            held: HeldRelease::default(),
+            since_ms: time.wall_ms,
+            waiting: 0,
+            expected_until: None,
+            last_used: time.now,
+        }))
+    }
+}
+
+impl SubscriberKey {
+    fn bytes(&self) -> usize {
+        let AppClient { id, app, labels, .. } = &self.client;
+        let labels = labels.iter().map(|(name, value)| ENTRY_BYTES + name.len() + value.len());
+        2 * ENTRY_BYTES + id.len() + app.len() + self.namespace.len() + labels.sum::<usize>()
+    }
+}
+
+impl ClientRows {
+    fn reported(&self, key: &SubscriberKey, files: Vec<SubscribedFile>) -> ReportedClient {
+        let mut client = key.client.clone();
+        client.labels.extend(self.read_label.clone());
+        let namespace = Name::clone(&key.namespace);
+
+        ReportedClient {
+            loopback: client.loopback,
+            subscriber: FileSubscriber { client, protocol: key.protocol.into(), namespace, files },
+            error: Name::clone(&self.error),
+        }
+    }
+}
+
+impl FileRow {
+    /// Returns the number of programs that are listed for this row.
+    fn programs(&self, now: Instant) -> usize {
+        self.waiting.max(self.expected_until.is_some_and(|until| now < until).into())
+    }
+}
+
+fn subscribed((file, row): (&AppFileIdV1, &FileRow)) -> SubscribedFile {
+    let rule = Name::clone(&row.held.rule);
+    SubscribedFile { file: file.clone(), release: row.held.number, rule, since_ms: row.since_ms }
+}
+
+fn row_bytes(file: &AppFileIdV1) -> usize {
+    ENTRY_BYTES + file.app.len() + file.name.len() + file.variant.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(id: &str, connection: u64) -> Arc<SubscriberKey> {
+        let client = AppClient { id: id.into(), ..AppClient::default() };
+        Arc::new(SubscriberKey {
+            connection,
+            client,
+            protocol: "http",
+            namespace: "default".into(),
+        })
+    }
+
+    fn release(number: u8) -> HeldRelease {
+        HeldRelease { number: number.into(), hash: Some([number; 32]), rule: Name::default() }
+    }
+
+    /// Returns the release of each listed client, with the time since which it has it.
+    fn listed(table: &SubscriberTable, now: Instant) -> Vec<(u64, u64)> {
+        let files = table.listed(now).0.into_iter().flat_map(|client| client.subscriber.files);
+        files.map(|file| (file.release, file.since_ms)).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_polls_keeps_its_release_until_it_reads_another() {
+        let (key, file, now) = (key("a", 0), AppFileIdV1::new("shop", "a"), Instant::now());
+        let at = |wall_ms| TableTime { now, wall_ms };
+        let mut table = SubscriberTable::default();
+
+        table.on_read(&key, None, (&file, release(1)), at(10));
+        assert_eq!(listed(&table, now), []);
+        table.on_waiting(&key, &file, at(20));
+        table.on_answered(&key, &file, now);
+        table.on_left(&key, &file, now);
+        assert_eq!(listed(&table, now), [(1, 10)], "between two polls");
+        assert_eq!(listed(&table, now + NEXT_POLL_WITHIN), []);
+
+        table.on_waiting(&key, &file, at(30));
+        assert_eq!(listed(&table, now), [(1, 10)]);
+        table.on_read(&key, None, (&file, release(2)), at(40));
+        assert_eq!(listed(&table, now), [(2, 40)]);
+        table.on_left(&key, &file, now);
+        assert_eq!(listed(&table, now), [], "it has hung up");
+
+        table.expire(now + REMEMBERED);
+        assert_eq!((table.is_empty(), table.bytes), (true, 0));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn clients_that_only_read_leave_room_and_a_full_table_says_so() {
+        let file = AppFileIdV1::new("shop", "a");
+        let time = TableTime { now: Instant::now(), wall_ms: 0 };
+        let large = |connection, n: u64| key(&n.to_string().repeat(BYTES_MAX / 9), connection);
+        let mut table = SubscriberTable::default();
+
+        (0..9).for_each(|n| table.on_read(&large(0, n), None, (&file, release(1)), time));
+        assert!(!table.listed(time.now).1);
+        let admitted = (1..9).filter(|n| table.on_waiting(&large(*n, *n), &file, time)).count();
+        assert_eq!((admitted, table.listed(time.now).1), (4, true));
+
+        (1..9).for_each(|n| table.on_left(&large(n, n), &file, time.now));
+        assert!(table.bytes <= BYTES_MAX / 2);
+    }
+}
