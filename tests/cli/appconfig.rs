@@ -384,3 +384,17 @@ fn watch_resumes_after_a_restart_of_its_agent() {
     let events: Vec<Value> = printed().lines().skip(3).map(event).collect();
     assert_eq!(json!(events), json!([["changed", large.len()], ["deleted", null], ["later", 1]]));
 }
+
+#[test]
+fn common_slips_get_a_message_with_the_cure() {
+    let (_dir, dev) = dev();
+    publish(&dev, "shop/db.yml", "a: 1");
+    let said = done(&dev, "appconfig publish", &["shop/db.yml", "server:\n  port:8080\n"]);
+    assert!(said.contains("warning:") && said.contains("space after the colon"), "{said}");
+    assert!(refused(&dev, "appconfig rollback", &["shop/db.yml", "1"]).contains("-to=1"));
+
+    for flag in ["-dry-run", "-probe=/ping", "-timeout=1s"] {
+        let error = refused(&dev, "appconfig publish", &[flag, "shop/db.yml", "a: 2"]);
+        assert!(error.contains("nothing was published"), "{error}");
+    }
+}

@@ -182,7 +182,7 @@ fn follow_with(args: &[&str], page: &str, least: usize) {
 }
 
 /// Like [`follow`], with an agent that is already running.
-fn follow_on(dev: &Muster, page: &str, least: usize) {
+pub(crate) fn follow_on(dev: &Muster, page: &str, least: usize) {
     let (path, text) = read(page);
     let lines: Vec<&str> = text.lines().collect();
     let steps = steps(&lines);

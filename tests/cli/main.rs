@@ -30,6 +30,7 @@ mod output;
 mod process;
 mod query;
 mod readme;
+mod rollouts;
 mod rotation;
 mod secure_setup;
 mod session;

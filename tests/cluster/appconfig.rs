@@ -106,3 +106,84 @@ fn an_agent_serves_its_files_without_servers_also_after_its_restart() {
         text => Err(text),
     });
 }
+
+#[test]
+fn local_clients_count_with_the_addresses_of_their_agents() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let audit = dir.path().join("audit.json");
+    let settings =
+        format!(r#"-hcl=audit {{ enabled = true, sink "file" {{ path = {audit:?} }} }}"#);
+    let server = Muster::member(
+        dir.path(),
+        &network,
+        1,
+        "s1",
+        &["-server", "-bootstrap-expect=1", &settings],
+    );
+    let port = "-hcl=ports { spring_config = 8888 }";
+    let agents =
+        [2, 3, 4, 5].map(|n| Muster::member(dir.path(), &network, n, &format!("c{n}"), &[port]));
+    agents.iter().for_each(|agent| drop(agent.wait_for_leader()));
+    server.wait_for_node("c2");
+    let api = AppClient::of(&agents[0]);
+    api.wait_until_ready();
+
+    // A connection to any loopback address comes from 127.0.0.1.
+    let file = "shop/application.properties";
+    api.put(&format!("file/{file}"), "v=old");
+    let release = &api.get(&format!("history/{file}")).json()[0];
+    assert_eq!(["Address", "Node", "Protocol"].map(|it| &release[it]), ["127.0.0.1", "c2", "http"]);
+    eventually("the audit log names the node", || match std::fs::read_to_string(&audit) {
+        Ok(text) if text.contains(r#""client":"127.0.0.1","node":"c2""#) => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+
+    let reached_by = |condition| {
+        let rule = json!({"Match": [condition], "Content": "v=new"});
+        api.put(&format!("grey/{file}?rule=r"), rule.to_string());
+        agents.each_ref().map(|it| AppClient::of(it).get(&format!("file/{file}")).text() == "v=new")
+    };
+    assert_eq!(reached_by(json!({"Addresses": ["127.0.0.1"]})), [true; 4]);
+    assert_eq!(reached_by(json!({"Addresses": [network.ip(3)]})), [false, true, false, false]);
+
+    let is_partial = |reached: &[bool; 4]| reached.contains(&true) && reached.contains(&false);
+    let partial = (1..100).map(|percent| reached_by(json!({"Percent": percent}))).find(is_partial);
+    let partial = partial.expect("a percentage that reaches some machines, but not all");
+    for (agent, is_reached) in agents.iter().zip(partial) {
+        eventually("Spring's clients get the same", || {
+            let address = format!("{}:8888", agent.ip);
+            let text = support::http(&address, "GET", "/shop/default", b"")?.text();
+            if text.contains(if is_reached { "new" } else { "old" }) { Ok(()) } else { Err(text) }
+        });
+    }
+
+    let _stream = api.watch(&json!({"Apps": ["shop"]}));
+    assert_eq!(api.subscribers(file, 1)[0]["Address"], network.ip(2));
+}
+
+#[test]
+fn the_clients_of_a_hung_agent_count_as_behind() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let server = Muster::server(dir.path(), &network, 1, 1);
+    let agent = Muster::client(dir.path(), &network, 2);
+    agent.wait_for_leader();
+    let api = AppClient::of(&agent);
+    api.wait_until_ready();
+    api.put("file/shop/db", "1");
+    let _stream = api.with("X-Muster-Client", "id=web-1").watch(&json!({"Apps": ["shop"]}));
+
+    // The rule of a rollout whose command was killed long ago.
+    let rule = json!({"Match": [{"Percent": 0}], "Content": "x", "Comment": "rollout until 2020-01-01T00:00:00Z"});
+    api.put("file/shop/other", "1");
+    api.put("grey/shop/other?rule=rollout-1", rule.to_string());
+
+    let publish = |rest: &[&str]| server.command(&["appconfig", "publish"], rest);
+    let (code, out, err) = publish(&["-wait", "shop/db", "2"]);
+    assert!(code == 0 && out.contains("No client of shop/db is behind"), "{out}{err}");
+
+    agent.signal(libc::SIGSTOP);
+    let (code, _, err) = publish(&["-wait", "-timeout=35s", "shop/db", "3"]);
+    assert!(code == 1 && err.contains("web-1 at") && err.contains("has vanished"), "{err}");
+    let (_, findings, _) = server.command(&["doctor"], &[]);
+    assert!(findings.contains("rollout-1"), "{findings}");
+}

@@ -14,6 +14,7 @@
 //! | `attributes` | carries the attributes of files over to new releases |
 //! | `reveal` | decrypts the contents of a reply, or hides them |
 //! | `monitor` | metrics and warnings about budgets and missing keys |
+//! | `rollouts` | reports the grey rules of rollouts whose commands no longer run |
 //! | `subscribers` | the leader's list of the clients that watch files |
 
 mod attributes;
@@ -21,6 +22,7 @@ mod check;
 mod cipher;
 mod monitor;
 mod reveal;
+mod rollouts;
 mod seal;
 mod store;
 mod subscribers;
@@ -29,6 +31,7 @@ pub(crate) use self::attributes::keep_attributes;
 pub(crate) use self::check::FormatChecks;
 pub(crate) use self::monitor::{FileMonitor, missing_master_keys};
 pub(crate) use self::reveal::reveal;
+pub(crate) use self::rollouts::report_abandoned_rollouts;
 pub(crate) use self::seal::UnsealedChanges;
 pub(crate) use self::store::AppStore;
 pub(crate) use self::subscribers::{ReportKind, SubscriberReports};

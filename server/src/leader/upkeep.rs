@@ -9,6 +9,7 @@ use model::command::Command;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::{LeaderContext, retention};
+use crate::appconfig::report_abandoned_rollouts;
 
 /// Minimum lifetime of a tombstone. In Consul it is 15 min, rounded up to the next 30 s.
 const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
@@ -108,6 +109,7 @@ pub(super) async fn run(context: LeaderContext) {
         }
 
         context.duties.subscribers.expire(context.clock.now());
+        report_abandoned_rollouts(&context.consensus.state(), context.clock.wall_ms());
         retention::remove_old_releases(&context).await;
         // Writes get one round to remove a row, so a busy namespace needs no further log entries.
         retention::remove_expired_rows(&context, now_ms.saturating_sub(rt::millis(ROUND))).await;

@@ -48,6 +48,8 @@ pub(super) struct FileDescription {
     pub(super) attributes: FileAttributes,
     /// The revision of the draft, or 0.
     pub(super) draft: u64,
+    #[serde(default)]
+    pub(super) rules: Vec<Value>,
 }
 
 impl FileDescription {
@@ -73,11 +75,19 @@ pub(super) struct AppConfigApi<'a> {
     pub(super) given: &'a ParsedArgs,
     /// Whether a list has lacked something that the token may not read.
     pub(super) is_filtered: Cell<bool>,
+    /// Longest wait for a response.
+    pub(super) response_time_max: Duration,
 }
 
 impl<'a> AppConfigApi<'a> {
     pub(super) fn new(given: &'a ParsedArgs) -> Result<Self, Failure> {
-        Ok(AppConfigApi { agent: BlockingClient::new(given)?, given, is_filtered: Cell::default() })
+        let agent = BlockingClient::new(given)?;
+        Ok(Self {
+            agent,
+            given,
+            is_filtered: Cell::default(),
+            response_time_max: RESPONSE_TIME_MAX,
+        })
     }
 
     /// Sends a request to `/v1/appconfig/<kind>/<object>`, and returns a response of any status.
@@ -96,7 +106,11 @@ impl<'a> AppConfigApi<'a> {
             query.extend(self.flags(&["comment", "override"]));
         }
         Ok(self.agent.run(
-            self.agent.request(method, &path).query(&query).body(body).within(RESPONSE_TIME_MAX),
+            self.agent
+                .request(method, &path)
+                .query(&query)
+                .body(body)
+                .within(self.response_time_max),
         )?)
     }
 
@@ -272,6 +286,14 @@ pub(super) fn body(response: ApiResponse) -> Result<Vec<u8>, Failure> {
         StatusCode::OK => Ok(response.body),
         _ if response.body.trim_ascii().is_empty() => Err(response.error().into()),
         _ => Err(String::from_utf8_lossy(response.body.trim_ascii()).into_owned().into()),
+    }
+}
+
+/// Returns the text of a failure.
+pub(super) fn reason(failure: Failure) -> String {
+    match failure {
+        Failure::Message(text) | Failure::Verbatim(text) => text,
+        Failure::Code(code) => format!("exit code {code}"),
     }
 }
 

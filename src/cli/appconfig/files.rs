@@ -9,9 +9,11 @@ use reqwest::Method;
 use super::api::{self, AppConfigApi};
 use super::arguments::{ContentArgument, FILE, arguments_and_optional, file_argument, only_file};
 use super::draft::{self, Draft};
+use super::subscribers::{AwaitedClients, TIMEOUT};
 use super::watch::{self, CLIENT};
 use super::{
-    CAS, COMMENT, OVERRIDE, TYPE, VARIANT, YES, approval, confirm, display, secret, will_ask,
+    CAS, COMMENT, OVERRIDE, TYPE, VARIANT, YES, approval, confirm, display, rollout, secret,
+    will_ask,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::{input, out};
@@ -33,6 +35,12 @@ static PUBLISH: &[Flag] = &[
     flag("public", Kind::Bool, "Offer the file to Apollo's clients of other apps."),
     flag("secret", Kind::Bool, "Encrypt the file from now on. -secret=false ends this."),
     flag("force", Kind::Bool, "Publish content that does not have its format, or has not changed."),
+    flag(
+        "wait",
+        Kind::Bool,
+        "Wait until all clients have the release; fail and name those that lack it.",
+    ),
+    TIMEOUT,
     OVERRIDE,
     VARIANT,
     YES,
@@ -70,13 +78,16 @@ It needs no agent.",
     },
     Command {
         name: "appconfig publish",
-        summary: "Publishes a file. The content is an argument, @file, or - for stdin.
+        summary:
+            "Publishes a file. The content is an argument, @file, or - for stdin.
 Without a content, it publishes the draft. On a terminal, it then shows the difference and asks.
+With -rollout, a few addresses get the content first, and lose it again if it harms them.
 
     muster appconfig publish -comment='larger pool' shop/db.yml @db.yml
-    muster appconfig publish shop/db.yml",
+    muster appconfig publish -wait shop/db.yml
+    muster appconfig publish -rollout=1,25%,100% -service=cart -probe=/ping shop/cart.yml @cart.yml",
         arguments: "<app>/<name> [<content>]",
-        flags: || PUBLISH.to_vec(),
+        flags: || [PUBLISH, rollout::FLAGS].concat(),
         client: true,
         run: publish,
     },
@@ -174,6 +185,10 @@ fn publish(given: &ParsedArgs) -> CommandResult {
     let file = file_argument(given, file)?;
     let content = content.map(ContentArgument::read).transpose()?;
     content.iter().try_for_each(|content| content.confirm_if_doubtful(given))?;
+    if let Some(options) = rollout::RolloutOptions::read(given)? {
+        return rollout::run(AppConfigApi::new(given)?, &file, content, &options);
+    }
+
     let api = AppConfigApi::new(given)?;
     let mut query =
         api.flags(&["cas", "type", "description", "labels", "public", "secret", "force"]);
@@ -187,6 +202,7 @@ fn publish(given: &ParsedArgs) -> CommandResult {
             (file.to_string(), Vec::new())
         }
     };
+    let awaited = given.is("wait").then(|| AwaitedClients::note(&api, &file)).transpose()?;
     let response = api.call_file(Method::PUT, ("file", &file), &query, Some(body))?;
     let outcome = api.outcome(response, &file, &label)?;
     let done = if deletes { "Deleted" } else { "Published" };
@@ -197,11 +213,15 @@ fn publish(given: &ParsedArgs) -> CommandResult {
             out::error(format!("warning: earlier releases may be unencrypted: {error}"));
         }
     }
-    Ok(())
+    awaited.map_or(Ok(()), |awaited| awaited.wait(&api, &file))
 }
 
 /// Returns the revision of the draft, once it is certain that it should replace the current release.
-fn confirm_draft(api: &AppConfigApi, file: &FileName, deletes: bool) -> Result<u64, Failure> {
+pub(super) fn confirm_draft(
+    api: &AppConfigApi,
+    file: &FileName,
+    deletes: bool,
+) -> Result<u64, Failure> {
     let Some(draft) = Draft::describe(api, file)? else {
         return Err(
             format!("{file} has no draft; give the content as @file, or - for stdin").into()

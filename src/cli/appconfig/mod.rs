@@ -12,7 +12,9 @@
 //! | `grey`, `tag` | grey rules, and tags |
 //! | `policy` | `policy`, `bind`, `unbind` |
 //! | `secret` | `secret`, `prune`, and the keys that encrypt files |
-//! | `watch` | `watch`, `subscribers` |
+//! | `watch` | `watch` |
+//! | `subscribers` | `subscribers`, `publish -wait` |
+//! | `rollout` | `publish -rollout` |
 //! | `transfer` | `export` and `import` |
 
 mod api;
@@ -24,7 +26,9 @@ mod files;
 mod grey;
 mod history;
 mod policy;
+mod rollout;
 mod secret;
+mod subscribers;
 mod tag;
 mod transfer;
 mod watch;
@@ -60,7 +64,7 @@ pub(super) fn commands() -> Vec<Command> {
     commands.extend(secret::COMMANDS);
     commands.extend(tag::COMMANDS);
     commands.extend(transfer::COMMANDS);
-    commands.extend(watch::COMMANDS);
+    commands.extend([subscribers::COMMAND, watch::COMMAND]);
     commands
 }
 

@@ -1,4 +1,4 @@
-//! `appconfig watch|subscribers`.
+//! `appconfig watch`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,8 +12,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::time::sleep;
 
-use super::api::{self, AppConfigApi};
-use super::arguments::{FILE, only_file};
+use super::api::AppConfigApi;
 use super::{VARIANT, display};
 use crate::client::{self, ApiError, escape};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
@@ -36,43 +35,22 @@ pub(super) static CLIENT: &[Flag] = &[
     flag("label", Kind::List, "Label of this client for grey rules, as name=value."),
 ];
 
-pub(super) const COMMANDS: [Command; 2] = [
-    Command {
-        name: "appconfig watch",
-        summary: "Prints files, and prints them again whenever they change.
+pub(super) const COMMAND: Command = Command {
+    name: "appconfig watch",
+    summary: "Prints files, and prints them again whenever they change.
 An argument is a file, or an app with all its files. After a lost connection, it continues where it
 was. With -format=json, each change is one line of JSON.
 
     muster appconfig watch shop/db.yml
     muster appconfig watch -format=json -id=web-1 shop",
-        arguments: "<app>[/<name>]...",
-        flags: || {
-            let count = flag("count", Kind::Value, "Exit after printing this many changes.");
-            [CLIENT, &[count, VARIANT, FORMAT]].concat()
-        },
-        client: true,
-        run: watch,
+    arguments: "<app>[/<name>]...",
+    flags: || {
+        let count = flag("count", Kind::Value, "Exit after printing this many changes.");
+        [CLIENT, &[count, VARIANT, FORMAT]].concat()
     },
-    Command {
-        name: "appconfig subscribers",
-        summary: "Lists the clients that wait for changes of a file, with the release of each.",
-        arguments: FILE,
-        flags: || vec![VARIANT, FORMAT],
-        client: true,
-        run: subscribers,
-    },
-];
-
-fn subscribers(given: &ParsedArgs) -> CommandResult {
-    let file = only_file(given)?;
-    let api = AppConfigApi::new(given)?;
-    let response = api.call_file(Method::GET, ("subscribers", &file), &[], None)?;
-    if response.header("X-Muster-Complete") == Some("false") {
-        out::error("warning: clients may be missing, as for 30 s after an election");
-    }
-    let columns = ["ID", "App", "Address", "Node", "Release", "Rule", "Since", "Labels"];
-    display::list(given, api::json(response)?, &columns, |_| {})
-}
+    client: true,
+    run: watch,
+};
 
 pub(super) fn split_label(label: &str) -> Result<(&str, &str), String> {
     label.split_once('=').ok_or_else(|| format!("invalid label \"{label}\"; write name=value"))

@@ -6,6 +6,7 @@
  * @type {Record<string, [string, string]>}
  */
 export const CHINESE_TASKS = {
+  'abandoned-rollout': ['完成配置文件的分批发布', '请用 `muster appconfig grey end` 结束其规则，或用 `muster appconfig grey promote` 全量发布。'],
   'accept': ['接受连接或数据包', '请检查可用内存，并调高服务的 LimitNOFILE。'],
   'acl-replication': ['从主数据中心复制令牌和策略', '在主数据中心已删除的令牌可能仍然有效。请检查到其 Server 的网络，并为 acl.tokens.replication 授予 acl:write 权限。'],
   'agent-certificate': ['从 Server 获取其证书', '请检查 acl.tokens.agent、ca_file 中的证书颁发机构，以及 Server 的 auto_encrypt.allow_tls。'],

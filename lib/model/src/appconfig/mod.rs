@@ -11,6 +11,7 @@
 //! | `review` | approvals of drafts |
 //! | `grey` | chooses the grey rule for a client |
 //! | `delivery` | the releases that clients have received |
+//! | [`rollout`] | the marks of a rollout's grey rule |
 //! | [`labels`], [`attributes`] | the labels of files, and what else a file keeps from release to release |
 //! | `search` | the search over services and files |
 //!
@@ -34,6 +35,7 @@ mod outcome;
 mod reply;
 mod request;
 mod review;
+pub mod rollout;
 mod search;
 
 pub use command::{
