@@ -218,6 +218,7 @@ interface AppFile extends FileName, Indexes {
   Secret: boolean;
   Public?: boolean;
   Labels?: string[];
+  Attributes?: Record<string, string>;
   /** The revision of the draft; 0 if there is none. */
   Draft: number;
   Rules: GreyRule[];
@@ -238,6 +239,7 @@ interface Release {
   AccessorID: string;
   Protocol: string;
   Address: string;
+  Node?: string;
   Time: string;
   Comment: string;
   /** Only if the release has needed approval. */
@@ -260,7 +262,7 @@ interface ProposedChange extends FileName {
 
 interface NewRelease extends FileName, Pick<Release, 'Release' | 'Kind' | 'Author' | 'Time' | 'Comment'> {}
 
-interface ArchivedFile extends FileName, Partial<Pick<AppFile, 'Format' | 'Description' | 'Secret' | 'Public'>> {
+interface ArchivedFile extends FileName, Partial<Pick<AppFile, 'Format' | 'Description' | 'Secret' | 'Public' | 'Labels' | 'Attributes'>> {
   ContentBase64: string;
 }
 
@@ -363,6 +365,10 @@ interface Subscriber {
   /** The grey rule that gives it this release, or empty. */
   Rule: string;
   Since: string;
+  /** Whether it has the content that it should have. */
+  State: 'current' | 'behind' | 'unknown';
+  /** Why a template has not installed its file. */
+  Error?: string;
 }
 
 interface AppTag {
@@ -898,7 +904,7 @@ interface Writes {
   '/v1/agent/service/maintenance/': { body: undefined; answer: null };
   '/v1/agent/service/register': { body: ServiceDefinition; answer: null };
   '/v1/appconfig/approve/': { body: undefined; answer: true };
-  '/v1/appconfig/batch': { body: { Files: (FileName & { Delete: boolean; CAS: number })[] }; answer: BatchOutcome };
+  '/v1/appconfig/batch': { body: { Files: (FileName & ({ Delete: boolean; CAS: number } | ({ Draft: number } & Omit<ArchivedFile, 'ContentBase64'>)))[] }; answer: BatchOutcome };
   '/v1/appconfig/draft/': { body: Blob; answer: Pick<Draft, 'Revision' | 'Base'> };
   '/v1/appconfig/file/': { body: Blob; answer: ReleaseOutcome };
   '/v1/appconfig/grey/': { body: Omit<GreyRule, 'ID' | 'Release'> & { ContentBase64?: string }; answer: unknown };

@@ -24,6 +24,7 @@ before(async () => {
   await agent.request('PUT', `/v1/appconfig/file/cart/db.yml?ns=shop&comment=${MARKUP}`, 'a: 1');
   await agent.put('/v1/appconfig/policy/cart?ns=shop', { Approvals: 1 });
   await agent.request('PUT', '/v1/appconfig/draft/cart/new.yml?ns=shop', 'a: 2');
+  await agent.request('PUT', '/v1/appconfig/draft/till/plain.yml?ns=shop', 'a: 3');
   await eventually('the service', async () => (await agent.get('/v1/health/checks/cart?ns=shop')).length === 1);
 });
 
@@ -36,7 +37,8 @@ testInEachLanguage('an editor starts with the state of the team, and sees only u
   const page = await openAs(t, 'editor', '/ui/', locale);
   const panel = (name) => page.getByRole('region', { name: say(name) });
   await panel('Needs attention').getByRole('link', { name: 'cart' }).waitFor();
-  await panel('Drafts in review').getByRole('link', { name: 'cart/new.yml' }).waitFor();
+  await panel('Drafts').getByRole('link', { name: 'cart/new.yml' }).waitFor();
+  await panel('Drafts').getByRole('listitem').filter({ hasText: 'till/plain.yml' }).getByText(say('not published')).waitFor();
   await panel('Latest releases').getByText(MARKUP).waitFor();
   await page.getByText(language === 'zh' ? '用户 editor' : 'User editor').first().waitFor();
 
@@ -52,7 +54,7 @@ testInEachLanguage('each other role starts with the services and releases of the
     const panel = (name) => page.getByRole('region', { name: say(name) });
     await panel('Needs attention').getByRole('link', { name: 'cart' }).waitFor();
     await panel('Latest releases').getByText(MARKUP).waitFor();
-    if (['owner', 'publisher'].includes(role)) await panel('Drafts in review').getByRole('link', { name: 'cart/new.yml' }).waitFor();
+    if (['owner', 'publisher'].includes(role)) await panel('Drafts').getByRole('link', { name: 'cart/new.yml' }).waitFor();
     assert.equal(await page.locator('main :is(.problem, .notice)').count(), 0, role);
   }
 });

@@ -39,7 +39,7 @@ testInEachLanguage('keys are changed by keyboard, and all other lines keep their
   for (const key of ['ArrowDown', 'ArrowDown', 'Enter']) await page.keyboard.press(key);
   await retype(field(page.getByRole('dialog', { name: say('Change pool', 'pool') }), say('Value')), '2 ');
   await page.keyboard.press('Enter');
-  await page.getByRole('row', { name: `pool 2 ${MARKUP}` }).waitFor();
+  await page.getByRole('row', { name: `pool 2 ${say('changed')} ${MARKUP}` }).waitFor();
   await button(page, say('Delete gone', 'gone')).press('Enter');
   await submit(page, say('Delete'));
   await page.getByRole('row', { name: 'gone' }).waitFor({ state: 'detached' });

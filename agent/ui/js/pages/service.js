@@ -12,6 +12,7 @@ import { permitted } from '../components/permitted.js';
 import { matcher, search } from '../components/search.js';
 import { empty, emptyList, loaded } from '../components/state.js';
 import { table } from '../components/table.js';
+import { tags } from '../components/tags.js';
 import { cached, h } from '../dom.js';
 import { compareNames } from '../i18n.js';
 import { say } from '../text/services.js';
@@ -53,7 +54,7 @@ export default function service(page) {
     sort: 'health',
     columns: [
       { name: 'instance', title: () => say.instance, width: 'minmax(8rem, 3fr)', cell: (instance) => (isOfNacos(instance) ? nacosCell : instanceCell)(instance), compare: byId },
-      { name: 'node', title: placeTitle, width: 'minmax(0, 2fr)', cell: (instance) => h('span', { title: placeOf(instance) }, placeOf(instance)), compare: (a, b) => compareNames(placeOf(a), placeOf(b)) || byId(a, b), narrow: 'below' },
+      { name: 'node', title: placeTitle, width: 'minmax(0, 3fr)', cell: (instance) => [h('span', { title: placeOf(instance) }, placeOf(instance)), tagsOf(instance, isOfNacos(instance))], compare: (a, b) => compareNames(placeOf(a), placeOf(b)) || byId(a, b), narrow: 'below' },
       { name: 'weight', title: () => say.weight, width: '3.5rem', cell: (instance) => String(weightOf(instance, registrationOf(instance)) ?? ''), narrow: 'hidden' },
       { name: 'health', title: () => say.health, width: '8rem', cell: (instance) => instanceBadge(instance, registrationOf(instance)), compare: byHealth, narrow: 'side' },
     ],
@@ -117,6 +118,17 @@ function nacosCell(instance) {
 /** @param {ServiceInstance} instance of Nacos */
 function clusterOf({ Service }) {
   return Service.Tags.find((tag) => tag.startsWith('cluster='))?.replace('cluster=', '') ?? 'DEFAULT';
+}
+
+/**
+ * Returns the tags of an instance, without the cluster of Nacos, which the row shows already.
+ *
+ * @param {ServiceInstance} instance
+ * @param {boolean} isOfNacos
+ */
+function tagsOf({ Service }, isOfNacos) {
+  const shown = Service.Tags.filter((tag) => !isOfNacos || !tag.startsWith('cluster='));
+  return shown.length > 0 && tags(shown);
 }
 
 /** @param {ServiceInstance} instance */

@@ -84,6 +84,9 @@ export const say = texts({
   keyExists: { en: 'This key exists already', zh: '该键已存在' },
   removeKeyText: { en: 'Clients keep the key until you publish the file.', zh: '发布文件之前，客户端不受影响。' },
   removeComment: { en: 'Also delete the comment above it', zh: '同时删除其上方的注释' },
+  keyAdded: { en: 'new', zh: '新增' },
+  keyChanged: { en: 'changed', zh: '已修改' },
+  keyRemoved: { en: 'removed', zh: '已删除' },
   from: (/** @type {string} */ app) => ({ en: `from ${app}`, zh: `来自 ${app}` }),
 
   // One file
@@ -197,12 +200,21 @@ export const say = texts({
   labels: { en: 'Labels', zh: '标签' },
   since: { en: 'Since', zh: '起始时间' },
   outdated: { en: 'out of date', zh: '未更新' },
+  behind: { en: 'Behind', zh: '未更新' },
+  unconfirmed: { en: 'unconfirmed', zh: '未确认' },
+  unconfirmedText: { en: 'Its agent or the leader is too old to report what was delivered.', zh: '其 Agent 或 Leader 版本过旧，无法上报实际送达的版本。' },
+  noKnownRelease: { en: 'No known release', zh: '版本未知' },
+  delivered: (/** @type {number} */ count, /** @type {number} */ all) => ({
+    en: `Clients with their release: ${count} of ${all}`,
+    zh: `已收到应有版本的客户端：${count} / ${all}`,
+  }),
+  lacking: { en: 'Without it:', zh: '尚未收到：' },
   searchClients: { en: 'Search by id, app, address or label', zh: '按 ID、应用、地址或标签搜索' },
   incomplete: { en: 'Some agents have not reported their clients yet.', zh: '部分 Agent 尚未上报其客户端。' },
   noClients: { en: 'No client follows this file', zh: '没有客户端监听此文件' },
   noClientsText: {
-    en: 'Clients appear here while they wait for changes, with a blocking read or a stream.',
-    zh: '通过阻塞查询或事件流等待变更的客户端将显示在此处。',
+    en: 'Clients appear here while they wait for changes, and so do templates that read the file.',
+    zh: '等待变更的客户端以及读取此文件的模板将显示在此处。',
   },
 
   // Tags

@@ -25,7 +25,9 @@ export const say = texts({
 
   // Problems
   attention: { en: 'Needs attention', zh: '需要关注' },
-  waitingDrafts: { en: 'Drafts in review', zh: '审批中的草稿' },
+  drafts: { en: 'Drafts', zh: '草稿' },
+  noDrafts: { en: 'No file has a draft', zh: '没有文件有草稿' },
+  unpublished: { en: 'not published', zh: '未发布' },
   latestReleases: { en: 'Latest releases', zh: '最新发布' },
   noTeamServices: { en: 'There are no services yet.', zh: '暂无服务。' },
   chooseSection: { en: 'The navigation has the pages that you can use.', zh: '请从导航中选择您可以使用的页面。' },

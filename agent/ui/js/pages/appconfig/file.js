@@ -17,7 +17,7 @@ import { say as approvals } from '../../text/approvals.js';
 import { say as common } from '../../text/shell.js';
 import { approvalsLink, fileLink, labelOf, pathOf } from './address.js';
 import { describe } from './describe.js';
-import { fileClients } from './file/clients.js';
+import { deliverySummary, fileClients } from './file/clients.js';
 import { fileEditor } from './file/editor.js';
 import { greyRules } from './file/grey.js';
 import { fileHistory } from './file/history.js';
@@ -135,6 +135,7 @@ export default function file(page) {
       isMissing ? empty(common.missing, common.missingText) : loaded(watch, (data) => [
         data.Description && h('p.about', data.Description),
         other && h('p.about', say.linkedTo, h('a', { href: fileLink(page, other) }, pathOf(other))),
+        currentOf(data) > 0 && deliverySummary(context),
         h('div.parts', tabs(page, 'part', say.file, [
           { value: '', title: say.content },
           { value: 'history', title: say.history },

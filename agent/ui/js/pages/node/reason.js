@@ -10,6 +10,9 @@ export const AGENT_CHECK = 'serfHealth';
 /** Number of characters of a check's output that a reason contains at most. */
 const LINE_MAX = 300;
 
+/** The output of an HTTP check that has got a response, with its status and its body. */
+const HTTP_RESPONSE = /^HTTP [A-Z]+ \S+: (\d{3}[^\n]*?) Output:(.*)$/s;
+
 /**
  * Says why a node is not healthy.
  *
@@ -26,17 +29,36 @@ export function reasonOf(checks, member) {
 }
 
 /**
- * Returns the name of a check and the first line of its output. A long line loses its middle, because
- * the cause of an error usually stands at its end.
+ * Returns the name of a check and the first line of its output. An HTTP response keeps its status and the
+ * beginning of its body. Any other long line loses its middle, because the cause of an error usually stands
+ * at its end.
  *
  * @param {HealthCheck} check
  * @param {number} [length] of the line
  */
 export function summaryOf({ Name, CheckID, Output }, length = LINE_MAX) {
+  const [, status, body] = HTTP_RESPONSE.exec(Output) ?? [];
   const [line = ''] = translated(Output.trim()).split('\n', 1);
-  const short = line.length > length ? `${line.slice(0, length / 2)} … ${line.slice(-length / 2)}` : line;
+  const response = status && [status, body?.replace(/\s+/g, ' ').trim()].filter(Boolean).join(': ');
+  const short = response ? beginningOf(response, 2 * length) : endsOf(line, length);
   const title = translated(Name) || CheckID;
   return short ? `${title}: ${short}` : title;
+}
+
+/**
+ * @param {string} text
+ * @param {number} length
+ */
+function beginningOf(text, length) {
+  return text.length > length ? `${text.slice(0, length)} …` : text;
+}
+
+/**
+ * @param {string} text
+ * @param {number} length
+ */
+function endsOf(text, length) {
+  return text.length > length ? `${text.slice(0, length / 2)} … ${text.slice(-length / 2)}` : text;
 }
 
 /** The parts of a check's output that say what was tried, such as `Get "http://…": dial tcp …: `. */

@@ -1,7 +1,8 @@
-/** The start page of a team's member: unhealthy services, drafts that wait for approval, and the latest releases. */
+/** The start page of a team's member: unhealthy services, drafts, and the latest releases. */
 
+import { asked } from '../../asked.js';
 import { heading } from '../../components/heading.js';
-import { loaded } from '../../components/state.js';
+import { loaded, whenAnswered } from '../../components/state.js';
 import { cached, h } from '../../dom.js';
 import { namespaceTitle } from '../../namespaces.js';
 import { outage } from '../../outage.js';
@@ -12,11 +13,13 @@ import { say } from '../../text/overview.js';
 import { say as common } from '../../text/shell.js';
 import { approvalsLink, fileLink, pathOf } from '../appconfig/address.js';
 import { byline, statusTag } from '../appconfig/labels.js';
-import { mayReadDrafts } from '../appconfig/store.js';
+import { about, mayReadDrafts, unless } from '../appconfig/store.js';
 import { problemList, problemsOf } from './problems.js';
 
-/** Number of drafts that are shown. The page of the approvals has all. */
+/** Number of drafts of each kind that are shown. The pages of the approvals and of the apps have all. */
 const DRAFTS_SHOWN = 10;
+
+/** @typedef {FileName & { Author?: string, Time?: string, Comment?: string }} FileChange */
 
 /** @param {import('../../page.js').Page} page */
 export function teamOverview(page) {
@@ -24,7 +27,9 @@ export function teamOverview(page) {
   const summary = cached(() => page.watch('/v1/internal/ui/health-summary'));
   const proposals = cached(() => page.watch('/v1/appconfig/approvals'));
   const releases = cached(() => page.watch('/v1/appconfig/releases'));
+  const apps = cached(() => page.watch('/v1/appconfig/apps'));
   const problems = cached(problemsOf);
+  const unreviewed = asked(page, (/** @type {AppSummary[]} */ all, /** @type {ProposedChange[]} */ proposed) => readDrafts(page, all, proposed));
 
   /** @param {HealthSummary} health */
   function serviceList({ Services, Nodes, Checks }) {
@@ -32,9 +37,30 @@ export function teamOverview(page) {
     return problemList(page, problems(Services, Nodes, Checks), new Map(), outage() !== undefined || summary().isOutdated, '');
   }
 
+  function drafts() {
+    return loaded(proposals(), (proposed) => loaded(apps(), (all) => {
+      const { latest, error } = unreviewed(all, proposed);
+      return whenAnswered({ data: latest, error }, (others) => {
+        const total = all.reduce((sum, { Drafts }) => sum + Drafts, 0);
+        if (proposed.length + others.length === 0) return h('p.muted', say.noDrafts);
+        return [proposed.length > 0 && proposalList(proposed), others.length > 0 && draftList(others, total - proposed.length)];
+      });
+    }));
+  }
+
+  /**
+   * @param {FileChange[]} shown drafts that need no approval
+   * @param {number} count of all such drafts
+   */
+  function draftList(shown, count) {
+    return [
+      h('ul.file-changes', shown.map((draft) => entry(draft, fileLink(page, draft), h('span.tag.warning', say.unpublished)))),
+      count > DRAFTS_SHOWN && h('a', { href: page.link('appconfig') }, approvals.more(count - shown.length)),
+    ];
+  }
+
   /** @param {ProposedChange[]} all */
-  function draftList(all) {
-    if (all.length === 0) return h('p.muted', approvals.nothing);
+  function proposalList(all) {
     const newest = all.toSorted((a, b) => Date.parse(b.Time) - Date.parse(a.Time)).slice(0, DRAFTS_SHOWN);
     return [
       h('ul.file-changes', newest.map((draft) =>
@@ -59,10 +85,32 @@ export function teamOverview(page) {
     h('div.team',
       (mayUse('services') || mayReadDrafts(page)) && h('div.team-tasks',
         mayUse('services') && panel(say.attention, loaded(summary(), serviceList)),
-        mayReadDrafts(page) && panel(say.waitingDrafts, loaded(proposals(), draftList))),
+        mayReadDrafts(page) && panel(say.drafts, drafts())),
       mayUse('appconfig') && panel(say.latestReleases, loaded(releases(), releaseList)),
       !mayUse('services') && !mayUse('appconfig') && h('p.muted', say.chooseSection)),
   ];
+}
+
+/**
+ * Reads the first drafts that are not among the proposed changes, and sorts them by their age.
+ *
+ * @param {import('../../page.js').Page} page
+ * @param {AppSummary[]} apps
+ * @param {ProposedChange[]} proposed
+ * @returns {Promise<FileChange[]>}
+ */
+async function readDrafts(page, apps, proposed) {
+  const reviewed = new Set(proposed.map(({ App }) => App));
+  const chosen = apps.filter(({ Name, Drafts }) => Drafts > 0 && !reviewed.has(Name)).slice(0, DRAFTS_SHOWN);
+  const lists = await Promise.all(chosen.map(({ Name }) => page.get('/v1/appconfig/files/', { name: Name, query: { stale: true } })));
+  const withDraft = lists.flat().filter(({ Draft }) => Draft > 0).slice(0, DRAFTS_SHOWN);
+
+  const described = await Promise.all(withDraft.map(async ({ App, Name, Variant }) => {
+    const file = { App, Name, Variant };
+    const draft = await unless([403, 404], page.get('/v1/appconfig/draft/', about(file, { meta: true, stale: true })));
+    return draft ? [{ ...file, Author: draft.Author, Time: draft.Time }] : [];
+  }));
+  return described.flat().toSorted((a, b) => Date.parse(b.Time) - Date.parse(a.Time));
 }
 
 /**
@@ -74,7 +122,7 @@ function panel(title, content) {
 }
 
 /**
- * @param {ProposedChange | NewRelease} change
+ * @param {FileChange} change
  * @param {string} href
  * @param {Child} marks
  */

@@ -1,4 +1,4 @@
-/** The clients that wait for changes of a file, each with the release that it has. */
+/** The clients that follow a file, each with the release that it has. */
 
 import { matcher, search } from '../../../components/search.js';
 import { empty, loaded, notice } from '../../../components/state.js';
@@ -11,6 +11,12 @@ import { compareNames } from '../../../i18n.js';
 import { say } from '../../../text/appconfig.js';
 import { say as common } from '../../../text/shell.js';
 
+/** The value of the filter for clients that lack their release. No rule has this id. */
+const BEHIND = '~behind';
+
+/** Number of such clients that the summary names. */
+const NAMED_MAX = 3;
+
 /** @typedef {Subscriber & { key: string, labels: string[] }} ClientRow */
 
 /**
@@ -18,9 +24,6 @@ import { say as common } from '../../../text/shell.js';
  * @returns {(file: AppFile) => Child}
  */
 export function fileClients({ page, subscribers }) {
-  /** The releases that clients should have. */
-  let wanted = new Set();
-
   const rows = table(page, {
     label: () => say.clients,
     key: (/** @type {ClientRow} */ { key }) => key,
@@ -28,19 +31,21 @@ export function fileClients({ page, subscribers }) {
     sort: 'client',
     columns: [
       { name: 'client', title: () => say.client, width: 'minmax(0, 2fr)', cell: (one) => [clientName(one), one.App && h('small', one.App)], compare: (a, b) => compareNames(clientName(a), clientName(b)) },
-      { name: 'release', title: () => say.has, width: 'minmax(0, 2fr)', cell: releaseCell, compare: (a, b) => a.Release - b.Release, narrow: 'side' },
-      { name: 'address', title: () => say.origin, width: 'minmax(0, 2fr)', cell: ({ Address, Node, Protocol }) => [Address, ' ', h('small', `${Node}, ${Protocol}`)], narrow: 'below' },
-      { name: 'labels', title: () => say.labels, width: 'minmax(0, 2fr)', cell: ({ labels }) => tags(labels), narrow: 'hidden' },
+      { name: 'release', title: () => say.has, width: 'minmax(0, 4fr)', cell: releaseCell, compare: (a, b) => a.Release - b.Release, narrow: 'side' },
+      { name: 'address', title: () => say.origin, width: 'minmax(0, 2.5fr)', cell: ({ Address, Node, Protocol }) => [Address, ' ', h('small', `${Node}, ${Protocol}`)], narrow: 'below' },
+      { name: 'labels', title: () => say.labels, width: 'minmax(0, 1.5fr)', cell: ({ labels }) => tags(labels), narrow: 'hidden' },
       { name: 'since', title: () => say.since, width: '8rem', cell: ({ Since }) => h('span.muted', relativeTime(new Date(Since))), narrow: 'hidden' },
     ],
   });
 
   /** @param {Subscriber} client */
-  function releaseCell({ Release, Rule }) {
+  function releaseCell({ Release, Rule, State, Error: refusal }) {
     return [
-      Release > 0 ? say.release(Release) : say.noFile, ' ',
+      Release > 0 ? say.release(Release) : State === 'current' ? say.noFile : say.noKnownRelease, ' ',
       Rule && h('span.tag.maintenance', say.rule(Rule)),
-      Release > 0 && !wanted.has(Release) && h('span.tag.warning', say.outdated),
+      State === 'behind' && h('span.tag.warning', say.outdated),
+      State === 'unknown' && h('span.tag', { title: say.unconfirmedText }, say.unconfirmed),
+      refusal && [' ', h('small', { title: refusal }, refusal)],
     ];
   }
 
@@ -49,18 +54,18 @@ export function fileClients({ page, subscribers }) {
     return all.map((one, i) => ({ ...one, key: `${i} ${one.ID}`, labels: Object.entries(one.Labels).map((label) => label.join('=')) }))
       .filter(({ ID, App, Address, Node, labels }) => matches(ID, App, Address, Node, ...labels));
   });
-  const reached = cached((/** @type {ClientRow[]} */ all, /** @type {string} */ rule) => all.filter(({ Rule }) => rule === '' || Rule === rule));
+  const reached = cached((/** @type {ClientRow[]} */ all, /** @type {string} */ rule) => (rule === BEHIND ? all.filter(isBehind) : all.filter(({ Rule }) => rule === '' || Rule === rule)));
 
   return (file) => loaded(subscribers(), (all) => {
     const warning = subscribers().answer?.headers.get('x-muster-complete') === 'false' && notice(say.incomplete);
     if (all.length === 0) return [warning, empty(say.noClients, say.noClientsText)];
-    wanted = new Set([file, ...file.Rules].map(({ Release }) => Release));
     const matching = found(all, page.state('q'));
     const shown = reached(matching, page.state('rule'));
     return [
       warning,
       h('div.filters', search(page, say.searchClients), tabs(page, 'rule', say.filter, [
         { value: '', title: common.all, count: matching.length },
+        { value: BEHIND, title: say.behind, count: matching.filter(isBehind).length },
         ...file.Rules.map(({ ID }) => ({ value: ID, title: say.rule(ID), count: matching.filter(({ Rule }) => Rule === ID).length })),
       ])),
       shown.length > 0 ? rows(shown) : empty(say.noMatches),
@@ -71,4 +76,24 @@ export function fileClients({ page, subscribers }) {
 /** @param {Subscriber} client */
 export function clientName({ ID, Address }) {
   return ID || Address;
+}
+
+/** @param {Subscriber} client */
+function isBehind({ State }) {
+  return State !== 'current';
+}
+
+/**
+ * Says how many clients have their release, and names the first that do not.
+ *
+ * @param {import('../file.js').FileContext} context
+ */
+export function deliverySummary({ page, subscribers }) {
+  const { data: all = [], headers } = subscribers().answer ?? {};
+  const behind = all.filter(isBehind);
+  const names = behind.slice(0, NAMED_MAX).map(clientName).join(', ') + (behind.length > NAMED_MAX ? ', …' : '');
+  return all.length > 0 && h('p.about', { key: 'delivery' },
+    say.delivered(all.length - behind.length, all.length),
+    behind.length > 0 && [' · ', h('a', { href: page.linkTo({ part: 'clients', rule: BEHIND, q: '', sort: '', release: '' }) }, say.lacking, ' ', names)],
+    headers?.get('x-muster-complete') === 'false' && page.state('part') !== 'clients' && [' · ', say.incomplete]);
 }

@@ -130,7 +130,7 @@ export function fileEditor(context) {
     file.Deleted && notice(say.isDeleted),
     edit.version && shown.revision !== stored.revision && !isBusy && notice(say.draftChangedWhileEditing),
     !saved && currentOf(file) > 0 && shown.base < file.Release && (edit.version || shown.revision > 0) && notice(say.newerRelease(file.Release)),
-    hasTable && page.state('view') === 'table' ? table({ content: shown.content, start, onchange: mayEdit ? change : undefined }) : field({
+    hasTable && page.state('view') === 'table' ? table({ file, content: shown.content, start, onchange: mayEdit ? change : undefined }) : field({
       content: shown.content,
       format: file.Format,
       label: say.content,

@@ -51,7 +51,7 @@ export function fileHistory({ page, name, cover }) {
    * @param {Release} release
    */
   function details(file, all, release) {
-    const { Release: number, Kind, Comment, Time, Author, AccessorID, Protocol, Address, Size, Review } = release;
+    const { Release: number, Kind, Comment, Time, Author, AccessorID, Protocol, Address, Node, Size, Review } = release;
     // At first, a release is compared with the one that was current before it.
     const other = page.state('with') === ''
       ? all.find((one) => one.Release < number && one.Kind !== 'grey')
@@ -73,7 +73,7 @@ export function fileHistory({ page, name, cover }) {
         [Review?.Override ? approvals.overriddenBy : approvals.proposedBy, Review?.Author],
         [approvals.reason, Review?.Comment],
         [approvals.approvedBy, Review?.Approvers.map((one) => one.Author).join(', ')],
-        [say.origin, [Protocol, Address].filter(Boolean).join(', ')],
+        [say.origin, [Protocol, Address, Node].filter(Boolean).join(', ')],
         [say.size, Kind !== 'delete' && code.bytes(Size)],
       ]),
       h('label.inline', say.compareRelease,

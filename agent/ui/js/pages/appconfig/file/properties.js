@@ -11,13 +11,17 @@ import { table } from '../../../components/table.js';
 import { cached, h } from '../../../dom.js';
 import { compareNames } from '../../../i18n.js';
 import { say } from '../../../text/appconfig.js';
-import { explained, readRelease } from '../store.js';
+import { currentOf, explained, readRelease } from '../store.js';
 
 /** @typedef {import('../../../code/content.js').Content} Content */
-/** @typedef {Property & { from?: string }} PropertyRow `from` is the app of the public file that has the key */
+/** @typedef {Property & { from?: string, change?: keyof typeof CHANGES }} PropertyRow `from` is the app of the public file that has the key */
+
+/** The class of the mark for each way in which a row differs from the current release. */
+const CHANGES = { keyAdded: 'passing', keyChanged: 'warning' };
 
 /**
  * @typedef {object} TableOptions
+ * @property {AppFile} file
  * @property {Content} content
  * @property {Child} start what the line above the table begins with
  * @property {((content: Content) => void) | undefined} onchange without it, nothing can be changed
@@ -29,7 +33,7 @@ import { explained, readRelease } from '../store.js';
  * @param {import('../file.js').FileContext} context
  * @returns {(options: TableOptions) => Child}
  */
-export function propertiesTable({ page, linked }) {
+export function propertiesTable({ page, name, linked }) {
   /** @type {TableOptions} */
   let shown;
   /** @type {PropertyRow[]} */
@@ -38,6 +42,7 @@ export function propertiesTable({ page, linked }) {
   const send = (/** @type {Content} */ content, /** @type {PropertyChange[]} */ Changes = []) =>
     explained(page.post('/v1/appconfig/properties', { body: { ContentBase64: encode(bytesOf(content)), Changes } }));
   const own = asked(page, async (/** @type {Content} */ content) => (await send(content)).Properties);
+  const released = asked(page, async (/** @type {number} */ release) => (await send(await readRelease(page, name, release))).Properties);
   const inherited = asked(page, async (/** @type {AppFile | undefined} */ file) => {
     if (!file || file.Secret) return [];
     return (await send(await readRelease(page, file, file.Release))).Properties.map((property) => ({ ...property, from: file.App }));
@@ -94,8 +99,8 @@ export function propertiesTable({ page, linked }) {
     onopen: (row) => (shown.onchange ? edit(row) : page.dialog(row.Key, () => h('pre.property', row.Value))),
     sort: '',
     columns: [
-      { name: 'key', title: () => say.key, width: 'minmax(0, 2fr)', cell: ({ Key }) => h('code', { title: Key }, Key), compare: (a, b) => compareNames(a.Key, b.Key) },
-      { name: 'value', title: () => say.value, width: 'minmax(0, 3fr)', cell: ({ Value, from }) => [from && h('span.tag.passing', say.from(from)), h('code', Value)], narrow: 'below' },
+      { name: 'key', title: () => say.key, width: 'minmax(0, 3fr)', cell: ({ Key }) => h('code.property-key', { title: Key }, Key), compare: (a, b) => compareNames(a.Key, b.Key) },
+      { name: 'value', title: () => say.value, width: 'minmax(0, 3fr)', cell: valueCell, narrow: 'below' },
       { name: 'comment', title: () => say.comment, width: 'minmax(0, 2fr)', cell: ({ Comment }) => h('span.muted', Comment), narrow: 'hidden' },
     ],
     actions: (row) => shown.onchange && !row.from && h('button.quiet.square', {
@@ -103,9 +108,13 @@ export function propertiesTable({ page, linked }) {
     }, icon('close')),
   });
 
-  const joined = cached((/** @type {PropertyRow[]} */ first, /** @type {PropertyRow[] | undefined} */ others) => {
+  const joined = cached((/** @type {Property[]} */ first, /** @type {Property[] | undefined} */ before, /** @type {PropertyRow[] | undefined} */ others) => {
     const keys = new Set(first.map(({ Key }) => Key));
-    return [...first, ...others?.filter(({ Key }) => !keys.has(Key)) ?? []];
+    return [...before ? marked(first, before) : first, ...others?.filter(({ Key }) => !keys.has(Key)) ?? []];
+  });
+  const removedKeys = cached((/** @type {Property[]} */ now, /** @type {Property[] | undefined} */ before) => {
+    const keys = new Set(now.map(({ Key }) => Key));
+    return (before ?? []).map(({ Key }) => Key).filter((key) => !keys.has(key));
   });
   const found = cached((/** @type {PropertyRow[]} */ list, /** @type {string} */ searched) => {
     const matches = matcher(searched);
@@ -118,13 +127,36 @@ export function propertiesTable({ page, linked }) {
     return [
       h('div.value-line', options.start),
       whenAnswered({ data: latest, error }, (properties) => {
-        all = joined(properties, inherited(linked()).data);
+        const before = released(currentOf(options.file)).data;
+        all = joined(properties, before, inherited(linked()).data);
+        const removed = removedKeys(properties, before);
         const matching = found(all, page.state('q'));
         return h('div.properties',
           h('div.filters', search(page, say.searchKeys),
             options.onchange && h('div.actions', h('button', { type: 'button', onclick: () => edit() }, icon('plus'), say.addKey))),
+          removed.length > 0 && h('p.removed-keys', h('span.tag.critical', say.keyRemoved), ' ', h('code', removed.join(', '))),
           matching.length > 0 ? rows(matching) : empty(all.length > 0 ? say.noMatches : say.noKeys));
       }),
     ];
   };
+}
+
+/**
+ * Marks the keys that are new or have another value than in the current release.
+ *
+ * @param {Property[]} now
+ * @param {Property[]} before
+ * @returns {PropertyRow[]}
+ */
+function marked(now, before) {
+  const values = new Map(before.map(({ Key, Value }) => [Key, Value]));
+  return now.map((row) => {
+    if (values.get(row.Key) === row.Value) return row;
+    return { ...row, change: values.has(row.Key) ? 'keyChanged' : 'keyAdded' };
+  });
+}
+
+/** @param {PropertyRow} row */
+function valueCell({ Value, from, change }) {
+  return [from && h('span.tag.passing', say.from(from)), h('code', Value), change && h('span.tag.key-change', { class: CHANGES[change] }, say[change])];
 }

@@ -11,7 +11,7 @@ import { checklist } from './checklist.js';
 import { changeEach, report } from './outcome.js';
 
 /** @typedef {import('../../../page.js').Page} Page */
-/** @typedef {Omit<ArchivedFile, 'ContentBase64'> & { bytes: Uint8Array<ArrayBuffer>, Labels?: string[] }} IncomingFile */
+/** @typedef {Omit<ArchivedFile, 'ContentBase64'> & { bytes: Uint8Array<ArrayBuffer> }} IncomingFile */
 /** @typedef {IncomingFile & { state: keyof typeof LOOKS, base: number, isReviewed: boolean }} PlannedFile */
 
 /** The class of each result of the comparison. */
@@ -48,6 +48,8 @@ async function stateOf(page, ns, file, old) {
   if (!old || currentOf(old) === 0) return 'isNew';
   const attributes = /** @type {const} */ (['Format', 'Description', 'Secret', 'Public']);
   if (attributes.some((name) => file[name] && file[name] !== old[name])) return 'replaces';
+  if (file.Labels && file.Labels.join() !== old.Labels?.join()) return 'replaces';
+  if (Object.entries(file.Attributes ?? {}).some(([name, value]) => old.Attributes?.[name] !== value)) return 'replaces';
 
   const content = await unless([403], readRelease(page, old, old.Release, ns));
   const isEqual = content?.bytes.length === file.bytes.length && content.bytes.every((byte, i) => byte === file.bytes[i]);
@@ -82,7 +84,7 @@ export async function offerDrafts(page, ns, title, planned, notes) {
       notes?.(),
       h('p', planned.some(({ isReviewed }) => isReviewed) ? say.reviewedText : say.draftsText),
       list.view(form),
-      planned.some((file) => file.Description || file.Public || file.Labels?.length) && h('p.hint', say.attributesText),
+      planned.some((file) => file.Description || file.Public || file.Labels?.length || file.Attributes) && h('p.hint', say.attributesText),
       field(form, { name: 'comment', label: files.comment }),
       planned.some(({ isReviewed }) => !isReviewed) && page.may('appconfig', '', 'write-some', ns)
         && checkbox({ name: 'publish', label: say.publishAtOnce, hint: say.publishHint }),
@@ -115,7 +117,8 @@ async function save(page, ns, file, { comment, publish }, result) {
   result.state = file.isReviewed ? 'proposed' : 'drafted';
   if (!publish || file.isReviewed) return;
 
-  const attributes = { description: file.Description || undefined, public: file.Public || undefined, labels: file.Labels?.join(',') };
-  await page.put('/v1/appconfig/file/', about(file, { ns, comment, draft: Revision, ...attributes }));
+  const { App, Name, Variant, Description, Public, Labels, Attributes } = file;
+  const entry = { App, Name, Variant, Draft: Revision, Description: Description || undefined, Public: Public || undefined, Labels, Attributes };
+  await page.put('/v1/appconfig/batch', { query: { ns, comment }, body: { Files: [entry] } });
   result.state = 'published';
 }
