@@ -12,6 +12,7 @@ from polaris import PolarisScenarios, TencentScenarios
 from runner import run
 from shop import ShopOnServersScenarios, ShopScenarios
 from shop_balancer import ShopBehindBalancerScenarios
+from shop_rollout import ShopRolloutScenarios
 from sync import EurekaSyncScenarios, NacosSyncScenarios
 from teams import TeamScenarios
 
@@ -19,6 +20,7 @@ GROUPS = {
     "example": ExampleScenarios,
     "connect": ConnectScenarios,
     "teams": TeamScenarios,
+    "shop-rollout": ShopRolloutScenarios,
     "shop-agents": ShopScenarios,
     "shop-servers": ShopOnServersScenarios,
     "shop-balancer": ShopBehindBalancerScenarios,
