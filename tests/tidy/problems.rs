@@ -5,7 +5,7 @@ use regex::Regex;
 use super::{read, root, sources};
 
 /// Files and folders that retry without a report of their own, each with the reason.
-const EXEMPT: [(&str, &str); 18] = [
+const EXEMPT: [(&str, &str); 19] = [
     ("tests", "not part of the program"),
     ("src/cli", "a command prints its errors"),
     ("src/commands", "a command prints its errors"),
@@ -15,6 +15,7 @@ const EXEMPT: [(&str, &str); 18] = [
     ("lib/net/src/retry_pause.rs", "the caller of the request gets the error"),
     ("server/src/endpoint", "the caller of the request gets the error"),
     ("agent/gossip/src/discovery", "the attempt to join gets the error, and reports it"),
+    ("agent/gossip/src/join/attempt.rs", "the loop that repeats the attempt reports"),
     ("agent/peers", "no I/O, and only during an outage, which has its findings"),
     ("agent/cluster/src/view/overlay.rs", "only during an outage"),
     ("server/src/raft/replication/connections.rs", "the pool of connections reports"),

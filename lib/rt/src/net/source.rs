@@ -54,8 +54,7 @@ fn default_source(to: SocketAddr) -> io::Result<IpAddr> {
     Ok(socket.local_addr()?.ip())
 }
 
-// Other systems have only one loopback address.
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
 mod tests {
     use tokio::net::TcpListener;
 
