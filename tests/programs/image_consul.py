@@ -77,6 +77,17 @@ class ConsulScenarios(IsolatedPodman):
             assert self.podman("exec guarded ls -A /consul/data") == ""
             self.podman("rm --force --time=0 guarded")
 
+    def test_container_without_a_command_can_be_joined_only_with_a_bind_interface(self) -> None:
+        self.container("-d --name=alone", "")
+        eventually("it binds to loopback", lambda: " 127.0.0.1:8301 " in self.podman("exec alone consul members"))
+
+        self.container("-d --name=open -e CONSUL_BIND_INTERFACE=eth0", "")
+        address = self.podman("inspect --format={{.NetworkSettings.IPAddress}} open").strip()
+        self.container("-d --name=joining", f"agent -node=joining -retry-join={address}")
+        eventually("an agent joins", lambda: "joining" in self.podman("exec open consul members -status=alive"))
+        assert "<title>" in self.podman(f"exec joining wget -qO- http://{address}:8500/ui/")
+        self.podman("rm --force --time=0 alone open joining")
+
     def test_commands_of_muster_win_over_programs_of_the_same_name(self) -> None:
         assert "muster sync" in self.container("", "sync -help")
         assert "unknown command" in self.container("", "bogus", code=127)
