@@ -1,51 +1,30 @@
 """Builds and runs the container image. `scripts/test image` starts this with the folder that has `base.tar`."""
 
 import json
-import os
 import re
-import shutil
-import subprocess
 import sys
 from pathlib import Path
 
+from image_build import RECIPE, build_image
 from image_consul import ConsulScenarios
-from podman import HOST, LIMITS, PODMAN
+from podman import HOST, LIMITS
 from runner import run
 from support import Machine, eventually
 
 FOLDER = Path(sys.argv[1])
-RECIPE = Path("packaging/Containerfile").read_text()
-# Replaces the stage that compiles the program.
-FIRST_STAGE = "FROM scratch AS build\nCOPY muster /src/target/dist/muster\n"
 API, NACOS = f"http://{HOST}:8500", f"http://{HOST}:8848/nacos/v1"
-BUILD_SECONDS_MAX = 900
 
 
 class ImageScenarios(ConsulScenarios):
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)
-        self.build(machine.folder / "context")
+        build_image(self, FOLDER / "base.tar", machine.folder / "context")
         self.use_no_outer_dns()
         # Use the settings that the comment of the recipe shows.
         self.settings = machine.folder / "more.hcl"
         self.settings.write_text("\n".join(re.findall(r"^#     (\w+ +\{.*\})$", RECIPE, re.MULTILINE)))
         self.settings.chmod(0o644)
         self.start()
-
-    def build(self, context: Path) -> None:
-        last_stage = RECIPE[RECIPE.rindex("\nFROM ") :]
-        context.mkdir()
-        (context / "Containerfile").write_text(FIRST_STAGE + last_stage)
-        shutil.copy(os.environ["MUSTER_BINARY"], context / "muster")
-        shutil.copy("LICENSE", context)
-        shutil.copytree("packaging", context / "packaging")
-        self.podman(f"import {FOLDER}/base.tar localhost/{last_stage.split()[1]}")
-        # The build needs this machine's network for apt. Only Docker's format has health checks.
-        enter = [word for word in self.enter if not word.startswith("--net=")]
-        options = f"{LIMITS} --network=host --format=docker --layers=false --tag=localhost/muster".split()
-        command = [*enter, *PODMAN, "build", *options, str(context)]
-        done = subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=BUILD_SECONDS_MAX)
-        assert done.returncode == 0, f"{done.stdout}{done.stderr}"
 
     def start(self) -> None:
         ports = " ".join(f"-p {HOST}:{port}" for port in ("8500:8500", "8600:8600/udp", "8848:8848", "9848:9848"))

@@ -35,13 +35,15 @@ def call(address, method, path, body=None, headers=None):
     return answer
 
 
-def ask_dns(ip: str, name: str, kind: int, timeout: float = 10) -> tuple[int, list[tuple[int, bytes]]]:
+def ask_dns(
+    ip: str, name: str, kind: int, timeout: float = 10, port: int = 8600
+) -> tuple[int, list[tuple[int, bytes]]]:
     """Asks an agent over UDP. Returns the status, and the type and data of each answer."""
     labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
     question = os.urandom(2) + struct.pack(">5H", 0x0100, 1, 0, 0, 0) + labels + struct.pack(">B2H", 0, kind, 1)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
         client.settimeout(timeout)
-        client.sendto(question, (ip, 8600))
+        client.sendto(question, (ip, port))
         answer = client.recv(4096)
     records, at = [], len(question)
     for _ in range(struct.unpack_from(">H", answer, 6)[0]):
@@ -54,7 +56,7 @@ def ask_dns(ip: str, name: str, kind: int, timeout: float = 10) -> tuple[int, li
     return answer[3] & 15, records
 
 
-def eventually(what, look, patience=PATIENCE):
+def eventually(what, look, patience=PATIENCE, pause=0.2):
     """Waits until `look` returns a true value, and returns it."""
     end = time.monotonic() + patience
     while True:
@@ -65,7 +67,7 @@ def eventually(what, look, patience=PATIENCE):
         except (AssertionError, OSError, HTTPException, KeyError, ValueError) as error:
             last = error
         assert time.monotonic() < end, f"not within {patience} s: {what}; last seen: {last}"
-        time.sleep(0.2)
+        time.sleep(pause)
 
 
 class Program:
