@@ -7,6 +7,27 @@ image:
 imagePullSecrets: []
 
 datacenter: dc1
+# The setting cluster_label: agents with different labels ignore each other. Give each new cluster its own. Federated
+# datacenters and agents outside Kubernetes need the same. A later change splits gossip until all agents have it.
+clusterLabel: ""
+
+# The Service through which programs reach the servers.
+service:
+  # ClusterIP, NodePort or LoadBalancer. Turn on "acl" before you let other networks in.
+  type: ClusterIP
+  loadBalancerSourceRanges: []
+  annotations: {}
+  labels: {}
+
+# The Service that gives the servers their DNS names.
+headlessService:
+  annotations: {}
+  labels: {}
+
+# These replace the whole default for all pods and containers: the user and group 10001, the runtime's seccomp profile,
+# no capabilities, and a read-only root. With podSecurityContext: {runAsNonRoot: true}, OpenShift chooses the ids.
+podSecurityContext: {}
+securityContext: {}
 
 ui:
   # Serves the web UI at /ui/ on the port of the HTTP API.
@@ -27,6 +48,9 @@ adapters: {}
 server:
   # Number of servers: three or five. A majority of them must run. With 0, the release has only the sync.
   replicas: 3
+  # Whether servers leave the cluster when their number is lowered. They get a Role to read that number. With false,
+  # the servers need no Role, and the chart refuses to lower the number.
+  leaveWhenRemoved: true
   storage:
     size: 10Gi
     # Default: the default class of the cluster.
@@ -42,6 +66,14 @@ server:
   masterKeySecretName: ""
   nodeSelector: {}
   tolerations: []
+  # A podAntiAffinity in here replaces that of "antiAffinity".
+  affinity: {}
+  # A constraint without a labelSelector counts the servers of this release. This spreads them over zones:
+  # [{topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}]
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
 
 # Runs an agent on every machine. Pods reach the agent at the machine's address: status.hostIP, port
 # 8500.
@@ -55,6 +87,10 @@ client:
     limits: {memory: 512Mi}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
 
 # Copies services between Kubernetes and Muster. It runs if "import" or "export" has a pattern.
 sync:
@@ -85,6 +121,11 @@ sync:
     limits: {memory: 512Mi}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
 
 acl:
   enabled: false
@@ -95,6 +136,7 @@ tls:
   # HTTPS on port 8501 instead of HTTP on port 8500, and TLS between the agents.
   enabled: false
   # Secret with ca.crt, tls.crt and tls.key. The certificate needs the name server.<datacenter>.consul.
+  # Agents use a renewed one without a restart.
   secretName: ""
   # Secret with the same files for the agents of "client". Their certificate must not contain the
   # name of the servers.
@@ -104,5 +146,6 @@ tls:
 # gossip: acl { tokens { initial_management = "…" agent = "…" } } and encrypt = "…".
 configSecretName: ""
 
-# More settings for all agents, as in a configuration file.
+# More settings for all agents, as in a configuration file. Pods have them in an annotation, so put tokens and
+# keys into the secret above.
 extraConfig: {}

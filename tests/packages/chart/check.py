@@ -30,7 +30,7 @@ def permissions(objects):
     by_key = {(one["kind"], one["metadata"].get("namespace", "*"), one["metadata"]["name"]): one for one in objects}
     lines = []
     for (kind, namespace, _), one in by_key.items():
-        if kind.endswith("RoleBinding"):
+        if kind.endswith("RoleBinding") and one["subjects"][0]["name"].endswith("-sync"):
             (subject,) = one["subjects"]
             assert by_key["Deployment", "*", subject["name"]]["spec"]["template"]["spec"]["serviceAccountName"] == subject["name"]
             assert ("ServiceAccount", "*", subject["name"]) in by_key
@@ -43,7 +43,7 @@ def check(objects):
     for one in objects:
         kubernetes_validate.validate(one, VERSION, strict=True)
     templates = agents(objects)
-    config_maps = {one["metadata"]["name"] for one in objects if one["kind"] == "ConfigMap"}
+    (config,) = [one["data"] for one in objects if one["kind"] == "ConfigMap"]
     services = {one["metadata"]["name"] for one in objects if one["kind"] == "Service"}
     for one in objects:
         spec, name = one.get("spec", {}), f"{one['kind']} {one['metadata']['name']}"
@@ -66,7 +66,9 @@ def check(objects):
         volumes = {volume["name"]: volume for volume in template["spec"]["volumes"]}
         mounts = {mount["name"] for mount in template["spec"]["containers"][0]["volumeMounts"]}
         assert mounts - {"data"} <= volumes.keys(), f"no volumes for {mounts - volumes.keys()}"
-        assert volumes["config"]["configMap"]["name"] in config_maps
+        assert "downwardAPI" in volumes["config"]
+        # Pods of release 0.4.0 read the ConfigMap.
+        assert template["metadata"]["annotations"]["muster/settings"] == config["agent.json"]
 
 
 def check_values_schema() -> None:

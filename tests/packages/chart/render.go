@@ -57,6 +57,12 @@ func toYaml(value interface{}) (string, error) {
 	return strings.TrimSuffix(string(text), "\n"), err
 }
 
+func fromYaml(text string) (object, error) {
+	found := object{}
+	err := yaml.Unmarshal([]byte(text), &found)
+	return found, err
+}
+
 func required(message string, value interface{}) (interface{}, error) {
 	if value == nil || value == "" {
 		return nil, errors.New(message)
@@ -83,6 +89,7 @@ func main() {
 	all := template.New("chart").Option("missingkey=zero").Funcs(sprig.TxtFuncMap())
 	all.Funcs(template.FuncMap{
 		"toYaml":   toYaml,
+		"fromYaml": fromYaml,
 		"required": required,
 		// As in `helm template`, there is no cluster to look into.
 		"lookup": func(...string) map[string]interface{} { return map[string]interface{}{} },

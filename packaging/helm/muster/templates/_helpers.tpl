@@ -30,12 +30,15 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{/* Settings that servers and clients share. With HTTPS, plain HTTP works only inside the pod. */}}
 {{- define "muster.config" -}}
 {{- $name := include "muster.name" . }}
-{{- $servers := list }}
-{{- range $i := until (int .Values.server.replicas) }}
-{{- $servers = append $servers (printf "%s-%d.%s-servers.%s.svc" $name $i $name $.Release.Namespace) }}
-{{- end }}
+{{- /* This name has the addresses of all servers, so the settings do not depend on their number. */}}
+{{- $servers := ternary (list (printf "%s-servers.%s.svc" $name .Release.Namespace)) (list) (gt (int .Values.server.replicas) 0) }}
 {{- $config := dict "datacenter" (include "muster.text" .Values.datacenter) "data_dir" "/var/lib/muster" "retry_join" $servers }}
 {{- $_ := set $config "retry_interval" "5s" }}
+{{- /* Kubernetes replaces the files of a secret, such as a renewed certificate, while the pod runs. */}}
+{{- $_ := set $config "auto_reload_config" true }}
+{{- with include "muster.text" .Values.clusterLabel }}
+{{- $_ := set $config "cluster_label" . }}
+{{- end }}
 {{- if and .Values.client.enabled .Values.client.dataHostPath }}
 {{- $_ := set $config "leave_on_terminate" false }}
 {{- end }}
@@ -81,6 +84,14 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 [{{ range $i, $map := . }}{{ if $i }}, {{ end }}{{ include "muster.textMap" $map }}{{ end }}]
 {{- end }}
 
+{{/* The chart's "labels" and "annotations" of an object, with the user's "moreLabels" and "moreAnnotations". The chart's win. */}}
+{{- define "muster.metadata" -}}
+labels: {{ merge (dict) .labels (include "muster.textMap" .moreLabels | fromJson) | toJson }}
+{{- with merge (dict) (.annotations | default dict) (include "muster.textMap" .moreAnnotations | fromJson) }}
+annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{/* The ports of the adapters by their names, in JSON. */}}
 {{- define "muster.adapterPorts" -}}
 {{- $ports := dict }}
@@ -109,39 +120,4 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 - {name: rpc, containerPort: 8300}
 - {name: gossip-tcp, containerPort: 8301}
 - {name: gossip, containerPort: 8301, protocol: UDP}
-{{- end }}
-
-{{- define "muster.securityContext" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities: {drop: [ALL]}
-{{- end }}
-
-{{- define "muster.podSecurityContext" -}}
-runAsNonRoot: true
-runAsUser: 10001
-runAsGroup: 10001
-fsGroup: 10001
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile: {type: RuntimeDefault}
-{{- end }}
-
-{{/* Whether the agent responds. Exit code 2 means that the token may not see any member. */}}
-{{- define "muster.liveness" -}}
-exec:
-  command: [sh, -c, "muster members >/dev/null || [ $? = 2 ]"]
-periodSeconds: 10
-timeoutSeconds: 5
-failureThreshold: 6
-{{- end }}
-
-{{/* Directories with configuration, for both kinds of agents. */}}
-{{- define "muster.configMounts" -}}
-- {name: config, mountPath: /etc/muster.d, readOnly: true}
-{{- if .Values.configSecretName }}
-- {name: secret, mountPath: /etc/muster-secret, readOnly: true}
-{{- end }}
-{{- if .Values.tls.enabled }}
-- {name: tls, mountPath: /etc/muster-tls, readOnly: true}
-{{- end }}
 {{- end }}

@@ -1,40 +1,33 @@
 {{- if .Values.client.enabled }}
+{{- $pod := dict "root" . "component" "client" "values" .Values.client }}
+{{- $_ := set $pod "annotations" (dict "muster/settings" (include "muster.config" .)) }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: {{ include "muster.name" . }}-client
   labels: {{- include "muster.labels" . | nindent 4 }}
 spec:
+  # An update goes on to the next machine only after the new agent has run for this time.
+  minReadySeconds: 10
   selector:
     matchLabels:
       {{- include "muster.selector" . | nindent 6 }}
       app.kubernetes.io/component: client
   template:
     metadata:
-      labels:
-        {{- include "muster.labels" . | nindent 8 }}
-        app.kubernetes.io/component: client
-      annotations:
-        muster/config: {{ include "muster.config" . | sha256sum }}
+      {{- include "muster.podMetadata" $pod | nindent 6 }}
     spec:
       automountServiceAccountToken: false
-      securityContext: {{- include "muster.podSecurityContext" . | nindent 8 }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ include "muster.textMaps" . }}
-      {{- end }}
-      {{- with .Values.client.nodeSelector }}
-      nodeSelector: {{ include "muster.textMap" . }}
-      {{- end }}
-      {{- with .Values.client.tolerations }}
-      tolerations: {{ include "muster.textMaps" . }}
-      {{- end }}
+      {{- include "muster.podSpec" $pod | nindent 6 }}
       {{- if .Values.client.dataHostPath }}
+      {{- $context := include "muster.podSecurityContext" . | fromJson }}
+      {{- $user := required "client.dataHostPath needs podSecurityContext.runAsUser; set it, or set client.dataHostPath=\"\"" $context.runAsUser }}
       # Kubernetes creates the directory for root, and does not apply fsGroup to it.
       initContainers:
         - name: own-data
           image: {{ include "muster.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [install, -d, -o, "10001", -g, "10001", -m, "700", /var/lib/muster]
+          command: [install, -d, -o, {{ int $user | quote }}, -g, {{ int $context.runAsGroup | quote }}, -m, "700", /var/lib/muster]
           securityContext:
             runAsNonRoot: false
             runAsUser: 0
@@ -73,9 +66,11 @@ spec:
             {{- range $name, $port := include "muster.adapterPorts" . | fromJson }}
             - {name: {{ $name }}, containerPort: {{ $port }}, hostPort: {{ $port }}}
             {{- end }}
-          securityContext: {{- include "muster.securityContext" . | nindent 12 }}
+          securityContext: {{ include "muster.securityContext" . }}
           resources: {{- toYaml .Values.client.resources | nindent 12 }}
-          livenessProbe: {{- include "muster.liveness" . | nindent 12 }}
+          livenessProbe: {{- include "muster.respondsProbe" . | nindent 12 }}
+          # This must not depend on the servers: an update replaces all pods that are not ready at once.
+          readinessProbe: {{- include "muster.respondsProbe" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/muster}
             {{- include "muster.configMounts" . | nindent 12 }}
@@ -88,14 +83,5 @@ spec:
           {{- else }}
           emptyDir: {}
           {{- end }}
-        - name: config
-          configMap: {name: {{ include "muster.name" . }}}
-        {{- with .Values.configSecretName }}
-        - name: secret
-          secret: {secretName: {{ include "muster.text" . | quote }}}
-        {{- end }}
-        {{- if .Values.tls.enabled }}
-        - name: tls
-          secret: {secretName: {{ required "tls.clientSecretName is needed for tls.enabled with client.enabled" .Values.tls.clientSecretName | include "muster.text" | quote }}}
-        {{- end }}
+        {{- include "muster.configVolumes" $pod | nindent 8 }}
 {{- end }}

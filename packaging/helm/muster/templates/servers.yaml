@@ -1,3 +1,12 @@
+{{- $pod := dict "root" . "component" "server" "values" .Values.server }}
+{{- $_ := set $pod "annotations" (dict "muster/settings" (include "muster.config" .)) }}
+{{- $sameMachine := set (include "muster.labelSelector" $pod | fromYaml) "topologyKey" "kubernetes.io/hostname" }}
+{{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $sameMachine)) }}
+{{- if eq .Values.server.antiAffinity "required" }}
+{{- $apart = dict "requiredDuringSchedulingIgnoredDuringExecution" (list $sameMachine) }}
+{{- end }}
+{{- $_ := set $pod "affinity" (dict "podAntiAffinity" $apart) -}}
+
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -16,43 +25,17 @@ spec:
       app.kubernetes.io/component: server
   template:
     metadata:
-      labels:
-        {{- include "muster.labels" . | nindent 8 }}
-        app.kubernetes.io/component: server
-      annotations:
-        muster/config: {{ include "muster.config" . | sha256sum }}
+      {{- include "muster.podMetadata" $pod | nindent 6 }}
     spec:
+      {{- if include "muster.serversLeave" . }}
+      serviceAccountName: {{ include "muster.name" . }}-server
+      automountServiceAccountToken: true
+      {{- else }}
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 30
-      securityContext: {{- include "muster.podSecurityContext" . | nindent 8 }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ include "muster.textMaps" . }}
       {{- end }}
-      {{- with .Values.server.nodeSelector }}
-      nodeSelector: {{ include "muster.textMap" . }}
-      {{- end }}
-      {{- with .Values.server.tolerations }}
-      tolerations: {{ include "muster.textMaps" . }}
-      {{- end }}
-      affinity:
-        podAntiAffinity:
-          {{- if eq .Values.server.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  {{- include "muster.selector" . | nindent 18 }}
-                  app.kubernetes.io/component: server
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels:
-                    {{- include "muster.selector" . | nindent 20 }}
-                    app.kubernetes.io/component: server
-          {{- end }}
+      # A removed server waits for up to 90 s until it is its turn to leave.
+      terminationGracePeriodSeconds: 120
+      {{- include "muster.podSpec" $pod | nindent 6 }}
       containers:
         - name: muster
           image: {{ include "muster.image" . | quote }}
@@ -60,7 +43,8 @@ spec:
           args:
             - agent
             - -server
-            - -bootstrap-expect={{ .Values.server.replicas }}
+            - -bootstrap-expect=$(SERVERS)
+            - -hcl=skip_leave_on_interrupt = false
             - -node=$(POD_NAME)
             - -bind=$(POD_IP)
             - -config-dir=/etc/muster.d
@@ -75,10 +59,22 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: SERVERS
+              valueFrom: {configMapKeyRef: {name: {{ include "muster.name" . }}, key: servers}}
+          {{- if include "muster.serversLeave" . }}
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - bash
+                  - -c
+                  - |
+                    {{- include "muster.beforeStop" . | nindent 20 }}
+          {{- end }}
           ports: {{- include "muster.ports" . | nindent 12 }}
-          securityContext: {{- include "muster.securityContext" . | nindent 12 }}
+          securityContext: {{ include "muster.securityContext" . }}
           resources: {{- toYaml .Values.server.resources | nindent 12 }}
-          livenessProbe: {{- include "muster.liveness" . | nindent 12 }}
+          livenessProbe: {{- include "muster.respondsProbe" . | nindent 12 }}
           # This command succeeds once the server has caught up, even while there is no leader.
           readinessProbe:
             exec:
@@ -97,16 +93,7 @@ spec:
         - name: master-key
           secret: {secretName: {{ include "muster.text" . | quote }}, defaultMode: 288}
         {{- end }}
-        - name: config
-          configMap: {name: {{ include "muster.name" . }}}
-        {{- with .Values.configSecretName }}
-        - name: secret
-          secret: {secretName: {{ include "muster.text" . | quote }}}
-        {{- end }}
-        {{- if .Values.tls.enabled }}
-        - name: tls
-          secret: {secretName: {{ required "tls.secretName is needed for tls.enabled" .Values.tls.secretName | include "muster.text" | quote }}}
-        {{- end }}
+        {{- include "muster.configVolumes" $pod | nindent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data

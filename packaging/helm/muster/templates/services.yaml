@@ -1,10 +1,13 @@
+{{- $labels := include "muster.labels" . | fromYaml }}
+{{- $headless := .Values.headlessService | default dict }}
+{{- $service := .Values.service | default dict -}}
 # Gives each server a DNS name. The names also exist before the servers are ready, because the
 # servers must find each other first.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "muster.name" . }}-servers
-  labels: {{- include "muster.labels" . | nindent 4 }}
+  {{- include "muster.metadata" (dict "labels" $labels "moreLabels" $headless.labels "moreAnnotations" $headless.annotations) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -21,8 +24,14 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "muster.name" . }}
-  labels: {{- include "muster.labels" . | nindent 4 }}
+  {{- include "muster.metadata" (dict "labels" $labels "moreLabels" $service.labels "moreAnnotations" $service.annotations) | nindent 2 }}
 spec:
+  type: {{ $service.type | default "ClusterIP" }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  # A registration belongs to one agent, so its heartbeats and its deregistration must reach the same server.
+  sessionAffinity: ClientIP
   selector:
     {{- include "muster.selector" . | nindent 4 }}
     app.kubernetes.io/component: server

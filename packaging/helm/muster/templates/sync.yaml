@@ -113,23 +113,11 @@ spec:
       app.kubernetes.io/component: sync
   template:
     metadata:
-      labels:
-        {{- $labels | nindent 8 }}
-        app.kubernetes.io/component: sync
+      {{- $pod := dict "root" . "component" "sync" "values" $sync }}
+      {{- include "muster.podMetadata" $pod | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}
-      # Kubernetes would set variables for each Service. With thousands, no program can start.
-      enableServiceLinks: false
-      securityContext: {{- include "muster.podSecurityContext" . | nindent 8 }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ include "muster.textMaps" . }}
-      {{- end }}
-      {{- with $sync.nodeSelector }}
-      nodeSelector: {{ include "muster.textMap" . }}
-      {{- end }}
-      {{- with $sync.tolerations }}
-      tolerations: {{ include "muster.textMaps" . }}
-      {{- end }}
+      {{- include "muster.podSpec" $pod | nindent 6 }}
       containers:
         - name: sync
           image: {{ include "muster.image" . | quote }}
@@ -168,7 +156,7 @@ spec:
             - -kube-external
             {{- end }}
             - "kubernetes://"
-          securityContext: {{- include "muster.securityContext" . | nindent 12 }}
+          securityContext: {{ include "muster.securityContext" . }}
           resources: {{- toYaml $sync.resources | nindent 12 }}
           {{- if or $ca $sync.tokenSecretName }}
           volumeMounts:
