@@ -36,7 +36,7 @@ pub enum NacosLayout {
 }
 
 impl NacosLayout {
-    /// Returns a ZIP archive. It also has Muster's manifest if a flag, a label or a name would be lost without it.
+    /// Returns a ZIP archive. It also has Muster's manifest if a flag or a name would be lost without it.
     pub fn pack(self, files: Vec<NacosFile>) -> io::Result<Vec<u8>> {
         let (name, metadata) = match self {
             Self::Old => (OLD_METADATA, files.iter().filter_map(old_line).collect()),
@@ -55,8 +55,7 @@ impl NacosLayout {
         }
 
         let mut entries = writer.manifest.iter();
-        let has_more = |it: &ManifestEntry| it.secret || it.public || !it.labels.is_empty();
-        if entries.any(|(path, it)| has_more(it) || !is_usual_path(path, &it.file)) {
+        if entries.any(|(path, it)| it.secret || it.public || !is_usual_path(path, &it.file)) {
             writer.add_manifest()?;
         }
         writer.finish()

@@ -251,6 +251,8 @@ fn attributes_survive_each_kind_of_publication_and_an_export() {
             let (_, out, err) = agent.command(&["appconfig", "import"], &rest);
             assert!(out.contains(said), "{source}: {out}{err}");
         }
-        assert_eq!(described(source), expected, "{source}");
+        // An export of Nacos has no tags.
+        let labels = if source == "nacos" { json!(null) } else { expected[0].clone() };
+        assert_eq!(described(source), json!([labels, expected[1]]), "{source}");
     }
 }

@@ -29,8 +29,9 @@ pub struct Likeness {
 }
 
 /// Whether an entry of the section belongs to the file. Types other than `html` follow from the format.
+/// `use`, `effect` and `schema` belong to one release, because each publication in Nacos replaces them.
 pub fn belongs_to_file(name: &str, value: &str) -> bool {
-    matches!((name, value), ("appName" | LABELS | "use" | "effect" | "schema", _) | (TYPE, "html"))
+    matches!((name, value), ("appName" | LABELS, _) | (TYPE, "html"))
 }
 
 /// Returns the attributes in the adapter data of a release, without the labels.

@@ -139,8 +139,10 @@ fn named_ids(call: &HttpCall) -> NacosResult<BTreeSet<u64>> {
 
 fn archived(view: &FileView) -> NacosResult<NacosFile> {
     let attributes = ConfigAttributes::of(&view.current.info);
+    // Nacos exports and clones a file without its tags.
+    let entry = ManifestEntry::of(&view.file, &view.current.info);
     Ok(NacosFile {
-        entry: ManifestEntry::of(&view.file, &view.current.info),
+        entry: ManifestEntry { labels: Vec::new(), ..entry },
         content_type: Some(attributes.content_type(&view.current.info).to_owned()),
         app_name: Some(attributes.get("appName").to_owned()),
         content: bytes_of(&view.current)?.to_vec(),
