@@ -310,7 +310,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_client_that_polls_keeps_its_release_until_it_reads_another() {
-        let (key, file, now) = (key("a", 0), AppFileIdV1::new("shop", "a"), Instant::now());
+        let key = key("a", 0);
+        let file = AppFileIdV1::new("shop", "a");
+        let now = Instant::now();
         let at = |wall_ms| TableTime { now, wall_ms };
         let mut table = SubscriberTable::default();
 

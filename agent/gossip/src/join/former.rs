@@ -74,7 +74,8 @@ mod tests {
     #[tokio::test]
     async fn members_are_kept_until_a_run_joins_or_has_other_entries() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (members, none) = (KnownPeers::from_iter([id(4, 1)]), KnownPeers::default());
+        let members = KnownPeers::from_iter([id(4, 1)]);
+        let none = KnownPeers::default();
         let run = |members| FormerMembers { members, path: Some(folder.path().join("join")) };
         let (killed, left_alone, left) =
             (run(None), run(Some(none.clone())), run(Some(members.clone())));

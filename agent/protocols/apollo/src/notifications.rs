@@ -100,7 +100,9 @@ impl LongPoll<'_> {
         let client = context.file_client(self.sender, AppClient { labels: Vec::new(), ..identity });
         let mut listed = context.agent.cluster.files.subscribers.enlist(&client, WaitKind::Poll);
         let mut wait = context.settings.duration("poll_timeout").unwrap_or(USUAL_WAIT);
-        let (mut changes, mut waits, mut failure) = (Vec::new(), Vec::new(), None);
+        let mut changes = Vec::new();
+        let mut waits = Vec::new();
+        let mut failure = None;
         for group in watched.chunks(FIRST_READS_MAX) {
             let mut started = Vec::new();
             for namespace in group {
