@@ -1,5 +1,8 @@
 mod long_lists;
+mod merge;
+mod outage;
 mod permissions;
+mod queries;
 
 use std::sync::Mutex;
 
