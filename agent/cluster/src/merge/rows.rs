@@ -92,6 +92,20 @@ pub(crate) struct MergedBody {
     pub(crate) has_just_found_server: bool,
 }
 
+impl MergedBody {
+    /// Wraps rows of the servers that no peer corrects.
+    pub(crate) fn unchanged(body: Body) -> Self {
+        Self {
+            body,
+            is_filtered: false,
+            is_complete: false,
+            is_settled: true,
+            has_server_rows: true,
+            has_just_found_server: false,
+        }
+    }
+}
+
 impl PeerReader {
     /// Returns the current answer to a read with a [`subject`].
     pub(crate) fn merge(

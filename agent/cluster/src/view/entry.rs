@@ -9,6 +9,7 @@ use model::LogIndex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::publication::AcceptedRows;
 use super::size::ENTRY_BYTES;
 use super::table::EntryTable;
 use super::{ViewAnswer, ViewError, ViewQuery};
@@ -42,10 +43,7 @@ pub(super) struct OutageOverlay {
     pub(super) reader: Option<AnswerReader>,
     pub(super) caller: Option<Arc<Caller>>,
     pub(super) has_checked_token: bool,
-    /// Whether known rows may be the first answer although peers have not spoken yet.
-    pub(super) is_impatient: bool,
-    /// Whether the first client has waited so long that any rows are better than none.
-    pub(super) is_overdue: bool,
+    pub(super) accepted: AcceptedRows,
 }
 
 pub(super) struct CacheEntry {

@@ -31,6 +31,7 @@ mod follow;
 mod merged_reads;
 mod overlay;
 mod permissions;
+mod publication;
 mod queries;
 mod size;
 mod subscription;

@@ -15,6 +15,7 @@ use rt::Backoff;
 use tokio::time::{sleep, sleep_until};
 
 use super::entry::{CacheEntry, OutageOverlay};
+use super::publication::{AcceptedRows, KnownAnswer, MergeFacts, Publication};
 use super::size::measured;
 use super::table::{EntryGuard, EntryTable, PATIENCE};
 use super::{ViewAnswer, ViewError};
@@ -100,11 +101,11 @@ async fn merge_until_normal(
         let left = deadline.for_answer(now);
 
         sleep(if are_rows_recent { PATIENCE } else { PEERS_TIME.min(left) }).await;
-        update(&|overlay| overlay.is_impatient = true);
+        update(&|overlay| overlay.accepted = overlay.accepted.max(AcceptedRows::OfServers));
         if entry.answer().is_none() {
             // Without the servers' rows, an answer from only the first peers would lack most instances.
             sleep_until(now + left.max(PEERS_TIME)).await;
-            update(&|overlay| overlay.is_overdue = true);
+            update(&|overlay| overlay.accepted = AcceptedRows::Any);
         }
         source.until(|mode| mode == DiscoveryMode::Normal).await;
     };
@@ -187,65 +188,74 @@ impl CacheEntry {
     fn publish(&self, table: &EntryTable, overlay: &mut Option<Box<OutageOverlay>>) -> bool {
         let parts = overlay.as_deref().filter(|parts| parts.has_asked && !self.has_ended());
         let Some(parts) = parts else { return false };
-        let (known, shown) = (parts.known.as_ref().map(|known| &known.reply), self.answer());
-        let known_body = known.map(|reply| &reply.body);
-        let merged = match (&parts.reader, known_body) {
+        let known = parts.known.as_ref().map(|known| &known.reply);
+        let shown = self.answer();
+
+        let merged = match (&parts.reader, known) {
             (Some(reader), _) => reader.merge(&self.question.op, known, parts.caller.as_deref()),
-            (None, Some(body)) => {
-                let body = body.clone();
-                MergedBody {
-                    body,
-                    is_filtered: false,
-                    is_complete: false,
-                    is_settled: true,
-                    has_server_rows: true,
-                    has_just_found_server: false,
-                }
-            }
+            (None, Some(known)) => MergedBody::unchanged(known.body.clone()),
             (None, None) => return false,
         };
-        if shown.is_none() && parts.reader.is_some() {
-            let is_settled = merged.is_settled && parts.has_checked_token;
-            let must_wait = table.peers.get().is_some_and(|source| {
-                // A leader without disk space takes removals and refuses registrations.
-                let is_refusing = source.mode() == DiscoveryMode::Outage
-                    && known.is_some_and(|it| it.meta.known_leader);
-                // The rows of a member that has just returned are left out until it has spoken.
-                let may_return = source.mode() == DiscoveryMode::Returning
-                    && known_body.is_some_and(|body| !is_empty(body));
-                (is_refusing || may_return) && is_empty(&merged.body)
-                    || source.is_resuming() && !parts.has_checked_token
-            });
-            let has_rows = known.is_some()
-                || (parts.is_overdue || merged.has_server_rows) && !is_empty(&merged.body);
-            if !is_settled && (!has_rows || !parts.is_impatient || must_wait) {
-                return false;
-            }
-            // The name may have instances without an agent, so an empty answer could be wrong.
-            let has_seen_end = !merged.is_filtered
-                && parts.reader.as_ref().is_some_and(AnswerReader::has_inherited_removals);
-            if known.is_none() && is_empty(&merged.body) && !has_seen_end {
+        match parts.facts(table, &merged, shown.is_some()).decide() {
+            Publication::Wait => return false,
+            Publication::Unknown => {
                 self.set_unknown();
                 return true;
             }
+            Publication::Publish => {}
         }
-        // Peers stop to offer what the catalog has, and its first rows are about to arrive.
-        let expects_rows = table.has_leader() || merged.has_just_found_server;
-        if known.is_none() && is_empty(&merged.body) && expects_rows {
-            return false;
-        }
+
         let before = shown.as_ref().map(|shown| &shown.reply).or(known);
         let is_changed = before.is_none_or(|before| before.body != merged.body);
         let known_index = known.map_or(LogIndex::ZERO, |known| known.meta.index);
-        let index = before.map_or(0, |before| before.meta.index.0);
-        let index = LogIndex(index.saturating_add(is_changed.into())).max(known_index);
+        let old_index = before.map_or(LogIndex::ZERO, |before| before.meta.index);
+        let index = LogIndex(old_index.0.saturating_add(is_changed.into())).max(known_index);
         let answer = table.merged_answer(known, merged, index);
+        debug_assert!(
+            shown.as_ref().is_none_or(|shown| answer.follows(shown)),
+            "the index of an entry with an overlay never falls, and rises with each change"
+        );
+
         if parts.reader.is_none() && index == known_index {
             *overlay = None;
-            table.overlays.fetch_sub(1, Ordering::Relaxed);
+            table.count_ended_overlay();
         }
         self.replace(Arc::new(answer));
         is_changed || shown.is_none()
+    }
+}
+
+impl OutageOverlay {
+    fn facts(&self, table: &EntryTable, merged: &MergedBody, has_answer: bool) -> MergeFacts {
+        let source = table.peers.get();
+        let known = self.known.as_ref().map(|known| KnownAnswer {
+            is_empty: is_empty(&known.reply.body),
+            has_leader: known.reply.meta.known_leader,
+        });
+        let has_removals = self.reader.as_ref().is_some_and(AnswerReader::has_inherited_removals);
+
+        MergeFacts {
+            is_first: !has_answer && self.reader.is_some(),
+            accepted: self.accepted,
+            known,
+            has_checked_token: self.has_checked_token,
+            is_empty: is_empty(&merged.body),
+            is_settled: merged.is_settled,
+            has_server_rows: merged.has_server_rows,
+            has_seen_removals: has_removals && !merged.is_filtered,
+            mode: source.map_or(DiscoveryMode::Normal, |source| source.mode()),
+            is_resuming: source.is_some_and(|source| source.is_resuming()),
+            expects_server_rows: table.has_leader() || merged.has_just_found_server,
+        }
+    }
+}
+
+impl ViewAnswer {
+    /// Whether a blocking read can tell by the index if this answer differs from an earlier one.
+    fn follows(&self, earlier: &Self) -> bool {
+        let index = self.reply.meta.index;
+        let earlier_index = earlier.reply.meta.index;
+        index > earlier_index || index == earlier_index && self.reply.body == earlier.reply.body
     }
 }
 

@@ -133,6 +133,11 @@ impl EntryTable {
         };
     }
 
+    pub(super) fn count_ended_overlay(&self) {
+        let before = self.overlays.fetch_sub(1, Ordering::Relaxed);
+        debug_assert!(before > 0, "each overlay is counted once");
+    }
+
     #[cfg(test)]
     pub(super) fn bytes(&self) -> usize {
         self.lock().bytes
@@ -386,7 +391,7 @@ impl Drop for EntryGuard {
     fn drop(&mut self) {
         self.entry.end();
         if self.entry.overlay().take().is_some() {
-            self.table.overlays.fetch_sub(1, Ordering::Relaxed);
+            self.table.count_ended_overlay();
         }
 
         let mut entries = self.table.lock();
