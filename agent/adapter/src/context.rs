@@ -211,8 +211,7 @@ impl AdapterContext {
 
     /// Whether the agent reaches servers that have a leader.
     pub fn has_leader(&self) -> bool {
-        let view = &self.agent.cluster.view;
-        !view.outage() && view.leaderless().is_zero()
+        self.agent.cluster.contact.has_leader()
     }
 
     /// Fails unless the client has this access to a service.

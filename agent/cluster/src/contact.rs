@@ -1,6 +1,16 @@
 //! [`Contact`]: the one value that says whether this agent is in an outage.
 //!
 //! [`ContactTracker`] decides. This module gives it the events, and tells the rest of the agent.
+//! Each state has one name, and no other module defines its own:
+//!
+//! | state | meaning | begins |
+//! |---|---|---|
+//! | [`Contact::has_leader`] | a server that knows a leader responds | at once |
+//! | [`Contact::is_connected`] | any server responds | at once |
+//! | [`Contact::has_no_server`] | reads get their last known answers | 75 ms after the last connection has ended |
+//! | [`ContactPhase::is_lost`] | the agent's changes do not reach the catalog, so peers correct its reads | after 0.5 s without a connection, 2 s without a leader, or when the leader's disk is full |
+//! | [`Contact::is_unreachable`] | requests no longer wait for a server | after 1 s without a connection |
+//! | [`ContactPhase::Returning`] | the leader is back, and peers still correct its catalog | at the end of an outage, for at least 90 s |
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -25,6 +35,14 @@ const DISK_LOOK: Duration = Duration::from_secs(2);
 
 /// Time limit of each request that tests the servers.
 const PROBE_TIME: Duration = Duration::from_secs(1);
+
+/// How long a read waits for a connection if the agent has none. An agent that loses only one of several
+/// servers reconnects faster than this.
+const RECONNECT_WAIT: Duration = Duration::from_millis(75);
+
+/// How long a read waits for the first leader after a start. Joining the cluster and connecting to a
+/// server usually takes less time.
+const START_WAIT: Duration = Duration::from_millis(100);
 
 /// An agent's contact with the servers. Clones share their state.
 #[derive(Clone)]
@@ -108,6 +126,20 @@ impl Contact {
     #[inline]
     pub fn is_unreachable(&self) -> bool {
         !self.has_leader() && self.status().is_unreachable
+    }
+
+    /// Whether the agent has lost all servers, and has not yet found one again that knows a leader.
+    /// `waited` is the time for which the caller has waited for them.
+    pub fn has_no_server(&self, waited: Duration) -> bool {
+        if self.has_leader() {
+            return false;
+        }
+
+        let ContactStatus { phase, link, has_had_leader, is_unreachable, .. } = self.status();
+        let is_failing = if has_had_leader { !link.connected } else { waited >= START_WAIT };
+        phase == ContactPhase::Lost(OutageCause::NoServer)
+            || is_unreachable
+            || is_failing && self.link_age() >= RECONNECT_WAIT
     }
 
     /// Returns for how long the agent has had no leader; zero if it has one. Servers without a leader

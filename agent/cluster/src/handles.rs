@@ -120,7 +120,7 @@ impl Cluster {
         let fresh = (written.0 > 0)
             .then(|| ViewQuery { consistency: Consistency::Default, ..question.clone() });
         let answer = self.view.ask(question).await?;
-        let lags = answer.reply.meta.index < written && self.view.leaderless().is_zero();
+        let lags = answer.reply.meta.index < written && self.contact.has_leader();
         let Some(fresh) = fresh.filter(|_| lags) else { return Ok(answer) };
         let confirmed = Box::pin(self.view.ask_within(fresh, LEADER_HOLD)).await;
         Ok(confirmed.ok().filter(|it| it.reply.meta.known_leader).unwrap_or(answer))

@@ -20,7 +20,7 @@
 //! | [`traffic`] | applies traffic rules: routing, circuit breakers and rate limits |
 //! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
 //! | `deadline` | the time that a read has left |
-//! | `link` | asks the leader for its state |
+//! | `link` | tests whether the servers are silent, and asks the leader for its state |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
 //! | `shared_limit` | keeps a reserve of watches for the tokens that hold few |
 //! | `waiter_limit` | keeps waiting requests from taking all connections and streams |
@@ -58,7 +58,6 @@ pub use deadline::Deadline;
 pub use dismissal::ClientDismissal;
 pub use handles::Cluster;
 pub use known_lists::DeltaBackend;
-pub use link::{Patience, ask_twice};
 pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, AnswerLimits, ClusterSettings, LastKnownSettings};

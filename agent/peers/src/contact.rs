@@ -14,7 +14,7 @@ const DISCONNECTED_MAX: Duration = Duration::from_millis(500);
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(1);
 
 /// Time without a leader after which an outage begins. An election takes less time.
-const LEADERLESS_MAX: Duration = Duration::from_secs(2);
+pub const LEADERLESS_MAX: Duration = Duration::from_secs(2);
 
 /// Time that a new agent has to find its first leader.
 const START_MAX: Duration = Duration::from_secs(3);
@@ -219,7 +219,7 @@ impl ContactTracker {
         self.lost_since = is_failing.then(|| self.lost_since.unwrap_or(now));
         self.status.is_unreachable = !link.connected && now >= link_since + UNREACHABLE_AFTER;
         let is_outage = self.lost_since.is_some_and(|since| {
-            phase.is_lost() || now >= since + self.patience() || now < self.alarm_end
+            phase.is_lost() || now >= since + self.outage_delay() || now < self.alarm_end
         });
         self.has_lost_servers |= !link.connected && (is_outage || self.status.is_unreachable);
         let next = match phase {
@@ -243,7 +243,7 @@ impl ContactTracker {
     pub fn deadline(&self) -> Option<Duration> {
         let ContactStatus { phase, link, link_since, is_unreachable, .. } = self.status;
         let of_phase = match self.lost_since {
-            Some(since) => (!phase.is_lost()).then(|| since + self.patience()),
+            Some(since) => (!phase.is_lost()).then(|| since + self.outage_delay()),
             None => (phase == ContactPhase::Returning).then_some(self.return_end),
         };
         let of_link = (!link.connected && !is_unreachable).then(|| link_since + UNREACHABLE_AFTER);
@@ -251,7 +251,7 @@ impl ContactTracker {
     }
 
     /// Returns how long the agent waits for a leader before an outage begins.
-    fn patience(&self) -> Duration {
+    fn outage_delay(&self) -> Duration {
         match (self.status.has_had_leader, self.status.link.connected) {
             // The last run has ended in an outage, which probably goes on.
             (false, _) if self.status.phase == ContactPhase::Returning => LEADERLESS_MAX,

@@ -344,8 +344,8 @@ impl Call {
 
     async fn ask_bounded(&self, request: Request, jitter: Duration, limit: Duration) -> RpcResult {
         let again = Request { consistency: Consistency::Default, ..request.clone() };
-        // `leaderless` observes the leader of our datacenter, which says nothing about the age of
-        // the data in another datacenter.
+        // A blocking read gets no answer before a change, however old the server's data becomes. So it
+        // watches the leader of our datacenter, which says nothing about the data in another one.
         let watches_leader = again.min_index > LogIndex::ZERO && again.dc.is_empty();
         // A stale read of keys would go on waiting at this server, which gets no changes.
         let contact = self.context.view.contact();
@@ -353,7 +353,7 @@ impl Call {
         let reply = tokio::select! {
             biased;
             reply = self.read(request, jitter) => Some(reply?),
-            () = self.leaderless(limit), if watches_leader => None,
+            () = contact.until_leaderless(limit), if watches_leader => None,
             _ = lags, if watches_leader => None,
         };
 
@@ -361,15 +361,6 @@ impl Call {
             Some(reply) => Ok(reply),
             None => self.context.backend.ask(again).await,
         }
-    }
-
-    /// Returns once the servers that this agent can reach have had no leader for longer than
-    /// `limit`.
-    ///
-    /// A blocking read does not notice this by itself. It gets no answer before a change, however
-    /// old the server's data becomes.
-    pub(crate) async fn leaderless(&self, limit: Duration) {
-        self.context.view.contact().until_leaderless(limit).await;
     }
 
     /// Encodes the body of a reply with `encode`, or reuses the answer of another request that

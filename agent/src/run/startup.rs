@@ -11,7 +11,7 @@ use cluster::leases::{InstanceRegistrar, InstanceWriter, LeaseKeeper};
 use cluster::merge::PeerSource;
 use cluster::pacing::ListPacer;
 use cluster::traffic::Traffic;
-use cluster::view::{PermissionWatch, View};
+use cluster::view::{PermissionWatch, View, ViewSettings};
 use cluster::{ClientDismissal, Cluster};
 use model::catalog::protection::HealthyThreshold;
 use model::gossip::members::Membership;
@@ -153,9 +153,8 @@ impl<'a> AgentStartup<'a> {
         );
         let permissions = PermissionWatch::new(&settings, Arc::clone(plain), self.tasks);
 
-        View::with_policy(
-            policy,
-            permissions,
+        View::with_settings(
+            ViewSettings { policy, permissions, is_server: settings.server },
             Arc::clone(for_clients),
             self.contact.clone(),
             clock.clone(),

@@ -169,7 +169,7 @@ impl FileStream {
 
     fn update(&mut self, changes: Vec<FileChange>) -> StreamUpdate {
         let checksum = if changes.is_empty() { self.files.checksum() } else { None };
-        let is_last_known = !self.follower.view.leaderless().is_zero();
+        let is_last_known = !self.follower.view.contact().has_leader();
         StreamUpdate { changes, checksum, is_last_known }
     }
 
@@ -228,7 +228,7 @@ impl FileStream {
 
     async fn ask_leader(&mut self, read: AppRead) -> Result<Option<Arc<ViewAnswer>>, ViewError> {
         let view = &self.follower.view;
-        if self.client.dc.is_empty() && !view.leaderless().is_zero() {
+        if self.client.dc.is_empty() && !view.contact().has_leader() {
             return Ok(None);
         }
         let question =

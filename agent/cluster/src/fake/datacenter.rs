@@ -78,7 +78,7 @@ impl FakeDatacenter {
         let source = source.await;
 
         let rng = Rng::from_seed(1);
-        let view = View::with_policy(policy, None, backend(), contact, clock(), rng, &tasks);
+        let view = View::with_settings(policy.into(), backend(), contact, clock(), rng, &tasks);
         view.use_peers(source);
 
         Self { view, catalog, peers, tasks }

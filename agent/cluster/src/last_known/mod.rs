@@ -71,8 +71,8 @@ use self::share::AnswerBudget;
 pub(crate) use self::share::is_configuration;
 use self::stored_answers::{AnswerInfo, ROW_BYTES, StoredAnswers};
 use crate::acl::Authorizer;
-use crate::contact::{Contact, ContactPhase, ContactStatus, OutageCause};
-use crate::link::Patience;
+use crate::contact::{Contact, ContactPhase, OutageCause};
+use crate::link::SilenceTimeout;
 use crate::settings::ClusterSettings;
 
 /// Name of the file in the data directory.
@@ -81,14 +81,6 @@ pub(crate) const FILE: &str = "last-known.redb";
 /// While a request waits for the servers, the agent checks its connection to them repeatedly. This
 /// is the minimum pause between two checks.
 const LOOK: Duration = Duration::from_millis(25);
-
-/// How long a read waits for a connection if the agent has none. An agent that loses only one of several
-/// servers reconnects faster than this.
-const RECONNECT_PATIENCE: Duration = Duration::from_millis(75);
-
-/// How long a read waits for the first leader after a start. Joining the cluster and connecting to a
-/// server usually takes less time.
-const START_PATIENCE: Duration = Duration::from_millis(100);
 
 /// Time that the servers need after an outage to find all members again.
 const MEMBERS_RETURN: Duration = Duration::from_secs(30);
@@ -129,25 +121,18 @@ pub enum AnswerWithOrigin<T> {
     LastKnown(Reply),
 }
 
-impl AnswerWithOrigin<Reply> {
-    pub(crate) fn into_reply(self) -> Reply {
-        let (Self::Servers(reply) | Self::LastKnown(reply)) = self;
-        reply
-    }
-}
-
 /// The conditions that a last known answer must meet for a read.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct ReadBounds {
+pub(crate) struct ReadBounds {
     /// For a blocking read: an answer with an index above this one is returned at once.
-    pub after: LogIndex,
+    pub(crate) after: LogIndex,
     /// For a blocking read: how long it waits for such an answer.
-    pub wait: Duration,
+    pub(crate) wait: Duration,
     /// Maximum age of the answer; `None` if there is no limit.
-    pub age_max: Option<Duration>,
+    pub(crate) age_max: Option<Duration>,
     /// How long the read waits for a server that is connected but does not respond. After that, a
     /// recent answer is returned. `None` if the read waits as long as necessary.
-    pub patience: Option<Patience>,
+    pub(crate) silence: Option<SilenceTimeout>,
 }
 
 /// The last known answers of the servers.
@@ -264,7 +249,9 @@ impl LastKnown {
                 self.unsaved.notify_one();
             }
             // Servers that have just started do not know the other datacenters yet.
-            Err(RpcError::NoPathToDatacenter) if self.is_returning() && self.may_have(read) => {
+            Err(RpcError::NoPathToDatacenter)
+                if self.may_lack_datacenters() && self.may_have(read) =>
+            {
                 return Err(RpcError::NotReady);
             }
             // A query has tried to fail over, so its local instances have failed.
@@ -292,11 +279,12 @@ impl LastKnown {
         }
     }
 
-    fn is_returning(&self) -> bool {
+    /// Whether the servers are away, or have been back too briefly to know the other datacenters.
+    fn may_lack_datacenters(&self) -> bool {
         self.lost_ms().is_some()
             || self.is_just_restored()
             || self.is_on_new_server()
-            || self.servers_lost(Duration::MAX)
+            || self.contact.has_no_server(Duration::MAX)
             || self.since_return().is_some()
     }
 
@@ -403,7 +391,7 @@ impl LastKnown {
     /// known answer instead. If there is none, continues to wait for the servers.
     ///
     /// `is_outage` says whether an error of `asking` may be replaced by the last known answer.
-    pub async fn or_last_known<T, E>(
+    pub(crate) async fn or_last_known<T, E>(
         &self,
         read: &ReadKey,
         bounds: ReadBounds,
@@ -429,12 +417,6 @@ impl LastKnown {
         }
     }
 
-    /// Returns the last known answer for a read that cannot wait for a slow server.
-    pub(crate) async fn recent(&self, read: &ReadKey) -> Option<Reply> {
-        let reply = Box::pin(self.find(read, self.age_max(ReadBounds::default()))).await?;
-        Some(self.counted::<Reply>(reply).into_reply())
-    }
-
     fn counted<T>(&self, reply: Reply) -> AnswerWithOrigin<T> {
         metrics::counter!("muster.last_known.answers").increment(1);
         AnswerWithOrigin::LastKnown(reply)
@@ -442,14 +424,14 @@ impl LastKnown {
 
     /// Returns the last known answer if it is certain that no server can answer now.
     async fn without_asking(&self, read: &ReadKey, bounds: ReadBounds) -> Option<Reply> {
-        if self.contact.is_connected() || !self.servers_lost(Duration::ZERO) {
+        if self.contact.is_connected() || !self.contact.has_no_server(Duration::ZERO) {
             return None;
         }
         let reply = Box::pin(self.find(read, self.age_max(bounds))).await?;
         (bounds.wait.is_zero() || reply.meta.index > bounds.after).then_some(reply)
     }
 
-    /// Returns the last known answer as soon as the servers are lost, or [`ReadBounds::patience`]
+    /// Returns the last known answer as soon as the servers are lost, or [`ReadBounds::silence`]
     /// has passed, but not before `first_look`. Never returns if there is no last known answer.
     async fn once_lost(&self, read: &ReadKey, bounds: ReadBounds, first_look: Instant) -> Reply {
         self.clock.sleep_until(first_look + LOOK).await;
@@ -463,16 +445,16 @@ impl LastKnown {
         bounds: ReadBounds,
         first_look: Instant,
     ) -> Reply {
-        let mut patience = pin!(async {
-            match bounds.patience {
-                Some(patience) => patience.elapse(&*self.backend, first_look).await,
+        let mut silence = pin!(async {
+            match bounds.silence {
+                Some(timeout) => timeout.elapse(&*self.backend, first_look).await,
                 None => pending().await,
             }
         });
-        let mut is_impatient = false;
+        let mut is_silent = false;
         loop {
             let waited = self.clock.now() - first_look;
-            if (self.servers_lost(waited) || is_impatient)
+            if (self.contact.has_no_server(waited) || is_silent)
                 && let Some(reply) = Box::pin(self.find(read, self.age_max(bounds))).await
             {
                 return reply;
@@ -480,7 +462,7 @@ impl LastKnown {
             // The servers may be electing a leader. Check the connection less and less often.
             tokio::select! {
                 biased;
-                () = &mut patience, if !is_impatient => is_impatient = true,
+                () = &mut silence, if !is_silent => is_silent = true,
                 () = sleep(LOOK.max(waited / 4)) => {}
             }
         }
@@ -489,25 +471,12 @@ impl LastKnown {
     /// Returns how old the last known answer may be if the agent returns it now, and does not wait
     /// for the servers any longer.
     fn age_max(&self, bounds: ReadBounds) -> Option<Duration> {
-        let is_certain = self.servers_lost(Duration::MAX) && self.clock.now() >= self.search_end;
+        let is_certain =
+            self.contact.has_no_server(Duration::MAX) && self.clock.now() >= self.search_end;
         match bounds.age_max {
             age_max if is_certain => age_max,
             age_max => Some(age_max.map_or(RECENT, |most| most.min(RECENT))),
         }
-    }
-
-    /// Whether the agent has lost all servers, and has not yet found a server again that knows a
-    /// leader. `waited` is the time for which the caller has waited for them.
-    pub fn servers_lost(&self, waited: Duration) -> bool {
-        if self.contact.has_leader() {
-            return false;
-        }
-        let ContactStatus { phase, link, has_had_leader, is_unreachable, .. } =
-            self.contact.status();
-        let is_failing = if has_had_leader { !link.connected } else { waited >= START_PATIENCE };
-        phase == ContactPhase::Lost(OutageCause::NoServer)
-            || is_unreachable
-            || is_failing && self.contact.link_age() >= RECONNECT_PATIENCE
     }
 
     /// Logs when the answers come into use and when the servers are back.
@@ -551,7 +520,7 @@ impl LastKnown {
 
     /// Whether the agent answers from the last known data now.
     pub fn is_answering(&self) -> bool {
-        self.servers_lost(Duration::MAX) && !self.is_empty()
+        self.contact.has_no_server(Duration::MAX) && !self.is_empty()
     }
 
     /// Returns the index of the last known answer, if that has no rows.

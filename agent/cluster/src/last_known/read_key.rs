@@ -80,11 +80,6 @@ impl ReadKey {
         Self::new(&read.into(), dc, &self.namespace, &self.token, acl).map(|key| key.bytes)
     }
 
-    /// Whether the read is about the services or nodes of any datacenter.
-    pub fn is_discovery(&self) -> bool {
-        self.share() == AnswerBudget::Discovery
-    }
-
     pub(super) fn share(&self) -> AnswerBudget {
         AnswerBudget::of_key(&self.bytes)
     }

@@ -254,11 +254,12 @@ async fn impatient_read_does_not_wait_for_a_server_that_hangs() {
     assert_eq!(agent.ask(&servers, "").await, seen("s1", true));
     // The servers stop responding, but the connection to them stays open.
     servers.up.send_replace(false);
-    let patience = Duration::from_millis(150);
-    let bounds = ReadBounds { patience: Some(Patience::fixed(patience)), ..ReadBounds::default() };
+    let timeout = Duration::from_millis(150);
+    let bounds =
+        ReadBounds { silence: Some(SilenceTimeout::fixed(timeout)), ..ReadBounds::default() };
     let before = Instant::now();
     assert_eq!(agent.ask_within(&servers, "", bounds).await, seen("s1", false));
-    assert!((patience..patience + LOOK * 2).contains(&before.elapsed()), "{:?}", before.elapsed());
+    assert!((timeout..timeout + LOOK * 2).contains(&before.elapsed()), "{:?}", before.elapsed());
     assert_eq!(agent.ask(&servers, "").await, None, "other reads wait");
     agent.stop().await;
 }
@@ -467,6 +468,6 @@ async fn query_result_with_as_many_other_instances_replaces_the_stored_one_at_on
         }));
         let reply = Reply { body, ..answer(&Request::new(op.clone()), 1).expect("a reply") };
         last_known.store(&read, &reply);
-        assert_eq!(last_known.recent(&read).await.map(|it| it.body), Some(reply.body));
+        assert_eq!(last_known.find(&read, Some(RECENT)).await.map(|it| it.body), Some(reply.body));
     }
 }

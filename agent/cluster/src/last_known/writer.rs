@@ -148,7 +148,7 @@ impl LastKnown {
             match self.expiry(&read.token, stopping).await {
                 Ok(Some(expires_ms)) => unsaved.push(UnsavedAnswer { read, body, expires_ms }),
                 Ok(None) if stopping => {}
-                Ok(None) if !self.servers_lost(Duration::MAX) => {
+                Ok(None) if !self.contact.has_no_server(Duration::MAX) => {
                     self.answers(share).remove(&read.bytes);
                 }
                 Ok(None) => self.answers(share).requeue(read),
@@ -234,7 +234,7 @@ impl LastKnown {
             answers.restore_removed(changes.removed);
             return None;
         }
-        if !self.servers_lost(Duration::MAX) {
+        if !self.contact.has_no_server(Duration::MAX) {
             answers.forget_saved();
         }
         Some(changes.answers.iter().map(|(_, record)| record.len()).sum())

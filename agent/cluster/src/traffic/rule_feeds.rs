@@ -204,7 +204,7 @@ impl RuleFeeds {
     /// Counts a round without use. Returns whether the feed has ended.
     fn remove_if_idle(&self, scope: &TrafficScope, rules: &watch::Sender<LatestRuleSet>) -> bool {
         // Rules that are dropped in an outage could not be read again.
-        let is_needed = self.view.outage();
+        let is_needed = self.view.contact().is_unreachable();
         let mut feeds = rt::lock(&self.feeds);
         let Some(feed) = feeds.get_mut(scope).filter(|it| it.rules.same_channel(rules)) else {
             return true;

@@ -78,7 +78,8 @@ impl View {
     async fn datacenters(&self, deadline: Deadline) -> Option<Vec<Name>> {
         let question = ViewQuery::new(Op::Datacenters);
         let left = deadline.for_leader(self.table.clock.now());
-        match timeout(left, self.ask_query(&question, deadline)).await.ok()?.ok()?.body {
+        match timeout(left, self.ask_query(&question, deadline)).await.ok()?.ok()?.answer.reply.body
+        {
             Body::Names(names) => Some(names),
             _ => None,
         }

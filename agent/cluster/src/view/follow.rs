@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::backend::BoxFuture;
 use model::catalog::delta;
 use model::id::LogIndex;
 use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult};
@@ -14,10 +13,10 @@ use super::overlay::follow_peers;
 use super::permissions::RecheckSchedule;
 use super::size::measured;
 use super::table::{EntryGuard, EntryTable};
-use super::{IDLE_MAX, ViewAnswer, ViewError};
+use super::{AnswerSource, IDLE_MAX, SourcedAnswer, ViewAnswer, ViewError};
 use crate::Deadline;
 use crate::contact::ContactPhase;
-use crate::last_known::{AnswerWithOrigin, is_configuration};
+use crate::last_known::is_configuration;
 use crate::problems::SERVER_REQUESTS;
 
 /// Maximum time that a blocking read waits for a change. Up to a quarter of this time is added at
@@ -79,18 +78,14 @@ pub(super) async fn follow(guard: &EntryGuard, deadline: Deadline) {
 async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
     let EntryGuard { table, entry } = guard;
     // Box this large future, so that its memory is freed when it ends. The task runs much longer.
-    let asking: BoxFuture<'_, _> = match table.peers_for(&entry.question) {
-        Some(_) => Box::pin(table.ask_briefly(&entry.question, deadline)),
-        None => Box::pin(table.ask(&entry.question, deadline.hold(table.clock.now()))),
-    };
+    let asking = Box::pin(table.ask(&entry.question, deadline));
     let first = tokio::select! {
         biased;
         () = entry.ended() => return,
         first = asking => first,
     };
     let mut index = match first {
-        Ok(AnswerWithOrigin::Servers(reply)) => keep(guard, LogIndex::ZERO, reply).0,
-        Ok(AnswerWithOrigin::LastKnown(reply)) => {
+        Ok(SourcedAnswer { answer, source: AnswerSource::LastKnown }) => {
             let status = table.contact.status();
             let is_starting = status.phase == ContactPhase::Electing && !status.has_had_leader;
             if is_starting && !status.link.connected && table.peers_for(&entry.question).is_some() {
@@ -98,13 +93,14 @@ async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
                 table.contact.on_alarm();
                 tokio::time::sleep(MERGE_START).await;
             }
-            let (_, memory) = measured(&reply.body);
+            let (_, memory) = measured(&answer.reply.body);
             entry.set_broken(table.now_ms());
-            entry.offer(table, Some(Arc::new(ViewAnswer::of_servers(reply))));
+            entry.offer(table, Some(Arc::new(answer)));
             guard.resize(memory);
             // The next read does not wait for a change, because the answer may be outdated.
             LogIndex::ZERO
         }
+        Ok(SourcedAnswer { answer, .. }) => keep(guard, LogIndex::ZERO, answer.reply).0,
         Err(error) if is_unanswered(&error) && entry.has_overlay() => {
             entry.set_broken(table.now_ms());
             entry.offer(table, None);

@@ -2,8 +2,6 @@
 //! prepared queries.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use model::acl::{Access, Resource};
 use model::backend::BoxFuture;
@@ -11,14 +9,14 @@ use model::query::{QueryExecution, QueryOutcome};
 use model::row::{NameMap, PreparedQueryV1};
 use model::rpc::{Body, Consistency, Op, Reply, RpcError};
 use model::{LogIndex, Name, QueryId};
+use tokio::time::Instant;
 
-use super::table::PATIENCE;
-use super::{ASK_HOLD, View, ViewAnswer, ViewError, ViewQuery, is_unanswered};
-use crate::deadline::{Deadline, STEP_MIN};
-use crate::last_known::AnswerWithOrigin;
-use crate::merge::{
-    DiscoveryMode, PeerSource, QueryRerun, definition_for, is_mergeable, keep_listed,
+use super::read_plan::{SILENT_SERVER_WAIT, query_timeout};
+use super::{
+    ASK_HOLD, AnswerSource, ClientRead, View, ViewAnswer, ViewError, ViewQuery, is_unanswered,
 };
+use crate::deadline::{Deadline, STEP_MIN};
+use crate::merge::{DiscoveryMode, PeerSource, QueryRerun, definition_for, keep_listed};
 
 /// Time after which the definition of a prepared query that is still in use is read again.
 const DEFINITION_INTERVAL_MS: u64 = 60_000;
@@ -38,108 +36,73 @@ impl View {
         self.table.peers.get()
     }
 
-    /// Like [`View::peers`], if they can add to the answer of this read in our datacenter.
-    #[inline]
-    pub fn peers_for(&self, op: &Op, namespace: &str) -> Option<&Arc<PeerSource>> {
-        let is_query = matches!(op, Op::PreparedQueryExecute(_));
-        self.peers().filter(|_| is_query || is_mergeable(op, namespace))
-    }
-
-    /// Whether any read may need [`View::ask_merged`] now. This costs three atomic loads.
-    #[inline]
-    pub fn may_merge(&self) -> bool {
-        self.peers().is_some_and(|source| source.mode() != DiscoveryMode::Normal)
-            || self.table.contact.is_behind()
-            || self.table.overlays.load(Ordering::Relaxed) > 0
-    }
-
-    /// Whether a question needs [`View::ask_merged`] now, because the servers alone would answer it
-    /// with older rows or with a lower index.
-    pub fn is_merged(&self, question: &ViewQuery) -> bool {
-        if !self.may_merge()
-            || !question.dc.is_empty()
-            || question.consistency == Consistency::Consistent
-        {
-            return false;
-        }
-        self.peers_for(&question.op, &question.namespace).is_some_and(|source| {
-            source.mode() != DiscoveryMode::Normal
-                || self.table.contact.is_behind()
-                || self.table.get(&stale(question)).is_some_and(|entry| entry.has_overlay())
-        })
-    }
-
-    /// Starts to merge if a reply takes this agent's node for failed, and returns whether it does. The agent
-    /// then still receives, but its own packets are lost.
-    pub fn notice_own_failure(&self, reply: &Reply) -> bool {
-        let has_failed = self.peers().is_some_and(|source| source.is_taken_for_failed(&reply.body));
-        if has_failed {
-            self.table.contact.on_catalog_doubted();
-        }
-        has_failed
-    }
-
-    /// Whether a reply is a prepared query's result from a server without a leader. It has no index that would
-    /// show whether that server lags, so it needs [`View::ask_merged`] even before an outage is noticed.
-    pub fn is_unconfirmed_result(&self, reply: &Reply) -> bool {
-        matches!(reply.body, Body::PreparedQueryOutcome(_))
-            && !reply.meta.known_leader
-            && self.peers().is_some()
-            && !self.table.contact.has_leader()
-            && self.table.contact.status().link.connected
-    }
-
-    /// Returns the servers' rows together with what peers say. If there is a leader, the rows are as
-    /// new as the question demands. Like a blocking read, waits for an index above `after`, unless
-    /// that is 0.
-    pub async fn ask_merged(
+    /// Returns the servers' rows together with what peers say, for a read that has waited since `began`.
+    pub(super) async fn ask_merged(
         &self,
-        question: ViewQuery,
-        mut deadline: Deadline,
-        after: LogIndex,
-        wait: Duration,
-    ) -> Result<Arc<ViewAnswer>, ViewError> {
-        if let (Op::PreparedQueryExecute(execution), Some(source)) = (&question.op, self.peers()) {
-            return self.run_query(source, &question, execution, deadline).await.map(Arc::new);
+        read: &ClientRead,
+        began: Instant,
+    ) -> Result<ViewAnswer, ViewError> {
+        let mut read = read.clone();
+        // Only the leader's rows are certain to be young enough.
+        if read.max_stale.is_some() {
+            read.question.consistency = Consistency::Default;
         }
-        let held = match after {
-            LogIndex::ZERO => self.hold(stale(&question), deadline).await,
-            after => self.hold_after(stale(&question), deadline, after, wait).await,
+
+        let question = &read.question;
+        let answer = match (&question.op, self.peers()) {
+            (Op::PreparedQueryExecute(execution), Some(source)) => {
+                self.run_query(source, question, execution, read.deadline).await?
+            }
+            _ => self.merge_rows(&read, began).await?,
         };
-        if self.table.has_leader() {
-            let now = self.table.clock.now();
-            if after > LogIndex::ZERO {
-                deadline = deadline.after_wait(now);
-            }
-            let patience = deadline.for_leader(now);
-            let answer = tokio::select! {
-                biased;
-                answer = self.table.ask(&question, deadline.hold(now)) => answer,
-                () = self.table.until_outage() => Err(RpcError::NoLeader),
-                () = tokio::time::sleep(patience), if held.is_ok() => Err(RpcError::NoLeader),
-            };
-            match answer {
-                Ok(AnswerWithOrigin::Servers(reply)) => {
-                    return Ok(match self.table.get(&stale(&question)) {
-                        Some(entry) => entry.merged_with(&self.table, reply),
-                        None => Arc::new(ViewAnswer::of_servers(reply)),
-                    });
-                }
-                Err(error) if !is_unanswered(&error) => return Err(error.into()),
-                Ok(AnswerWithOrigin::LastKnown(_)) | Err(_) => {}
-            }
+
+        // The rows of instances without an agent are as old as the servers' answer.
+        let age_ms = answer.reply.meta.last_contact_ms;
+        if read.age_max().is_some_and(|most| age_ms > rt::millis(most)) {
+            return Err(RpcError::NoLeader.into());
         }
+        Ok(answer)
+    }
+
+    /// Returns the merged answer of the read's cache entry, after the wait of a blocking read. If there is
+    /// a leader, the rows are as new as the question demands.
+    async fn merge_rows(&self, read: &ClientRead, began: Instant) -> Result<ViewAnswer, ViewError> {
+        let ClientRead { question, blocking, .. } = read;
+        let now = self.table.clock.now();
+
+        let held = if read.is_blocking() {
+            let wait = blocking.time + self.table.rng.jitter(blocking.jitter_max);
+            let wait = wait.saturating_sub(now - began);
+            self.hold_after(stale(question), read.deadline_at(now), blocking.after, wait).await
+        } else {
+            self.hold(stale(question), read.deadline).await
+        };
+
+        let deadline = read.deadline_at(self.table.clock.now());
+        let of_leader = ClientRead::available(question.clone(), deadline);
+        let ask = || self.table.ask(question, deadline);
+        match self.table.ask_leader_for_merge(&of_leader, held.is_ok(), ask).await {
+            Some(Ok(fresh)) if fresh.source != AnswerSource::LastKnown => {
+                return Ok(match self.table.get(&stale(question)) {
+                    Some(entry) => entry.merged_with(&self.table, fresh.answer.reply),
+                    None => fresh.answer,
+                });
+            }
+            Some(Err(error)) if !is_unanswered(&error) => return Err(error.into()),
+            _ => {}
+        }
+
         let (handle, answer) = held?;
         let mut answer = ViewAnswer::clone(&answer);
-        let meta = &mut answer.reply.meta;
-        (meta.known_leader, meta.consistency) = (false, Consistency::Stale);
-        meta.last_contact_ms = rt::millis(handle.age());
-        Ok(Arc::new(counted(answer)))
+        answer.reply.meta.known_leader = false;
+        answer.reply.meta.consistency = Consistency::Stale;
+        answer.reply.meta.last_contact_ms = rt::millis(handle.age());
+        Ok(counted(answer))
     }
 
     /// Prepares to run a query without a leader, unless that was done recently: reads its definition,
     /// and follows its service. A server that lags then cannot bring back older instances.
-    pub fn keep_query_inputs(&self, op: &Op, token: &Name, namespace: &Name) {
+    pub(super) fn keep_query_inputs(&self, ViewQuery { op, token, namespace, .. }: &ViewQuery) {
         let (Op::PreparedQueryExecute(execution), Some(source)) = (op, self.peers()) else {
             return;
         };
@@ -167,9 +130,9 @@ impl View {
                 Some(caller) if !is_id && !caller.allows(Resource::Query, Access::Read, &name) => {
                     caller.is_checked()
                 }
-                Some(_) => match view.table.ask(&question, ASK_HOLD).await {
-                    Ok(answer) => {
-                        let reply = answer.into_reply();
+                Some(_) => match view.table.ask(&question, view.deadline(ASK_HOLD)).await {
+                    Ok(explained) => {
+                        let reply = explained.answer.reply;
                         if let Some(PreparedQueryV1 { service, .. }) = definition_in(&reply) {
                             let connect = connect || service.connect;
                             let all = instances_of(&service.service, connect, &question);
@@ -210,21 +173,20 @@ impl View {
             return Err(ViewError::Outage);
         }
         let ViewQuery { token, namespace, .. } = question;
-        let consistency =
-            if self.table.has_leader() { question.consistency } else { Consistency::Stale };
-        let execute = ViewQuery { consistency, ..question.clone() };
         let explain = explanation(&execution.query, token, namespace);
         let explaining = async {
             // A token without `query:read` has no stored definition, and must not wait for one.
             let is_optional =
-                self.table.may_be_stored(&execute) && !self.table.may_be_stored(&explain);
+                self.table.may_be_stored(question) && !self.table.may_be_stored(&explain);
+            let now = self.table.clock.now();
+            let silence = query_timeout(deadline, now).elapse(&*self.table.backend, now);
             tokio::select! {
                 biased;
-                explained = self.ask_query(&explain, deadline) => explained.ok(),
-                () = self.until_silent(deadline), if is_optional => None,
+                explained = self.ask_query(&explain, deadline) => Some(explained.ok()?.answer.reply),
+                () = silence, if is_optional => None,
             }
         };
-        let (known, explained) = tokio::join!(self.execute_query(&execute, deadline), explaining);
+        let (known, explained) = tokio::join!(self.execute_query(question, deadline), explaining);
         let definition = explained.as_ref().and_then(definition_in);
         let (known, has_result) = match (known, definition.zip(explained.as_ref())) {
             (Err(error), Some((query, reply))) if is_unanswered(&error) => {
@@ -249,17 +211,17 @@ impl View {
         let of_service = instances_of(&outcome.service, connect, question);
         let all = self.hold(of_service.clone(), deadline);
         let now = self.table.clock.now();
-        let patience = match has_result {
+        let time_limit = match has_result {
             true if source.is_resuming() => deadline.for_answer(now),
             true => STEP_MIN,
             false => deadline.hold(now),
         };
-        let all = tokio::time::timeout(patience, all).await.ok().and_then(Result::ok);
+        let all = tokio::time::timeout(time_limit, all).await.ok().and_then(Result::ok);
         let servers_index = all.as_ref().map_or(LogIndex::ZERO, |(entry, answer)| {
             entry.servers_index().min(answer.reply.meta.index)
         });
         // Silent servers must not delay the answer. `all` has the new rows that the token may read.
-        let checking = tokio::time::timeout(PATIENCE, source.caller(token, namespace));
+        let checking = tokio::time::timeout(SILENT_SERVER_WAIT, source.caller(token, namespace));
         let caller = checking.await.unwrap_or(Ok(None))?;
         let Some(reader) = source.follow_service(namespace, &outcome.service) else {
             return has_result.then(|| ViewAnswer::of_servers(known)).ok_or(ViewError::Outage);
@@ -284,7 +246,8 @@ impl View {
             rng: &self.table.rng,
         };
         let Some(mut merged) = rerun.run(&reader, caller.as_deref()) else {
-            let is_usable = !outcome.instances.is_empty() || self.table.has_leader();
+            let is_usable =
+                !outcome.instances.is_empty() || self.table.contact_facts().has_working_leader();
             return is_usable.then(|| ViewAnswer::of_servers(known)).ok_or(ViewError::Outage);
         };
         let has_order = !execution.near.is_empty()
@@ -319,7 +282,7 @@ impl View {
 }
 
 /// Returns the question whose cache entry has the merged answer to `question`.
-fn stale(question: &ViewQuery) -> ViewQuery {
+pub(super) fn stale(question: &ViewQuery) -> ViewQuery {
     ViewQuery { consistency: Consistency::Stale, client: None, ..question.clone() }
 }
 

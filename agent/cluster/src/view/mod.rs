@@ -15,7 +15,7 @@
 //! Only `stale` reads are cached, because a cached answer can be slightly out of date. All other
 //! reads go to the servers each time.
 //!
-//! While the servers cannot be reached ([`View::outage`]), cached answers are still returned, with
+//! While the servers cannot be reached ([`Contact::is_unreachable`]), cached answers are still returned, with
 //! their age ([`EntryHandle::age`]). None of them is dropped for lack of use. A question without a
 //! cached answer gets the last answer that the agent has on disk ([`LastKnown`]), or fails at once.
 //! [`OutagePolicy`] can change this. Reads of keys are stored on disk if they pass the
@@ -23,8 +23,19 @@
 //!
 //! Answers about services and nodes are then also merged with what other agents say (`overlay`,
 //! `merged_reads`).
+//!
+//! | module | contents |
+//! |---|---|
+//! | `client_read`, `read_plan`, `read_driver` | a read with its policy; chooses its sources and time limits (no I/O); asks them |
+//! | `table`, `entry`, `size` | the entries and their limits |
+//! | `follow`, `permissions`, `subscription` | keep an entry current, and deliver its changes |
+//! | `overlay`, `publication` | merge the answer of an entry; decide whether clients get the result (no I/O) |
+//! | `merged_reads` | merges reads that need the leader, and runs prepared queries on merged rows |
+//! | `queries`, `failover` | read the inputs of such a query, in this datacenter and in others |
+//! | `bound_keys` | finds the keys that are bound to configuration files |
 
 mod bound_keys;
+mod client_read;
 mod entry;
 mod failover;
 mod follow;
@@ -33,6 +44,8 @@ mod overlay;
 mod permissions;
 mod publication;
 mod queries;
+mod read_driver;
+mod read_plan;
 mod size;
 mod subscription;
 mod table;
@@ -57,6 +70,9 @@ use crate::Deadline;
 use crate::contact::Contact;
 use crate::last_known::{LastKnown, OutagePolicy};
 
+pub use client_read::{
+    AnswerSource, BlockingWait, ClientRead, ReadPolicy, RequestSender, ServerAttempt, SourcedAnswer,
+};
 pub use entry::EntryHandle;
 pub use follow::{is_outage, is_unanswered};
 pub use permissions::PermissionWatch;
@@ -178,6 +194,23 @@ impl From<ViewError> for RpcError {
     }
 }
 
+/// How an agent's settings affect its view.
+pub struct ViewSettings {
+    /// What the view answers while no server can be reached.
+    pub policy: OutagePolicy,
+    /// Needed if access control is enabled.
+    pub permissions: Option<Arc<PermissionWatch>>,
+    /// Whether the agent is part of a server, which has all data of its datacenter.
+    pub is_server: bool,
+}
+
+impl From<OutagePolicy> for ViewSettings {
+    /// Returns the settings of a client agent without access control.
+    fn from(policy: OutagePolicy) -> Self {
+        Self { policy, permissions: None, is_server: false }
+    }
+}
+
 /// The agent's cache for reads from its [`Backend`].
 pub struct View {
     table: Arc<EntryTable>,
@@ -189,21 +222,19 @@ impl View {
     /// with `tasks`.
     pub fn new(backend: Arc<dyn Backend>, clock: Clock, rng: Rng, tasks: &Tasks) -> Arc<Self> {
         let contact = Contact::start(Arc::clone(&backend), clock.clone(), tasks);
-        Self::with_policy(OutagePolicy::Memory, None, backend, contact, clock, rng, tasks)
+        Self::with_settings(OutagePolicy::Memory.into(), backend, contact, clock, rng, tasks)
     }
 
-    /// Like [`View::new`]. The policy says what the view answers while no server can be reached.
-    /// `permissions` is needed if access control is enabled.
-    pub fn with_policy(
-        policy: OutagePolicy,
-        permissions: Option<Arc<PermissionWatch>>,
+    /// Like [`View::new`], with settings and the agent's contact.
+    pub fn with_settings(
+        settings: ViewSettings,
         backend: Arc<dyn Backend>,
         contact: Contact,
         clock: Clock,
         rng: Rng,
         tasks: &Tasks,
     ) -> Arc<Self> {
-        let table = Arc::new(EntryTable::new(policy, permissions, backend, contact, clock, rng));
+        let table = Arc::new(EntryTable::new(settings, backend, contact, clock, rng));
         Arc::new(Self { table, tasks: tasks.child() })
     }
 
@@ -254,30 +285,14 @@ impl View {
         if question.is_held() {
             return self.hold(question, deadline).await.map(|(_, answer)| answer);
         }
-        let ask_merged = |question| {
-            Box::pin(self.ask_merged(question, deadline, LogIndex::ZERO, Duration::ZERO))
-        };
-        if self.is_merged(&question) {
-            return ask_merged(question).await;
+
+        let read = ClientRead::available(question, deadline);
+        let SourcedAnswer { answer, source } = Box::pin(self.read(&read, &*self.table)).await?;
+
+        let answer = Arc::new(answer);
+        if source != AnswerSource::Merged {
+            self.update_cached(read.question, &answer);
         }
-        if self.outage() && !self.table.may_be_stored(&question) {
-            return Err(ViewError::Outage);
-        }
-        let is_query = matches!(question.op, Op::PreparedQueryExecute(_));
-        let reply =
-            if is_query && question.dc.is_empty() && question.consistency == Consistency::Stale {
-                Box::pin(self.ask_query(&question, deadline)).await?
-            } else {
-                self.table.ask(&question, deadline.hold(self.table.clock.now())).await?.into_reply()
-            };
-        if question.dc.is_empty() && self.is_unconfirmed_result(&reply) {
-            return ask_merged(question).await;
-        }
-        if question.dc.is_empty() && reply.meta.known_leader {
-            self.keep_query_inputs(&question.op, &question.token, &question.namespace);
-        }
-        let answer = Arc::new(ViewAnswer::of_servers(reply));
-        self.update_cached(question, &answer);
         Ok(answer)
     }
 
@@ -358,20 +373,6 @@ impl View {
         Some((self.table.held(entry), answer))
     }
 
-    /// Whether the agent has not reached any server for at least a second. During such an outage,
-    /// known answers are still returned, and other questions fail at once.
-    #[inline]
-    pub fn outage(&self) -> bool {
-        self.table.contact.is_unreachable()
-    }
-
-    /// Returns for how long the servers that we can reach have had no leader; zero if they have
-    /// one.
-    #[inline]
-    pub fn leaderless(&self) -> Duration {
-        self.table.contact.leaderless()
-    }
-
     /// Whether no answer may be used now, because of an outage and `acl.down_policy`.
     pub fn is_withheld(&self) -> bool {
         self.table.is_withheld()
@@ -412,7 +413,7 @@ impl View {
         if let Some(entry) = self.table.get(&question) {
             return Ok(entry);
         }
-        if self.outage() && !self.table.may_be_stored(&question) && !self.is_merged(&question) {
+        if self.has_no_source(&question, deadline) {
             return Err(ViewError::Outage);
         }
         let (entry, guard) = self.table.enter(question);

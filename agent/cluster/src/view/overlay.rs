@@ -16,8 +16,9 @@ use tokio::time::{sleep, sleep_until};
 
 use super::entry::{CacheEntry, OutageOverlay};
 use super::publication::{AcceptedRows, KnownAnswer, MergeFacts, Publication};
+use super::read_plan::SILENT_SERVER_WAIT;
 use super::size::measured;
-use super::table::{EntryGuard, EntryTable, PATIENCE};
+use super::table::{EntryGuard, EntryTable};
 use super::{ViewAnswer, ViewError};
 use crate::Deadline;
 use crate::merge::{AnswerReader, DiscoveryMode, MergedBody, PeerSource, is_empty};
@@ -90,7 +91,7 @@ async fn merge_until_normal(
         while changes.changed().await.is_ok() {
             update(&|_| {});
             if is_wide {
-                sleep(PATIENCE).await;
+                sleep(SILENT_SERVER_WAIT).await;
             }
         }
     };
@@ -100,7 +101,7 @@ async fn merge_until_normal(
         let now = table.clock.now();
         let left = deadline.for_answer(now);
 
-        sleep(if are_rows_recent { PATIENCE } else { PEERS_TIME.min(left) }).await;
+        sleep(if are_rows_recent { SILENT_SERVER_WAIT } else { PEERS_TIME.min(left) }).await;
         update(&|overlay| overlay.accepted = overlay.accepted.max(AcceptedRows::OfServers));
         if entry.answer().is_none() {
             // Without the servers' rows, an answer from only the first peers would lack most instances.
@@ -159,20 +160,20 @@ impl CacheEntry {
     }
 
     /// Returns the merged answer for a reply that a request has read itself.
-    pub(super) fn merged_with(&self, table: &EntryTable, reply: Reply) -> Arc<ViewAnswer> {
+    pub(super) fn merged_with(&self, table: &EntryTable, reply: Reply) -> ViewAnswer {
         let (meta, fresh) = (reply.meta, Arc::new(ViewAnswer::of_servers(reply)));
         let mut overlay = self.overlay();
-        let Some(parts) = overlay.as_deref_mut() else { return fresh };
+        let Some(parts) = overlay.as_deref_mut() else { return Arc::unwrap_or_clone(fresh) };
         if parts.known.as_ref().is_none_or(|known| known.reply.meta.index <= meta.index) {
             parts.known = Some(Arc::clone(&fresh));
         }
         parts.has_asked = true;
         self.publish(table, &mut overlay);
-        let Some(shown) = self.answer() else { return fresh };
+        let Some(shown) = self.answer() else { return Arc::unwrap_or_clone(fresh) };
         let ViewAnswer { reply, is_from_peers } = &*shown;
         let meta = Meta { index: reply.meta.index, filtered: reply.meta.filtered, ..meta };
         let reply = Reply { meta, body: reply.body.clone() };
-        Arc::new(ViewAnswer { reply, is_from_peers: *is_from_peers })
+        ViewAnswer { reply, is_from_peers: *is_from_peers }
     }
 
     /// Changes the overlay and merges again. Returns whether the entry's size must be recorded.
@@ -233,6 +234,7 @@ impl OutageOverlay {
             has_leader: known.reply.meta.known_leader,
         });
         let has_removals = self.reader.as_ref().is_some_and(AnswerReader::has_inherited_removals);
+        let has_working_leader = table.contact_facts().has_working_leader();
 
         MergeFacts {
             is_first: !has_answer && self.reader.is_some(),
@@ -245,7 +247,7 @@ impl OutageOverlay {
             has_seen_removals: has_removals && !merged.is_filtered,
             mode: source.map_or(DiscoveryMode::Normal, |source| source.mode()),
             is_resuming: source.is_some_and(|source| source.is_resuming()),
-            expects_server_rows: table.has_leader() || merged.has_just_found_server,
+            expects_server_rows: has_working_leader || merged.has_just_found_server,
         }
     }
 }

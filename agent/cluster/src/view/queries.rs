@@ -1,66 +1,63 @@
-//! Reads of prepared queries, which are not cached and still must not wait for silent servers.
+//! Reads of prepared queries, which have no cache entry that could get a late answer.
 
 use std::sync::Arc;
 
-use model::backend::BoxFuture;
-use model::rpc::{Consistency, Reply, RpcResult};
+use futures_util::FutureExt as _;
+use futures_util::future::FusedFuture as _;
+use model::rpc::{Consistency, RpcError, RpcResult};
 
-use super::table::PATIENCE;
-use super::{View, ViewQuery};
+use super::read_driver::or_last_known;
+use super::{ClientRead, SourcedAnswer, View, ViewQuery};
 use crate::Deadline;
-use crate::link::{Patience, ask_twice};
 
 impl View {
-    /// Like [`View::ask_query`]. If the question needs a leader that stays silent, any server may answer.
+    /// Returns the result of a prepared query as the input of a merge. Without a leader that answers in time,
+    /// it is that of any server, or the last known one.
     pub(super) async fn execute_query(
         &self,
         question: &ViewQuery,
         deadline: Deadline,
     ) -> RpcResult {
         if question.consistency != Consistency::Stale {
-            let start = self.table.clock.now();
-            let patience = Patience::with_leader(&question.op, deadline, start);
-            tokio::select! {
-                biased;
-                answer = ask_twice(patience, || self.ask_query(question, deadline)) => return answer,
-                () = self.table.until_outage() => {}
-                () = patience.elapse(&*self.table.backend, start) => {}
+            let read = ClientRead::available(question.clone(), deadline);
+            let ask = || self.table.ask(question, deadline);
+            if let Some(answer) = self.table.ask_leader_for_merge(&read, true, ask).await {
+                return Ok(answer?.answer.reply);
             }
         }
-        self.ask_query(&ViewQuery { consistency: Consistency::Stale, ..question.clone() }, deadline)
-            .await
+
+        let stale = ViewQuery { consistency: Consistency::Stale, ..question.clone() };
+        Ok(self.ask_query(&stale, deadline).await?.answer.reply)
     }
 
-    /// Returns the result or the definition of a prepared query in our datacenter: that of a server,
-    /// or else the last known one.
-    pub(super) async fn ask_query(&self, question: &ViewQuery, deadline: Deadline) -> RpcResult {
-        let (table, own) = (Arc::clone(&self.table), question.clone());
-        let mut asking: BoxFuture<'static, RpcResult> =
-            Box::pin(async move { Ok(table.ask_briefly(&own, deadline).await?.into_reply()) });
-        let known = tokio::select! {
-            biased;
-            answer = &mut asking => return answer,
-            Some(known) = self.known_once_silent(question, deadline) => known,
+    /// Like `EntryTable::ask`, for a prepared query or its inputs. If the last known answer is returned because
+    /// the servers are slow, the request continues, and its answer renews the stored one.
+    pub(super) async fn ask_query(
+        &self,
+        question: &ViewQuery,
+        deadline: Deadline,
+    ) -> Result<SourcedAnswer, RpcError> {
+        debug_assert_eq!(question.consistency, Consistency::Stale, "others wait for the leader");
+        let read = Arc::new(ClientRead::available(question.clone(), deadline));
+        let plan = self.table.plan_without_peers(&read);
+
+        let table = Arc::clone(&self.table);
+        let own = Arc::clone(&read);
+        let asking = async move {
+            let (answer, source) = table.ask_servers(&own, &plan.first_attempt, &*table).await;
+            Ok(SourcedAnswer::new(table.accepted(&own.question, answer).await?, source))
         };
-        // If the servers are only slow, their answer renews the last known one.
-        if let Ok(permit) = Arc::clone(&self.table.late_queries).try_acquire_owned() {
+        let mut asking = asking.boxed().fuse();
+
+        let Some((last_known, key)) = self.table.stored_read(question) else { return asking.await };
+        let answer = or_last_known(last_known, &key, &read, plan.last_known, &mut asking).await;
+
+        if !asking.is_terminated()
+            && self.table.contact.is_connected()
+            && let Ok(permit) = Arc::clone(&self.table.late_queries).try_acquire_owned()
+        {
             self.tasks.spawn_until_stop("late query", async move { drop((asking.await, permit)) });
         }
-        Ok(known)
-    }
-
-    async fn known_once_silent(&self, question: &ViewQuery, deadline: Deadline) -> Option<Reply> {
-        self.last_known().filter(|_| question.consistency == Consistency::Stale)?;
-        self.until_silent(deadline).await;
-        let (last_known, read) = self.table.stored_read(question)?;
-        last_known.recent(&read).await
-    }
-
-    /// Returns when the servers do not even answer a trivial request in time, at the earliest after
-    /// [`PATIENCE`]. A slow query alone gets all its time, because it may ask other datacenters.
-    pub(super) async fn until_silent(&self, deadline: Deadline) {
-        let now = self.table.clock.now();
-        let patience = Patience { slow: deadline.for_answer(now), ..Patience::fixed(PATIENCE) };
-        patience.elapse(&*self.table.backend, now).await;
+        Ok(answer?.into())
     }
 }

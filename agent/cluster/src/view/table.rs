@@ -3,30 +3,20 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use std::time::Duration;
 
 use model::Name;
 use model::backend::Backend;
-use model::rpc::{Consistency, Reply, RpcError, RpcResult};
+use model::rpc::{Consistency, RpcResult};
 use rt::{Clock, MemoryGauge, Rng};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::entry::CacheEntry;
-use super::{ENTRIES_MAX, EntryHandle, HELD_MEMORY, PermissionWatch, ViewQuery, is_outage};
+use super::{ENTRIES_MAX, EntryHandle, HELD_MEMORY, PermissionWatch, ViewQuery, ViewSettings};
 use crate::contact::Contact;
-use crate::deadline::{Deadline, STEP_MIN};
-use crate::last_known::{
-    AnswerWithOrigin, LastKnown, OutagePolicy, ReadBounds, ReadKey, is_configuration,
-};
-use crate::link::Patience;
-use crate::merge::{DiscoveryMode, PeerSource, is_mergeable};
+use crate::last_known::{LastKnown, OutagePolicy, ReadKey};
+use crate::merge::{PeerSource, is_mergeable};
 use crate::shared_limit::SharedLimit;
-
-/// How long the first read of an entry waits for a server that is connected but does not respond,
-/// for example because its machine has just lost power. DNS queries should be answered within 200
-/// ms.
-pub(super) const PATIENCE: Duration = Duration::from_millis(150);
 
 /// Maximum number of prepared queries that run only to renew their last known results.
 const LATE_QUERIES_MAX: usize = 64;
@@ -36,6 +26,7 @@ pub(super) struct EntryTable {
     policy: OutagePolicy,
     /// `None` if access control is disabled.
     pub(super) permissions: Option<Arc<PermissionWatch>>,
+    pub(super) is_server: bool,
     pub(super) backend: Arc<dyn Backend>,
     pub(super) contact: Contact,
     pub(super) clock: Clock,
@@ -75,8 +66,7 @@ struct Entries {
 
 impl EntryTable {
     pub(super) fn new(
-        policy: OutagePolicy,
-        permissions: Option<Arc<PermissionWatch>>,
+        ViewSettings { policy, permissions, is_server }: ViewSettings,
         backend: Arc<dyn Backend>,
         contact: Contact,
         clock: Clock,
@@ -86,6 +76,7 @@ impl EntryTable {
         Self {
             policy,
             permissions,
+            is_server,
             backend,
             contact,
             clock,
@@ -158,57 +149,9 @@ impl EntryTable {
         source.filter(|_| is_mergeable(&question.op, &question.namespace))
     }
 
-    fn is_outage_mode(&self) -> bool {
-        self.peers.get().is_some_and(|source| source.mode() == DiscoveryMode::Outage)
-    }
-
-    /// Whether a server with a leader can be reached.
-    pub(super) fn has_leader(&self) -> bool {
-        !self.is_outage_mode() && self.contact.has_leader()
-    }
-
-    /// Returns when peers answer in place of the leader; never if the agent does not use them.
-    pub(super) async fn until_outage(&self) {
-        match self.peers.get() {
-            Some(source) => source.until(|mode| mode == DiscoveryMode::Outage).await,
-            None => std::future::pending().await,
-        }
-    }
-
-    /// Like [`EntryTable::ask`], for a read that peers can answer too. In an outage, any server may
-    /// answer, and is awaited only briefly. This also holds if the outage begins during the read.
-    pub(super) async fn ask_briefly(
-        &self,
-        question: &ViewQuery,
-        deadline: Deadline,
-    ) -> Result<AnswerWithOrigin<Reply>, RpcError> {
-        tokio::select! {
-            biased;
-            () = self.until_outage() => {}
-            answer = self.ask(question, deadline.hold(self.clock.now())) => return answer,
-        }
-        let stale = ViewQuery { consistency: Consistency::Stale, ..question.clone() };
-        self.ask(&stale, self.hold_in_outage(&stale, deadline)).await
-    }
-
-    /// Returns how long a read looks for a server while peers answer in place of the leader.
-    fn hold_in_outage(&self, question: &ViewQuery, deadline: Deadline) -> Duration {
-        let now = self.clock.now();
-        // Peers know nothing of a prepared query that this agent has never run.
-        let needs_server = self.peers_for(question).is_none() && !self.may_be_stored(question);
-        // A server that has just started has more than its peers, but first waits for an election.
-        let is_starting = self.last_known().is_some_and(|it| it.is_on_server)
-            && !self.contact.status().has_had_leader;
-
-        if !self.is_outage_mode() {
-            deadline.hold(now)
-        } else if !self.contact.is_connected() {
-            Duration::from_millis(10)
-        } else if needs_server || is_starting {
-            deadline.for_leader(now)
-        } else {
-            STEP_MIN
-        }
+    /// Whether any entry has an overlay. This costs one atomic load.
+    pub(super) fn has_overlays(&self) -> bool {
+        self.overlays.load(Ordering::Relaxed) > 0
     }
 
     /// Returns the last known answers, if the agent stores them.
@@ -235,30 +178,6 @@ impl EntryTable {
     /// Whether the answer to a question may be stored on disk.
     pub(super) fn may_be_stored(&self, question: &ViewQuery) -> bool {
         self.stored_read(question).is_some_and(|(last_known, read)| last_known.may_have(&read))
-    }
-
-    /// Sends a read that does not block. If no server can be reached, returns the last known
-    /// answer. `hold` is the longest time to look for a server.
-    pub(super) async fn ask(
-        &self,
-        question: &ViewQuery,
-        hold: Duration,
-    ) -> Result<AnswerWithOrigin<Reply>, RpcError> {
-        let Some((last_known, read)) = self.stored_read(question) else {
-            return self.backend.ask(question.request(hold)).await.map(AnswerWithOrigin::Servers);
-        };
-        let asking = async {
-            last_known.accepted(&read, self.backend.ask(question.request(hold)).await).await
-        };
-        // If a server is slow, return the last known answer early, but only for questions that are
-        // cached: the cache gets the server's answer later. Other datacenters may be far away, so
-        // slow answers from them are normal.
-        // Programs would reload for an old configuration and again for the new one, so they wait.
-        let is_urgent =
-            question.is_held() && question.dc.is_empty() && !is_configuration(&question.op);
-        let patience = is_urgent.then_some(Patience::fixed(PATIENCE));
-        let bounds = ReadBounds { patience, ..ReadBounds::default() };
-        last_known.or_last_known(&read, bounds, asking, is_outage).await
     }
 
     /// Passes the new answer for a cache entry through [`LastKnown::accepted`].

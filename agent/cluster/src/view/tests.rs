@@ -3,6 +3,7 @@ mod merge;
 mod outage;
 mod permissions;
 mod queries;
+mod read_plan;
 
 use std::sync::Mutex;
 

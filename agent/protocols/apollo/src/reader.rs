@@ -98,7 +98,7 @@ impl FileReader {
         query: &NamespaceQuery,
     ) -> Option<FileAnswer> {
         let view = &self.context.agent.cluster.view;
-        if !view.leaderless().is_zero() {
+        if !view.contact().has_leader() {
             return None;
         }
         let question = self.context.question(sender, query.read().into());

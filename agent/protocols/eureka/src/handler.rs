@@ -198,7 +198,7 @@ impl CheckedRequest {
         }
         // After a restart in an outage, the agent cannot check tokens. It then has only the answers
         // that the servers gave to the same token.
-        if !reads_some(caller) && !view.outage() {
+        if !reads_some(caller) && !view.contact().is_unreachable() {
             caller.require(Resource::Service, Access::Read, Some(""))?;
         }
         let copy = api.copies.get(sender, caller)?;

@@ -88,7 +88,7 @@ impl InstanceCall<'_> {
 
     async fn renew_lease(&self, service: &str) -> EurekaResult<()> {
         let cluster = &self.context.agent.cluster;
-        let has_leader = cluster.view.leaderless().is_zero();
+        let has_leader = cluster.contact.has_leader();
         // In an outage, the agent may not know the token. The leader checks it afterwards.
         let may_write = match self.require_write() {
             Err(refusal) if has_leader => return Err(refusal),

@@ -102,7 +102,11 @@ impl ClusterAccess {
     /// Fails at once during an outage. Clients give up after three seconds, and then would not
     /// learn the reason.
     pub(crate) fn require_servers(&self) -> Result<(), RpcError> {
-        if self.context.agent.cluster.view.outage() { Err(RpcError::NoServers) } else { Ok(()) }
+        if self.context.agent.cluster.contact.is_unreachable() {
+            Err(RpcError::NoServers)
+        } else {
+            Ok(())
+        }
     }
 
     pub(crate) fn has_leader(&self) -> bool {

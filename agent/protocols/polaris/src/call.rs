@@ -54,7 +54,7 @@ impl Call {
     /// Sends an operation to the leader. Fails at once during an outage, because clients would give
     /// up before they learn the reason.
     pub(crate) async fn ask(&self, sender: &Sender, op: Op) -> Result<Body, RpcError> {
-        if self.context.agent.cluster.view.outage() {
+        if self.context.agent.cluster.contact.is_unreachable() {
             return Err(RpcError::NoServers);
         }
         Ok(self.context.ask(sender, op).await?.body)

@@ -174,7 +174,7 @@ impl ConfigServer {
         if files.is_filtered {
             headers.insert("x-muster-filtered", HeaderValue::from_static("true"));
         }
-        if self.context.agent.cluster.view.outage() {
+        if self.context.agent.cluster.contact.is_unreachable() {
             headers.insert("x-muster-source", HeaderValue::from_static("last-known-good"));
         }
         Ok(response)

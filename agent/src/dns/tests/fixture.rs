@@ -155,7 +155,7 @@ pub(super) fn fixture_with_policy(
     let backend = servers.fake.backend();
     let contact = cluster::contact::Contact::start(Arc::clone(&backend), clock.clone(), &tasks);
     let view =
-        View::with_policy(policy, None, backend, contact, clock.clone(), rng.clone(), &tasks);
+        View::with_settings(policy.into(), backend, contact, clock.clone(), rng.clone(), &tasks);
     let settings = watch::Sender::new(Arc::new(settings));
     let address = listeners.addresses()[0];
     let (tokens, used) = watch::channel(AgentTokens::default());

@@ -38,7 +38,7 @@ impl Call {
             return true;
         }
         // A server stores no answers, so it need not know the bound prefixes while it has a leader.
-        (view.last_known().is_some() || config.server && !view.leaderless().is_zero())
+        (view.last_known().is_some() || config.server && !view.contact().has_leader())
             && options.dc.is_empty()
             && Box::pin(view.is_bound(&self.rest, &options.namespace, &options.token)).await
     }
@@ -49,7 +49,7 @@ impl Call {
         op: &(dyn Fn(Bytes) -> Op + Sync),
     ) -> Result<(Reply, CacheStatus), ApiError> {
         let began = self.context.clock.now();
-        let (reply, status) = self.discover_at_servers(options, op(self.rest.clone())).await?;
+        let (reply, status) = self.discover(options, op(self.rest.clone())).await?;
         let is_as_asked =
             status == CacheStatus::Servers && reply.meta.consistency == options.consistency;
         if is_as_asked || !has_lock(&reply.body) {

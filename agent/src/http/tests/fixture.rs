@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cluster::acl::{Authorizer, TokenStore};
 use cluster::appconfig::FileFollower;
 use cluster::last_known::OutagePolicy;
-use cluster::view::{PermissionWatch, View};
+use cluster::view::{PermissionWatch, View, ViewSettings};
 use fake_gossip::{FakeMembership, KeyringAnswers};
 use listener::{Listener, SocketFile};
 use model::LogIndex;
@@ -125,9 +125,8 @@ pub(super) fn open_on(
         &tasks,
     );
     let permissions = PermissionWatch::new(&config.cluster(), Arc::clone(&backend), &tasks);
-    let view = View::with_policy(
-        policy,
-        permissions,
+    let view = View::with_settings(
+        ViewSettings { policy, permissions, is_server: config.server },
         Arc::clone(&backend),
         contact,
         clock.clone(),

@@ -172,14 +172,14 @@ async fn each_merged_change_wakes_blocking_reads_and_the_index_never_falls() {
     dc.view.contact().until(|status| status.phase == ContactPhase::Led).await;
     dc.settle().await;
     assert!(index().await >= merged);
-    assert!(dc.view.may_merge());
+    assert!(dc.view.table.has_overlays());
 
     for _ in 0..10 {
         dc.register(4, "db-1");
     }
     dc.settle().await;
     assert!(index().await > merged);
-    assert!(!dc.view.may_merge());
+    assert!(!dc.view.table.has_overlays());
 }
 
 #[tokio::test(start_paused = true)]

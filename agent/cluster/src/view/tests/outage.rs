@@ -75,6 +75,57 @@ pub(super) fn from_leader(question: ViewQuery) -> ViewQuery {
     ViewQuery { consistency: Consistency::Default, ..question }
 }
 
+/// Returns the source of the answer to a read for the leader, and the milliseconds that it took.
+async fn source_with(
+    dc: &WebDatacenter,
+    policy: ReadPolicy,
+    op: Op,
+) -> (Option<AnswerSource>, u64) {
+    let question = from_leader(ViewQuery::new(op));
+    let read = ClientRead { policy, ..ClientRead::available(question, dc.view.deadline(ASK_HOLD)) };
+
+    let start = Instant::now();
+    let found = dc.view.read(&read, &*dc.view.table).await;
+    (found.ok().map(|found| found.source), rt::millis(start.elapsed()))
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_policy_decides_who_answers_in_place_of_the_leader() {
+    use AnswerSource::{LastKnown, LeaderlessServer, Merged};
+    use ReadPolicy::{AsNamed, Available, PreferLeader};
+    use ServerHealth::{Leaderless, Silent, Stopped};
+
+    let web = || question("web").op;
+    let cases = [
+        // The outage begins while the read waits.
+        (PreferLeader, Leaderless, web(), Merged, 1_990..2_200),
+        (AsNamed, Leaderless, web(), Merged, 1_990..2_200),
+        (Available, Leaderless, web(), LastKnown, 3_000..3_001),
+        (PreferLeader, Silent, web(), LastKnown, 2_000..2_001),
+        (PreferLeader, Stopped, web(), LastKnown, 65..101),
+        (Available, Stopped, web(), LastKnown, 65..101),
+        // Peers cannot correct a list of keys, and it waits for the election.
+        (
+            PreferLeader,
+            Leaderless,
+            Op::KvKeys { prefix: "".into(), separator: "".into() },
+            LeaderlessServer,
+            1_990..2_000,
+        ),
+    ];
+
+    for (policy, health, op, expected, time) in cases {
+        let dc = WebDatacenter::start().await;
+        source_with(&dc, policy, op.clone()).await;
+        dc.catalog.set_health(health);
+        tokio::time::sleep(Duration::from_millis(10)).await;
+
+        let (source, ms) = source_with(&dc, policy, op).await;
+        assert_eq!(source, Some(expected), "{policy:?}, {health:?}");
+        assert!(time.contains(&ms), "{policy:?}, {health:?}: {ms} ms");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_new_entry_gets_the_last_known_answer_after_150_ms_of_silence() {
     let dc = WebDatacenter::start().await;

@@ -56,8 +56,8 @@ impl AclFixture {
         let permissions = PermissionWatch::new(&config, servers.backend(), &tasks);
         let (policy, clock, rng) = (OutagePolicy::Memory, Clock::system(), Rng::from_seed(7));
         let contact = crate::contact::Contact::start(servers.backend(), clock.clone(), &tasks);
-        let view =
-            View::with_policy(policy, permissions, servers.backend(), contact, clock, rng, &tasks);
+        let settings = ViewSettings { policy, permissions, is_server: server };
+        let view = View::with_settings(settings, servers.backend(), contact, clock, rng, &tasks);
         Self { token, servers, view, _tasks: tasks }
     }
 

@@ -91,8 +91,8 @@ impl CatalogFollower {
             memory.set(self.copy.memory());
 
             // During an outage, the copy could not be loaded again.
-            let is_outage = !agent.cluster.view.leaderless().is_zero();
-            if self.copy.is_used.swap(false, Ordering::Relaxed) || is_outage {
+            let is_leaderless = !agent.cluster.contact.has_leader();
+            if self.copy.is_used.swap(false, Ordering::Relaxed) || is_leaderless {
                 used = clock.now();
             }
         }
@@ -112,7 +112,9 @@ impl CatalogFollower {
                     // The next load covers all writes. Requests must not wait for it.
                     self.copy.on_handled(self.copy.take_written(&mut BTreeSet::new()));
                     // Requests need not wait for the next attempt, unless the cluster is starting.
-                    if !self.copy.registry().is_loaded && self.context.agent.cluster.view.outage() {
+                    if !self.copy.registry().is_loaded
+                        && self.context.agent.cluster.contact.is_unreachable()
+                    {
                         self.load_from_peers(error).await;
                     }
                 }

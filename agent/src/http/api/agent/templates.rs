@@ -9,8 +9,8 @@ use crate::templates::TemplateStatuses;
 pub(crate) fn routes(statuses: TemplateStatuses) -> Vec<Route> {
     let status = move |call: Call| {
         let view = &call.context.view;
-        let is_outage = view.outage() || !view.leaderless().is_zero();
-        let status = |()| ApiResponse::json(statuses.json(is_outage).to_string());
+        let is_leaderless = !view.contact().has_leader();
+        let status = |()| ApiResponse::json(statuses.json(is_leaderless).to_string());
         std::future::ready(call.check_namespace().map(status))
     };
     vec![Route::get("/v1/agent/templates", status).needs(RoutePermission::AgentRead)]
