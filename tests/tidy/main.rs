@@ -91,14 +91,17 @@ fn the_top_level_has_eight_folders() {
 
 #[test]
 fn folders_named_in_the_architecture_exist() {
-    let text = read(&root().join("docs/ARCHITECTURE.md"));
+    let crates = ["src", "agent", "agent/cluster", "server"].map(|it| format!("{it}/README.md"));
+    let pages = crates.iter().map(String::as_str).chain(["docs/ARCHITECTURE.md"]);
+    let text: String = pages.map(|page| read(&root().join(page))).collect();
+
     let mut named = 0;
     for word in text.split(['`', ' ', '|', '(', ')', '\n']) {
         if word.ends_with('/') && word.len() > 1 && !word.starts_with("http") && !word.contains('<')
         {
             assert!(
                 root().join(word).is_dir(),
-                "docs/ARCHITECTURE.md names {word}, which is no folder"
+                "docs/ARCHITECTURE.md or the README of a crate names {word}, which is no folder"
             );
             named += 1;
         }
