@@ -85,15 +85,16 @@ def test_previous_release_is_upgraded_without_a_failed_write_or_a_gap(release: R
     register_instance(release)
     assert "First upgrade with --set server.replicas=3" in release.refusal("server.replicas=1")
 
-    # Pods of 0.4.0 close their ports before Kubernetes has taken them out of the Service.
-    with writes(release, may_reconnect=True) as written, discovery_without_gap(release):
-        release.shell(manual("Upgrade")[0], VERSION=VERSION)
+    with writes(release) as written, discovery_without_gap(release):
+        release.shell(manual("Upgrade")[2], VERSION=VERSION)
         release.expect_voters(3)
     written.expect_no_failure()
     print(f"        {written.successes} writes, gaps up to {written.longest_gap:.1f} s")
 
     with writes(release) as written, discovery_without_gap(release):
-        release.upgrade("extraConfig.log_level=debug")
+        upgrade = manual("Upgrade")[0].strip()
+        release.shell(f"{upgrade},extraConfig.log_level=debug", VERSION=VERSION)
+        release.expect_voters(3)
     written.expect_no_failure()
     for pod in release.pods("server") | release.pods("client"):
         settings = json.loads(release.execute(pod, "cat /etc/muster.d/agent.json"))

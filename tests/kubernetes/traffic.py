@@ -56,21 +56,13 @@ class Repeated:
         assert self.successes and not self.failures, f"{self.successes} successes, and {self.failures}"
 
 
-def writes(release: Release, may_reconnect: bool = False) -> Repeated:
-    """Writes a key, each time over a new connection. A request that was sent is never repeated."""
+def writes(release: Release) -> Repeated:
+    """Writes a key, each time over a new connection. Nothing is repeated."""
     address = (release.service_ip(), 8500)
-
-    def connect() -> socket.socket:
-        for _ in range(2 if may_reconnect else 0):
-            try:
-                return socket.create_connection(address, CONNECT_SECONDS_MAX)
-            except OSError:
-                time.sleep(1)
-        return socket.create_connection(address, CONNECT_SECONDS_MAX)
 
     def write() -> None:
         with closing(HTTPConnection(*address)) as connection:
-            connection.sock = connect()
+            connection.sock = socket.create_connection(address, CONNECT_SECONDS_MAX)
             connection.sock.settimeout(RESPONSE_SECONDS_MAX)
             connection.request("PUT", "/v1/kv/written", str(time.time()))
             response = connection.getresponse()
