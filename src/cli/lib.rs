@@ -55,6 +55,12 @@ pub enum Failure {
     Code(u8),
 }
 
+impl From<console::flags::FlagError> for Failure {
+    fn from(error: console::flags::FlagError) -> Self {
+        Failure::Message(error.to_string())
+    }
+}
+
 impl From<String> for Failure {
     fn from(text: String) -> Self {
         Failure::Message(text)

@@ -16,7 +16,7 @@ mod validate;
 
 use std::process::ExitCode;
 
-use cli::console::flags::{Flag, ParsedArgs};
+use cli::console::flags::{Flag, FlagError, ParsedArgs};
 use cli::console::{flags, out};
 use cli::offline::version;
 use cli::{Command, CommandResult, Failure, client};
@@ -155,10 +155,10 @@ fn one(command: &Command, args: &[String]) -> ExitCode {
     let given = match parse(&known, args) {
         Ok(given) => given,
         Err(error) => {
-            // Do not refer to `-help` if the error already suggests a flag.
-            let help = format!("; see muster {} -help", command.name);
-            let help = if error.ends_with('?') { "" } else { &help };
-            let error = format!("{error}{help}");
+            let error = match error {
+                FlagError::Mistyped(..) => error.to_string(),
+                _ => format!("{error}; see muster {} -help", command.name),
+            };
             let json = command.name == agent::COMMAND.name && agent::logs_json(args);
             out::error(if json { log::json_error(&error) } else { format!("error: {error}") });
             return ExitCode::from(1);
@@ -199,23 +199,14 @@ fn finish(done: CommandResult) -> ExitCode {
     match done.and_then(|()| out::written()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Message(text)) => {
-            out::error(format!("error: {text}{}", token_hint(&text)));
+            out::error(format!("error: {text}"));
             ExitCode::from(1)
         }
         Err(Failure::Verbatim(text)) => {
-            out::error(format!("{text}{}", token_hint(&text)));
+            out::error(text);
             ExitCode::from(1)
         }
         Err(Failure::Code(code)) => ExitCode::from(code),
-    }
-}
-
-/// Returns advice for an error that ends with Consul's text for an unknown token.
-fn token_hint(error: &str) -> &'static str {
-    if error == "ACL not found" || error.ends_with("403 (ACL not found)") {
-        "; give the SecretID of a current token, not its AccessorID"
-    } else {
-        ""
     }
 }
 

@@ -122,7 +122,7 @@ pub(crate) fn client_flags(given: &ParsedArgs, address: &str) -> Result<ParsedAr
         let value = given.get(&format!("from-{}", flag.name));
         args.extend(value.map(|value| format!("-{}={value}", flag.name)));
     }
-    flags::parse(&[client::FLAGS], &args)
+    Ok(flags::parse(&[client::FLAGS], &args)?)
 }
 
 /// Rewrites an error of a client of the system `name`, so that its advice names the right flags.

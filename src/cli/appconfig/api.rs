@@ -285,7 +285,10 @@ pub(super) fn body(response: ApiResponse) -> Result<Vec<u8>, Failure> {
     match response.status {
         StatusCode::OK => Ok(response.body),
         _ if response.body.trim_ascii().is_empty() => Err(response.error().into()),
-        _ => Err(String::from_utf8_lossy(response.body.trim_ascii()).into_owned().into()),
+        _ => {
+            let reason = String::from_utf8_lossy(response.body.trim_ascii());
+            Err(format!("{reason}{}", response.advice()).into())
+        }
     }
 }
 

@@ -77,10 +77,7 @@ impl ApiResponse {
     pub fn error(&self) -> ApiError {
         // A list of errors has a line for each, but a command prints its error as one line.
         let text = String::from_utf8_lossy(&self.body).replace("\n\t* ", " * ");
-        let advice = match text.contains("Namespaces are a Consul Enterprise feature") {
-            true => "; create it with muster namespace create, or upgrade the agent",
-            false => "",
-        };
+        let advice = self.advice();
         let code = self.status.as_u16();
         let text = format!("Unexpected response code: {code} ({}){advice}", text.trim());
 
@@ -90,6 +87,20 @@ impl ApiResponse {
             ApiError::NoLeader(text)
         } else {
             ApiError::Unavailable(text)
+        }
+    }
+
+    /// Returns what a user can do about this response, as the end of its error; often nothing. Consul's API
+    /// has no codes for errors, so the body decides.
+    pub fn advice(&self) -> &'static str {
+        let text = String::from_utf8_lossy(&self.body);
+
+        if text.contains("Namespaces are a Consul Enterprise feature") {
+            "; create it with muster namespace create, or upgrade the agent"
+        } else if text.trim() == RpcError::AclNotFound.to_string() {
+            "; give the SecretID of a current token, not its AccessorID"
+        } else {
+            ""
         }
     }
 

@@ -101,9 +101,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     for body in bodies {
         let intention = read(&body)?;
         let failed = |error: String| {
-            let advice = if error.contains("more than once") { "; use -replace" } else { "" };
-            let intention = summary(&intention);
-            verbatim(format!("Error creating intention \"{intention}\": {error}{advice}"))
+            verbatim(format!("Error creating intention \"{}\": {error}", summary(&intention)))
         };
         let names = [("source", &*intention.source), ("destination", &*intention.destination)];
         let old = match given.is("replace") {
@@ -116,7 +114,13 @@ fn create(given: &ParsedArgs) -> CommandResult {
             Some(old) if old.id.is_empty() => agent.put(EXACT, &names, body),
             Some(old) => agent.put(&client::path(ALL, &old.id), &[], body),
         };
-        sent.map_err(|error| failed(error.into()))?;
+        if let Err(error) = sent {
+            let may_exist = old.is_none() && matches!(error, client::ApiError::Refused(..));
+            let exists = may_exist && existing(&agent, &names).is_ok_and(|found| found.is_some());
+            let advice = if exists { "; use -replace" } else { "" };
+            return Err(failed(format!("{error}{advice}")));
+        }
+
         let done = if old.is_some() { "Replaced" } else { "Created" };
         out::line(format!("{done}: {}", summary(&intention)));
         let services = names.iter().map(|(_, name)| *name).filter(|name| *name != "*");

@@ -63,8 +63,34 @@ const SYNONYMS: [(&str, &str); 5] = [
     ("address", "http-addr"),
 ];
 
-/// Parses flags and arguments. Errors use the wording of Go's `flag` package.
-pub fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
+/// A command line that cannot be parsed. The texts have the wording of Go's `flag` package.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FlagError {
+    /// An argument begins with hyphens, but has no name.
+    #[error("bad flag syntax: {0}")]
+    Syntax(String),
+    /// The command has no such flag.
+    #[error("flag provided but not defined: -{0}")]
+    Unknown(String),
+    /// The command has no such flag, but the second one is similar.
+    #[error("flag provided but not defined: -{0}; did you mean -{1}?")]
+    Mistyped(String, String),
+    /// The flag with this name has a value that is not true or false.
+    #[error("invalid boolean value \"{1}\" for -{0}: use true or false")]
+    NotBoolean(&'static str, String),
+    /// The flag is the last argument, but needs a value.
+    #[error("flag needs an argument: -{0}")]
+    MissingValue(&'static str),
+}
+
+impl From<FlagError> for String {
+    fn from(error: FlagError) -> Self {
+        error.to_string()
+    }
+}
+
+/// Parses flags and arguments.
+pub fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, FlagError> {
     let mut given = ParsedArgs::default();
     let mut args = args.iter();
     while let Some(arg) = args.next() {
@@ -81,29 +107,26 @@ pub fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
             None => (body, None),
         };
         if name.is_empty() || name.starts_with('-') {
-            return Err(format!("bad flag syntax: {arg}"));
+            return Err(FlagError::Syntax(arg.clone()));
         }
         let Some(flag) = known.iter().copied().flatten().find(|flag| flag.name == name) else {
             let names = known.iter().copied().flatten().map(|flag| flag.name);
             let synonym = names.clone().find(|known| SYNONYMS.contains(&(name, *known)));
-            let meant = synonym.or_else(|| suggest::nearest(name, names));
-            let meant = meant.map_or(String::new(), |meant| format!("; did you mean -{meant}?"));
-            return Err(format!("flag provided but not defined: -{name}{meant}"));
+            return Err(match synonym.or_else(|| suggest::nearest(name, names)) {
+                Some(meant) => FlagError::Mistyped(name.to_owned(), meant.to_owned()),
+                None => FlagError::Unknown(name.to_owned()),
+            });
         };
         let value = match (flag.kind, inline) {
             (Kind::Bool, None) => "true".to_owned(),
             (Kind::Bool, Some(text)) => match parse_bool(&text) {
                 Some(value) => value.to_string(),
-                None => {
-                    return Err(format!(
-                        "invalid boolean value \"{text}\" for -{name}: use true or false"
-                    ));
-                }
+                None => return Err(FlagError::NotBoolean(flag.name, text)),
             },
             (_, Some(text)) => text,
             (_, None) => match args.next() {
                 Some(text) => text.clone(),
-                None => return Err(format!("flag needs an argument: -{name}")),
+                None => return Err(FlagError::MissingValue(flag.name)),
             },
         };
         let values = given.values.entry(flag.name).or_default();
@@ -117,7 +140,7 @@ pub fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
 }
 
 /// Like [`parse`], but flags may also follow the arguments.
-pub fn parse_in_any_order(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
+pub fn parse_in_any_order(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, FlagError> {
     let (mut args, mut rest) = (args.to_vec(), Vec::new());
     loop {
         let given = parse(known, &args)?;
@@ -228,7 +251,7 @@ mod tests {
     ];
 
     fn given(args: &[&str]) -> Result<ParsedArgs, String> {
-        parse(&[FLAGS], &args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>())
+        Ok(parse(&[FLAGS], &args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>())?)
     }
 
     #[test]
