@@ -387,43 +387,12 @@ impl Endpoint {
                 }
 
                 progress.may_use_relay = may_use_relay(rule, request.consistency, caller);
-                if matches!(request.op, Op::ConnectRoots) && self.parts.config.connect.is_none() {
-                    return Err(rejected(NO_CONNECT));
-                }
-                if let Op::Connect(op) = &request.op
-                    && let Some(answer) =
-                        Box::pin(self.prepare_authority(request, op, (rule, caller), time)).await
+                if let Some(reply) =
+                    self.special_case(request, (rule, caller), confirm, time).await?
                 {
-                    return answer;
+                    return Ok(reply);
                 }
-                if request.op.is_write() && tls::SignedChange::claims(&request.token).is_some() {
-                    // A new leader may not have applied the token yet.
-                    self.parts.consensus.confirm_lease().await?;
-                    let state = self.parts.consensus.state();
-                    crate::acl::require_ordered_changes(&state)?;
-                    crate::acl::accept_signed_change(request, &state, self.parts.clock.wall_ms());
-                }
-                if matches!(request.op, Op::Txn(_)) {
-                    let errors = Box::pin(self.check_txn(request, confirm)).await?;
-                    if !errors.is_empty() {
-                        return self.reply(LogIndex(1), Body::Txn(Err(errors)));
-                    }
-                }
-                if let Op::EtcdAuth(op) = &request.op
-                    && let EtcdAuthOp::Authenticate(login) = &**op
-                {
-                    self.confirm(confirm).await?;
-                    return Box::pin(self.authenticate_etcd(request, login)).await;
-                }
-                if let Op::AppConfig(op) = &request.op
-                    && let AppOp::Search(query) = &**op
-                {
-                    self.confirm(confirm).await?;
-                    return Box::pin(self.search(request, query)).await;
-                }
-                if let Op::Diagnosis(op) = &request.op {
-                    return Box::pin(self.diagnose(request, op)).await;
-                }
+
                 match rule.target {
                     table::OpLocation::Tables if crate::query::runs(&request.op) => {
                         let now = self.now();
@@ -468,6 +437,55 @@ impl Endpoint {
                 }
             }
         }
+    }
+
+    /// Handles the operations that need more than their row in the table. Returns `None` if the request
+    /// continues as that row says.
+    async fn special_case(
+        &self,
+        request: &mut Request,
+        (rule, caller): (&OpRule, Caller),
+        confirm: ReadConfirmation,
+        time: &TimeLimits,
+    ) -> Result<Option<Reply>, RpcError> {
+        if matches!(request.op, Op::ConnectRoots) && self.parts.config.connect.is_none() {
+            return Err(rejected(NO_CONNECT));
+        }
+        if let Op::Connect(op) = &request.op
+            && let Some(answer) =
+                Box::pin(self.prepare_authority(request, op, (rule, caller), time)).await
+        {
+            return answer.map(Some);
+        }
+
+        if request.op.is_write() && tls::SignedChange::claims(&request.token).is_some() {
+            // A new leader may not have applied the token yet.
+            self.parts.consensus.confirm_lease().await?;
+            let state = self.parts.consensus.state();
+            crate::acl::require_ordered_changes(&state)?;
+            crate::acl::accept_signed_change(request, &state, self.parts.clock.wall_ms());
+        }
+
+        let answer = match &request.op {
+            Op::Txn(_) => {
+                let errors = Box::pin(self.check_txn(request, confirm)).await?;
+                if errors.is_empty() {
+                    return Ok(None);
+                }
+                self.reply(LogIndex(1), Body::Txn(Err(errors)))
+            }
+            Op::EtcdAuth(op) if let EtcdAuthOp::Authenticate(login) = &**op => {
+                self.confirm(confirm).await?;
+                Box::pin(self.authenticate_etcd(request, login)).await
+            }
+            Op::AppConfig(op) if let AppOp::Search(query) = &**op => {
+                self.confirm(confirm).await?;
+                Box::pin(self.search(request, query)).await
+            }
+            Op::Diagnosis(op) => Box::pin(self.diagnose(request, op)).await,
+            _ => return Ok(None),
+        };
+        answer.map(Some)
     }
 
     /// Waits before a retry, but not beyond `end`. `before` is the leadership at the beginning of
