@@ -20,6 +20,12 @@ impl MemoryGauge {
         Self { bytes: AtomicUsize::new(0), metric }
     }
 
+    /// Returns a function that owns a new gauge and sets it, for code that cannot depend on this crate.
+    pub fn setter(holder: &'static str) -> impl Fn(usize) + Send + Sync + 'static {
+        let gauge = Self::new(holder);
+        move |bytes| gauge.set(bytes)
+    }
+
     /// Returns the bytes of this gauge alone.
     pub fn get(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)

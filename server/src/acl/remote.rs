@@ -51,7 +51,6 @@ struct Inner {
     memory: Mutex<ResponseCache>,
     /// The policies of the tokens in `memory`.
     rules: ParsedPolicyCache,
-    rules_memory: MemoryGauge,
     requests: SharedRequests<SecretHash, Result<AclSubject, RpcError>>,
 }
 
@@ -68,8 +67,10 @@ impl RemoteTokens {
             clock,
             tasks: tasks.clone(),
             memory: Mutex::default(),
-            rules: ParsedPolicyCache::with_limit(MemoryShare::POLICIES.bytes()),
-            rules_memory: MemoryGauge::new("policies"),
+            rules: ParsedPolicyCache::measured(
+                MemoryShare::POLICIES.bytes(),
+                MemoryGauge::setter("policies"),
+            ),
             requests: SharedRequests::new(REQUESTS_MAX),
         }))
     }
@@ -178,7 +179,6 @@ impl Inner {
             Ok(subject) => {
                 memory.free_memory(&self.rules);
                 memory.put(key, subject.clone(), now + ttl);
-                self.rules_memory.set(self.rules.bytes());
             }
             Err(error) if error.is_denied() => {
                 memory.put_unknown(key, error.clone(), now + ttl.min(UNKNOWN_TTL_MAX));

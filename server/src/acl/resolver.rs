@@ -68,7 +68,6 @@ struct EnabledResolver {
     cache: Mutex<BoundedCache<Name, CachedGrant>>,
     /// The policies of the tokens in `cache`.
     rules: ParsedPolicyCache,
-    rules_memory: MemoryGauge,
     timer: Histogram,
 }
 
@@ -88,8 +87,10 @@ impl TokenResolver {
             clock: clock.clone(),
             remote: primary_datacenter(config).map(|_| remote()),
             cache: Mutex::new(BoundedCache::new("tokens", MemoryShare(4))),
-            rules: ParsedPolicyCache::with_limit(MemoryShare::POLICIES.bytes()),
-            rules_memory: MemoryGauge::new("policies"),
+            rules: ParsedPolicyCache::measured(
+                MemoryShare::POLICIES.bytes(),
+                MemoryGauge::setter("policies"),
+            ),
             timer: metrics::histogram!("acl.ResolveToken"),
         };
         Self(config.acl.enabled.then(|| Box::new(enabled())))
@@ -224,7 +225,6 @@ impl EnabledResolver {
         let tables = self.consensus.state().acl();
         let exists = |accessor| accessor == ANONYMOUS_ACCESSOR || tables.token(accessor).is_some();
         put_token(&mut rt::lock(&self.cache), &self.rules, secret.into(), cached, exists);
-        self.rules_memory.set(self.rules.bytes());
         Ok(subject)
     }
 }

@@ -65,7 +65,6 @@ pub(crate) struct KnownTokens {
     ttl: Duration,
     /// The compiled policies of the valid tokens.
     rules: Arc<ParsedPolicyCache>,
-    rules_memory: rt::MemoryGauge,
     /// Logical clock, which advances with each use.
     turn: u64,
     /// Whether the agent keeps a file and last known answers.
@@ -123,7 +122,6 @@ impl KnownTokens {
             outdated: BTreeMap::new(),
             ttl,
             rules: Arc::new(rules),
-            rules_memory: rt::MemoryGauge::new("policies"),
             turn: 0,
             has_file: false,
             is_unsaved: false,
@@ -411,7 +409,6 @@ impl KnownTokens {
         if let Some(token) = hash_of(secret).and_then(|hash| self.valid.get_mut(&hash)) {
             token.compiled = Some((permissions, fresh_until));
         }
-        self.rules_memory.set(self.rules.bytes());
     }
 
     fn encoded(&self, identity: &AclIdentity) -> Vec<u8> {

@@ -18,7 +18,10 @@ pub(crate) struct SharedTokens {
 
 impl SharedTokens {
     pub(super) fn new(ttl: Duration) -> Arc<Self> {
-        let rules = ParsedPolicyCache::with_limit(MemoryShare::POLICIES.bytes());
+        let rules = ParsedPolicyCache::measured(
+            MemoryShare::POLICIES.bytes(),
+            rt::MemoryGauge::setter("policies"),
+        );
         Arc::new(Self { tokens: KnownTokens::new(ttl, rules).into(), unsaved: Arc::default() })
     }
 

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -33,7 +34,7 @@ pub struct UnreadablePolicy {
 pub struct ParsedPolicyCache {
     index: Mutex<LayerIndex>,
     /// Memory of all layers that exist.
-    bytes: Arc<AtomicUsize>,
+    total: Arc<LayerBytes>,
     bytes_max: usize,
 }
 
@@ -50,12 +51,34 @@ struct LayerIndex {
 pub(super) struct LayerSource {
     policies: Vec<Arc<AclPolicyV1>>,
     bytes: usize,
-    total: Arc<AtomicUsize>,
+    total: Arc<LayerBytes>,
 }
 
 impl Drop for LayerSource {
     fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+        let before = self.total.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.total.report(before - self.bytes);
+    }
+}
+
+/// The memory of all layers of one cache, in bytes.
+#[derive(Default)]
+struct LayerBytes {
+    bytes: AtomicUsize,
+    on_change: Option<Box<dyn Fn(usize) + Send + Sync>>,
+}
+
+impl LayerBytes {
+    fn report(&self, bytes: usize) {
+        if let Some(on_change) = &self.on_change {
+            on_change(bytes);
+        }
+    }
+}
+
+impl fmt::Debug for LayerBytes {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.bytes.fmt(formatter)
     }
 }
 
@@ -68,7 +91,13 @@ impl Default for ParsedPolicyCache {
 impl ParsedPolicyCache {
     /// Creates an empty set that is full above this number of bytes.
     pub fn with_limit(bytes_max: usize) -> Self {
-        Self { index: Mutex::default(), bytes: Arc::default(), bytes_max }
+        Self { index: Mutex::default(), total: Arc::default(), bytes_max }
+    }
+
+    /// Like [`ParsedPolicyCache::with_limit`]. `on_change` gets each new value of [`ParsedPolicyCache::bytes`].
+    pub fn measured(bytes_max: usize, on_change: impl Fn(usize) + Send + Sync + 'static) -> Self {
+        let total = LayerBytes { on_change: Some(Box::new(on_change)), ..LayerBytes::default() };
+        Self { total: Arc::new(total), ..Self::with_limit(bytes_max) }
     }
 
     /// Returns what a token may do. Replaces the policies in `identity` by equal ones that other
@@ -91,7 +120,7 @@ impl ParsedPolicyCache {
 
     /// Approximate memory of the policies that are in use, as texts and parsed, in bytes.
     pub fn bytes(&self) -> usize {
-        self.bytes.load(Ordering::Relaxed)
+        self.total.bytes.load(Ordering::Relaxed)
     }
 
     /// Whether the cache must drop tokens to free memory.
@@ -119,8 +148,9 @@ impl ParsedPolicyCache {
             size_of::<AclPolicyV1>() + row.name.len() + row.description.len() + row.rules.len()
         };
         let bytes = layer.bytes() + policies.iter().map(text_bytes).sum::<usize>();
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        layer.source = LayerSource { policies, bytes, total: Arc::clone(&self.bytes) };
+        let before = self.total.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.total.report(before + bytes);
+        layer.source = LayerSource { policies, bytes, total: Arc::clone(&self.total) };
         let layer = Arc::new(layer);
         let mut index = self.index();
         if index.layers.len() > index.sweep_above {
