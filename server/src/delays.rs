@@ -80,9 +80,12 @@ impl RecentDelays {
     /// has taken longer.
     pub(crate) fn flush_time(&self) -> Duration {
         let history = rt::lock(&self.0);
-        let running = history.open.iter().find(|(cause, _)| *cause == DelayCause::Disk);
-        let so_far = running.map(|(_, from)| rt::Clock::system().now() - *from);
-        history.last_flush.max(so_far.unwrap_or_default())
+        history.last_flush.max(history.running_flush())
+    }
+
+    /// Returns how long the running flush of the log has taken so far, or zero if none runs.
+    pub(crate) fn running_flush(&self) -> Duration {
+        rt::lock(&self.0).running_flush()
     }
 
     /// Returns whether the disk is so slow that the log should name it as the cause of trouble.
@@ -106,6 +109,11 @@ impl RecentDelays {
 }
 
 impl History {
+    fn running_flush(&self) -> Duration {
+        let running = self.open.iter().find(|(cause, _)| *cause == DelayCause::Disk);
+        running.map_or(Duration::ZERO, |(_, from)| rt::Clock::system().now() - *from)
+    }
+
     fn add(&mut self, cause: DelayCause, from: Instant, to: Instant) {
         if to.saturating_duration_since(from) < DELAY_MIN {
             return;

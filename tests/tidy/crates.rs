@@ -150,7 +150,6 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("test-features", &["adapter", "cluster"], &[]),
     ("benchmark", &["model", "adapter", "etcd", "zookeeper-core", "support"], &[]),
     ("nacos-client", &[], &[]),
-    ("base2histogram", &[], &[]),
 ];
 
 #[test]

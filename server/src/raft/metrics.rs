@@ -16,7 +16,7 @@ pub(crate) type RaftMetrics = openraft::RaftMetrics<TypeConfig>;
 
 /// Watches the metrics of one Raft core.
 ///
-/// openraft publishes its metrics several times for each write, and also at each tick of its timer.
+/// openraft publishes its metrics several times for each write, and also for each heartbeat.
 /// Each time, all tasks are woken that wait for a change. A task that only needs to know about
 /// elections and configurations uses [`RoleMetrics`] instead.
 pub(crate) struct RaftMetricsWatch(WatchReceiverOf<TypeConfig, RaftMetrics>);

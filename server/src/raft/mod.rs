@@ -35,11 +35,11 @@
 //! |---|---|
 //! | `proposer` | limits the bytes in flight and adds the leader's time stamps |
 //! | `transport`, `network`, `inbound` | outgoing and incoming messages |
-//! | `appends` | streams entries to one follower and filters the responses for openraft |
+//! | `appends` | streams entries to one follower |
 //! | `pacing` | sends fewer messages to followers while the cluster is busy |
 //! | `lag` | decides how long the leader's log waits for followers that lag |
 //! | `catch_up`, `data_age` | how far this server is behind the leader, after its start and later |
-//! | `early_votes`, `pauses` | elections and heartbeats while disks are slow |
+//! | `pauses` | holds back elections and heartbeats |
 //! | `connections` | keeps connections to the other servers open |
 //! | `snapshot_receiver` | receives a snapshot from another server |
 //!
@@ -49,7 +49,7 @@
 //! |---|---|
 //! | `leadership`, `leadership_transfer` | reports the leader; transfers leadership |
 //! | `lease` | answers default reads without asking Raft's core |
-//! | `timer` | sends heartbeats; lets openraft's timer run only when it is needed |
+//! | `timer` | switches openraft's heartbeats and elections on and off |
 //! | `peer_stats` | collects the servers' reports; finds the commands that all of them support |
 //! | `remaining_voters` | checks that a majority remains before a voter is removed |
 //! | `readmission` | decides when a server that started with an empty log may vote |

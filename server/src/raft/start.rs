@@ -14,12 +14,11 @@ use super::fault::{StartError, StorageFaultHandler};
 use super::membership::lease::{AnnouncedCommit, LastHandoverTerm};
 use super::membership::peer_stats::{PeerStatsCollector, VersionGate};
 use super::membership::readmission::VotePermissionTask;
-use super::membership::{leadership, readmission, timer};
+use super::membership::{leadership, timer};
 use super::metrics::RaftMetricsWatch;
 use super::repair::replica_check::ReplicaCheck;
 use super::repair::{recovery, restore};
 use super::replication::catch_up::CatchUpTracker;
-use super::replication::early_votes;
 use super::replication::inbound::{LeaderContact, RaftRequestHandler};
 use super::replication::lag::FollowerLag;
 use super::replication::network::{RaftLinks, ServerAddresses};
@@ -87,8 +86,7 @@ impl Raft {
         };
         let network = context.network(&addresses, &announced, &lag, progress);
         let pauses = network.pauses.clone();
-        let us = RaftId(context.config.node_id);
-        store.on_vote_saved = Some(early_votes::hook(us, network.clone(), log.clone()));
+        store.on_vote_saved = Some(pauses.on_vote_saved(log.delays()));
 
         let may_campaign = log.campaigns();
         let core =
@@ -204,6 +202,7 @@ impl StartContext {
             lag: lag.clone(),
             progress,
             pauses: MessagePauses::default(),
+            timing: self.timing,
         }
     }
 
@@ -266,8 +265,6 @@ impl StartContext {
         if config.id_is_new {
             inbound.begin(VotePermissionV1::New).await.map_err(failed)?;
         }
-        let elections = readmission::enable_elections(inbound.raft.clone(), inbound.log.clone());
-        tasks.spawn_until_stop("raft elections", elections);
         Ok(inbound)
     }
 

@@ -4,9 +4,8 @@
 //! only lengthens the times for which a server waits. What a server expects of the others, and what
 //! they expect of it, is the same for all multipliers: the heartbeats and the leader's lease.
 //!
-//! A follower answers nothing while it flushes, not even a heartbeat. So a slow disk lengthens the waits
-//! for answers too. A server judges that by its own disk: if only its disk is fast, it loses its
-//! leadership, and if a majority is fast, nothing waits for the others.
+//! A server answers nothing while it flushes a vote. Servers up to release 0.4.0 do not answer heartbeats
+//! while they flush entries either. So a slow disk lengthens the waits for answers too.
 
 use std::time::Duration;
 
@@ -41,10 +40,11 @@ impl RaftTiming {
     /// The shortest timeouts that any server can have.
     pub(crate) const SHORTEST: Self = Self { multiplier: 1, disk_wait: Duration::ZERO };
 
-    /// Time between two heartbeats of the leader. With openraft's own timer and the shortest
-    /// timeouts, they would be as far apart: that timer sends a heartbeat at its first tick after
-    /// the heartbeat interval.
+    /// Time between two heartbeats of the leader.
     pub(crate) const HEARTBEAT_PAUSE: Duration = Duration::from_millis(84);
+
+    /// A flush that takes longer hangs. No wait for disks is longer.
+    pub(crate) const FLUSH_HANGS: Duration = FLUSH_MAX.saturating_mul(FLUSHES_IN_STEP);
 
     pub(crate) fn new(multiplier: u32) -> Result<Self, StartError> {
         if !(1..=MULTIPLIER_MAX).contains(&multiplier) {
@@ -85,6 +85,18 @@ impl RaftTiming {
         Duration::from_millis(self.scaled(350))
     }
 
+    /// Returns the time limit of a heartbeat. A follower gets the next one only after that, so the limit
+    /// is below the time after which any follower starts an election.
+    pub(crate) fn heartbeat_timeout(self) -> Duration {
+        (self.election_min() / 4).max(Self::SHORTEST.election_min())
+    }
+
+    /// Returns the time limit of a vote request. The voter answers after it has flushed its vote,
+    /// which may have to wait for another flush.
+    pub(crate) fn vote_timeout(self) -> Duration {
+        self.election_min() + FLUSH_MAX * 2
+    }
+
     /// Returns the duration of the leader's lease. The leader answers default reads without asking
     /// the other servers if its last contact with a quorum is not older than this duration.
     ///
@@ -123,8 +135,7 @@ impl RaftTiming {
     pub(crate) fn config(self) -> Result<Config, StartError> {
         let config = Config {
             cluster_name: "muster".to_owned(),
-            // This is also the time limit of a heartbeat. `membership::timer` sends them.
-            heartbeat_interval: self.scaled(70),
+            heartbeat_interval: rt::millis(Self::HEARTBEAT_PAUSE),
             election_timeout_min: self.scaled(200),
             election_timeout_max: self.scaled(350),
             enable_pre_vote: Some(true),
@@ -137,7 +148,7 @@ impl RaftTiming {
             allow_log_reversion: Some(true),
             // See `pauses_heartbeats`.
             quorum_loss_probe_interval: None,
-            backoff: "50ms 100ms 200ms ...500ms".to_owned(),
+            backoff: Some("50ms 100ms 200ms ...500ms".to_owned()),
             max_payload_entries: 1_024,
             max_append_entries: Some(4_096),
             // Our own task takes snapshots and purges the log (see `storage::maintenance`).

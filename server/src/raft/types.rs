@@ -28,7 +28,9 @@ impl openraft::RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, RaftId>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<EncodedCommand, RaftId, RaftNode>;
+    type Membership = RaftMembership;
+    type MembershipEdit = openraft::ChangeMembers<RaftId, RaftNode>;
+    type Payload = openraft::EntryPayload<EncodedCommand, RaftMembership>;
     type Entry = openraft::Entry<
         <Self::LeaderId as openraft::vote::RaftLeaderId>::Committed,
         <Self as openraft::RaftTypeConfig>::Payload,

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::impls::leader_id_std;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use super::{
@@ -210,16 +209,28 @@ impl From<&VoteRequest<TypeConfig>> for VoteRequestV1 {
         Self {
             vote: (&request.vote).into(),
             last_log_id: id(request.last_log_id.as_ref()),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<VoteRequestV1> for VoteRequest<TypeConfig> {
-    fn from(from: VoteRequestV1) -> Self {
-        let mut request = VoteRequest::new(from.vote.into(), unid(from.last_log_id));
-        request.leadership_transfer = from.leadership_transfer;
-        request
+impl VoteRequestV1 {
+    /// Converts the request for a server whose own vote is `ours`.
+    ///
+    /// openraft must know which leader has asked the candidate to take over, but the message only says
+    /// that one has. It is the leader of the term before the candidate's. A server that follows another
+    /// leader treats the request as an ordinary one.
+    pub(crate) fn request(self, ours: Option<Vote>) -> VoteRequest<TypeConfig> {
+        let has_asked = |leader: &Vote| {
+            let is_predecessor = leader.leader_id.term.checked_add(1) == Some(self.vote.term);
+            self.leadership_transfer && leader.committed && is_predecessor
+        };
+
+        VoteRequest {
+            vote: self.vote.into(),
+            last_log_id: unid(self.last_log_id),
+            leadership_transfer_from: ours.filter(has_asked),
+        }
     }
 }
 
@@ -272,46 +283,55 @@ impl TryFrom<AppendV1> for AppendEntriesRequest<TypeConfig> {
     }
 }
 
-impl From<&StreamAppendResult<TypeConfig>> for StreamAppendResponseV1 {
-    fn from(result: &StreamAppendResult<TypeConfig>) -> Self {
+impl From<&AppendResult<TypeConfig>> for StreamAppendResponseV1 {
+    fn from(result: &AppendResult<TypeConfig>) -> Self {
         match result {
             Ok(matched) => Self::Matched(id(matched.as_ref())),
-            Err(StreamAppendError::Conflict(at)) => Self::Conflict(at.into()),
-            Err(StreamAppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
+            Err(AppendError::Conflict { log_id, hint: _ }) => Self::Conflict(log_id.into()),
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
 }
 
-impl From<StreamAppendResponseV1> for StreamAppendResult<TypeConfig> {
+impl From<StreamAppendResponseV1> for AppendResult<TypeConfig> {
     fn from(from: StreamAppendResponseV1) -> Self {
         match from {
             StreamAppendResponseV1::Matched(matched) => Ok(unid(matched)),
-            StreamAppendResponseV1::Conflict(at) => Err(StreamAppendError::Conflict(at.into())),
-            StreamAppendResponseV1::HigherVote(vote) => {
-                Err(StreamAppendError::HigherVote(vote.into()))
+            StreamAppendResponseV1::Conflict(at) => Err(conflict(at.into())),
+            StreamAppendResponseV1::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
+        }
+    }
+}
+
+fn conflict(log_id: LogId) -> AppendError<TypeConfig> {
+    AppendError::Conflict { log_id, hint: None }
+}
+
+impl From<&AppendResult<TypeConfig>> for AppendResponseV1 {
+    fn from(result: &AppendResult<TypeConfig>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
+        }
+    }
+}
+
+impl AppendResponseV1 {
+    /// Converts the response to this request, which has the log ids that the response leaves out.
+    pub(crate) fn result(
+        self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendResult<TypeConfig>, EncodingError> {
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        match (self, request.prev_log_id) {
+            (Self::Success, _) => Ok(Ok(last)),
+            (Self::PartialSuccess(at), _) => Ok(Ok(unid(at))),
+            (Self::Conflict, Some(previous)) => Ok(Err(conflict(previous))),
+            (Self::Conflict, None) => {
+                Err(EncodingError::Value("a conflict before the first entry"))
             }
-        }
-    }
-}
-
-impl From<&AppendEntriesResponse<TypeConfig>> for AppendResponseV1 {
-    fn from(response: &AppendEntriesResponse<TypeConfig>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(at) => Self::PartialSuccess(id(at.as_ref())),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
-    }
-}
-
-impl From<AppendResponseV1> for AppendEntriesResponse<TypeConfig> {
-    fn from(from: AppendResponseV1) -> Self {
-        match from {
-            AppendResponseV1::Success => Self::Success,
-            AppendResponseV1::PartialSuccess(at) => Self::PartialSuccess(unid(at)),
-            AppendResponseV1::Conflict => Self::Conflict,
-            AppendResponseV1::HigherVote(vote) => Self::HigherVote(vote.into()),
+            (Self::HigherVote(vote), _) => Ok(Err(AppendError::HigherVote(vote.into()))),
         }
     }
 }
@@ -369,5 +389,28 @@ impl From<TransferResponseV1> for TransferLeaderResponse<TypeConfig> {
 impl From<&SnapshotResponse<TypeConfig>> for SnapshotAnswerV1 {
     fn from(response: &SnapshotResponse<TypeConfig>) -> Self {
         Self::Installed((&response.vote).into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_leader_that_has_asked_for_it() {
+        let vote = |term, committed| VoteV1 { term, node: model::NodeId([1; 16]), committed };
+        // Columns: the receiver's vote, whether the request is part of a transfer, the result.
+        for (ours, leadership_transfer, overrides) in [
+            (vote(4, true), true, true),
+            (vote(4, true), false, false),
+            (vote(4, false), true, false),
+            (vote(3, true), true, false),
+            (vote(5, true), true, false),
+        ] {
+            let request =
+                VoteRequestV1 { vote: vote(5, false), last_log_id: None, leadership_transfer };
+            let from = request.request(Some(ours.into())).leadership_transfer_from;
+            assert_eq!(from, overrides.then(|| ours.into()), "{ours:?} {leadership_transfer}");
+        }
     }
 }

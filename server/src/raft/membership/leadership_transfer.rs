@@ -1,7 +1,7 @@
 //! Transfers leadership, on an operator's request or before this server leaves or stops.
 //!
 //! openraft cannot cancel a transfer. Once it has begun, the leader sends no heartbeats and accepts
-//! no writes until another server leads. A transfer therefore only begins if another voter is ready
+//! no writes until the next election. A transfer therefore only begins if another voter is ready
 //! to lead. That voter must have responded after the transfer was requested, and must have stored
 //! all entries that the leader's log had at that time.
 

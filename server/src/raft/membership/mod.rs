@@ -46,9 +46,9 @@ pub(super) fn is_alone(configuration: &StoredMembership, id: &RaftId) -> bool {
 
 /// Returns whether a server is in every set of voters of the configuration.
 ///
-/// A change of voters goes through a joint configuration of the old and the new set (Raft §6). The
-/// joint configuration may stay in place until the next change. This happens if the leader is lost
-/// during the change, or waits too long for a quorum.
+/// Leaders up to release 0.4.0 change even a single voter through a joint configuration of the old and
+/// the new set (Raft §6). It may stay in place until the next change. This happens if the leader is
+/// lost during the change, or waits too long for a quorum.
 ///
 /// A server that votes in only one of the two sets is not counted as a voter here. The leader's
 /// tasks therefore request the change again, which completes it.

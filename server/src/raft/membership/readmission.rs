@@ -50,7 +50,7 @@ use crate::planted::{Bug, planted};
 use crate::problems;
 use crate::raft::consensus::{linearize, wait_applied};
 use crate::raft::encoding::{AddressedRequestV1, VotePermissionV1, VoteRequestV1, message, unid};
-use crate::raft::metrics::{self, RaftMetricsWatch};
+use crate::raft::metrics;
 use crate::raft::replication::inbound::{RaftRequestHandler, broken};
 use crate::raft::replication::transport::{RaftTransport, method};
 use crate::raft::storage::log::LogHandle;
@@ -80,17 +80,6 @@ impl LogHandle {
     pub(in crate::raft) fn campaigns(&self) -> bool {
         self.vote_permission().is_some() && self.votes_for(self.bounds().last_log_id)
     }
-}
-
-/// Waits until this server may become a candidate, and then enables openraft's elections.
-pub(in crate::raft) async fn enable_elections(core: Core, log: LogHandle) {
-    let mut metrics = RaftMetricsWatch::of(&core);
-    while !log.campaigns() {
-        if metrics.changed().await.is_err() {
-            return;
-        }
-    }
-    core.runtime_config().elect(true);
 }
 
 impl RaftRequestHandler {
@@ -130,7 +119,7 @@ impl RaftRequestHandler {
         let Some(request) = leader else { return self.begin(VotePermissionV1::New).await };
         let permission = VotePermissionV1::Learner(request.last_log_id);
         self.log.permit_vote(permission).await.map_err(broken)?;
-        let answer = self.raft.vote(request.into()).await;
+        let answer = self.raft.vote(request.request(None)).await;
         let answer = answer.map_err(|error| errors::of_fatal(&error.unwrap_fatal()))?;
         if answer.vote_granted { Ok(()) } else { Err(RpcError::NotReady) }
     }

@@ -1,22 +1,5 @@
 //! Streams log entries to one follower and passes the follower's responses to openraft.
-//!
-//! openraft needs to know when a follower last acknowledged this leader, because leases and read
-//! indexes depend on it. openraft uses the time at which it sent the acknowledged request. To find
-//! that request, openraft only compares the last log index of each request with that of the
-//! response.
-//!
-//! This fails for a request without entries. Such a request ends at the same log index as the
-//! previous one, so the response to the previous request seems to acknowledge both. For example, a
-//! leader whose process was suspended may resume and send such a request. A response from before
-//! the suspension would then seem to be recent, and the leader would wrongly conclude that it still
-//! leads.
-//!
-//! Therefore this module drops a response if the next unanswered request has no entries. The
-//! response to that next request covers the same index and is passed on instead. openraft must not
-//! send another request between this module's check and openraft's own check. So a single task
-//! handles both requests and responses.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -24,7 +7,7 @@ use futures_util::future::Fuse;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
 use model::backend::BoxFuture;
 use openraft::errors::{NetworkError, RPCError};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use rt::Clock;
 use tokio::sync::mpsc;
 
@@ -37,32 +20,13 @@ use crate::raft::types::TypeConfig;
 const AHEAD: usize = 2;
 
 pub(in crate::raft) type AppendRequest = AppendEntriesRequest<TypeConfig>;
-pub(in crate::raft) type AppendAnswer =
-    Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
-
-/// Unanswered requests, oldest first. `true` stands for a request without entries.
-#[derive(Debug, Default)]
-struct UnansweredRequests(VecDeque<bool>);
-
-impl UnansweredRequests {
-    fn sent(&mut self, request: &AppendRequest) {
-        self.0.push_back(request.entries.is_empty());
-    }
-
-    /// Removes the oldest request, because its response has arrived. Returns whether the response
-    /// must be passed to openraft.
-    fn answered(&mut self) -> bool {
-        self.0.pop_front();
-        self.0.front() != Some(&true)
-    }
-}
+pub(in crate::raft) type AppendAnswer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// One stream of append requests and their responses.
 pub(in crate::raft) struct AppendStream<S, A> {
     /// Requests from openraft, and the queue to which they are sent. `None` after the last request.
     requests: Option<(S, mpsc::Sender<AppendRequest>)>,
     answers: A,
-    unanswered: UnansweredRequests,
     pacing: AppendPacing,
     /// Last log index that the follower has.
     acknowledged: Arc<AtomicU64>,
@@ -76,18 +40,15 @@ pub(in crate::raft) fn begin(
     first: AppendRequest,
 ) -> (PendingAppendStream, impl Stream<Item = AppendRequest> + Send + 'static) {
     let (way, taken) = mpsc::channel(AHEAD);
-    let mut unanswered = UnansweredRequests::default();
-    unanswered.sent(&first);
     let acknowledged = first.prev_log_id.map_or(0, |before| before.index);
     let rest = stream::unfold(taken, |mut taken| async { Some((taken.recv().await?, taken)) });
-    let opening = PendingAppendStream { way, unanswered, acknowledged };
+    let opening = PendingAppendStream { way, acknowledged };
     (opening, stream::once(std::future::ready(first)).chain(rest))
 }
 
 /// A stream of requests that is not connected to its responses yet.
 pub(in crate::raft) struct PendingAppendStream {
     way: mpsc::Sender<AppendRequest>,
-    unanswered: UnansweredRequests,
     /// Index of the last entry before those in the first request.
     acknowledged: u64,
 }
@@ -107,14 +68,13 @@ impl PendingAppendStream {
         S: Stream<Item = AppendRequest> + Send + Unpin,
         A: Stream<Item = AppendAnswer> + Send + Unpin,
     {
-        let Self { way, unanswered, acknowledged } = self;
+        let Self { way, acknowledged } = self;
         let acknowledged = Arc::new(AtomicU64::new(acknowledged));
         let left_behind: BoxFuture<'static, ()> =
             Box::pin(lag.clone().until_left_behind(Arc::clone(&acknowledged)));
         let left_behind = left_behind.fuse();
         let requests = Some((requests, way));
-        let appends =
-            AppendStream { requests, answers, unanswered, pacing, acknowledged, left_behind };
+        let appends = AppendStream { requests, answers, pacing, acknowledged, left_behind };
         stream::unfold(appends, |mut appends| async {
             let answer = appends.next().await?;
             Some((answer, appends))
@@ -138,11 +98,7 @@ where
                     {
                         self.pacing.on_acknowledged(last.index, Clock::system().now());
                     }
-                    let may_know = self.unanswered.answered();
-                    if may_know || !matches!(answer, Ok(Ok(_))) {
-                        return Some(answer);
-                    }
-                    false
+                    return Some(answer);
                 }
                 () = &mut self.left_behind => {
                     let text = "the follower lags too much to get the entries of the log";
@@ -150,7 +106,6 @@ where
                 }
                 request = next_request(&mut self.requests, &mut self.pacing) => match request {
                     Some((request, place)) => {
-                        self.unanswered.sent(&request);
                         self.pacing.on_request(&request, Clock::system().now());
                         place.send(request);
                         false
@@ -182,10 +137,9 @@ mod tests {
     use std::time::Duration;
 
     use futures_util::stream::BoxStream;
-    use openraft::raft::StreamAppendError;
 
     use super::*;
-    use crate::raft::replication::fake::{Leader, request, vote};
+    use crate::raft::replication::fake::{Leader, request};
     use crate::raft::types::log_id;
 
     fn covers(last: u64) -> AppendAnswer {
@@ -229,54 +183,6 @@ mod tests {
         assert_eq!([offer(0, 5).await, offer(0, 5).await], [3, 0], "the last of several writes");
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!([offer(1, 6).await, offer(0, 6).await], [0, 0], "a write after a pause");
-    }
-
-    #[tokio::test]
-    async fn a_response_waits_while_the_next_request_has_no_entries() {
-        let ((ask, asked), (answer, answered)) = (mpsc::channel(8), mpsc::channel(8));
-        let (opening, sent) = begin(request(2, 2));
-        let told = opening.answers(of(asked), of(answered), &FollowerLag::default(), no_delay());
-        let (mut sent, mut told) = (sent.boxed(), told.boxed());
-        // Sends all requests that are available, and returns the next response that is passed to
-        // openraft.
-        let mut look = || {
-            let told = told.next().now_or_never().flatten();
-            while sent.next().now_or_never().flatten().is_some() {}
-            told.map(|told| told.expect("no error"))
-        };
-        let (ask, answer) = (
-            |request| ask.try_send(request).expect("room"),
-            |said| answer.try_send(said).expect("room"),
-        );
-
-        // A response is passed on if there is no other unanswered request, or if the next
-        // unanswered request has entries.
-        answer(covers(2));
-        assert!(matches!(look(), Some(Ok(Some(id))) if id.index == 2));
-        ask(request(1, 3));
-        ask(request(2, 5));
-        assert!(look().is_none());
-        answer(covers(3));
-        assert!(matches!(look(), Some(Ok(Some(id))) if id.index == 3));
-
-        // The next requests have no entries. openraft would wrongly count the response to the
-        // previous request as a response to these requests too.
-        ask(request(0, 5));
-        ask(request(0, 5));
-        assert!(look().is_none());
-        answer(covers(5));
-        assert!(look().is_none());
-        answer(covers(5));
-        assert!(look().is_none());
-        answer(covers(5));
-        assert!(matches!(look(), Some(Ok(Some(id))) if id.index == 5));
-
-        // A rejection does not acknowledge the leader, so it is passed on at once.
-        ask(request(1, 6));
-        ask(request(0, 6));
-        assert!(look().is_none());
-        answer(Ok(Err(StreamAppendError::HigherVote(vote()))));
-        assert!(matches!(look(), Some(Err(_))));
     }
 
     #[tokio::test]

@@ -14,7 +14,7 @@ use model::NodeId;
 use model::backend::{BoxFuture, ByteStream};
 use model::rpc::{RpcError, UNHEALTHY_LAG};
 use net::{Channel, NetError, NodeRole, Peer};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use openraft::{Raft, ServerState};
 use rt::Clock;
 use serde::de::DeserializeOwned;
@@ -37,6 +37,7 @@ use crate::raft::storage::disk_space::DiskSpace;
 use crate::raft::storage::log::{LogHandle, ThreadMode};
 use crate::raft::storage::machine::{PublishedState, StateMachine};
 use crate::raft::storage::snapshot::SnapshotStore;
+use crate::raft::timing::RaftTiming;
 use crate::raft::types::TypeConfig;
 use crate::raft::{errors, metrics};
 
@@ -48,38 +49,19 @@ pub(crate) struct LeaderContact {
     /// Time of the last contact in milliseconds since `start`, plus one. 0 if this server never
     /// heard from a leader.
     heard: Arc<AtomicU64>,
-    /// When the last heartbeat arrived, in the same form.
-    heartbeat: Arc<AtomicU64>,
 }
 
 impl LeaderContact {
     pub(crate) fn new(clock: Clock) -> Self {
-        Self { start: clock.now(), clock, heard: Arc::default(), heartbeat: Arc::default() }
-    }
-
-    fn ms_at(&self, moment: Instant) -> u64 {
-        rt::millis(moment.saturating_duration_since(self.start)).saturating_add(1)
+        Self { start: clock.now(), clock, heard: Arc::default() }
     }
 
     fn now_ms(&self) -> u64 {
-        self.ms_at(self.clock.now())
+        rt::millis(self.clock.now().saturating_duration_since(self.start)).saturating_add(1)
     }
 
     pub(crate) fn record_contact(&self) {
         self.heard.fetch_max(self.now_ms(), Ordering::Relaxed);
-    }
-
-    /// Records a heartbeat that this server has accepted. It may have arrived long before: the
-    /// response waits until earlier entries are on the disk.
-    pub(crate) fn record_heartbeat(&self, arrived: Instant) {
-        self.heartbeat.fetch_max(self.ms_at(arrived), Ordering::Relaxed);
-        self.record_contact();
-    }
-
-    /// Returns when the last heartbeat arrived, rounded down to milliseconds.
-    pub(crate) fn last_heartbeat(&self) -> Option<Instant> {
-        let ms = self.heartbeat.load(Ordering::Relaxed).checked_sub(1)?;
-        Some(self.start + Duration::from_millis(ms))
     }
 
     /// Returns the milliseconds since the last contact, or `None` if there was none.
@@ -180,10 +162,10 @@ impl RaftRequestHandler {
             );
         }
         let request: VoteRequestV1 = self.read(body)?;
-        let request = VoteRequest::from(request);
+        let request = request.request(self.log.vote());
         // If the vote is part of a leadership transfer, the old leader itself has requested the
         // election and has given up its lease. In that case, this server may vote at once.
-        let mute = !request.leadership_transfer && self.is_mute();
+        let mute = request.leadership_transfer_from.is_none() && self.is_mute();
         if mute || !self.log.votes_for(request.last_log_id) {
             return Err(RpcError::NotReady.into());
         }
@@ -205,8 +187,13 @@ impl RaftRequestHandler {
 
         let answer = self.raft.append_entries(request).await;
         let answer = answer.map_err(|error| refused(error.unwrap_fatal()))?;
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-            self.contact.record_heartbeat(arrived);
+        // The heartbeat has kept this server from starting an election. But a leader must not count on
+        // a disk that hangs: if most do, clients are served as without a leader.
+        if self.log.delays().running_flush() > RaftTiming::FLUSH_HANGS {
+            return Err(RpcError::Protocol(format!("the disk of server {} hangs", self.us)).into());
+        }
+        if !matches!(answer, Err(AppendError::HigherVote(_))) {
+            self.contact.record_contact();
         }
         Ok(message(&AppendResponseV1::from(&answer)))
     }

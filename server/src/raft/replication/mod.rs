@@ -5,7 +5,6 @@ mod backlog;
 pub(super) mod catch_up;
 pub(super) mod connections;
 mod data_age;
-pub(super) mod early_votes;
 #[cfg(test)]
 mod fake;
 pub(super) mod inbound;

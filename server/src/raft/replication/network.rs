@@ -16,8 +16,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, alias::SnapshotOf};
 use serde::Serialize;
@@ -39,6 +39,7 @@ use crate::raft::encoding::{
 use crate::raft::membership::lease::AnnouncedCommit;
 use crate::raft::storage::log::ThreadMode;
 use crate::raft::storage::snapshot::{ReadableFile, SnapshotError, StoredSnapshot};
+use crate::raft::timing::RaftTiming;
 use crate::raft::types::{RaftId, RaftNode, TypeConfig, Vote};
 
 /// Bytes of a snapshot per message.
@@ -85,12 +86,6 @@ impl ServerAddresses {
         self.lock().seen = servers;
     }
 
-    /// Returns the servers of the Raft configuration, with their current addresses.
-    pub(super) fn all(&self) -> Vec<(RaftId, SocketAddr)> {
-        let known = self.lock();
-        known.configured.iter().map(|(id, at)| (*id, *known.seen.get(id).unwrap_or(at))).collect()
-    }
-
     pub(in crate::raft) fn get(&self, id: &RaftId) -> Option<SocketAddr> {
         let known = self.lock();
         known.seen.get(id).or_else(|| known.configured.get(id)).copied()
@@ -107,6 +102,7 @@ pub(crate) struct RaftLinks {
     pub(in crate::raft) lag: FollowerLag,
     pub(in crate::raft) progress: LeaderProgress,
     pub(in crate::raft) pauses: MessagePauses,
+    pub(in crate::raft) timing: RaftTiming,
 }
 
 /// Sends messages to one server. All links share the connections of `transport`.
@@ -121,6 +117,7 @@ pub(crate) struct RaftLink {
     lag: FollowerLag,
     progress: LeaderProgress,
     pauses: MessagePauses,
+    timing: RaftTiming,
     /// Whether this link is for heartbeats. Heartbeats are single calls on the control channel, so
     /// that they never wait behind log entries.
     heartbeat: bool,
@@ -138,6 +135,7 @@ impl RaftLinks {
             lag: self.lag.clone(),
             progress: self.progress.clone(),
             pauses: self.pauses.clone(),
+            timing: self.timing,
             heartbeat,
         }
     }
@@ -205,10 +203,9 @@ impl RaftLink {
         &self,
         method: u16,
         request: &Q,
-        option: &RPCOption,
+        timeout: Duration,
     ) -> Result<A, RPCError<TypeConfig>> {
         let body = message(&AddressedRequestV1 { to: self.target.0, request });
-        let timeout = option.soft_ttl();
         let call = self.transport.call(self.to(), Channel::RaftControl, method, body, timeout);
         let answer = call.await.map_err(|cause| rpc_error(&cause))?;
         read_message(&answer).map_err(|cause| RPCError::Network(NetworkError::new(&cause)))
@@ -241,15 +238,14 @@ fn stream_error(cause: &RpcError) -> RPCError<TypeConfig> {
 /// Decodes one response of an append stream.
 fn appended(
     answer: Result<Bytes, RpcError>,
-) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
+) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
     let answer = answer.map_err(|cause| stream_error(&cause))?;
     let answer: StreamAppendResponseV1 =
         read_message(&answer).map_err(|cause| RPCError::Network(NetworkError::new(&cause)))?;
     Ok(answer.into())
 }
 
-type AppendResults<'s> =
-    BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type AppendResults<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 impl RaftNetworkV2<TypeConfig> for RaftLink {
     type SnapshotData = StoredSnapshot;
@@ -257,16 +253,17 @@ impl RaftNetworkV2<TypeConfig> for RaftLink {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        _option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         if self.pauses.are_heartbeats_paused() {
             return Err(held_back("no quorum answers this leader"));
         }
 
         self.announced.raise(request.leader_commit);
+        let timeout = self.timing.heartbeat_timeout();
         let answer: AppendResponseV1 =
-            self.call(method::APPEND, &AppendV1::from(&request), &option).await?;
-        Ok(answer.into())
+            self.call(method::APPEND, &AppendV1::from(&request), timeout).await?;
+        answer.result(&request).map_err(|cause| RPCError::Network(NetworkError::new(&cause)))
     }
 
     fn stream_append<'s, S>(
@@ -280,8 +277,7 @@ impl RaftNetworkV2<TypeConfig> for RaftLink {
         if self.heartbeat {
             return openraft::network::stream_append_sequential(self, input, option);
         }
-        // After an error, openraft pauses by delaying the next item of `input`. So wait for the
-        // first item before connecting. Otherwise a dead server would be called in a busy loop.
+        // Connect only when there is something to send.
         let link: &'s RaftLink = self;
         let opening = async move {
             let mut input = input;
@@ -315,10 +311,11 @@ impl RaftNetworkV2<TypeConfig> for RaftLink {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let answer: VoteResponseV1 =
-            self.call(method::VOTE, &VoteRequestV1::from(&request), &option).await?;
+        let answer: VoteResponseV1 = self
+            .call(method::VOTE, &VoteRequestV1::from(&request), self.timing.vote_timeout())
+            .await?;
         Ok(answer.into())
     }
 
@@ -332,7 +329,7 @@ impl RaftNetworkV2<TypeConfig> for RaftLink {
         }
 
         let answer: VoteResponseV1 =
-            self.call(method::PRE_VOTE, &VoteRequestV1::from(&request), &option).await?;
+            self.call(method::PRE_VOTE, &VoteRequestV1::from(&request), option.soft_ttl()).await?;
         Ok(answer.into())
     }
 
@@ -362,7 +359,7 @@ impl RaftNetworkV2<TypeConfig> for RaftLink {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let answer: TransferResponseV1 =
-            self.call(method::TRANSFER, &TransferV1::from(&request), &option).await?;
+            self.call(method::TRANSFER, &TransferV1::from(&request), option.soft_ttl()).await?;
         Ok(answer.into())
     }
 }

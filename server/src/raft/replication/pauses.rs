@@ -3,10 +3,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use rt::Clock;
 use tokio::time::Instant;
+
+use crate::delays::RecentDelays;
+use crate::raft::storage::log::VoteSavedHook;
+use crate::raft::timing::RaftTiming;
 
 /// Says which messages to other servers are dropped at present. Clones share their content.
 #[derive(Clone, Default)]
@@ -24,9 +27,14 @@ impl MessagePauses {
         self.heartbeats.load(Ordering::Relaxed)
     }
 
-    /// Gives the running election this time to end, before this server starts another one.
-    pub(super) fn pause_elections(&self, time: Duration) {
-        *rt::lock(&self.elections_until) = Some(Clock::system().now() + time);
+    /// Returns what the log does after it has flushed a vote. With a slow disk, this server gives the
+    /// running election time to end. Another one would need new flushes, and time out too.
+    pub(in crate::raft) fn on_vote_saved(&self, delays: RecentDelays) -> VoteSavedHook {
+        let elections_until = Arc::clone(&self.elections_until);
+        Box::new(move || {
+            let pause = RaftTiming::disk_wait(delays.flush_time());
+            *rt::lock(&elections_until) = Some(Clock::system().now() + pause);
+        })
     }
 
     pub(super) fn are_elections_paused(&self) -> bool {

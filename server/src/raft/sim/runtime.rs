@@ -62,6 +62,14 @@ impl RaftInstant for OwnInstant {
     fn now() -> Self {
         Self(host::now())
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(duration).map(Self)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(duration).map(Self)
+    }
 }
 
 impl AsyncRuntime for DriftingRuntime {

@@ -282,24 +282,28 @@ async fn an_interrupted_change_of_voters_is_completed() {
     let hub = Hub::default();
     let mut servers = cluster(&hub, 1).await;
     leader(&servers).await;
-    servers.push(Server::start(&hub, 2).await);
     servers[0].set("first", "v").await.expect("written");
+    for number in [2, 3] {
+        servers.push(Server::start(&hub, number).await);
+        let node = RaftNode { name: format!("node{number}").into(), address: address(number) };
+        let learner = ChangeMembers::AddNodes(BTreeMap::from([(RaftId(node_id(number)), node)]));
+        servers[0].raft.0.core.change_membership(learner, true).await.expect("a learner");
+        hub.cut(address(number));
+    }
+    // openraft needs no joint configuration for one voter, but servers up to release 0.4.0 leave them.
     let core = &servers[0].raft.0.core;
-    let second = RaftNode { name: "node2".into(), address: address(2) };
-    let learner = ChangeMembers::AddNodes(BTreeMap::from([(RaftId(node_id(2)), second)]));
-    core.change_membership(learner, true).await.expect("a learner");
-    hub.cut(address(2));
-    let voter = ChangeMembers::AddVoterIds(BTreeSet::from([RaftId(node_id(2))]));
-    let change = core.change_membership(voter, true);
+    let voters = ChangeMembers::AddVoterIds(BTreeSet::from([2, 3].map(|n| RaftId(node_id(n)))));
+    let change = core.change_membership(voters, true);
     assert!(tokio::time::timeout(Duration::from_millis(100), change).await.is_err());
     hub.heal(address(2));
+    hub.heal(address(3));
     set_anyhow(&servers[..1], "k", "v").await;
     let sets = || metrics::look(core, |metrics| metrics.membership_config.get_joint_config().len());
     assert_eq!(sets(), 2, "both must agree to everything");
     let votes = || servers[0].raft.configuration().1.iter().filter(|s| s.voter).count();
     assert_eq!(votes(), 1);
     servers[0].raft.promote(node_id(2)).await.expect("a voter");
-    assert_eq!((sets(), votes()), (1, 2));
+    assert_eq!((sets(), votes()), (1, 3));
 }
 
 #[tokio::test(start_paused = true)]

@@ -79,7 +79,6 @@ async fn idle_servers_only_exchange_heartbeats() {
     let at = leader(&servers).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
     // The leader sends 12 heartbeats a second to each of the others, and handles the responses.
-    // With its own timer, openraft would handle 70 more messages a second on each server.
     let on_follower = handled(&servers[(at + 1) % 3]).await;
     assert!((100..300).contains(&on_follower), "{on_follower} messages");
     let on_leader = handled(&servers[at]).await;

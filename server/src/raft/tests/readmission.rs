@@ -293,17 +293,18 @@ async fn a_voter_is_not_removed_if_the_majority_would_depend_on_a_dead_server() 
 #[tokio::test(start_paused = true)]
 async fn a_voter_without_its_log_is_readmitted_after_an_interrupted_demotion() {
     let hub = Hub::default();
-    let mut servers = cluster(&hub, 3).await;
+    let mut servers = cluster(&hub, 5).await;
     set_anyhow(&servers, "k", "v").await;
-    let lost = servers.remove((leader(&servers).await + 1) % 3);
+    let lost = servers.remove((leader(&servers).await + 1) % 5);
     let lost = without_disk(&hub, lost).await;
-    let at = leader(&servers).await;
-    let core = &servers[at].raft.0.core;
-    hub.cut(servers[1 - at].address);
-    let learner = ChangeMembers::RemoveVoters([RaftId(lost.id)].into());
-    let change = core.change_membership(learner, true);
+    let leading = servers.remove(leader(&servers).await);
+    let core = &leading.raft.0.core;
+    servers.iter().for_each(|server| hub.cut(server.address));
+    // Only a change of several voters has a joint configuration.
+    let learners = ChangeMembers::RemoveVoters([RaftId(lost.id), RaftId(servers[0].id)].into());
+    let change = core.change_membership(learners, true);
     assert!(tokio::time::timeout(Duration::from_millis(100), change).await.is_err());
-    hub.heal(servers[1 - at].address);
+    servers.iter().for_each(|server| hub.heal(server.address));
     assert_eq!(
         metrics::look(core, |metrics| metrics.membership_config.get_joint_config().len()),
         2

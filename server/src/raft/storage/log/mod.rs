@@ -33,7 +33,6 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _, stream};
 use model::NodeId;
-use model::backend::BoxFuture;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{OptionalSend, alias::EntryOf};
 use redb::{Database, ReadableDatabase as _};
@@ -103,8 +102,8 @@ pub(crate) enum ThreadMode {
     Inline,
 }
 
-/// Runs after a vote is on the disk. openraft waits for its end.
-pub(crate) type VoteSavedHook = Arc<dyn Fn(Vote) -> BoxFuture<'static, ()> + Send + Sync>;
+/// Runs after a vote is on the disk.
+pub(crate) type VoteSavedHook = Box<dyn Fn() + Send + Sync>;
 
 /// The log store that openraft's core uses.
 pub(crate) struct LogStore {
@@ -369,7 +368,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.tail().set_vote(*vote);
 
         if let Some(hook) = &self.on_vote_saved {
-            hook(*vote).await;
+            hook();
         }
         Ok(())
     }
@@ -442,11 +441,11 @@ impl RaftLogReader<TypeConfig> for LogReader {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let entries = self.read(start..end, APPEND_BYTES_MAX).await?;
-
-        // The start of the range can be purged before openraft's task for a follower reads it. That
-        // task would send the rest as if it followed `start - 1`. Without entries, it sends a heartbeat.
-        let has_gap = entries.first().is_some_and(|first| first.log_id.index != start);
-        Ok(if has_gap { Vec::new() } else { entries })
+        debug_assert!(
+            entries.first().is_none_or(|first| first.log_id.index == start),
+            "openraft purges no entry that it reads for a follower"
+        );
+        Ok(entries)
     }
 
     /// Reads entries in steps, so that a long replay never holds the whole log in memory.

@@ -135,19 +135,6 @@ async fn once_released<T>(open: impl Fn() -> Result<T, StartError>) -> T {
 }
 
 #[tokio::test]
-async fn an_append_whose_first_entry_is_purged_gets_no_later_ones() {
-    let directory = tempfile::tempdir().expect("temporary directory");
-    let tasks = Tasks::new();
-    let (mut store, _handle) = open_at(directory.path(), &tasks).expect("opens");
-    store.blocking_append((1..=5).map(|index| entry(1, index, 10))).await.expect("appended");
-    store.purge(log_id(1, 2)).await.expect("purged");
-
-    let mut reader = store.get_log_reader().await;
-    assert_eq!(reader.limited_get_log_entries(2, 6).await.expect("read").len(), 0);
-    assert_eq!(reader.limited_get_log_entries(3, 6).await.expect("read").len(), 3);
-}
-
-#[tokio::test]
 async fn an_append_is_limited_in_bytes_and_a_larger_entry_is_sent_alone() {
     let directory = tempfile::tempdir().expect("temporary directory");
     let tasks = Tasks::new();
