@@ -1,7 +1,8 @@
 //! The last healthy instance of a service fails, in one datacenter after the other.
 
 use serde_json::json;
-use support::{PATIENCE, dns, eventually, now};
+use support::process::RARE_ELECTIONS;
+use support::{Network, PATIENCE, dns, eventually, now};
 
 use super::clients::Clients;
 use super::{Federation, run_query};
@@ -80,4 +81,27 @@ fn the_next_execution_returns_instances_of_the_next_datacenter() {
     federation.client.kill();
     wait_for("dc2", &far);
     clients.end();
+}
+
+#[test]
+fn a_frozen_server_does_not_make_a_query_skip_its_datacenter() {
+    let federation =
+        Federation::start_as(&[1, 3, 1], Network::new(), |_, agent| agent.argument(RARE_ELECTIONS));
+    federation.register_web();
+    processor_waits::measure();
+    let near = &federation.servers[0][0];
+
+    // dc1 prefers one of these servers, and the next one after that has been silent.
+    for server in &federation.servers[1] {
+        federation.wait_for_web(&federation.web_of(2));
+        let began = now();
+        server.signal(libc::SIGSTOP);
+        let found = near.json("/v1/query/web/execute?stale");
+        server.signal(libc::SIGCONT);
+
+        assert!(
+            found["Datacenter"] == "dc2" || processor_waits::have_stalled_since(began),
+            "{found}"
+        );
+    }
 }

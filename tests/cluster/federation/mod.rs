@@ -6,7 +6,7 @@
 //! | `cut_off` | the links of a datacenter, in both directions or in one |
 //! | `restarts` | the leader of a datacenter, then all of its servers |
 //! | `addresses` | a server, which returns with another address |
-//! | `failover` | the instances of a service, in one datacenter after the other |
+//! | `failover` | the instances of a service, in one datacenter after the other; a server that is asked for them |
 
 mod addresses;
 mod clients;

@@ -44,6 +44,9 @@ const TRY_HOLD_MAX: Duration = Duration::from_secs(3);
 /// divided by this number. A client agent waits only a few seconds before it asks another server of
 /// our datacenter. Within this time, this server must be able to ask a second remote server.
 const TRY_PARTS: u32 = 3;
+/// Time after which a failover also asks a second server of a datacenter. That one then has at least
+/// [`ANSWER_USUAL`] before the failover skips the datacenter, which it does after [`FIRST_ANSWER_USUAL`].
+const SECOND_SERVER_AFTER: Duration = FIRST_ANSWER_USUAL.saturating_sub(ANSWER_USUAL);
 
 /// The other datacenters, reached over the network.
 pub(crate) struct Federation(Arc<Inner>);
@@ -205,7 +208,10 @@ impl Inner {
         let began = self.clock.now();
         let hold = TimeLimits::new(0, request.hold_ms, began).hold;
         let send = |server, request, limit| self.peers.ask(server, request, limit);
-        let (server, reply) = self.try_servers(dc, &mut request, send).await?;
+        let (server, reply) = match request.op {
+            Op::PreparedQueryRemote(_) => Box::pin(self.try_two_servers(dc, &mut request)).await?,
+            _ => self.try_servers(dc, &mut request, None, send).await?,
+        };
 
         let may_be_old = !reply.meta.known_leader
             && reply.meta.consistency == Consistency::Stale
@@ -215,6 +221,35 @@ impl Inner {
         }
         let left = hold.saturating_sub(self.clock.now() - began);
         Ok(Box::pin(self.ask_for_newer(server, &request, left)).await.unwrap_or(reply))
+    }
+
+    /// Like [`Self::try_servers`], but also asks a second server if the first is late. A failover would
+    /// skip the datacenter before an attempt at a frozen server has timed out.
+    async fn try_two_servers(
+        &self,
+        dc: Name,
+        request: &mut Request,
+    ) -> Result<(RemoteServer, Reply), RpcError> {
+        debug_assert!(
+            rule(&request.op).again == RetryPolicy::Harmless,
+            "only reads are sent twice"
+        );
+        let send = |server, request, limit| self.peers.ask(server, request, limit);
+        let preferred = self.pick(&dc, &[])?.filter(|(_, has_others)| *has_others);
+        let mut copy = request.clone();
+
+        let of_second = async {
+            let (late, _) = preferred?;
+            tokio::time::sleep(SECOND_SERVER_AFTER).await;
+            // Further requests need not wait for that server. Its answer removes the record.
+            rt::lock(&self.failures).add(late.address, Duration::ZERO, self.clock.now());
+            self.try_servers(Name::clone(&dc), &mut copy, Some(late.address), send).await.ok()
+        };
+        tokio::select! {
+            biased;
+            answer = self.try_servers(Name::clone(&dc), request, None, send) => answer,
+            Some(answer) = of_second => Ok(answer),
+        }
     }
 
     /// Repeats a stale read that the server `outdated` has answered without a leader, or with a lag.
@@ -253,11 +288,12 @@ impl Inner {
 
     /// Sends the request to one server after another, until one of them responds or the request's
     /// time is up. `send` sends the request to one server, and waits for the response no longer
-    /// than the given time. Also returns the server that has responded.
+    /// than the given time. Leaves out the server `except`. Also returns the server that has responded.
     async fn try_servers<T>(
         &self,
         dc: Name,
         request: &mut Request,
+        except: Option<SocketAddr>,
         send: impl Fn(SocketAddr, Request, Duration) -> BoxFuture<'static, Result<T, RpcError>>,
     ) -> Result<(RemoteServer, T), RpcError> {
         let again = rule(&request.op).again;
@@ -265,7 +301,7 @@ impl Inner {
         let wait_ms = if blocking { request.wait_ms } else { 0 };
         let mut time = TimeLimits::new(wait_ms, request.hold_ms, self.clock.now());
         request.dc = Name::clone(&dc);
-        let mut tried = Vec::new();
+        let mut tried = Vec::from_iter(except);
         // The error to return if no server responds. Normally this is the error of the last
         // attempt. There is one exception: `Broken` means that a write may have been applied. This
         // is more important to the client than later errors.
@@ -343,7 +379,7 @@ impl Inner {
             let send = |server, request, limit| {
                 self.peers.exchange(server, request, Box::pin(stream::empty()), limit)
             };
-            return self.try_servers(dc, &mut request, send).await.map(|(_, reply)| reply);
+            return self.try_servers(dc, &mut request, None, send).await.map(|(_, reply)| reply);
         }
         // The body can be read only once. The request is therefore sent to the first server to
         // which a connection can be opened, and to no other.

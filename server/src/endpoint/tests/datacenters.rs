@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use futures_util::{StreamExt as _, stream};
 use model::gossip::members::{Member, MemberState};
+use model::query::RemoteExecution;
 use model::row::CoordinateV1;
 use model::rpc::KvWrite;
 
@@ -123,6 +124,31 @@ async fn a_server_that_hangs_leaves_time_to_ask_another_one() {
     let answer = ask(&stage, request).await;
     assert!(answer.is_ok(), "{answer:?}");
     assert!(Instant::now() - start < Duration::from_secs(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_failover_asks_a_second_server_while_the_first_may_still_answer() {
+    let remote = RemoteExecution { service: Default::default(), dns_ttl: "".into(), limit: 0 };
+    let write = KvWrite::Set { key: "a".into(), value: "b".into(), flags: 0 };
+    for (op, servers) in [(Op::PreparedQueryRemote(Box::new(remote)), 2), (Op::Kv(write), 1)] {
+        let first = std::sync::Mutex::new(None);
+        let stage = TestEndpoint::new(FakePeers::new(move |at, _| {
+            let is_first = *first.lock().expect("no panic").get_or_insert(at) == at;
+            Box::pin(async move {
+                sleep(Duration::from_secs(if is_first { 2 } else { 0 })).await;
+                answered_by(at)
+            })
+        }));
+        let list = [2, 3].map(|n| member(n, MemberState::Alive, true, &[("dc", "dc2")]));
+        stage.gossip.federate(list.into());
+
+        let request = Request { hold_ms: 7_000, ..Request::new(op) };
+        let answer = stage.endpoint.parts.datacenters.ask(&"dc2".into(), request).await;
+
+        let asked = asked(&stage);
+        assert_eq!(asked.len(), servers);
+        assert_eq!(answer, answered_by(asked[servers - 1]));
+    }
 }
 
 /// After the hold time, callers wait this much longer for the response.
