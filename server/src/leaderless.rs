@@ -179,10 +179,23 @@ enum Cause {
     NoCluster { bootstrap: BootstrapMode, others: usize },
     /// Other servers have contact with a leader, but this server receives nothing from that leader.
     NotHeard { leader: SocketAddr, us: SocketAddr },
-    /// Other servers have contact with a leader, but this server cannot store its entries.
+    /// Enough servers answer, but this one cannot store votes and entries in time.
     SlowDisk,
     /// Too few voters of the Raft configuration can vote.
     NoMajority { voters: usize, silent: Vec<Name>, without_log: Vec<Name> },
+}
+
+impl Cause {
+    /// Whether enough servers answer to elect a leader.
+    fn has_quorum(&self) -> bool {
+        match self {
+            Self::NoCluster { .. } => false,
+            Self::NotHeard { .. } | Self::SlowDisk => true,
+            Self::NoMajority { voters, silent, without_log } => {
+                voters - silent.len() - without_log.len() > voters / 2
+            }
+        }
+    }
 }
 
 impl LeaderlessContext {
@@ -197,7 +210,9 @@ impl LeaderlessContext {
         }
 
         let cause = match judge(node_id, rpc_advertise, &answers.servers, &answers.infos) {
-            Cause::NotHeard { .. } if self.consensus.delays().is_disk_slow() => Cause::SlowDisk,
+            cause if cause.has_quorum() && self.consensus.delays().is_disk_slow() => {
+                Cause::SlowDisk
+            }
             cause => cause,
         };
         let is_silent = |it: &&RaftServer| it.id != node_id && !answers.infos.contains_key(&it.id);
@@ -299,7 +314,7 @@ impl fmt::Display for Cause {
                  cluster"
             ),
             Self::SlowDisk => f.write_str(
-                "no leader: other servers follow a leader, but this server's disk is slow or hangs. \
+                "no leader: enough servers answer, but this server's disk is slow or hangs. \
                  Check the disk of the data directory",
             ),
             Self::NoMajority { voters, silent, without_log } => {
@@ -316,9 +331,10 @@ impl fmt::Display for Cause {
                 if !without_log.is_empty() {
                     write!(f, ". Without their Raft log, so not voting: {}", without_log.join(", "))?;
                 }
-                if able >= needed {
+                if self.has_quorum() {
                     f.write_str(
-                        ". Enough servers answer: check that all of them can reach each other",
+                        ". Enough servers answer: check that none of their disks hangs, and that all \
+                         of them can reach each other",
                     )?;
                 }
                 Ok(())

@@ -131,6 +131,23 @@ impl Namespaces {
         self.inside(0, &format!("nft add table ip firewall {{ {chain}; }}")).expect("a rule");
     }
 
+    /// Sets the MTU of the router's end of the link to server `n`, as on the port of a switch. Larger
+    /// packets are lost in both directions, and no ICMP message reports it. Needs `nft`.
+    pub fn set_mtu(&self, n: u8, bytes: u16) {
+        let chain = "chain output { type filter hook output priority 0; ip protocol icmp drop; }";
+        self.inside(0, &format!("nft add table ip silent {{ {chain}; }}")).expect("a rule");
+
+        // A virtual link would pass a large packet that stands for several segments.
+        ip(&format!("-n {} link set eth0 gso_max_segs 1", self.name(n))).expect("single segments");
+        ip(&format!("-n {} link set v{n} mtu {bytes}", self.name(0))).expect("an MTU");
+    }
+
+    /// Limits what server `n` sends to this many kilobits a second. Needs `tc`.
+    pub fn limit_rate(&self, n: u8, kbit: u32) {
+        let limit = format!("tbf rate {kbit}kbit burst 16kb latency 20ms");
+        self.inside(n, &format!("tc qdisc add dev eth0 root {limit}")).expect("a limit");
+    }
+
     /// Restores all links.
     pub fn mend(&self) {
         while ip(&format!("-n {} rule del pref 100", self.name(0))).is_ok() {}

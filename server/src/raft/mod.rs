@@ -40,6 +40,7 @@
 //! | `lag` | decides how long the leader's log waits for followers that lag |
 //! | `catch_up`, `data_age` | how far this server is behind the leader, after its start and later |
 //! | `pauses` | holds back elections and heartbeats |
+//! | `link_check` | tests whether large messages reach the other voters |
 //! | `connections` | keeps connections to the other servers open |
 //! | `snapshot_receiver` | receives a snapshot from another server |
 //!
@@ -50,6 +51,7 @@
 //! | `leadership`, `leadership_transfer` | reports the leader; transfers leadership |
 //! | `lease` | answers default reads without asking Raft's core |
 //! | `timer` | switches openraft's heartbeats and elections on and off |
+//! | `stall` | makes a leader give way if its heartbeats pass, but its entries do not |
 //! | `peer_stats` | collects the servers' reports; finds the commands that all of them support |
 //! | `remaining_voters` | checks that a majority remains before a voter is removed |
 //! | `readmission` | decides when a server that started with an empty log may vote |

@@ -14,13 +14,14 @@ use super::fault::{StartError, StorageFaultHandler};
 use super::membership::lease::{AnnouncedCommit, LastHandoverTerm};
 use super::membership::peer_stats::{PeerStatsCollector, VersionGate};
 use super::membership::readmission::VotePermissionTask;
-use super::membership::{leadership, timer};
+use super::membership::{leadership, stall, timer};
 use super::metrics::RaftMetricsWatch;
 use super::repair::replica_check::ReplicaCheck;
 use super::repair::{recovery, restore};
 use super::replication::catch_up::CatchUpTracker;
 use super::replication::inbound::{LeaderContact, RaftRequestHandler};
 use super::replication::lag::FollowerLag;
+use super::replication::link_check::LinkCheck;
 use super::replication::network::{RaftLinks, ServerAddresses};
 use super::replication::pacing::LeaderProgress;
 use super::replication::pauses::MessagePauses;
@@ -74,7 +75,7 @@ impl Raft {
         let opened = context.open_storage(disk).await?;
         let OpenedStorage { mut store, log, snapshots, machine, published } = opened;
         let ready_at = log.bounds().last_log_id;
-        let began_empty = log.vote().is_none() && ready_at.is_none();
+        let began_empty = log.is_empty();
         let runtime = context.start_thread()?;
         let (addresses, announced) = (ServerAddresses::default(), AnnouncedCommit::default());
         let lag = FollowerLag::default();
@@ -85,14 +86,14 @@ impl Raft {
             read_index: read_index.watch(),
         };
         let network = context.network(&addresses, &announced, &lag, progress);
-        let pauses = network.pauses.clone();
-        store.on_vote_saved = Some(pauses.on_vote_saved(log.delays()));
+        store.on_vote_saved = Some(network.pauses.on_vote_saved(log.delays()));
 
         let may_campaign = log.campaigns();
-        let core =
-            context.start_core(network, store, machine, may_campaign, runtime.as_ref()).await?;
+        let core = context
+            .start_core(network.clone(), store, machine, may_campaign, runtime.as_ref())
+            .await?;
         let inbound = context
-            .start_inbound(core.clone(), log, snapshots, published, runtime, began_empty)
+            .start_inbound(core.clone(), log, snapshots, published, runtime, &network)
             .await?;
         let publish: ValueSender<Arc<PeerStats>> = ValueSender::default();
         let peer_stats = publish.watch();
@@ -103,14 +104,8 @@ impl Raft {
             proposer: proposer.clone(),
             publish,
         };
-        let leadership = context.start_tasks(
-            &inbound,
-            collector,
-            peer_stats.clone(),
-            addresses.clone(),
-            lag,
-            pauses,
-        );
+        let leadership =
+            context.start_tasks(&inbound, collector, peer_stats.clone(), addresses.clone(), lag);
 
         let StartContext { config, timing, transport, tasks, .. } = context;
         Ok(Arc::new(Raft(Arc::new(Node {
@@ -237,13 +232,14 @@ impl StartContext {
         snapshots: SnapshotStore,
         published: Arc<PublishedState>,
         runtime: Option<RaftRuntime>,
-        began_empty: bool,
+        network: &RaftLinks,
     ) -> Result<RaftRequestHandler, StartError> {
+        let began_empty = log.is_empty();
+        let mute_until = self.clock.now() + self.timing.election_max();
         let (config, tasks) = (&self.config, &self.tasks);
         let disk_space = DiskSpace::watch(config.data_dir.as_deref(), config.disk_reserve, tasks);
         let sweep = snapshot_receiver::sweep(snapshots.clone(), self.stepping);
         tasks.spawn_until_stop("raft snapshot sweep", sweep);
-        let mute_until = self.clock.now() + self.timing.election_max();
         let inbound = RaftRequestHandler {
             us: config.node_id,
             raft: core,
@@ -253,6 +249,8 @@ impl StartContext {
             on_fault: self.on_fault.clone(),
             contact: LeaderContact::new(self.clock.clone()),
             catch_up: CatchUpTracker::default(),
+            pauses: network.pauses.clone(),
+            links: LinkCheck::new(network),
             clock: self.clock.clone(),
             mute_until: (!began_empty).then_some(mute_until),
             stepping: self.stepping,
@@ -297,7 +295,6 @@ impl StartContext {
         peer_stats: ValueReceiver<Arc<PeerStats>>,
         addresses: ServerAddresses,
         lag: FollowerLag,
-        pauses: MessagePauses,
     ) -> ValueReceiver<Leadership> {
         let (core, transport, tasks) = (&inbound.raft, &self.transport, &self.tasks);
         tasks.spawn_until_stop("raft wakes", Arc::clone(&inbound.published).wake());
@@ -314,7 +311,8 @@ impl StartContext {
         tasks.spawn_until_stop("raft readmission", readmission.run(peer_stats));
         let connections = connections::keep(core.clone(), Arc::clone(transport));
         tasks.spawn_until_stop("raft connections", connections);
-        tasks.spawn_until_stop("raft timer", timer::run(inbound.clone(), pauses, self.timing));
+        tasks.spawn_until_stop("raft timer", timer::run(inbound.clone(), self.timing));
+        tasks.spawn_until_stop("raft stalls", stall::watch(inbound.clone()));
         let leadership = leadership::start(inbound, self.timing, addresses, tasks);
         maintenance::start(inbound, &self.config, lag, tasks);
         drop(own_thread);

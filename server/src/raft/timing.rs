@@ -5,7 +5,8 @@
 //! they expect of it, is the same for all multipliers: the heartbeats and the leader's lease.
 //!
 //! A server answers nothing while it flushes a vote. Servers up to release 0.4.0 do not answer heartbeats
-//! while they flush entries either. So a slow disk lengthens the waits for answers too.
+//! while they flush entries either. So a slow disk lengthens the waits for answers too. A server
+//! judges that by its own disk, and a new leader also by the time that its votes took.
 
 use std::time::Duration;
 
@@ -45,6 +46,9 @@ impl RaftTiming {
 
     /// A flush that takes longer hangs. No wait for disks is longer.
     pub(crate) const FLUSH_HANGS: Duration = FLUSH_MAX.saturating_mul(FLUSHES_IN_STEP);
+
+    /// The longest timeouts that any server with a fast disk can have.
+    pub(crate) const LONGEST: Self = Self { multiplier: MULTIPLIER_MAX as u64, ..Self::SHORTEST };
 
     pub(crate) fn new(multiplier: u32) -> Result<Self, StartError> {
         if !(1..=MULTIPLIER_MAX).contains(&multiplier) {

@@ -99,11 +99,30 @@ fn servers_with_slow_disks_elect_and_keep_a_leader() {
     assert_stable_leader(&cluster);
 }
 
+/// Returns a disk for each of three servers, in these directories.
+fn separate_disks(dirs: &[tempfile::TempDir; 3]) -> Option<Vec<Shim>> {
+    dirs.iter().map(|dir| Shim::build(dir.path())).collect()
+}
+
+#[test]
+fn a_leader_with_the_only_fast_disk_stays() {
+    let dirs = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
+    let Some(shims) = separate_disks(&dirs) else { return };
+    let cluster = start(|i| &shims[i]);
+
+    let leader = cluster.leader();
+    (0..3).filter(|i| *i != leader).for_each(|i| shims[i].delay_syncs(FLUSH));
+    let began = now();
+    let before = cluster.standing(leader);
+    assert_stable_leader(&cluster);
+
+    assert!(cluster.standing(leader) == before || processor_waits::have_stalled_since(began));
+}
+
 #[test]
 fn a_follower_whose_flush_hangs_names_its_disk_and_not_the_network() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
-    let shims: Option<Vec<Shim>> = dirs.iter().map(|dir| Shim::build(dir.path())).collect();
-    let Some(shims) = shims else { return };
+    let Some(shims) = separate_disks(&dirs) else { return };
     let cluster = start(|i| &shims[i]);
 
     let leader = cluster.leader();

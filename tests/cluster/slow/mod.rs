@@ -6,7 +6,8 @@
 //! | `locks` | the holders of locks at that follower |
 //! | `readers` | discovery at that follower, and what operators see of it |
 //! | `distances` | datacenters that are far apart |
-//! | `disks` | slow flushes on all servers, and a flush that hangs on one |
+//! | `disks` | slow flushes on all servers or the followers, and a flush that hangs on one |
+//! | `mtu` | a leader whose large packets are lost |
 
 #![expect(clippy::print_stderr, reason = "these tests print their figures")]
 
@@ -14,6 +15,7 @@ mod disks;
 mod distances;
 mod lagging_cluster;
 mod locks;
+mod mtu;
 mod readers;
 
 use std::fmt::Debug;

@@ -45,8 +45,8 @@ pub(crate) enum LinkFault {
     Narrow { bytes_per_s: u64 },
     /// Streams arrive in one burst for each period, so a message is up to one period late.
     Delayed { period_ms: u64 },
-    /// Large packets are lost, as with a wrong MTU. A stream stalls from its first large message until
-    /// the repair, and large calls and responses never arrive.
+    /// Large packets to and from the server are lost, as with a wrong MTU. A stream stalls from its first
+    /// large message until the repair, and large calls and responses never arrive.
     LargeLost,
 }
 
@@ -222,8 +222,9 @@ impl Net {
         self.inner().cut.contains(&(from, to))
     }
 
-    fn is_too_large(&self, to: u8, size: usize) -> bool {
-        size > PACKET_BYTES_MAX && matches!(self.link_fault(to), Some(LinkFault::LargeLost))
+    fn is_too_large(&self, from: u8, to: u8, size: usize) -> bool {
+        let loses_large = |server| matches!(self.link_fault(server), Some(LinkFault::LargeLost));
+        size > PACKET_BYTES_MAX && (loses_large(from) || loses_large(to))
     }
 
     fn pair_token(&self, a: u8, b: u8) -> CancellationToken {
@@ -288,7 +289,7 @@ impl Letter {
         let Letter { net, from, to, channel, method, body } = self;
         let mut answer = answer;
         let at = address(to);
-        if net.is_too_large(to, body.len()) || !net.travel(from, to).await {
+        if net.is_too_large(from, to, body.len()) || !net.travel(from, to).await {
             return;
         }
         let Some((handler, up)) = net.target(to) else {
@@ -318,7 +319,7 @@ impl Letter {
         };
 
         let size = result.as_ref().map_or(0, Bytes::len);
-        if !net.is_too_large(from, size) && net.travel(to, from).await {
+        if !net.is_too_large(to, from, size) && net.travel(to, from).await {
             let _ = answer.send(result);
         }
     }
@@ -476,8 +477,9 @@ impl Way {
     /// link stays cut, the connection breaks.
     async fn pass(&self, size: usize) {
         let sent_us = self.net.trace.now_us();
-        while let Some(fault) = self.net.link_fault(self.to)
-            && fault.holds_up(size, sent_us, self.net.trace.now_us())
+        let holds_up = |fault: LinkFault| fault.holds_up(size, sent_us, self.net.trace.now_us());
+        while self.net.is_too_large(self.from, self.to, size)
+            || self.net.link_fault(self.to).is_some_and(holds_up)
         {
             sleep(RESEND_EVERY).await;
         }

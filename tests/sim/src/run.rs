@@ -223,6 +223,8 @@ async fn inject_faults(world: &Arc<World>) -> Result<(), String> {
     match world.scenario.script {
         Some(FaultScript::Laggards) => nemesis::scripts::laggards(world).await,
         Some(FaultScript::SlowDisks) => nemesis::scripts::slow_disks(world).await,
+        Some(FaultScript::SlowFollowers) => nemesis::scripts::slow_followers(world).await,
+        Some(FaultScript::WrongMtu) => nemesis::scripts::wrong_mtu(world).await,
         None => {
             let faults = world.tasks.child();
             faults.spawn_until_stop("nemesis", nemesis::run(Arc::clone(world)));

@@ -63,6 +63,10 @@ pub enum FaultScript {
     Laggards,
     /// See [`Scenario::slow_disks`].
     SlowDisks,
+    /// See [`Scenario::slow_followers`].
+    SlowFollowers,
+    /// See [`Scenario::wrong_mtu`].
+    WrongMtu,
 }
 
 /// Relative probability of each fault. A fault with probability 0 never happens.
@@ -252,6 +256,16 @@ impl Scenario {
         Self { multiplier_max: 1, ..Self::scripted(seed, FaultScript::SlowDisks) }
     }
 
+    /// Like [`Self::slow_disks`], but the leader's disk stays fast.
+    pub fn slow_followers(seed: u64) -> Self {
+        Self { multiplier_max: 1, ..Self::scripted(seed, FaultScript::SlowFollowers) }
+    }
+
+    /// Creates a scenario in which large packets are lost: first those of the leader, then all.
+    pub fn wrong_mtu(seed: u64) -> Self {
+        Self { multiplier_max: 1, ..Self::scripted(seed, FaultScript::WrongMtu) }
+    }
+
     fn scripted(seed: u64, script: FaultScript) -> Self {
         Self {
             voters: if seed % 3 == 2 { 5 } else { 3 },
@@ -382,12 +396,13 @@ impl Scenario {
 
     /// Returns whether the disks of all servers become slow at once.
     pub(crate) fn has_slow_disks(&self) -> bool {
-        self.script == Some(FaultScript::SlowDisks) || self.faults.slow_disks > 0
+        matches!(self.script, Some(FaultScript::SlowDisks | FaultScript::SlowFollowers))
+            || self.faults.slow_disks > 0
     }
 
     /// Returns whether links become slow or lose large packets.
     pub(crate) fn has_link_faults(&self) -> bool {
-        self.script == Some(FaultScript::Laggards)
+        matches!(self.script, Some(FaultScript::Laggards | FaultScript::WrongMtu))
             || self.faults.slow_link > 0
             || self.faults.large_lost > 0
     }

@@ -30,9 +30,9 @@ const RELEASES_SEEDS: u64 = 6;
 const REVISIONS_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::zookeeper`.
 const ZOOKEEPER_SEEDS: u64 = 3;
-/// Default number of seeds of `Scenario::laggards`.
+/// Default number of seeds of `Scenario::laggards` and `Scenario::wrong_mtu`.
 const LAGGARDS_SEEDS: u64 = 3;
-/// Default number of seeds of `Scenario::slow_disks`.
+/// Default number of seeds of `Scenario::slow_disks` and `Scenario::slow_followers`.
 const SLOW_DISKS_SEEDS: u64 = 2;
 
 fn variable(name: &str) -> Option<u64> {
@@ -162,4 +162,14 @@ fn laggards() {
 #[test]
 fn slow_disks() {
     all_well("seeds::slow_disks", SLOW_DISKS_SEEDS, Scenario::slow_disks);
+}
+
+#[test]
+fn slow_followers() {
+    all_well("seeds::slow_followers", SLOW_DISKS_SEEDS, Scenario::slow_followers);
+}
+
+#[test]
+fn wrong_mtu() {
+    all_well("seeds::wrong_mtu", LAGGARDS_SEEDS, Scenario::wrong_mtu);
 }

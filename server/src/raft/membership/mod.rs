@@ -12,6 +12,7 @@ pub(super) mod lease;
 pub(super) mod peer_stats;
 pub(super) mod readmission;
 mod remaining_voters;
+pub(super) mod stall;
 pub(super) mod timer;
 
 use std::collections::{BTreeMap, BTreeSet};

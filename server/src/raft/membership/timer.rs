@@ -13,7 +13,6 @@ use super::is_alone;
 use crate::raft::Core;
 use crate::raft::metrics::{RaftMetrics, RoleMetrics};
 use crate::raft::replication::inbound::RaftRequestHandler;
-use crate::raft::replication::pauses::MessagePauses;
 use crate::raft::timing::RaftTiming;
 
 /// What the timers depend on in openraft's metrics.
@@ -42,12 +41,8 @@ impl TimerInputs {
 }
 
 /// Runs until openraft's core ends.
-pub(in crate::raft) async fn run(
-    inbound: RaftRequestHandler,
-    pauses: MessagePauses,
-    timing: RaftTiming,
-) {
-    let RaftRequestHandler { raft: core, log, clock, .. } = inbound;
+pub(in crate::raft) async fn run(inbound: RaftRequestHandler, timing: RaftTiming) {
+    let RaftRequestHandler { raft: core, log, clock, pauses, .. } = inbound;
     let delays = log.delays();
     let mut is_full = log.watch_full();
     let mut metrics = RoleMetrics::of(&core);
@@ -68,7 +63,7 @@ pub(in crate::raft) async fn run(
         set_timers(&core, has_space && leads_others, has_space && campaigns);
 
         let without_quorum = without_quorum.unwrap_or(now.saturating_duration_since(elected));
-        let timing = timing.with_flush_time(delays.flush_time());
+        let timing = timing.with_flush_time(delays.flush_time().max(pauses.voters_flush_time()));
         pauses.set_heartbeats_paused(leads_others && timing.pauses_heartbeats(without_quorum));
 
         // The quorum cannot count as lost before this time.

@@ -22,6 +22,8 @@ use tokio::runtime::{EnterGuard, Handle};
 use tokio::time::Instant;
 
 use super::catch_up::CatchUpTracker;
+use super::link_check::LinkCheck;
+use super::pauses::MessagePauses;
 use super::transport::method;
 use crate::planted::{Bug, planted};
 use crate::raft::encoding::{
@@ -38,7 +40,7 @@ use crate::raft::storage::log::{LogHandle, ThreadMode};
 use crate::raft::storage::machine::{PublishedState, StateMachine};
 use crate::raft::storage::snapshot::SnapshotStore;
 use crate::raft::timing::RaftTiming;
-use crate::raft::types::TypeConfig;
+use crate::raft::types::{RaftId, TypeConfig};
 use crate::raft::{errors, metrics};
 
 /// Records when this server last had contact with the leader.
@@ -84,6 +86,8 @@ pub(crate) struct RaftRequestHandler {
     pub(crate) on_fault: StorageFaultHandler,
     pub(crate) contact: LeaderContact,
     pub(crate) catch_up: CatchUpTracker,
+    pub(in crate::raft) pauses: MessagePauses,
+    pub(in crate::raft) links: LinkCheck,
     pub(crate) clock: Clock,
     /// Time until which this server grants no votes after a restart. Before the restart, the server
     /// may have acknowledged a leader whose lease is still valid. `None` if log and vote were empty
@@ -144,6 +148,13 @@ impl RaftRequestHandler {
                 replica_check::handle_difference(&difference, &self.published, &self.on_fault);
                 Ok(message(&()))
             }
+            method::PROBE => Ok(message(&())),
+            method::CHECK_LINKS => {
+                let leader: NodeId = self.read(&body)?;
+                let could_lead = self.log.campaigns()
+                    && self.links.reaches_quorum(&self.raft, Some(RaftId(leader))).await;
+                Ok(message(&could_lead))
+            }
             method => Err(NetError::unknown_method(Channel::RaftControl, method)),
         }
     }
@@ -175,6 +186,10 @@ impl RaftRequestHandler {
             self.raft.pre_vote(request).await
         };
         let answer = answer.map_err(|error| refused(error.unwrap_fatal()))?;
+        // Check this last: the request may have waited for the flush that begins the pause.
+        if method == method::PRE_VOTE && self.pauses.are_elections_paused() {
+            return Err(RpcError::NotReady.into());
+        }
         Ok(message(&VoteResponseV1::from(&answer)))
     }
 
@@ -347,7 +362,9 @@ impl net::Handler for RaftRequestHandler {
         method: u16,
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, NetError>> {
-        if peer.role != NodeRole::Server || channel != Channel::RaftControl {
+        let expected =
+            if method == method::PROBE { Channel::Snapshot } else { Channel::RaftControl };
+        if peer.role != NodeRole::Server || channel != expected {
             return Box::pin(std::future::ready(Err(NetError::unknown_method(channel, method))));
         }
         Box::pin(self.clone().call(method, body))

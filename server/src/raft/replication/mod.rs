@@ -9,6 +9,7 @@ mod data_age;
 mod fake;
 pub(super) mod inbound;
 pub(super) mod lag;
+pub(super) mod link_check;
 pub(super) mod network;
 pub(super) mod pacing;
 pub(super) mod pauses;

@@ -20,6 +20,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, alias::SnapshotOf};
+use rt::Clock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -256,7 +257,7 @@ impl RaftNetworkV2<TypeConfig> for RaftLink {
         _option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         if self.pauses.are_heartbeats_paused() {
-            return Err(held_back("no quorum answers this leader"));
+            return Err(held_back("this leader cannot reach a quorum"));
         }
 
         self.announced.raise(request.leader_commit);
@@ -284,6 +285,10 @@ impl RaftNetworkV2<TypeConfig> for RaftLink {
             let Some(first) = input.next().await else {
                 return Ok::<_, RPCError<TypeConfig>>(stream::empty().boxed());
             };
+            if link.pauses.gives_way() {
+                let cause = NetworkError::<TypeConfig>::from_string("this leader gives way");
+                return Err(RPCError::Unreachable(Unreachable::new(&cause)));
+            }
             let last = first.entries.last().map(|entry| entry.log_id).or(first.prev_log_id);
             let (opening, requests) = appends::begin(first);
             let (to, announced) = (link.target.0, link.announced.clone());
@@ -313,10 +318,16 @@ impl RaftNetworkV2<TypeConfig> for RaftLink {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let answer: VoteResponseV1 = self
-            .call(method::VOTE, &VoteRequestV1::from(&request), self.timing.vote_timeout())
-            .await?;
-        Ok(answer.into())
+        let asked = Clock::system().now();
+        let request = VoteRequestV1::from(&request);
+        let answer: VoteResponseV1 =
+            self.call(method::VOTE, &request, self.timing.vote_timeout()).await?;
+
+        let answer = VoteResponse::from(answer);
+        if answer.vote_granted {
+            self.pauses.on_vote_granted(Clock::system().now() - asked);
+        }
+        Ok(answer)
     }
 
     async fn pre_vote(

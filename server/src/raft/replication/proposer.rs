@@ -311,8 +311,9 @@ async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingPropo
 }
 
 impl StampingContext {
-    /// If disks are slow, waits until a quorum answers, and returns true. Followers answer only between
-    /// two flushes, and openraft refuses writes at other times. Retries would often miss these moments.
+    /// If disks are slow, waits until a quorum answers, and returns true. Followers up to release
+    /// 0.4.0 answer only between two flushes, and openraft refuses writes at other times. Retries would
+    /// often miss these moments.
     async fn wait_for_slow_followers(&self) -> bool {
         let disk_wait = RaftTiming::disk_wait(self.delays.flush_time());
         if disk_wait.is_zero() {

@@ -37,6 +37,12 @@ pub(crate) mod method {
     /// Permits the server to take part in Raft. The request is a leader's `VoteRequestV1`, or
     /// empty. The server sends an empty response once it has stored the permission.
     pub(crate) const PERMIT_VOTE: u16 = RAFT + 9;
+    /// A request of 16 KiB whose content is ignored, and an empty response. It uses the channel for
+    /// snapshots, so that it neither stalls the heartbeats nor waits behind log entries.
+    pub(crate) const PROBE: u16 = RAFT + 10;
+    /// Asks a follower whether its probes reach a quorum without the leader. The request is the
+    /// leader's id, and the response a `bool`.
+    pub(crate) const CHECK_LINKS: u16 = RAFT + 11;
 }
 
 /// Sends requests to other servers: over connections, or through a simulated network.

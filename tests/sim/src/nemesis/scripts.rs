@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use model::rpc::{KvWrite, Op, Request};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use crate::disk::ONE_SECOND;
-use crate::net::LinkFault;
+use crate::disk::{FAST, ONE_SECOND};
+use crate::net::{LinkFault, PACKET_BYTES_MAX};
 use crate::world::World;
 use crate::world::waiters::SETTLING_TIME;
 
@@ -73,6 +73,54 @@ pub(crate) async fn slow_disks(world: &World) -> Result<(), String> {
     world.crash(first.server, world.death());
     let second = wait_for_leader(world).await?;
     write_during_term(world, second).await
+}
+
+/// Makes each flush take a second on all followers. The leader must stay and commit. Then it crashes,
+/// and the next leader may have the only fast disk.
+pub(crate) async fn slow_followers(world: &World) -> Result<(), String> {
+    sleep(SETTLING_TIME).await;
+    let first = wait_for_leader(world).await?;
+
+    world.trace.note(format_args!("fault: slow disks at the followers"));
+    let disks = world.numbers().into_iter().zip(world.disks());
+    let of_followers = Vec::from_iter(disks.filter(|(number, _)| *number != first.server));
+    of_followers.iter().for_each(|(_, disk)| disk.set_pace(ONE_SECOND));
+    write_during_term(world, first).await?;
+
+    of_followers[0].1.set_pace(FAST);
+    sleep(SETTLING_TIME).await;
+    world.crash(first.server, world.death());
+    let second = wait_for_leader(world).await?;
+    write_during_term(world, second).await
+}
+
+/// Loses the leader's large packets, after which another server must lead. Then loses those of all
+/// servers, after which that one must stay.
+pub(crate) async fn wrong_mtu(world: &World) -> Result<(), String> {
+    sleep(SETTLING_TIME).await;
+    let first = wait_for_leader(world).await?;
+    world.net.impair(first.server, LinkFault::LargeLost);
+    write_large_value(world).await?;
+
+    let second = current_leader(world).filter(|leader| leader.server != first.server);
+    let second = second.ok_or_else(|| failure(world, "the leader did not give way"))?;
+    world.numbers().into_iter().for_each(|number| world.net.impair(number, LinkFault::LargeLost));
+    write_large_value(world).await?;
+
+    sleep(TERM_MIN).await;
+    require_leader(world, second)
+}
+
+/// Sends the leader a write that needs a large packet, and waits for the usual hold time.
+async fn write_large_value(world: &World) -> Result<(), String> {
+    let leader = world.leader().ok_or_else(|| no_leader(world))?;
+    let value = vec![b'x'; 2 * PACKET_BYTES_MAX].into();
+    let write = KvWrite::Set { key: "large".into(), value, flags: 0 };
+
+    let end = Instant::now() + Duration::from_millis(HOLD_MS);
+    _ = timeout_at(end, leader.backend.ask(Request::new(Op::Kv(write)))).await;
+    sleep_until(end).await;
+    Ok(())
 }
 
 /// Writes through random servers for [`TERM_MIN`]. Each write must succeed, and the leader must stay.
