@@ -14,9 +14,6 @@ pub enum Bug {
     /// The leader's lease grows with its own `raft_multiplier`, although other servers may have
     /// shorter timeouts.
     LeaseScaled,
-    /// A restarted server votes at once, although a leader that it acknowledged before may still
-    /// hold its lease.
-    VoteGuardOff,
     /// The log reports entries as stored before they are synced to disk.
     CallbackBeforeSync,
     /// A retried write is applied again.

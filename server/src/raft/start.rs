@@ -75,7 +75,7 @@ impl Raft {
         let opened = context.open_storage(disk).await?;
         let OpenedStorage { mut store, log, snapshots, machine, published } = opened;
         let ready_at = log.bounds().last_log_id;
-        let began_empty = log.is_empty();
+        let began_empty = log.vote().is_none() && ready_at.is_none();
         let runtime = context.start_thread()?;
         let (addresses, announced) = (ServerAddresses::default(), AnnouncedCommit::default());
         let lag = FollowerLag::default();
@@ -234,8 +234,6 @@ impl StartContext {
         runtime: Option<RaftRuntime>,
         network: &RaftLinks,
     ) -> Result<RaftRequestHandler, StartError> {
-        let began_empty = log.is_empty();
-        let mute_until = self.clock.now() + self.timing.election_max();
         let (config, tasks) = (&self.config, &self.tasks);
         let disk_space = DiskSpace::watch(config.data_dir.as_deref(), config.disk_reserve, tasks);
         let sweep = snapshot_receiver::sweep(snapshots.clone(), self.stepping);
@@ -252,7 +250,6 @@ impl StartContext {
             pauses: network.pauses.clone(),
             links: LinkCheck::new(network),
             clock: self.clock.clone(),
-            mute_until: (!began_empty).then_some(mute_until),
             stepping: self.stepping,
             disk_space,
             state_version: STATE_VERSION,

@@ -50,11 +50,6 @@ fn a_lease_that_assumes_equal_timeouts_on_all_servers() {
 }
 
 #[test]
-fn a_restarted_server_that_votes_at_once() {
-    find(Bug::VoteGuardOff, Scenario::usurpers);
-}
-
-#[test]
 fn a_callback_before_the_sync() {
     find(Bug::CallbackBeforeSync, Scenario::blackouts);
 }

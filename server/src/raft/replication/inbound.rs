@@ -25,7 +25,6 @@ use super::catch_up::CatchUpTracker;
 use super::link_check::LinkCheck;
 use super::pauses::MessagePauses;
 use super::transport::method;
-use crate::planted::{Bug, planted};
 use crate::raft::encoding::{
     AddressedRequestV1, AppendResponseV1, AppendV1, CheckpointsV1, HashMismatchV1, LogIdV1,
     StatsRequestV1, StatsV1, StatsV2, StatsV3, StreamAppendResponseV1, TransferResponseV1,
@@ -89,10 +88,6 @@ pub(crate) struct RaftRequestHandler {
     pub(in crate::raft) pauses: MessagePauses,
     pub(in crate::raft) links: LinkCheck,
     pub(crate) clock: Clock,
-    /// Time until which this server grants no votes after a restart. Before the restart, the server
-    /// may have acknowledged a leader whose lease is still valid. `None` if log and vote were empty
-    /// at start.
-    pub(crate) mute_until: Option<Instant>,
     pub(crate) stepping: ThreadMode,
     pub(in crate::raft) disk_space: DiskSpace,
     /// Newest version of the replicated state's format that this server supports. The leader uses
@@ -174,10 +169,7 @@ impl RaftRequestHandler {
         }
         let request: VoteRequestV1 = self.read(body)?;
         let request = request.request(self.log.vote());
-        // If the vote is part of a leadership transfer, the old leader itself has requested the
-        // election and has given up its lease. In that case, this server may vote at once.
-        let mute = request.leadership_transfer_from.is_none() && self.is_mute();
-        if mute || !self.log.votes_for(request.last_log_id) {
+        if !self.log.votes_for(request.last_log_id) {
             return Err(RpcError::NotReady.into());
         }
         let answer = if method == method::VOTE {
@@ -241,11 +233,6 @@ impl RaftRequestHandler {
     /// Returns for how long this server has lacked entries that the leader has committed.
     pub(crate) fn data_age(&self) -> Duration {
         self.catch_up.age(self.published.applied(), self.clock.now())
-    }
-
-    fn is_mute(&self) -> bool {
-        let mute = self.mute_until.is_some_and(|until| self.clock.now() < until);
-        mute && !planted(Bug::VoteGuardOff)
     }
 
     /// Handles a stream of append requests and responds to them in order.

@@ -9,11 +9,12 @@ use model::command::{AutopilotCommandV1, Command, Outcome, RetryV1, STATE_VERSIO
 use model::row::AutopilotV1;
 use model::rpc::RpcError;
 use openraft::ChangeMembers;
+use openraft::raft::VoteRequest;
 
 use super::hub::{Hub, Server, address, cluster, leader, node_id, until};
 use crate::consensus::{Consensus as _, Proposal};
 use crate::raft::metrics;
-use crate::raft::types::{RaftId, RaftNode};
+use crate::raft::types::{RaftId, RaftNode, Vote, log_id};
 
 /// Adds a running server to the cluster, and makes it a voter as soon as it has caught up.
 pub(super) async fn join(leader: &Server, number: u8, at: SocketAddr) {
@@ -408,12 +409,16 @@ async fn a_restarted_server_grants_no_vote_for_one_election_timeout() {
     let crashed = servers.remove(follower);
     let (number, address) = (crashed.id.0[0], crashed.address);
     let directory = crashed.crash().await;
+    hub.cut(address);
     let back = Server::start_at(&hub, number, address, directory).await;
-    let mute_until = back.raft.0.inbound.mute_until.expect("it may have promised something");
-    let since = mute_until.saturating_duration_since(tokio::time::Instant::now());
-    assert!(since <= Duration::from_millis(350) && since > Duration::from_millis(300), "{since:?}");
-    let fresh = Server::start(&hub, 9).await;
-    assert!(fresh.raft.0.inbound.mute_until.is_none(), "it has promised nothing");
+
+    // The leader's lease relies on this, although the server does not remember its last heartbeat.
+    for (pause_ms, is_granted) in [(300, false), (100, true)] {
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        let request = VoteRequest::new(Vote::new(99, RaftId(node_id(9))), Some(log_id(98, 99)));
+        let answer = back.raft.0.core.vote(request).await.expect("Raft runs");
+        assert_eq!(answer.vote_granted, is_granted);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -279,11 +279,6 @@ impl LogHandle {
         self.shared.tail().vote()
     }
 
-    /// Whether the log has neither a vote nor an entry.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.vote().is_none() && self.bounds().last_log_id.is_none()
-    }
-
     /// Returns the reason why this server may take part in Raft. Returns `None` if it may not take
     /// part yet. See module `readmission`.
     pub(crate) fn vote_permission(&self) -> Option<VotePermissionV1> {
