@@ -34,7 +34,11 @@ pub fn snapshot_blocks(bytes: &[u8]) {
 
 /// Reads an archive of the state.
 pub fn archive(bytes: &[u8]) {
-    let _ = crate::raft::archive::inspect(bytes);
+    use crate::raft::archive::{RowCounter, TableLoader, inspect};
+
+    let is_loaded = inspect(bytes, TableLoader::default()).is_ok();
+    let is_counted = inspect(bytes, RowCounter::new(|_, _| {})).is_ok();
+    assert!(is_counted || !is_loaded, "what can be loaded can be counted");
 }
 
 /// Parses the name of a Dubbo provider's znode, and the data of a Curator instance.

@@ -22,6 +22,7 @@ mod form;
 mod forwarding;
 mod handover;
 mod large;
+mod large_archive;
 mod leave;
 mod lock_queue;
 mod logins;

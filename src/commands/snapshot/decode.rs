@@ -8,13 +8,13 @@ use model::api::{catalog, kv, namespace};
 use model::row::NameMap;
 use model::rpc::{Body, Op};
 use model::{DEFAULT_NAMESPACE, LogIndex};
-use server::raft::archive::ArchiveContents;
+use server::raft::archive::{ArchiveContents, TableLoader};
 
 /// Approximate number of bytes that are written at a time.
 const PORTION_BYTES: usize = 1 << 16;
 
 pub(super) fn run(given: &ParsedArgs) -> CommandResult {
-    let contents = super::contents(&super::source(given)?)?;
+    let contents = super::read(&super::source(given)?, TableLoader::default())?;
     let mut lines = Vec::new();
     let mut record = |namespace: &str, kind: &str, fill: &dyn Fn(&mut Json)| {
         let mut json = Json::with_capacity(256);

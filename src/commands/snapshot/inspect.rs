@@ -7,7 +7,7 @@ use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use cli::console::out;
 use cli::offline::version::pretty_json;
 use serde::Serialize;
-use server::raft::archive::ArchiveContents;
+use server::raft::archive::{ArchiveSummary, RowCounter};
 
 pub(super) static FLAGS: &[Flag] = &[
     flag("format", Kind::Value, "pretty or json. Default pretty."),
@@ -73,16 +73,17 @@ pub(super) fn run(given: &ParsedArgs) -> CommandResult {
         return Err("-kvdepth 0 must be at least 1".into());
     }
     let path = super::source(given)?;
-    let contents = super::contents(&path)?;
-    let keys = given.is("kvdetails").then(|| {
-        let keys = contents.keys();
-        folded(
-            keys.iter().map(|(key, bytes)| (&key[..], *bytes)),
-            depth,
-            given.get("kvfilter").unwrap_or("").as_bytes(),
-        )
+
+    let filter = given.get("kvfilter").unwrap_or("");
+    let mut groups = given.is("kvdetails").then(|| KeyGroups::new(depth, filter));
+    let counter = RowCounter::new(|key, bytes| {
+        if let Some(groups) = &mut groups {
+            groups.add(key, bytes);
+        }
     });
-    let report = report(&contents, keys);
+    let summary = super::read(&path, counter)?;
+
+    let report = report(&summary, groups.map(KeyGroups::finish));
     match json {
         true => out::json(pretty_json(&report)),
         false => out::lines(lines(&report)),
@@ -90,8 +91,8 @@ pub(super) fn run(given: &ParsedArgs) -> CommandResult {
     Ok(())
 }
 
-fn report(contents: &ArchiveContents, keys: Option<Vec<RowStats>>) -> Report {
-    let rows = contents.rows.iter();
+fn report(summary: &ArchiveSummary, keys: Option<Vec<RowStats>>) -> Report {
+    let rows = summary.rows.iter();
     let stats = rows.map(|(name, (count, sum))| RowStats {
         name: (*name).into(),
         sum: *sum,
@@ -99,7 +100,7 @@ fn report(contents: &ArchiveContents, keys: Option<Vec<RowStats>>) -> Report {
     });
     let stats = largest_first(stats.collect());
     let total = |sorts: &[RowStats]| sorts.iter().map(|sort| sort.sum).sum();
-    let meta = &contents.meta;
+    let meta = &summary.meta;
     Report {
         meta: SnapshotMeta {
             id: meta.id.clone(),
@@ -112,7 +113,7 @@ fn report(contents: &ArchiveContents, keys: Option<Vec<RowStats>>) -> Report {
         total_size_kv: keys.as_deref().map_or(0, total),
         stats,
         stats_kv: keys,
-        master_keys: contents.master_keys(),
+        master_keys: summary.master_keys.clone(),
         datacenter: meta.datacenter.clone(),
         time: meta.time(),
     }
@@ -124,21 +125,34 @@ fn largest_first(mut sorts: Vec<RowStats>) -> Vec<RowStats> {
 }
 
 /// Groups the keys that begin with `filter` by their first `depth` segments.
-fn folded<'a>(
-    keys: impl Iterator<Item = (&'a [u8], u64)>,
+struct KeyGroups<'a> {
     depth: usize,
-    filter: &[u8],
-) -> Vec<RowStats> {
-    let mut prefixes: BTreeMap<String, (u64, u64)> = BTreeMap::new();
-    for (key, bytes) in keys.filter(|(key, _)| key.starts_with(filter)) {
-        let parts: Vec<&[u8]> = key.split(|byte| *byte == b'/').take(depth).collect();
+    filter: &'a str,
+    /// Number and total size of the keys with each prefix.
+    prefixes: BTreeMap<String, (u64, u64)>,
+}
+
+impl<'a> KeyGroups<'a> {
+    fn new(depth: usize, filter: &'a str) -> Self {
+        Self { depth, filter, prefixes: BTreeMap::new() }
+    }
+
+    fn add(&mut self, key: &[u8], bytes: u64) {
+        if !key.starts_with(self.filter.as_bytes()) {
+            return;
+        }
+
+        let parts: Vec<&[u8]> = key.split(|byte| *byte == b'/').take(self.depth).collect();
         let prefix = String::from_utf8_lossy(&parts.join(&b'/')).into_owned();
-        let (count, sum) = prefixes.entry(prefix).or_default();
+        let (count, sum) = self.prefixes.entry(prefix).or_default();
         *count += 1;
         *sum += bytes;
     }
-    let sorts = prefixes.into_iter().map(|(name, (count, sum))| RowStats { name, sum, count });
-    largest_first(sorts.collect())
+
+    fn finish(self) -> Vec<RowStats> {
+        let groups = self.prefixes.into_iter();
+        largest_first(groups.map(|(name, (count, sum))| RowStats { name, sum, count }).collect())
+    }
 }
 
 fn lines(report: &Report) -> Vec<String> {
@@ -221,7 +235,9 @@ mod tests {
     fn keys_fold_to_their_first_parts() {
         let keys = [(&b"a/b/c"[..], 10), (b"a/b/d", 10), (b"a", 5), (b"x/y", 7)];
         let names = |depth, filter: &str| {
-            let folded = folded(keys.into_iter(), depth, filter.as_bytes());
+            let mut groups = KeyGroups::new(depth, filter);
+            keys.into_iter().for_each(|(key, bytes)| groups.add(key, bytes));
+            let folded = groups.finish();
             folded.into_iter().map(|sort| (sort.name, sort.count, sort.sum)).collect::<Vec<_>>()
         };
         let all = [("a/b".into(), 2, 20), ("x/y".into(), 1, 7), ("a".into(), 1, 5)];

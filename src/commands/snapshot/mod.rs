@@ -15,7 +15,9 @@ use cli::console::{input, out};
 use cli::{Command, CommandResult, Failure};
 use reqwest::Method;
 use rt::os;
-use server::raft::archive::{self, ArchiveContents, ArchiveError, ArchiveMeta};
+use server::raft::archive::{
+    self, ArchiveError, ArchiveMeta, BlockConsumer, ChecksumsOnly, RowCounter,
+};
 
 static SAVE: &[Flag] = &[flag(
     "append-filename",
@@ -88,7 +90,7 @@ fn source(given: &ParsedArgs) -> Result<PathBuf, Failure> {
 
 /// Reads and verifies a snapshot. The file can also be a `state.bin` that was unpacked from a
 /// snapshot.
-fn contents(path: &Path) -> Result<ArchiveContents, Failure> {
+fn read<C: BlockConsumer>(path: &Path, consumer: C) -> Result<C::Output, Failure> {
     let failed = |error| format!("cannot open snapshot {}: {error}", path.display());
     let file = os::open_input(path).map_err(failed)?;
     // A pipe has no size, and on Windows no metadata either.
@@ -96,9 +98,9 @@ fn contents(path: &Path) -> Result<ArchiveContents, Failure> {
     let mut bytes = io::BufReader::new(file);
     let read = if archive::is_state(bytes.fill_buf().map_err(failed)?) {
         let description = description(&path.with_file_name("meta.json"))?;
-        archive::inspect_state(bytes, size, description.as_deref())
+        archive::inspect_state(bytes, size, description.as_deref(), consumer)
     } else {
-        archive::inspect(bytes)
+        archive::inspect(bytes, consumer)
     };
     read.map_err(|error| unusable(path, &error))
 }
@@ -128,9 +130,7 @@ fn save(given: &ParsedArgs) -> CommandResult {
         }
         path = appended(&path, additions, &agent)?;
     }
-    let saved = |contents: ArchiveContents| {
-        format!("Saved and verified snapshot to index {}", contents.meta.index)
-    };
+    let saved = |meta: ArchiveMeta| format!("Saved and verified snapshot to index {}", meta.index);
     match target(&path)? {
         Target::File(path) => out::line(saved(save_file(&agent, &path)?)),
         // Print the message to stderr, because stdout may receive the snapshot.
@@ -167,15 +167,15 @@ fn target(path: &Path) -> Result<Target, Failure> {
 }
 
 /// Saves a snapshot next to its target, verifies it, and renames it.
-fn save_file(agent: &BlockingClient, path: &Path) -> Result<ArchiveContents, Failure> {
+fn save_file(agent: &BlockingClient, path: &Path) -> Result<ArchiveMeta, Failure> {
     let mut unverified = OsString::from(path);
     unverified.push(".unverified");
     let unverified = PathBuf::from(unverified);
     let saved = download(agent, &unverified).and_then(|()| {
-        let contents = contents(&unverified)?;
+        let meta = read(&unverified, ChecksumsOnly)?;
         os::rename_durably(&unverified, path)
             .map_err(|error| format!("cannot move the snapshot to {}: {error}", path.display()))?;
-        Ok(contents)
+        Ok(meta)
     });
     saved.inspect_err(|_| {
         // Remove the incomplete file, so that nobody mistakes it for a snapshot.
@@ -199,9 +199,9 @@ fn pass_on(
     agent: &BlockingClient,
     into: Box<dyn Write>,
     path: &Path,
-) -> Result<ArchiveContents, Failure> {
+) -> Result<ArchiveMeta, Failure> {
     let mut tee = TeeReader::new(agent.open(ARCHIVE)?, into);
-    let checked = archive::inspect(&mut tee);
+    let checked = archive::inspect(&mut tee, ChecksumsOnly);
     tee.finish(path)?;
     checked.map_err(|error| match error {
         ArchiveError::Consul => error.to_string().into(),
@@ -331,8 +331,8 @@ fn confirm_datacenter(given: &ParsedArgs, agent: &BlockingClient, origin: &str) 
 /// restore has replaced all tokens.
 fn warn_of_unchecked_keys(path: &Path) {
     // A pipe cannot be read a second time.
-    let read = path.is_file().then(|| contents(path).ok()).flatten();
-    let needed = match read.map(|contents| contents.master_keys()) {
+    let summary = path.is_file().then(|| read(path, RowCounter::new(|_, _| {})).ok()).flatten();
+    let needed = match summary.map(|summary| summary.master_keys) {
         Some(ids) if ids.is_empty() => return,
         Some(ids) => format!("the master keys {}", ids.join(", ")),
         None => "their master keys".to_owned(),

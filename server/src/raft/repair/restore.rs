@@ -2,12 +2,13 @@
 //!
 //! An archive is received and checked completely before any of it enters the log, so a damaged
 //! archive changes nothing. Then the archive is split into chunks, which are proposed one after the
-//! other. A final log entry makes all servers replace their tables with the archived ones (crate
-//! `state`, module `stage`).
+//! other, and which each server loads as they arrive. A final log entry makes all servers replace their
+//! tables with the loaded ones (crate `state`, module `stage`).
 
 use std::fs::File;
 use std::io::{self, BufReader, Seek as _, Write};
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -177,16 +178,29 @@ impl Node {
         if let Some(left) = self.published.state().restoring() {
             self.propose(Command::RestoreAbortV1(left)).await?;
         }
-        let restored = self.send_pieces(id, file, RestoreCommitV1 { id, length, sha256 }).await;
+        let sent = self.send_pieces(id, file).await;
+        let is_sent = sent.is_ok();
+        let restored = match sent {
+            Ok(()) => {
+                self.propose(Command::RestoreCommitV1(RestoreCommitV1 { id, length, sha256 })).await
+            }
+            Err(error) => Err(error),
+        };
         match &restored {
             Ok(index) => {
                 tracing::warn!(%index, bytes = length,
                     "restored a snapshot, which has replaced the data of the cluster")
             }
             Err(error) => {
-                tracing::warn!(%error,
-                    "restoring a snapshot failed, so the cluster may still have its old data; run \
-                     the restore again");
+                if is_sent && matches!(error, RpcError::Broken(_)) {
+                    tracing::warn!(%error,
+                        "the next leader may still complete the restore of a snapshot; check the \
+                         data before you run it again");
+                } else {
+                    tracing::warn!(%error,
+                        "restoring a snapshot failed, so the cluster still has its old data; run the \
+                         restore again");
+                }
                 if let Err(error) = self.propose(Command::RestoreAbortV1(id)).await {
                     tracing::debug!(%error,
                         "cannot delete the uploaded data of the failed restore now; it will be \
@@ -197,12 +211,7 @@ impl Node {
         restored
     }
 
-    async fn send_pieces(
-        &self,
-        id: RestoreId,
-        file: File,
-        commit: RestoreCommitV1,
-    ) -> Result<LogIndex, RpcError> {
+    async fn send_pieces(&self, id: RestoreId, file: File) -> Result<(), RpcError> {
         let mut pieces = pieces(self.inbound.stepping, file)?;
         let mut offset = 0;
         while let Some(bytes) = pieces.next().await {
@@ -211,7 +220,7 @@ impl Node {
             self.propose(Command::RestoreChunkV1(RestoreChunkV1 { id, offset, bytes })).await?;
             offset = next;
         }
-        self.propose(Command::RestoreCommitV1(commit)).await
+        Ok(())
     }
 
     /// Proposes a command and waits until it is applied.
@@ -219,28 +228,22 @@ impl Node {
     /// Chunks are proposed one at a time. If several were in flight and one of them were rejected
     /// because of overload, the next one could overtake it.
     async fn propose(&self, command: Command) -> Result<LogIndex, RpcError> {
-        let tries = async {
-            loop {
-                let proposal = Proposal {
-                    namespace: "default".into(),
-                    retry: None,
-                    actor: "restore".into(),
-                    reason: "".into(),
-                    command: command.clone(),
-                };
-                match self.proposer.propose(proposal).await {
-                    // After either of these errors, the command is certainly not in the log, so it
-                    // can be proposed again. A new leader returns `NotReady` until all voters have
-                    // reported that they support this command.
-                    Err(RpcError::Busy | RpcError::NotReady) => {
-                        tokio::time::sleep(BUSY_PAUSE).await;
-                    }
-                    done => return done,
+        let give_up_at = self.inbound.clock.now() + PROPOSE_MAX;
+        let applied = loop {
+            match self.propose_once(command.clone()).await {
+                // After either of these errors, the command is certainly not in the log, so it can be
+                // proposed again. A new leader returns `NotReady` until all voters have reported that
+                // they support this command.
+                Err(RpcError::Busy | RpcError::NotReady)
+                    if self.inbound.clock.now() < give_up_at =>
+                {
+                    tokio::time::sleep(BUSY_PAUSE).await;
                 }
+                done => break done?,
             }
         };
-        let done = tokio::time::timeout(PROPOSE_MAX, tries).await;
-        match done.unwrap_or_else(|_| Err(errors::unknown_outcome()))? {
+
+        match applied {
             (
                 index,
                 Outcome::Done
@@ -251,6 +254,33 @@ impl Node {
                 | Outcome::AppConfig(_),
             ) => Ok(index),
             (_, Outcome::Rejected(reason)) => Err(RpcError::Rejected(reason)),
+        }
+    }
+
+    /// Waits for the outcome of a command for as long as committed entries are being applied.
+    ///
+    /// The last command takes effect whether or not anybody waits for it. So for that one, this server
+    /// also waits for as long as there is a leader, which will either commit or discard it.
+    async fn propose_once(&self, command: Command) -> Result<(LogIndex, Outcome), RpcError> {
+        let is_last = matches!(command, Command::RestoreCommitV1(_));
+        let mut proposed = pin!(self.proposer.propose(Proposal {
+            namespace: "default".into(),
+            retry: None,
+            actor: "restore".into(),
+            reason: "".into(),
+            command,
+        }));
+
+        loop {
+            if let Ok(done) = tokio::time::timeout(PROPOSE_MAX, &mut proposed).await {
+                return done;
+            }
+
+            let is_applying = metrics::look(&self.core, |it| it.local_committed > it.last_applied);
+            let will_be_decided = is_last && self.leadership.get().leader.is_some();
+            if !is_applying && !will_be_decided {
+                return Err(errors::unknown_outcome());
+            }
         }
     }
 

@@ -75,12 +75,13 @@ impl EntryBatch {
     pub(super) fn finish(self, state: &mut State, published: &PublishedState) {
         let Some(last) = self.entries.last().map(|last| last.id) else { return };
         let (epoch, offset) = (state.epoch(), state.index_offset());
+        let was_restoring = state.restoring().is_some();
         let results =
             rt::fatal_on_panic("state machine", || self.apply(state, published, last.index));
         assert_eq!(results.len(), self.commands.len(), "one outcome for each command");
         // Drop the previous state last. This frees the memory of deleted rows, for which the
         // writers need not wait.
-        let _previous = (!results.is_empty()).then(|| published.state.swap(state.clone().into()));
+        let previous = (!results.is_empty()).then(|| published.state.swap(state.clone().into()));
         let (outcomes, mut changed): (Vec<Outcome>, Vec<Changes>) = results.into_iter().unzip();
         // Restoring an archive replaces whole tables without listing the changed rows, so all
         // blocking queries must be woken.
@@ -104,6 +105,9 @@ impl EntryBatch {
         if wakes::may_be_needed(published.registry(), &changed) {
             changed.retain(|changes| !changes.is_empty());
             published.wakes.changed(changed);
+        }
+        if restored || (was_restoring && state.restoring().is_none()) {
+            published.free_in_background(previous);
         }
     }
 

@@ -35,6 +35,7 @@ pub(crate) struct PublishedState {
     checkpoints: Mutex<RecentStateHashes>,
     pub(super) wakes: WakeQueue,
     pub(crate) captures: TreeCaptures,
+    stepping: ThreadMode,
 }
 
 impl PublishedState {
@@ -83,6 +84,15 @@ impl PublishedState {
         rt::lock(&self.checkpoints)
     }
 
+    /// Frees a state on a thread of its own. After a restore, that frees whole tables, for which the next
+    /// writes need not wait.
+    pub(super) fn free_in_background(&self, state: Option<Arc<State>>) {
+        if self.stepping == ThreadMode::Threads {
+            // If the thread cannot start, the state is freed here.
+            _ = std::thread::Builder::new().name("raft-free".to_owned()).spawn(|| drop(state));
+        }
+    }
+
     /// Watches the last applied entry. It changes with each batch of applied entries.
     pub(crate) fn watch_applied(&self) -> ValueReceiver<Option<LogId>> {
         self.applied.watch()
@@ -121,6 +131,7 @@ impl StateMachine {
             epoch: ValueSender::new(state.epoch()),
             checkpoints: Mutex::default(),
             wakes: WakeQueue::default(),
+            stepping,
         });
         let machine = Self {
             before: None,

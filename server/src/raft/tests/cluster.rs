@@ -489,6 +489,44 @@ async fn a_command_is_rejected_until_every_voter_supports_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_restore_reports_its_result_however_long_its_entries_take_to_apply() {
+    let hub = Hub::default();
+    let servers = cluster(&hub, 3).await;
+    let leading = &servers[leader(&servers).await];
+    let raised = || (leading.raft.state().version() == STATE_VERSION).then_some(());
+    until("the state version is raised", raised).await;
+    leading.set("k", "archived").await.expect("written");
+    let (_, archive) = leading.raft.archive("dc1").expect("an archive");
+    leading.set("k", "newer").await.expect("written");
+
+    // Two of these keep the state machine busy for 200 s before each further entry.
+    let slow_down = async || {
+        loop {
+            let pause = Duration::from_secs(100);
+            let busy = leading
+                .raft
+                .0
+                .core
+                .with_state_machine(move |_| Box::pin(tokio::time::sleep(pause)));
+            busy.await.expect("Raft runs");
+        }
+    };
+    let began = tokio::time::Instant::now();
+    tokio::select! {
+        biased;
+        () = slow_down() => {}
+        () = slow_down() => {}
+        restored = leading.raft.restore(archive) => assert!(restored.is_ok(), "{restored:?}"),
+    }
+
+    assert!(
+        began.elapsed() >= Duration::from_secs(300),
+        "the piece and the last entry have waited"
+    );
+    everywhere(&servers, "k", "archived").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restore_waits_until_a_new_cluster_supports_the_archive() {
     let hub = Hub::default();
     let servers = cluster(&hub, 3).await;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use model::history::TopicV1;
 use model::wire::{self, WireKind};
 use model::{LogIndex, Name, NodeId};
@@ -14,13 +13,6 @@ use super::item::{
 use crate::change::Table;
 use crate::retries::WriteOrigin;
 use crate::state::{Space, State};
-
-/// Returns every key of all namespaces, with the size in bytes of its row in a snapshot.
-pub fn keys(state: &State) -> Vec<(Bytes, u64)> {
-    let rows = state.spaces.values().flat_map(|space| space.kv.rows());
-    rows.map(|row| (Bytes::copy_from_slice(row.key()), wire::size(&SnapshotItemV1::Kv(row))))
-        .collect()
-}
 
 /// Encodes the state as blocks of about 1 MiB. Each block is created when it is requested. The
 /// state may change meanwhile, because this function works on a clone.

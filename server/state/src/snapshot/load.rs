@@ -1,6 +1,5 @@
 //! Reads the state from blocks.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::wire::{self, WireError, WireKind};
@@ -56,7 +55,7 @@ pub enum SnapshotError {
 /// A decoded block. One thread can decode blocks while another adds them to the state, which is
 /// faster than doing both on one thread.
 #[derive(Debug)]
-pub struct DecodedBlock(SnapshotBlockV1);
+pub struct DecodedBlock(pub(super) SnapshotBlockV1);
 
 impl DecodedBlock {
     /// Decodes a block and checks that it has this number.
@@ -86,8 +85,6 @@ pub struct SnapshotLoader {
     /// Highest index that a row may have. Higher indexes are lowered to this one. `None` means that
     /// there is no limit.
     cap: Option<LogIndex>,
-    /// Number and total size in bytes of the rows, by type. `None` if rows are not counted.
-    row_counts: Option<BTreeMap<&'static str, (u64, u64)>>,
 }
 
 const OUT_OF_ORDER: &str = "items out of order";
@@ -97,11 +94,6 @@ impl SnapshotLoader {
     /// Creates a loader.
     pub fn new() -> Self {
         Self::default()
-    }
-
-    /// Creates a loader that also counts the rows and their sizes.
-    pub fn counting() -> Self {
-        Self { row_counts: Some(BTreeMap::new()), ..Self::default() }
     }
 
     /// Creates a loader that lowers the indexes of rows to at most `cap`. This is for snapshots
@@ -128,12 +120,6 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    /// Returns the number and stored size in bytes of the rows added so far, by type. Empty unless
-    /// the loader was created with `SnapshotLoader::counting`.
-    pub fn row_counts(&self) -> BTreeMap<&'static str, (u64, u64)> {
-        self.row_counts.clone().unwrap_or_default()
-    }
-
     /// Returns the state after all blocks have been added.
     pub fn finish(mut self) -> Result<State, SnapshotError> {
         if !self.ended {
@@ -150,13 +136,6 @@ impl SnapshotLoader {
             return Err("items after the end mark");
         }
         self.step(item.rank())?;
-        if let Some(row_counts) = &mut self.row_counts
-            && let Some(name) = item.type_name()
-        {
-            let (number, bytes) = row_counts.entry(name).or_default();
-            *number += 1;
-            *bytes = bytes.saturating_add(wire::size(&item));
-        }
         match item {
             SnapshotItemV1::End { items } => {
                 if items != self.count {

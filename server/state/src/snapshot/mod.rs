@@ -6,7 +6,9 @@
 mod dump;
 mod item;
 mod load;
+mod summary;
 
-pub use dump::{dump, keys};
+pub use dump::dump;
 pub use item::{BLOCK_BYTES_MAX, BLOCK_BYTES_TARGET};
 pub use load::{DecodedBlock, SnapshotError, SnapshotLoader};
+pub use summary::SnapshotSummary;

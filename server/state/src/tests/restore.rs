@@ -311,11 +311,7 @@ fn a_restore_in_progress_is_part_of_snapshots_and_of_the_hash() {
     for piece in &pieces[..pieces.len() - 1] {
         assert_eq!(machine.run(Command::RestoreChunkV1(piece.clone())), Outcome::Done);
     }
-    let mut loader = SnapshotLoader::new();
-    for block in dump(&machine.state) {
-        loader.push(&block).expect("whole");
-    }
-    let mut copy = Machine { state: loader.finish().expect("whole"), ..machine.clone() };
+    let mut copy = reloaded(&machine);
     let (last, other) = (pieces[pieces.len() - 1].clone(), pieces[1].bytes.clone());
     let commit = commit(&pieces);
     for machine in [&mut machine, &mut copy] {
@@ -334,6 +330,51 @@ fn a_restore_in_progress_is_part_of_snapshots_and_of_the_hash() {
     };
     assert_ne!(hash_with(pieces[0].bytes.clone()), hash_with(other));
     assert_eq!(LogIndex(machine.index), machine.state.applied());
+}
+
+fn reloaded(machine: &Machine) -> Machine {
+    let mut loader = SnapshotLoader::new();
+    dump(&machine.state).for_each(|block| loader.push(&block).expect("whole"));
+    Machine { state: loader.finish().expect("whole"), ..machine.clone() }
+}
+
+#[test]
+fn pieces_are_loaded_as_they_arrive_and_a_restart_at_any_of_them_changes_nothing() {
+    let pieces = pieces(&archive(), 50);
+    let run = |restart_at: usize| {
+        let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES, 0);
+        for (count, piece) in (1..).zip(&pieces) {
+            assert_eq!(machine.run(Command::RestoreChunkV1(piece.clone())), Outcome::Done);
+            assert_eq!(machine.state.stage.as_ref().expect("staged").loaded_pieces(), count);
+            if count == restart_at {
+                machine = reloaded(&machine);
+            }
+        }
+
+        assert_eq!(machine.run(Command::RestoreCommitV1(commit(&pieces))), Outcome::Done);
+        dump(&machine.state).collect::<Vec<_>>()
+    };
+
+    let without_restart = run(0);
+    (1..=pieces.len()).for_each(|restart_at| assert_eq!(run(restart_at), without_restart));
+}
+
+#[test]
+fn only_the_last_entry_reports_damaged_pieces() {
+    let whole: Vec<u8> = pieces(&archive(), 100).into_iter().flat_map(|it| it.bytes).collect();
+    for (bytes, error) in [
+        (whole[..whole.len() - 1].to_vec(), "the restore ends within a block"),
+        ([&whole[..], &[1, 0]].concat(), "the restore ends within a block"),
+        ([&[255; 4], &whole[..]].concat(), "a block of 4294967295 bytes in the restore"),
+        ([&[0; 4], &whole[..]].concat(), "block 0 of the snapshot is not readable"),
+    ] {
+        let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES, 0);
+        let piece = RestoreChunkV1 { id: ID, offset: 0, bytes: bytes.into() };
+        let commit = commit(std::slice::from_ref(&piece));
+
+        assert_eq!(machine.run(Command::RestoreChunkV1(piece)), Outcome::Done);
+        assert_eq!(rejected(machine.run(Command::RestoreCommitV1(commit))), error);
+    }
 }
 
 #[test]

@@ -5,22 +5,21 @@
 //! a size limit. The state is checked block by block while it is decompressed. A small invalid
 //! archive therefore cannot expand to gigabytes before it is rejected.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
 
-use bytes::Bytes;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use model::rpc::{Body, Op};
 use model::text::date::rfc3339;
 use model::text::hex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use state::State;
-use state::snapshot::SnapshotLoader;
 
+pub use super::consumers::{
+    ArchiveContents, ArchiveSummary, BlockConsumer, ChecksumsOnly, RowCounter, TableLoader,
+};
 use super::format::{self, SnapshotSource};
 use crate::raft::types::SnapshotMeta;
 
@@ -106,50 +105,20 @@ pub enum ArchiveError {
     Consul,
 }
 
-fn content(cause: impl std::fmt::Display) -> ArchiveError {
+pub(super) fn content(cause: impl std::fmt::Display) -> ArchiveError {
     ArchiveError::Content(cause.to_string())
 }
 
-/// The content of an archive that was read and checked completely.
-#[derive(Debug)]
-pub struct ArchiveContents {
-    /// The content of `meta.json`.
-    pub meta: ArchiveMeta,
-    /// Number of stored objects and their size in bytes, by type of object.
-    pub rows: BTreeMap<&'static str, (u64, u64)>,
-    /// Total size in bytes of the blocks that contain the state.
-    pub bytes: u64,
-    state: State,
-}
-
-impl ArchiveContents {
-    /// Returns every key of the key-value store with the stored size of its entry in bytes.
-    pub fn keys(&self) -> Vec<(Bytes, u64)> {
-        state::snapshot::keys(&self.state)
-    }
-
-    /// Returns the ids of the master keys that the secret files need, in order.
-    pub fn master_keys(&self) -> Vec<String> {
-        let rows = self.state.namespaces().flat_map(|name| self.state.appconfig(name).data_keys());
-        let ids: std::collections::BTreeSet<&str> = rows.map(|row| &*row.master_key).collect();
-        ids.into_iter().map(str::to_owned).collect()
-    }
-
-    /// Runs a read operation on the archived state. Returns `None` if the operation reads no
-    /// tables.
-    pub fn table(&self, namespace: &str, read: &Op) -> Option<Body> {
-        state::query(&self.state, namespace, read).map(|found| found.body)
-    }
-}
-
-/// Reads and checks a whole archive to describe its content.
+/// Reads a whole archive, verifies its checksums, and passes its blocks to `consumer`.
 ///
 /// # Errors
 /// The archive is damaged, or was not written by Muster.
-pub fn inspect(archive: impl Read) -> Result<ArchiveContents, ArchiveError> {
-    let mut counted = CountingLoader::new();
-    let meta = read(archive, |block| counted.push(&block))?;
-    counted.contents(meta)
+pub fn inspect<C: BlockConsumer>(
+    archive: impl Read,
+    mut consumer: C,
+) -> Result<C::Output, ArchiveError> {
+    let meta = read(archive, |block| consumer.push(&block))?;
+    consumer.finish(meta)
 }
 
 /// Checks the beginning of an archive, so that a wrong file is refused before all of it is sent
@@ -178,18 +147,18 @@ pub fn is_state(beginning: &[u8]) -> bool {
 ///
 /// # Errors
 /// The file is damaged, or is not the one that `description` belongs to.
-pub fn inspect_state(
+pub fn inspect_state<C: BlockConsumer>(
     state: impl Read,
     size: u64,
     description: Option<&[u8]>,
-) -> Result<ArchiveContents, ArchiveError> {
+    mut consumer: C,
+) -> Result<C::Output, ArchiveError> {
     let described = description.map(ArchiveMeta::read).transpose()?;
     described.iter().try_for_each(|meta| meta.must_fit(size))?;
     let mut source = state_source(state)?;
     let meta = source.meta().map_err(content)?;
-    let mut counted = CountingLoader::new();
-    blocks(&mut source, &mut |block| counted.push(&block))?;
-    counted.contents(described.unwrap_or_else(|| ArchiveMeta::of(&meta, size)))
+    blocks(&mut source, &mut |block| consumer.push(&block))?;
+    consumer.finish(described.unwrap_or_else(|| ArchiveMeta::of(&meta, size)))
 }
 
 impl ArchiveMeta {
@@ -246,31 +215,6 @@ impl ArchiveMeta {
             size,
             datacenter: None,
         }
-    }
-}
-
-/// Loads a state and counts the objects in it.
-struct CountingLoader {
-    loader: SnapshotLoader,
-    bytes: u64,
-}
-
-impl CountingLoader {
-    fn new() -> Self {
-        Self { loader: SnapshotLoader::counting(), bytes: 0 }
-    }
-
-    fn push(&mut self, block: &[u8]) -> Result<(), ArchiveError> {
-        self.bytes += block.len() as u64;
-        self.loader.push(block).map_err(content)
-    }
-
-    fn contents(self, meta: ArchiveMeta) -> Result<ArchiveContents, ArchiveError> {
-        let Self { loader, bytes } = self;
-        let rows = loader.row_counts();
-        let state = loader.finish().map_err(content)?;
-        state.verify().map_err(content)?;
-        Ok(ArchiveContents { meta, rows, bytes, state })
     }
 }
 

@@ -3,6 +3,7 @@
 //! restore ([`archive`]).
 
 pub mod archive;
+mod consumers;
 pub(crate) mod files;
 mod format;
 mod full_disk;

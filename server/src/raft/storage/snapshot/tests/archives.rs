@@ -2,7 +2,9 @@
 
 use std::io::{self, Write as _};
 
-use super::super::archive::{self, ArchiveContents, ArchiveMeta, ArchiveServers};
+use super::super::archive::{
+    self, ArchiveMeta, ArchiveServers, ArchiveSummary, ChecksumsOnly, RowCounter,
+};
 use super::*;
 
 fn archive(state: &State) -> Vec<u8> {
@@ -22,19 +24,23 @@ fn archive(state: &State) -> Vec<u8> {
     out
 }
 
+fn counter() -> RowCounter<impl FnMut(&[u8], u64)> {
+    RowCounter::new(|_, _| {})
+}
+
 fn refused(bytes: &[u8]) -> String {
-    archive::inspect(bytes).expect_err("refused").to_string()
+    archive::inspect(bytes, counter()).expect_err("refused").to_string()
 }
 
 #[test]
 fn an_archive_is_read_back_and_counted() {
-    let ArchiveContents { meta, rows, bytes, .. } =
-        archive::inspect(&archive(&filled(3_000))[..]).expect("whole");
+    let ArchiveSummary { meta, rows, .. } =
+        archive::inspect(&archive(&filled(3_000))[..], counter()).expect("whole");
     assert_eq!((meta.version, meta.index, meta.term), (1, 5, 2));
     assert_eq!(rows["KVS"].0, 3_000);
     let sum: u64 = rows.values().map(|(_, bytes)| bytes).sum();
-    assert!(rows["KVS"].1 > 3_000_000 && sum <= bytes && bytes <= meta.size, "{rows:?} {bytes}");
-    let empty = archive::inspect(&archive(&State::default())[..]).expect("whole");
+    assert!(rows["KVS"].1 > 3_000_000 && sum <= meta.size, "{rows:?}");
+    let empty = archive::inspect(&archive(&State::default())[..], counter()).expect("whole");
     assert!(empty.rows.is_empty());
 }
 
@@ -45,13 +51,13 @@ fn a_state_file_is_read_with_or_without_its_description() {
     let [description, state] = [0, 1].map(|at| members[at].1.as_slice());
     assert!(archive::is_state(state) && !archive::is_state(&packed));
     let size = state.len() as u64;
-    let found = archive::inspect_state(state, size, Some(description)).expect("whole");
+    let found = archive::inspect_state(state, size, Some(description), counter()).expect("whole");
     assert_eq!((found.meta.id.as_str(), found.rows["KVS"].0), ("2-5-0", 10));
-    let found = archive::inspect_state(state, size, None).expect("whole");
+    let found = archive::inspect_state(state, size, None, counter()).expect("whole");
     assert_eq!((found.meta.id.as_str(), found.meta.index, found.meta.size), ("2-5", 5, size));
-    let other = archive::inspect_state(state, size + 1, Some(description));
+    let other = archive::inspect_state(state, size + 1, Some(description), counter());
     assert!(other.expect_err("not its description").to_string().contains("bytes, not"));
-    assert!(archive::inspect_state(&state[..state.len() - 3], size, None).is_err());
+    assert!(archive::inspect_state(&state[..state.len() - 3], size, None, counter()).is_err());
 }
 
 #[test]
@@ -66,7 +72,7 @@ fn flipped_bytes_and_truncated_archives_are_rejected() {
         }
         let mut flipped = whole.clone();
         flipped[at] ^= 0x10;
-        if archive::inspect(&flipped[..]).is_ok() {
+        if archive::inspect(&flipped[..], ChecksumsOnly).is_ok() {
             // The flipped bit makes gzip copy zeros from another position, so the output is the
             // same.
             assert_eq!(members(&flipped), members(&whole), "byte {at} is flipped");
@@ -75,7 +81,7 @@ fn flipped_bytes_and_truncated_archives_are_rejected() {
     }
     assert!(harmless < whole.len() / 10, "{harmless} bytes can be flipped");
     for length in 0..whole.len() {
-        assert!(archive::inspect(&whole[..length]).is_err(), "cut to {length}");
+        assert!(archive::inspect(&whole[..length], ChecksumsOnly).is_err(), "cut to {length}");
     }
     assert!(refused(b"").starts_with("failed to decompress snapshot: "));
     assert!(refused(b"no gzip at all, but text").starts_with("failed to decompress snapshot"));
@@ -208,7 +214,7 @@ fn a_decompression_bomb_is_rejected_early() {
         }
     }
     let read = std::cell::Cell::new(0);
-    let text = archive::inspect(Counted(&bomb, &read)).expect_err("refused").to_string();
+    let text = archive::inspect(Counted(&bomb, &read), counter()).expect_err("refused").to_string();
     assert!(text.contains("magic number of a snapshot"), "{text}");
     assert!(read.get() <= 64 << 10, "{} of {} bytes were read", read.get(), bomb.len());
     io::sink().write_all(&bomb).expect("nothing fails there");

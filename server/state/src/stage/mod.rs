@@ -1,7 +1,11 @@
 //! Receives a restore in pieces, and finally replaces the state by the restored one. Until then,
 //! reads do not see the pieces, but snapshots and the running hash include them.
 
-use bytes::{Buf as _, Bytes};
+mod piece_loader;
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bytes::Bytes;
 use imbl::Vector;
 use model::command::{
     EnvelopeV1, RESTORE_CHUNK_BYTES_MAX, Rejection, RestoreChunkV1, RestoreCommitV1, RestoreId,
@@ -9,8 +13,8 @@ use model::command::{
 use model::{DEFAULT_NAMESPACE, LogIndex};
 use sha2::{Digest as _, Sha256};
 
+use self::piece_loader::{LENGTH_BYTES, PieceLoader};
 use crate::apply::{end_restored_sessions, keep_live_nodes, restore_node_copies};
-use crate::snapshot::{BLOCK_BYTES_MAX, SnapshotLoader};
 use crate::state::{Space, State};
 use crate::table::DroppedChanges;
 
@@ -29,9 +33,6 @@ const INDEX_GAP: u64 = 1_000_000_000;
 /// Highest index of an archive. It leaves room below 2^53, up to which JavaScript counts exactly.
 const ARCHIVE_INDEX_MAX: u64 = 1 << 52;
 
-/// Length of the size field before each block, in bytes.
-const LENGTH_BYTES: usize = 4;
-
 /// The pieces of a restore received so far.
 #[derive(Debug, Clone)]
 pub(crate) struct StagedRestore {
@@ -42,6 +43,10 @@ pub(crate) struct StagedRestore {
     pub(crate) last_ms: u64,
     /// SHA-256 of the pieces so far.
     sha256: Sha256,
+    /// The tables that are loaded from the pieces so far. They only save time, and are not replicated:
+    /// a state that was read from a snapshot has none. The next entry takes them, so that they are
+    /// never copied. If a clone of the state applies that entry too, it loads them again.
+    loader: Arc<Mutex<Option<PieceLoader>>>,
 }
 
 /// Creates a rejection with this text. Never change the text of an existing rejection: the text is
@@ -65,7 +70,8 @@ impl StagedRestore {
     /// Creates a stage without pieces. The caller adds them as they arrive, or as it reads them
     /// from a snapshot that was taken during a restore.
     pub(crate) fn new(id: RestoreId, last_ms: u64) -> Self {
-        Self { id, pieces: Vector::new(), bytes: 0, last_ms, sha256: Sha256::new() }
+        let loader = Arc::default();
+        Self { id, pieces: Vector::new(), bytes: 0, last_ms, sha256: Sha256::new(), loader }
     }
 
     pub(crate) fn push(&mut self, piece: Bytes) -> Result<(), &'static str> {
@@ -87,12 +93,8 @@ impl StagedRestore {
         now_ms.saturating_sub(self.last_ms) >= STAGE_MS_MAX
     }
 
-    /// Builds the state from the pieces.
-    fn state(
-        &self,
-        commit: &RestoreCommitV1,
-        mut loader: SnapshotLoader,
-    ) -> Result<State, Rejection> {
+    /// Fails unless these are exactly the pieces that the commit names.
+    fn must_match(&self, commit: &RestoreCommitV1) -> Result<(), Rejection> {
         if self.bytes != commit.length {
             let (found, wanted) = (self.bytes, commit.length);
             return Err(refused(format!("{found} bytes of the restore came, not {wanted}")));
@@ -100,49 +102,25 @@ impl StagedRestore {
         if self.sha256.clone().finalize()[..] != commit.sha256 {
             return Err(refused("the pieces of the restore do not have its checksum"));
         }
-        let mut blocks = BlockSplitter { pieces: self.pieces.iter(), piece: &[] };
-        while let Some(block) = blocks.next()? {
-            loader.push(&block).map_err(|cause| refused(cause.to_string()))?;
-        }
-        loader.finish().map_err(|cause| refused(cause.to_string()))
-    }
-}
-
-/// Splits the pieces into blocks.
-struct BlockSplitter<'a, I> {
-    pieces: I,
-    piece: &'a [u8],
-}
-
-impl<'a, I: Iterator<Item = &'a Bytes>> BlockSplitter<'a, I> {
-    fn next(&mut self) -> Result<Option<Vec<u8>>, Rejection> {
-        let Some(length) = self.take(LENGTH_BYTES)? else { return Ok(None) };
-        let length = usize::try_from(length.as_slice().get_u32_le()).unwrap_or(usize::MAX);
-        if length > BLOCK_BYTES_MAX {
-            return Err(refused(format!("a block of {length} bytes in the restore")));
-        }
-        match self.take(length)? {
-            Some(block) => Ok(Some(block)),
-            None => Err(refused("the restore ends within a block")),
-        }
+        Ok(())
     }
 
-    /// Reads the next `count` bytes. `None` if the pieces have ended.
-    fn take(&mut self, count: usize) -> Result<Option<Vec<u8>>, Rejection> {
-        let mut taken = Vec::new();
-        while taken.len() < count {
-            if self.piece.is_empty() {
-                match self.pieces.next() {
-                    Some(piece) => self.piece = piece,
-                    None if taken.is_empty() => return Ok(None),
-                    None => return Err(refused("the restore ends within a block")),
-                }
-            }
-            let (now, rest) = self.piece.split_at(self.piece.len().min(count - taken.len()));
-            taken.extend_from_slice(now);
-            self.piece = rest;
-        }
-        Ok(Some(taken))
+    /// Takes the tables that are loaded so far. If there are none, the loader starts at the first piece.
+    fn take_loader(&self) -> PieceLoader {
+        self.loader.lock().unwrap_or_else(PoisonError::into_inner).take().unwrap_or_default()
+    }
+
+    /// Loads the pieces that have arrived, so that the last entry of the restore need not.
+    fn load_ahead(&mut self) {
+        let mut loader = self.take_loader();
+        loader.load(&self.pieces);
+        self.loader = Arc::new(Mutex::new(Some(loader)));
+    }
+
+    /// Returns the number of pieces whose rows are in the tables already.
+    #[cfg(test)]
+    pub(crate) fn loaded_pieces(&self) -> usize {
+        self.loader.lock().expect("no panic").as_ref().map_or(0, |loader| loader.count)
     }
 }
 
@@ -169,6 +147,10 @@ impl State {
         }
         stage.push(chunk.bytes.clone()).map_err(refused)?;
         stage.last_ms = now_ms;
+        // In older versions, the rows depend on the index of the last entry.
+        if self.version >= RestoreCommitV1::KEEPS_INDEXES {
+            stage.load_ahead();
+        }
         self.stage = Some(stage.into());
         Ok(())
     }
@@ -185,13 +167,14 @@ impl State {
             return Err(refused("this restore is not under way: begin it anew"));
         };
         self.stage = None;
+        stage.must_match(commit)?;
         // Later entries need higher indexes than all restored rows.
         let (restored, index) = if self.version >= RestoreCommitV1::KEEPS_INDEXES {
-            let restored = stage.state(commit, SnapshotLoader::new())?;
+            let restored = stage.take_loader().finish(&stage.pieces)?;
             self.continue_above(restored.applied)?;
             (restored, self.applied)
         } else {
-            (stage.state(commit, SnapshotLoader::capped(index))?, index)
+            (PieceLoader::capped(index).finish(&stage.pieces)?, index)
         };
         let (then_ms, now_ms) = (restored.cluster_time_ms, self.cluster_time_ms);
         let before = std::mem::take(&mut self.spaces);
@@ -217,7 +200,7 @@ impl State {
         for name in names {
             let default = self.spaces.get(DEFAULT_NAMESPACE).cloned().unwrap_or_default();
             if let Some(space) = self.spaces.get_mut(&name) {
-                let space = std::sync::Arc::make_mut(space);
+                let space = Arc::make_mut(space);
                 let archived = space.clone();
                 end_restored_sessions(space, &self.names, index, then_ms);
                 if let Some(before) = before.get(&name).filter(|_| keeps_live_nodes) {
@@ -247,13 +230,13 @@ impl State {
         self.epoch = self.epoch.saturating_add(1);
         self.version = self.version.max(restored.version);
         if let Some(mut row) = restored.autopilot {
-            std::sync::Arc::make_mut(&mut row).modify_index = index;
+            Arc::make_mut(&mut row).modify_index = index;
             self.autopilot = Some(row);
         }
         // An archive that was saved before the certificate authority existed does not contain one.
         // In this case, keep the current authority.
         if let Some(mut row) = restored.connect.or_else(|| self.connect.take()) {
-            std::sync::Arc::make_mut(&mut row).modify_index = index;
+            Arc::make_mut(&mut row).modify_index = index;
             self.connect = Some(row);
         }
         // Likewise, keep the index of the ACL bootstrap if the archive has none. Otherwise, after
