@@ -34,6 +34,27 @@ impl Drop for ChildProcess {
     }
 }
 
+/// What a process has used.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ProcessUsage {
+    pub cpu: Duration,
+    /// The highest resident memory since [`Processes::reset_peaks`], in KiB.
+    pub peak_kib: u64,
+    /// Bytes that it has sent to the disk.
+    pub written_bytes: u64,
+}
+
+impl ProcessUsage {
+    /// Subtracts what the process had used at an earlier time.
+    pub fn since(self, earlier: Self) -> Self {
+        Self {
+            cpu: self.cpu.saturating_sub(earlier.cpu),
+            peak_kib: self.peak_kib,
+            written_bytes: self.written_bytes.saturating_sub(earlier.written_bytes),
+        }
+    }
+}
+
 /// Running programs. They are killed when this value is dropped.
 #[derive(Default)]
 pub struct Processes(Vec<ChildProcess>);
@@ -59,6 +80,14 @@ impl Processes {
         self.0.push(child);
     }
 
+    /// Replaces process `n`, or adds the process if there are only `n`.
+    pub fn set(&mut self, n: usize, child: ChildProcess) {
+        match self.0.get_mut(n) {
+            Some(old) => *old = child,
+            None => self.push(child),
+        }
+    }
+
     /// Kills the process that was started last, with SIGKILL.
     pub fn kill_last(&mut self) {
         self.0.pop();
@@ -69,33 +98,55 @@ impl Processes {
         Ok(kill_process(Pid::from_child(&self.0[n].0), Signal::KILL)?)
     }
 
-    /// Returns the number of a process that has ended by itself, if there is one.
-    pub fn ended(&self) -> Option<usize> {
+    /// Returns the numbers of the processes that have ended.
+    pub fn ended(&self) -> impl Iterator<Item = usize> {
         // A zombie process has also ended: its parent has not called `wait` yet.
-        self.0.iter().position(|child| status(child).is_none_or(|text| text.starts_with('Z')))
+        (0..self.0.len()).filter(|n| status(&self.0[*n]).is_none_or(|text| text.starts_with('Z')))
     }
 
     /// Returns the processor time that all processes have used so far.
     pub fn cpu(&self) -> Duration {
-        let ticks = |child: &ChildProcess| {
-            let text = status(child)?;
-            let mut times = text.split_whitespace().skip(11).map(str::parse::<u32>);
-            let (user, system) = (times.next()?.ok()?, times.next()?.ok()?);
-            Some(user + system)
-        };
-        TICK * self.0.iter().filter_map(ticks).sum::<u32>()
+        self.0.iter().filter_map(cpu).sum()
     }
 
     /// Returns the resident memory of all processes, in KiB. A page that several processes share,
     /// such as one of the program, counts for each of them.
     pub fn resident_kib(&self) -> u64 {
-        let of = |child: &ChildProcess| {
-            let status = fs::read_to_string(format!("/proc/{}/status", child.pid())).ok()?;
-            let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
-            line.split_whitespace().nth(1)?.parse::<u64>().ok()
-        };
-        self.0.iter().filter_map(of).sum()
+        self.0.iter().filter_map(|child| number(child, "status", "VmRSS:")).sum()
     }
+
+    /// Returns what process `n` has used so far, unless it has ended.
+    pub fn usage(&self, n: usize) -> Option<ProcessUsage> {
+        let child = &self.0[n];
+        Some(ProcessUsage {
+            cpu: cpu(child)?,
+            peak_kib: number(child, "status", "VmHWM:")?,
+            written_bytes: number(child, "io", "write_bytes:").unwrap_or(0),
+        })
+    }
+
+    /// Sets the peak of each process to its present memory.
+    pub fn reset_peaks(&self) {
+        for child in &self.0 {
+            // This fails for a process that has ended. See proc_pid_clear_refs(5).
+            let _ = fs::write(format!("/proc/{}/clear_refs", child.pid()), "5");
+        }
+    }
+}
+
+fn cpu(child: &ChildProcess) -> Option<Duration> {
+    let text = status(child)?;
+    let mut times = text.split_whitespace().skip(11).map(str::parse::<u32>);
+    let user = times.next()?.ok()?;
+    let system = times.next()?.ok()?;
+    Some(TICK * (user + system))
+}
+
+/// Returns the number after `label` in a file of /proc/PID.
+fn number(child: &ChildProcess, file: &str, label: &str) -> Option<u64> {
+    let text = fs::read_to_string(format!("/proc/{}/{file}", child.pid())).ok()?;
+    let line = text.lines().find_map(|line| line.strip_prefix(label))?;
+    line.split_whitespace().next()?.parse().ok()
 }
 
 /// Returns the signal that ends a program. A program that records a profile for the compiler (see

@@ -79,6 +79,13 @@ impl NacosConnection {
         self.client.call::<Payload>("/Request/request", &request).await?.read()
     }
 
+    /// Like [`NacosConnection::call`], but returns the JSON without parsing it.
+    pub async fn call_text(&self, kind: &str, json: &Value) -> Result<String, String> {
+        let request = Payload::new(kind, self.headers.clone(), json);
+        let response = self.client.call::<Payload>("/Request/request", &request).await?;
+        Ok(response.body.unwrap_or_default().value)
+    }
+
     /// Sends a request that must succeed.
     pub async fn ok(&self, kind: &str, json: &Value) -> Result<Value, String> {
         let (_, response) = self.call(kind, json).await?;

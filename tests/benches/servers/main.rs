@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use clients::target::Target;
 use load::Work;
+use measurements::avalanche::{self, AvalancheSize};
 use measurements::{
     access, appconfig, change, checks, containers, datacenters, dns, encryption, fanout, idle,
     keys, large_catalog, park, templates,
@@ -53,6 +54,14 @@ fn main() -> Result<(), String> {
     }
     if options.keys > 0 {
         return runtime.block_on(keys::run(&programs, options.keys, place.path()));
+    }
+    if options.avalanche > 0 {
+        let size = AvalancheSize {
+            instances: options.avalanche,
+            connections: options.connections,
+            observed: Duration::from_secs(options.secs),
+        };
+        return runtime.block_on(avalanche::run(&programs[0], size, place.path()));
     }
     let mut table = Table::default();
     let with_znodes =
@@ -112,6 +121,11 @@ impl Bench<'_> {
         let kind = self.program.kind;
         if self.options.has("nacos") && matches!(kind, Kind::Muster | Kind::Redis | Kind::Rnacos) {
             protocols::nacos::run(self, table).await?;
+        }
+        if self.options.has("applications")
+            && matches!(kind, Kind::Muster | Kind::Nacos | Kind::Rnacos)
+        {
+            protocols::java_servers::applications::run(self, table).await?;
         }
         if self.options.has("deployment") && matches!(kind, Kind::Muster | Kind::Nacos) {
             measurements::deployment::run(self, table).await?;

@@ -11,6 +11,8 @@ use crate::programs::agents::AGENTS_MAX;
 
 /// Maximum number of watchers.
 const WATCHERS_MAX: usize = 100_000;
+/// Maximum number of instances of Nacos, and of their connections.
+const INSTANCES_MAX: u64 = 1_000_000;
 /// Maximum number of files, which is that of a namespace.
 const FILES_MAX: u64 = 200_000;
 
@@ -26,6 +28,8 @@ pub(crate) struct Options {
     pub(crate) files: u64,
     pub(crate) leases: u64,
     pub(crate) connections: u64,
+    pub(crate) applications: Vec<u64>,
+    pub(crate) avalanche: u64,
     pub(crate) znodes: u64,
     pub(crate) warm_up: u64,
     pub(crate) agents: u32,
@@ -41,6 +45,7 @@ const SETS: &[&str] = &[
     "storm",
     "java",
     "reconnect",
+    "applications",
     "nacos",
     "deployment",
     "put",
@@ -87,6 +92,8 @@ impl Options {
             files: 100_000,
             leases: 100_000,
             connections: 5_000,
+            applications: vec![2_000, 6_000],
+            avalanche: 0,
             znodes: 200_000,
             warm_up: 15,
             agents: 10,
@@ -115,7 +122,12 @@ impl Options {
                 }
                 "--files" => options.files = within(&arg, &value, 2 * FEW_FILES..=FILES_MAX)?,
                 "--leases" => options.leases = within(&arg, &value, 1..=1_000_000)?,
-                "--connections" => options.connections = within(&arg, &value, 2..=20_000)?,
+                "--connections" => options.connections = within(&arg, &value, 2..=INSTANCES_MAX)?,
+                "--applications" => {
+                    let each = value.split(',').map(|count| within(&arg, count, 1..=INSTANCES_MAX));
+                    options.applications = each.collect::<Result<_, _>>()?;
+                }
+                "--avalanche" => options.avalanche = within(&arg, &value, 1..=INSTANCES_MAX)?,
                 "--znodes" => options.znodes = within(&arg, &value, 1..=10_000_000)?,
                 "--warm-up" => options.warm_up = number()?,
                 "--agents" => options.agents = within(&arg, &value, 1..=AGENTS_MAX)?,

@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tokio::net::UdpSocket;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use crate::catalog::{self, Size};
@@ -22,7 +23,7 @@ const LOST: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES: usize = 512;
 /// The header of a query after its id: recursion desired, and one question (RFC 1035 §4.1.1).
 const HEADER: [u8; 10] = [1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-pub(crate) const TYPE_A: u8 = 1;
+const TYPE_A: u8 = 1;
 const TYPE_SRV: u8 = 33;
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
@@ -38,7 +39,7 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
 }
 
 /// Returns a query for the records of a service.
-pub(crate) fn query(id: u16, service: &str, record_type: u8) -> Vec<u8> {
+fn query(id: u16, service: &str, record_type: u8) -> Vec<u8> {
     let mut query = [&id.to_be_bytes()[..], &HEADER].concat();
     for label in [service, "service", "consul"] {
         query.push(label.len() as u8);
@@ -47,6 +48,19 @@ pub(crate) fn query(id: u16, service: &str, record_type: u8) -> Vec<u8> {
     // The root label, the type, and class IN.
     query.extend_from_slice(&[0, 0, record_type, 0, 1]);
     query
+}
+
+/// Returns the response with the addresses of a service. One over UDP would have only a few of them.
+pub(crate) async fn addresses_over_tcp(
+    socket: &mut TcpStream,
+    service: &str,
+) -> std::io::Result<Vec<u8>> {
+    let query = query(1, service, TYPE_A);
+    socket.write_all(&[&(query.len() as u16).to_be_bytes()[..], &query].concat()).await?;
+
+    let mut response = vec![0; socket.read_u16().await?.into()];
+    socket.read_exact(&mut response).await?;
+    Ok(response)
 }
 
 /// A DNS client with its own socket.

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod appconfig;
+pub(crate) mod avalanche;
 pub(crate) mod change;
 pub(crate) mod checks;
 pub(crate) mod containers;

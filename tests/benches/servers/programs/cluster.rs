@@ -1,6 +1,7 @@
 //! Starts the servers to measure, each in its own directory. The servers are killed when the
 //! cluster is dropped.
 
+use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,7 +10,7 @@ use std::{fs, io};
 
 use serde_json::Value;
 use support::Muster;
-use support::child::Processes;
+use support::child::{ProcessUsage, Processes};
 
 use crate::clients::client::asked;
 use crate::clients::http::Http;
@@ -44,6 +45,8 @@ pub(crate) struct Cluster {
     dir: PathBuf,
     ports: Vec<[u16; PORTS]>,
     processes: Processes,
+    /// The numbers of the servers that were killed, and have not been started again.
+    killed: BTreeSet<usize>,
 }
 
 impl Cluster {
@@ -61,7 +64,7 @@ impl Cluster {
     ) -> Result<Self, String> {
         let ports = free_ports(count).map_err(|cause| format!("no free ports: {cause}"))?;
         let (program, dir, processes) = (program.clone(), dir.to_owned(), Processes::default());
-        let mut cluster = Self { program, extra, dir, ports, processes };
+        let mut cluster = Self { program, extra, dir, ports, processes, killed: BTreeSet::new() };
         for n in 0..count {
             cluster.spawn(n)?;
         }
@@ -78,7 +81,7 @@ impl Cluster {
         match self.program.kind {
             Kind::Muster | Kind::Consul => {
                 let agent = self.agent(n, &dir).and_then(|agent| agent.spawn()).map_err(failed)?;
-                self.processes.push(agent);
+                self.processes.set(n, agent);
                 return Ok(());
             }
             Kind::Etcd => self.etcd(&mut command, n, &dir),
@@ -262,6 +265,12 @@ impl Cluster {
         ))
     }
 
+    /// Like [`Cluster::leader`], but returns the number of the server.
+    pub(crate) async fn leader_number(&self) -> Result<usize, String> {
+        let leader = self.leader().await?;
+        Ok(self.running().find(|n| self.address(*n) == leader).expect("the leader runs"))
+    }
+
     async fn look(&self) -> Option<SocketAddr> {
         if self.program.kind == Kind::ZooKeeper {
             let mut leader = None;
@@ -280,14 +289,14 @@ impl Cluster {
             return there.is_ok().then(|| self.address(0));
         }
         let mut leader = None;
-        for n in 0..self.ports.len() {
+        for n in self.running() {
             let mut server = Http::connect(self.address(n)).await.ok()?;
             match self.program.kind {
                 Kind::Muster | Kind::Consul => {
                     let (status, body) = server.ask("GET", "/v1/status/leader", b"").await.ok()?;
                     let text = String::from_utf8_lossy(&body).trim().trim_matches('"').to_owned();
                     let port: u16 = text.rsplit(':').next()?.parse().ok()?;
-                    let of = self.ports.iter().position(|ports| ports[1] == port)?;
+                    let of = self.running().find(|n| self.ports[*n][1] == port)?;
                     leader = (status == 200).then(|| self.address(of));
                 }
                 Kind::Etcd => {
@@ -308,7 +317,7 @@ impl Cluster {
 
     /// Returns the last log line of a server that has exited, if there is one.
     fn ended(&self) -> Option<String> {
-        let n = self.processes.ended()?;
+        let n = self.processes.ended().find(|n| !self.killed.contains(n))?;
         let log = fs::read_to_string(self.server_dir(n).join("log")).unwrap_or_default();
         Some(log.trim_end().lines().next_back().unwrap_or("its log is empty").to_owned())
     }
@@ -337,6 +346,47 @@ impl Cluster {
         self.spawn(self.ports.len() - 1)
     }
 
+    /// Returns the numbers of the servers that were not killed.
+    pub(crate) fn running(&self) -> impl Iterator<Item = usize> {
+        (0..self.ports.len()).filter(|n| !self.killed.contains(n))
+    }
+
+    /// Kills server `n` with SIGKILL.
+    pub(crate) fn kill(&mut self, n: usize) -> Result<(), String> {
+        self.killed.insert(n);
+        self.processes.kill(n).map_err(|cause| format!("cannot kill a server: {cause}"))
+    }
+
+    /// Starts the servers of Muster again that [`Cluster::kill`] has killed.
+    pub(crate) fn restart_killed(&mut self) -> Result<(), String> {
+        std::mem::take(&mut self.killed).into_iter().try_for_each(|n| self.spawn(n))
+    }
+
+    /// Begins a time for [`Cluster::usage_since`].
+    pub(crate) fn begin_usage(&self) -> Vec<Option<ProcessUsage>> {
+        self.processes.reset_peaks();
+        self.usage_since(&[])
+    }
+
+    /// Returns what each server has used since [`Cluster::begin_usage`]; `None` if it is down.
+    pub(crate) fn usage_since(&self, before: &[Option<ProcessUsage>]) -> Vec<Option<ProcessUsage>> {
+        let usage = |n: usize| {
+            let now = self.processes.usage(n).filter(|_| !self.killed.contains(&n))?;
+            Some(now.since(before.get(n).copied().flatten().unwrap_or_default()))
+        };
+        (0..self.ports.len()).map(usage).collect()
+    }
+
+    /// Returns the sum of a metric of Muster's server `n`, over all its labels.
+    pub(crate) async fn metric(&self, n: usize, name: &str) -> Result<f64, String> {
+        let mut http = Http::connect(self.address(n)).await.map_err(|cause| cause.to_string())?;
+        let body = asked(&mut http, "GET", "/v1/agent/metrics?format=prometheus", b"").await?;
+        let text = String::from_utf8_lossy(&body);
+
+        let series = text.lines().filter(|line| line.split(['{', ' ']).next() == Some(name));
+        Ok(series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
+    }
+
     /// Stops the servers and deletes their data.
     pub(crate) fn stop(self) {
         let dir = self.dir.clone();
@@ -360,6 +410,13 @@ async fn keeps_files(address: SocketAddr) -> Option<bool> {
 pub(crate) fn connections_max() -> u64 {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     files.unwrap_or(u64::MAX).saturating_sub(500).min(100_000)
+}
+
+/// Returns the number of connections that Muster's adapters accept, less a margin for those that are closing.
+/// They get half of five eighths of the open files.
+pub(crate) fn adapter_connections_max() -> u64 {
+    let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    files.unwrap_or(u64::MAX) / 10 * 3
 }
 
 /// Returns ports that are currently unused.

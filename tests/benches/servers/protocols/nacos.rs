@@ -1,10 +1,9 @@
 //! Measures the adapter for Nacos: its HTTP API next to r-nacos, pushes, and many connections.
 
 use std::net::SocketAddr;
-use std::ops::Range;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use support::nacos::{NacosConnection, NacosStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -12,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::clients::client::asked;
 use crate::clients::http::Http;
+use crate::clients::nacos::{Fleet, FleetPlan, RETRY_PAUSE, registration, setup, subscription};
 use crate::clients::target::Target;
 use crate::load::{self, Run, Stepper, Work};
 use crate::measurements::appconfig::{self, FEW_FILES, READ_BYTES, connect};
@@ -28,8 +28,6 @@ pub(super) const SERVICES: u64 = 100;
 const PER_CONNECTION: u64 = 100;
 /// Time that a server gets to release memory after the registrations.
 const SETTLE: Duration = Duration::from_secs(3);
-/// Pause before a client repeats a request that the server has not admitted.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) const FORM: &str = "Content-Type: application/x-www-form-urlencoded\r\n";
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
@@ -142,12 +140,6 @@ async fn over_http(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the first message of a connection. With a table of abilities, the server confirms it.
-pub(crate) fn setup() -> Value {
-    json!({"clientVersion": "Nacos-Java-Client:v2.5.1", "abilityTable": {},
-        "labels": {"source": "sdk", "module": "naming"}})
-}
-
 pub(crate) async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStream), String> {
     let connection = NacosConnection::connect(to).await?;
     let mut stream = connection.set_up(&setup()).await?;
@@ -155,32 +147,12 @@ pub(crate) async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStr
     Ok((connection, stream))
 }
 
-/// Returns the registration of a Spring application by the client with this number.
-pub(crate) fn registration(service: u64, client: u64, weight: u64) -> Value {
-    let [.., a, b] = client.to_be_bytes();
-    json!({"namespace": "public", "groupName": "DEFAULT_GROUP",
-        "serviceName": format!("web-{service}"), "type": "registerInstance", "instance": {
-        "ip": format!("127.1.{a}.{b}"), "port": 8080, "weight": weight, "clusterName": "DEFAULT",
-        "healthy": true, "enabled": true, "ephemeral": true,
-        "metadata": {"preserved.register.source": "SPRING_CLOUD"}}})
-}
-
+/// Repeats the request while the server is overloaded, as the libraries of Nacos do. All these clients have
+/// one address, and so share its part of the agent's memory.
 pub(crate) async fn subscribe(connection: &NacosConnection, service: u64) -> Result<(), String> {
-    let request = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "clusters": "",
-        "serviceName": format!("web-{service}"), "subscribe": true});
-    ask_until_admitted(connection, "SubscribeServiceRequest", &request).await
-}
-
-/// Repeats a request while the server is overloaded, as the libraries of Nacos do. All clients of the
-/// benchmark have one address, and so share its part of the agent's memory.
-async fn ask_until_admitted(
-    connection: &NacosConnection,
-    kind: &str,
-    request: &Value,
-) -> Result<(), String> {
     let end = Instant::now() + PATIENCE;
     loop {
-        match connection.ok(kind, request).await {
+        match connection.ok("SubscribeServiceRequest", &subscription(service)).await {
             Err(error) if error.starts_with("gRPC status 14:") && Instant::now() < end => {
                 sleep(RETRY_PAUSE).await;
             }
@@ -225,59 +197,35 @@ async fn push(bench: &Bench<'_>) -> Result<Run, String> {
     Ok(Run { took: Duration::ZERO, latencies, cpu })
 }
 
-/// Lets these clients connect at the same moment. Each registers `services` services, one after the
-/// other, and can subscribe to the first. `streams` keeps their connections open.
-async fn connect_all(
-    cluster: &Cluster,
-    clients: Range<u64>,
-    (services, subscribes): (u64, bool),
-    streams: &mut JoinSet<()>,
-) -> Result<Figures, String> {
-    let to = cluster.protocol_address().await?;
-    let (began, cpu, mut running) = (Instant::now(), cluster.cpu(), JoinSet::new());
-    for client in clients {
-        let (report, result) = tokio::sync::oneshot::channel();
-        running.spawn(result);
-        streams.spawn(async move {
-            let (connection, stream) = match session(to).await {
-                Ok(session) => session,
-                Err(error) => return drop(report.send(Err(error))),
-            };
-            let registering = async {
-                let (first, mut latencies) = (client / PER_CONNECTION * services, Vec::new());
-                for service in first..first + services {
-                    let sent = Instant::now();
-                    let request = registration(service, client, 1);
-                    ask_until_admitted(&connection, "InstanceRequest", &request).await?;
-                    latencies.push(sent.elapsed());
-                }
-                if subscribes {
-                    subscribe(&connection, first).await?;
-                }
-                Ok::<_, String>(latencies)
-            };
-            tokio::join!(async { drop(report.send(registering.await)) }, acknowledge(stream));
-        });
-    }
-    let mut latencies = Vec::new();
-    while let Some(ended) = running.join_next().await {
-        latencies.extend(ended.ok().and_then(Result::ok).ok_or("a client has failed")??);
-    }
+/// Lets applications connect at the same moment, and measures their registrations.
+async fn connect_all(cluster: &Cluster, plan: FleetPlan) -> Result<(Fleet, Figures), String> {
+    let began = Instant::now();
+    let cpu = cluster.cpu();
+    let fleet = Fleet::start(plan)?;
+    fleet.until_served().await?;
+
+    let mut latencies = fleet.take_events().latencies;
     latencies.sort_unstable();
     let run = Run { took: began.elapsed(), latencies, cpu: cluster.cpu().saturating_sub(cpu) };
-    Ok(Figures::of(&run, None))
+    Ok((fleet, Figures::of(&run, None)))
 }
 
 async fn many_instances(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
-    let ((cluster, _), connections) = (start(bench, 1).await?, bench.options.connections);
-    let (instances, empty_kib) = (connections * PER_CONNECTION, cluster.resident_kib());
-    let (mut streams, each) = (JoinSet::new(), (PER_CONNECTION, false));
+    let (cluster, to) = start(bench, 1).await?;
+    let connections = bench.options.connections.next_multiple_of(2);
+    let instances = connections * PER_CONNECTION;
+    let empty_kib = cluster.resident_kib();
+
     let [first, second] = ["first", "second"]
         .map(|half| format!("register {instances} instances of Nacos, {half} half"));
-    let figures = connect_all(&cluster, 0..connections / 2, each, &mut streams).await?;
-    table.add(first.clone(), Kind::Muster, figures);
-    let figures = connect_all(&cluster, connections / 2..connections, each, &mut streams).await?;
-    table.add(second.clone(), Kind::Muster, figures);
+    let half = FleetPlan::new(to, connections / 2, instances / 2, PER_CONNECTION);
+    let mut fleets = Vec::new();
+    for (what, first_instance) in [(&first, 0), (&second, instances / 2)] {
+        let plan = FleetPlan { first_instance, ..half.clone() };
+        let (fleet, figures) = connect_all(&cluster, plan).await?;
+        table.add(what.clone(), Kind::Muster, figures);
+        fleets.push(fleet);
+    }
     table.compare(&second, &first);
 
     sleep(SETTLE).await;
@@ -292,7 +240,7 @@ async fn many_instances(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     };
     let entries = log_index(&mut http, "after").await? - index - 1;
     println!("Nacos: {entries} log entries in {} s without changes", time.as_secs());
-    if streams.try_join_next().is_some() {
+    if fleets.iter().any(|fleet| fleet.take_events().connections > 0) {
         return Err("the server has closed a connection of Nacos".into());
     }
     table.add(
@@ -306,7 +254,8 @@ async fn many_instances(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
 
 /// Lets all clients connect to the leader of three servers at once, as they do after a restart.
 async fn reconnect(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
-    let ((cluster, _), connections) = (start(bench, 3).await?, bench.options.connections);
+    let (cluster, to) = start(bench, 3).await?;
+    let connections = bench.options.connections;
     let mut http = connect(&cluster.target().await?).await?;
     let mut term = async || {
         let own = asked(&mut http, "GET", "/v1/agent/self", b"").await?;
@@ -314,8 +263,9 @@ async fn reconnect(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
         let term = own["Stats"]["raft"]["term"].as_str().and_then(|term| term.parse::<u64>().ok());
         term.ok_or_else(|| "the server reports no term".to_owned())
     };
-    let (before, mut streams) = (term().await?, JoinSet::new());
-    let figures = connect_all(&cluster, 0..connections, (1, true), &mut streams).await?;
+    let before = term().await?;
+    let plan = FleetPlan::new(to, connections, connections, PER_CONNECTION);
+    let (_fleet, figures) = connect_all(&cluster, FleetPlan { subscriptions: 1, ..plan }).await?;
     println!("Nacos: {} elections while {connections} clients connected", term().await? - before);
     table.add(
         format!("{connections} clients of Nacos connect at once, 3 servers"),

@@ -138,7 +138,7 @@ pub(super) async fn start(program: &Program, dir: &Path) -> Result<Cluster, Stri
     Ok(cluster)
 }
 
-pub(super) fn text(cause: impl ToString) -> String {
+pub(crate) fn text(cause: impl ToString) -> String {
     cause.to_string()
 }
 

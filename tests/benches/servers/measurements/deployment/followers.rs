@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use flate2::bufread::GzDecoder;
 use support::nacos::NacosConnection;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
 use super::{Deployment, STEPS};
 use crate::clients::client::asked;
 use crate::clients::http::Http;
+use crate::clients::nacos::setup;
 use crate::clients::target::Target;
 use crate::measurements::appconfig::connect;
-use crate::measurements::dns::{self, TYPE_A};
+use crate::measurements::dns;
 use crate::programs::program::Kind;
 use crate::protocols::{eureka, nacos};
 
@@ -77,7 +77,7 @@ impl Follower {
         if gzip {
             connection.client = connection.client.with("grpc-accept-encoding", "gzip");
         }
-        let mut stream = connection.set_up(&nacos::setup()).await?;
+        let mut stream = connection.set_up(&setup()).await?;
         stream.next_push().await?;
         nacos::subscribe(&connection, self.deployment.number.into()).await?;
         while !self.is_done() {
@@ -99,17 +99,12 @@ impl Follower {
         Ok(())
     }
 
-    /// Uses TCP, because a response over UDP has only a few of the instances.
     async fn resolve(&mut self, agent: SocketAddr) -> io::Result<()> {
         let mut socket = TcpStream::connect((agent.ip(), DNS_PORT)).await?;
-        let query = dns::query(1, &self.deployment.service(), TYPE_A);
-        let query = [&(query.len() as u16).to_be_bytes()[..], &query].concat();
         // The data of a record follows its length.
         let prefix = [&[0, 4][..], &self.deployment.new_network()].concat();
         while !self.is_done() {
-            socket.write_all(&query).await?;
-            let mut response = vec![0; socket.read_u16().await?.into()];
-            socket.read_exact(&mut response).await?;
+            let response = dns::addresses_over_tcp(&mut socket, &self.deployment.service()).await?;
             let records = response.windows(prefix.len() + 1).filter(|it| it.starts_with(&prefix));
             self.on_list(records.map(|record| record[prefix.len()]).max(), response.len() as u64);
             sleep(POLL).await;

@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use super::{Deployment, STEPS};
 use crate::clients::client::asked;
 use crate::clients::http::Http;
-use crate::protocols::nacos::{acknowledge, registration, session};
+use crate::clients::nacos::registration;
+use crate::protocols::nacos::{acknowledge, session};
 
 /// All instances of a deployment, numbered so that the new ones follow the old ones.
 pub(super) struct Providers {

@@ -3,6 +3,7 @@
 //!
 //! Java needs a long warm-up, so both servers stay up for all rounds, and take turns.
 
+pub(crate) mod applications;
 mod eureka;
 mod nacos;
 mod reconnect;

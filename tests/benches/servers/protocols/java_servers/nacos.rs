@@ -13,13 +13,14 @@ use tokio::time::{Instant, sleep};
 use super::{Comparison, HttpRequests};
 use crate::USUAL;
 use crate::clients::grpc::Grpc;
+use crate::clients::nacos::{registration, setup};
 use crate::load::{self, Run, Stepper, until_ready};
 use crate::measurements::appconfig::{self, FEW_FILES, READ_BYTES};
 use crate::measurements::fanout::{self, Heard};
 use crate::programs::cluster::Cluster;
 use crate::programs::program::Kind;
 use crate::protocols::nacos::{
-    self, FORM, SERVICES, acknowledge, file_path, instance_query, registration, setup, subscribe,
+    self, FORM, SERVICES, acknowledge, file_path, instance_query, subscribe,
 };
 use crate::protocols::zookeeper::text;
 
