@@ -36,3 +36,13 @@ pub(crate) static XDS_STREAM: ProblemKind = ProblemKind::new(
 )
 .at_once()
 .lapsing(REFUSAL_SECONDS);
+
+/// Changes of instances during an outage. A refused client comes again within its time for a move.
+pub static PROVISIONAL_INSTANCES: ProblemKind = ProblemKind::new(
+    "provisional-instances",
+    "accept further instances without the servers",
+    "Bring back a majority of the servers. Until then, new instances are missing from the lists.",
+)
+.severe()
+.at_once()
+.lapsing(model::instance::owners::CLIENTS_MOVE_TIME.as_secs());

@@ -27,6 +27,10 @@ const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// Shortest time between two writes if a client waits for the second one.
 const AWAITED_PAUSE: Duration = Duration::from_millis(50);
 
+/// Size of a file in bytes from which the pauses between its writes grow with it. So the written bytes
+/// depend only on how long the file keeps changing.
+const PAUSE_BYTES: usize = 512 << 10;
+
 /// Longest time that a client waits for a write.
 const SAVE_WAIT: Duration = Duration::from_millis(750);
 
@@ -40,23 +44,35 @@ pub fn encode<T: Serialize>(record: &T) -> Vec<u8> {
 
 /// Decodes a record. Returns an error text if it is damaged.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    decode_up_to(bytes, RECORD_BYTES_MAX)
+}
+
+fn decode_up_to<T: DeserializeOwned>(bytes: &[u8], bytes_max: usize) -> Result<T, String> {
     let (sum, body) = bytes.split_first_chunk::<4>().ok_or("shorter than its checksum")?;
     let (expected, found) = (u32::from_le_bytes(*sum), crc32fast::hash(body));
     if expected != found {
         return Err(format!("checksum {found:x}, expected {expected:x}"));
     }
-    wire::decode(WireKind::AgentRecord, body, RECORD_BYTES_MAX).map_err(|e| e.to_string())
+    wire::decode(WireKind::AgentRecord, body, bytes_max).map_err(|e| e.to_string())
 }
 
 /// Reads a file with one record. `None` if there is none, or if it is damaged.
 pub async fn load<T: DeserializeOwned + Send + 'static>(path: PathBuf) -> Option<T> {
+    load_up_to(path, RECORD_BYTES_MAX).await
+}
+
+/// Like [`load`], for a file with another maximum size.
+pub(crate) async fn load_up_to<T: DeserializeOwned + Send + 'static>(
+    path: PathBuf,
+    bytes_max: usize,
+) -> Option<T> {
     let read = move || {
         let mut bytes = Vec::new();
-        File::open(&path).ok()?.take(RECORD_BYTES_MAX as u64).read_to_end(&mut bytes).ok()?;
+        File::open(&path).ok()?.take(bytes_max as u64).read_to_end(&mut bytes).ok()?;
         let damaged = |error: &String| {
             tracing::warn!(path = %path.display(), %error, "ignoring a damaged file");
         };
-        decode(&bytes).inspect_err(damaged).ok()
+        decode_up_to(&bytes, bytes_max).inspect_err(damaged).ok()
     };
     rt::spawn_blocking(read).await.ok()?
 }
@@ -103,20 +119,23 @@ pub fn keep_saved(
                 () = stop.cancelled() => return,
             }
             steps.send_modify(|count| *count += 1);
-            let is_saved = save(path.clone(), record()).await;
+            let content = record();
+            let factor =
+                u32::try_from(content.len().div_ceil(PAUSE_BYTES)).unwrap_or(u32::MAX).max(1);
+            let is_saved = save(path.clone(), content).await;
             steps.send_modify(|count| *count += 1);
             if !is_saved && !stop.is_cancelled() {
                 changed.notify_one();
             }
             let short_pause = async {
-                sleep(AWAITED_PAUSE).await;
+                sleep(AWAITED_PAUSE * factor).await;
                 awaited.notified().await;
             };
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}
                 () = short_pause, if is_saved => {}
-                () = sleep(if is_saved { SAVE_PAUSE } else { RETRY_PAUSE }) => {}
+                () = sleep(if is_saved { SAVE_PAUSE * factor } else { RETRY_PAUSE }) => {}
             }
         }
     });
@@ -156,6 +175,20 @@ mod tests {
             assert_eq!(saver.save_now().await, Ok(()));
             assert_eq!(load(path.clone()).await, Some(number));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_file_that_keeps_changing_is_written_less_often() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let changed = Arc::<Notify>::default();
+        let record = || vec![0; 10 * PAUSE_BYTES];
+        let saver = keep_saved(folder.path().join("record"), &changed, &Tasks::new(), record);
+
+        for _ in 0..25 {
+            changed.notify_one();
+            sleep(SAVE_PAUSE).await;
+        }
+        assert_eq!(*saver.progress.borrow() / 2, 3);
     }
 
     #[tokio::test(start_paused = true)]

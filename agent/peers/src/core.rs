@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::gossip::members::MemberState;
+use model::instance::owners::CLIENTS_MOVE_TIME;
 use model::text::case::fold;
 use model::{Name, NodeId};
 use rt::Rng;
@@ -117,6 +118,7 @@ impl PeerCore {
             stopped_servers: BTreeSet::new(),
             stopped_since: Duration::ZERO,
             live_server_since: None,
+            refused_until: Duration::ZERO,
             failed_since: BTreeMap::new(),
             awaited: BTreeMap::new(),
             needs_evidence: settings.needs_evidence,
@@ -263,6 +265,12 @@ impl PeerCore {
             self.reader.change_all();
             self.reader.review(self.ctx.now);
         }
+    }
+
+    /// Records that this agent has had no room for the instance of a client. That client runs, and may have come
+    /// from any owner. So the time in which clients move begins again.
+    pub fn on_client_refused(&mut self) {
+        self.ctx.refused_until = self.ctx.now + CLIENTS_MOVE_TIME;
     }
 
     /// Replaces the members.

@@ -129,6 +129,11 @@ impl PeerHandle {
         self.change(|state| state.core.set_backup(node, content));
     }
 
+    /// See [`PeerCore::on_client_refused`].
+    pub fn on_client_refused(&self) {
+        self.change(|state| state.core.on_client_refused());
+    }
+
     /// Passes on the agent's contact with the servers.
     pub fn set_contact(&self, contact: &ContactStatus) {
         self.change(|state| state.core.set_contact(contact));

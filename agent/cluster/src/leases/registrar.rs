@@ -20,6 +20,7 @@ use super::owned::{ClientChange, EntryKey, HeartbeatEffect, OwnedInstances, entr
 use super::{ChangeTarget, ClientScope, InstanceWriter, OpenConnection};
 use crate::acl::{AclError, RestoreGuard};
 use crate::merge::PeerSource;
+use crate::problems::PROVISIONAL_INSTANCES;
 use crate::view::is_outage;
 
 /// How long a failed change waits for the outage to begin, if the servers are gone or lack disk space. An
@@ -172,7 +173,11 @@ impl InstanceRegistrar {
             refusal => RpcError::Forbidden(refusal.to_string()),
         })?;
         let now = self.owned.now();
-        self.owned.change(|table| table.accept(made, now))?;
+        let accepted = self.owned.change(|table| table.accept(made, now));
+        if accepted == Err(RpcError::Busy) {
+            report_refusal(source, &made.target.service);
+        }
+        accepted?;
         // The catalog may not get the change as soon as a leader is back.
         contact.on_catalog_doubted();
         // A client repeats only a registration with a lease if this agent crashes now.
@@ -349,6 +354,17 @@ impl InstanceRegistrar {
     /// Fails at once if no server can be reached. Clients would give up before they learn why.
     fn require_servers(&self) -> Result<(), RpcError> {
         if self.owned.contact.is_unreachable() { Err(RpcError::NoServers) } else { Ok(()) }
+    }
+}
+
+/// Reports that the table had no room for a change. Its client runs, so its instance must stay in the lists.
+fn report_refusal(source: &PeerSource, service: &str) {
+    source.peers.on_client_refused();
+    if PROVISIONAL_INSTANCES.fail("", "its table of instances is full") {
+        tracing::warn!(
+            service,
+            "refusing changes of instances without the servers, because this agent has too many"
+        );
     }
 }
 

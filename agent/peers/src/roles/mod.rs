@@ -88,6 +88,8 @@ pub(crate) struct RoleContext {
     pub(crate) stopped_since: Duration,
     /// Since when some server is alive, so that the clients of dead ones have somewhere to go.
     pub(crate) live_server_since: Option<Duration>,
+    /// Until when a client that this agent has refused may come again.
+    pub(crate) refused_until: Duration,
     /// Since when each failed member has been so, without a time in which this client agent was isolated.
     pub(crate) failed_since: BTreeMap<NodeId, Duration>,
     /// For failed members that are probably back soon: until when their services stay in use.

@@ -139,6 +139,7 @@ impl NodeEntry {
             true => ctx.live_server_since.map_or(NEVER, |since| end.max(since + CLIENTS_MOVE_TIME)),
             false => end,
         };
+        let due = due.max(ctx.refused_until);
         let next;
         (self.clients, next) = match (is_absent, due <= ctx.now) {
             (true, true) => (OwnerState::Lost, NEVER),

@@ -222,6 +222,20 @@ fn the_last_server_gives_up_the_last_instance_of_servers_that_have_stopped() {
 }
 
 #[test]
+fn the_last_server_keeps_the_instances_of_stopped_ones_while_it_refuses_clients() {
+    let mut network = Network::new(1, &[Role::Server, Role::Server], false);
+    let known = [owned_instance("refused", &[1])];
+    network.stop(1, false);
+    begin_outage(&mut network);
+    network.core(0).set_stopped_servers(&[node_row(1).name.clone()]);
+    for _ in 0..6 {
+        assert_eq!(answer(&mut network, &known, SECOND * 15), "refused");
+        network.core(0).on_client_refused();
+    }
+    assert_eq!(answer(&mut network, &known, SECOND * 45), "");
+}
+
+#[test]
 fn a_server_keeps_the_instances_that_may_have_moved_to_a_silent_one() {
     let mut network = Network::new(1, &[Role::Server, Role::Server], false);
     let known = [owned_instance("moved", &[0])];

@@ -33,6 +33,7 @@ export const CHINESE_TASKS = {
   'merged-clusters': ['将其集群与另一个集群分开', '两个集群已在 Gossip 中合并，Agent 可能读写其中任何一个。请保留两个集群的数据，并按手册“Members”一章将它们分开。'],
   'metrics-push': ['发送指标', '请启动接收方，或修正 telemetry 块中的地址。'],
   'outage-files': ['保存无 Server 时重启所需的数据', '请检查其数据目录的剩余空间和权限。'],
+  'provisional-instances': ['在没有 Server 时接受更多实例', '请恢复多数 Server。在此之前，新实例不会出现在列表中。'],
   'raft-disk': ['写入 Raft 日志或快照', '请释放其数据目录所在磁盘的空间。'],
   'raft-servers': ['更改 Raft 的 Server 或其角色', '请查看 `muster operator autopilot state`，并检查各 Server 的 8300 端口。'],
   'registration-file': ['保存其服务和检查', '请检查其数据目录的剩余空间和权限。'],

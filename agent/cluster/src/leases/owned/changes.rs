@@ -13,9 +13,6 @@ use super::table::{EntryKey, OwnedTable, ServiceKey, service_key};
 use super::{Moment, rows};
 use crate::leases::{ChangeTarget, ClientScope};
 
-/// Maximum size of the accepted changes, in bytes. Further ones are refused.
-const ACCEPTED_BYTES_MAX: usize = 32 << 20;
-
 /// Returns the registration that a change replaces. `None` for changes that only the servers can make.
 pub(in crate::leases) fn entry_key(
     scope: &ClientScope,
@@ -86,7 +83,8 @@ impl OwnedTable {
         }
     }
 
-    /// Accepts a change without the leader. `now` has the time at which the client has made it.
+    /// Accepts a change without the leader, unless the table is full. `now` has the time at which the client
+    /// has made it.
     pub(in crate::leases) fn accept(
         &mut self,
         made: &ClientChange<'_>,
@@ -96,8 +94,7 @@ impl OwnedTable {
         let mut entry = self.entry_for(made, old, None, now).ok_or(RpcError::Leaving)?;
         self.add_accepted_change(&mut entry, made, old, now);
 
-        let old_bytes = old.filter(|old| old.accepted.is_some()).map_or(0, |old| old.bytes);
-        if self.accepted_bytes() - old_bytes + entry.size() > ACCEPTED_BYTES_MAX {
+        if !self.has_room() && old.is_none_or(|old| entry.size() > old.bytes) {
             return Err(RpcError::Busy);
         }
 

@@ -36,6 +36,7 @@ use std::time::Duration;
 use model::Name;
 use model::instance::owners;
 use model::rpc::RpcError;
+use rt::MemoryGauge;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -80,11 +81,16 @@ pub(super) struct OwnedInstances {
     is_asked: AtomicBool,
     /// Notified when a request is due.
     work: Notify,
-    /// Notified when the file must be written.
+    /// Notified when the first file must be written.
     unsaved: Arc<Notify>,
+    /// The same for the second file.
+    second_unsaved: Arc<Notify>,
+    /// Whether the second file may have any content.
+    has_second_file: AtomicBool,
+    memory: MemoryGauge,
     /// Notified when the backup at other agents may be outdated.
     backup_due: Notify,
-    /// Empty if there is no file.
+    /// Writes the first file. Empty if there is none.
     saver: OnceLock<RecordSaver>,
 }
 
@@ -105,6 +111,9 @@ impl OwnedInstances {
             is_asked: AtomicBool::new(false),
             work: Notify::new(),
             unsaved: Arc::default(),
+            second_unsaved: Arc::default(),
+            has_second_file: AtomicBool::new(false),
+            memory: MemoryGauge::new("owned_instances"),
             backup_due: Notify::new(),
             saver: OnceLock::new(),
         });
@@ -132,13 +141,13 @@ impl OwnedInstances {
         for ((namespace, service), offer) in table.take_offers() {
             if let Some(source) = &self.source {
                 source.peers.offer_clients(&namespace, &service, offer);
-                self.on_unsaved();
+                self.on_unsaved(table);
             }
         }
         if table.unwritten() != unwritten {
             metrics::gauge!("muster.peers.provisional").set(table.unwritten() as f64);
             self.writer.keeper.has_unwritten.store(table.unwritten() > 0, Ordering::Relaxed);
-            self.on_unsaved();
+            self.on_unsaved(table);
         }
         if !table.due.is_empty() {
             self.work.notify_one();
@@ -146,7 +155,10 @@ impl OwnedInstances {
         result
     }
 
-    fn on_unsaved(&self) {
+    fn on_unsaved(&self, table: &OwnedTable) {
+        if !table.is_small() || self.has_second_file.load(Ordering::Relaxed) {
+            self.second_unsaved.notify_one();
+        }
         self.unsaved.notify_one();
         self.backup_due.notify_one();
     }
@@ -169,25 +181,39 @@ impl OwnedInstances {
 
     /// Takes over what the last run has saved, and saves the table from now on.
     pub(super) async fn restore(self: &Arc<Self>, data_dir: &Path) {
-        let path = data_dir.join(saved::FILE);
-        let saved: SavedInstances = record::load(path.clone()).await.unwrap_or_default();
-        if !saved.is_empty() {
-            // The tokens of old changes must leave the disk too.
-            self.unsaved.notify_one();
-        }
         let token = self.source.as_ref().filter(|it| !it.has_acls()).map(|_| Name::default());
-        if self.change(|table| table.restore(saved, token.as_ref(), self.now())) {
-            // The servers may return before this run notices the outage.
-            self.contact.on_catalog_doubted();
+        let [path, second_path] = [saved::FILE, saved::SECOND_FILE].map(|it| data_dir.join(it));
+        // The first file is the newer one, so its changes are made last.
+        for (path, unsaved) in [(&second_path, &self.second_unsaved), (&path, &self.unsaved)] {
+            let loading = record::load_up_to(path.clone(), saved::FILE_BYTES_MAX);
+            let saved: SavedInstances = loading.await.unwrap_or_default();
+            if !saved.is_empty() {
+                // The tokens of old changes must leave the disk too.
+                unsaved.notify_one();
+            }
+            if self.change(|table| table.restore(saved, token.as_ref(), self.now())) {
+                // The servers may return before this run notices the outage.
+                self.contact.on_catalog_doubted();
+            }
         }
+
+        let tasks = &self.writer.keeper.tasks;
         let this = Arc::clone(self);
-        let saver = record::keep_saved(path, &self.unsaved, &self.writer.keeper.tasks, move || {
+        record::keep_saved(second_path, &self.second_unsaved, tasks, move || {
+            record::encode(&this.change(|table| {
+                let saved = table.to_save_second(this.now().wall_ms);
+                this.has_second_file.store(!saved.is_empty(), Ordering::Relaxed);
+                saved
+            }))
+        });
+        let this = Arc::clone(self);
+        let saver = record::keep_saved(path, &self.unsaved, tasks, move || {
             record::encode(&this.change(|table| table.to_save(this.now().wall_ms)))
         });
         _ = self.saver.set(saver);
     }
 
-    /// Waits until the file has the table as it is now.
+    /// Waits until the first file is current.
     pub(super) async fn until_saved(&self) -> Result<(), RpcError> {
         match self.saver.get() {
             Some(saver) => saver.save_now().await,
@@ -228,6 +254,7 @@ impl OwnedInstances {
                     self.followers.retain(&table.scopes());
                 }
                 table.on_tick(now);
+                self.memory.set(table.bytes());
             });
             _ = timeout(TICK, self.contact.until(|status| status.phase != phase)).await;
         }

@@ -1,4 +1,7 @@
-//! What a restart during an outage must not lose: the file `provisional-instances` (no I/O).
+//! What a restart during an outage must not lose (no I/O).
+//!
+//! Each of the two files has one record, [`SavedInstances`]. The first is written after each change, so it
+//! must stay small. If the table is large, the second has all that clients send again by themselves.
 
 use model::instance::owners::CHANGE_AGE_MAX_MS;
 use model::instance::{CatalogInstance, InstanceChangeV1, InstanceLeaseV1};
@@ -9,12 +12,21 @@ use serde::{Deserialize, Serialize};
 use super::Moment;
 use super::changes::{ClientChange, entry_key};
 use super::entry::{CatalogNeed, ClientLiveness, LeaseWatch, OwnedRegistration};
-use super::table::{OwnedTable, ServiceKey};
+use super::table::{BYTES_MAX, OwnedTable, ServiceKey};
 use crate::leases::{ChangeTarget, ClientScope};
-use crate::record::RECORD_BYTES_MAX;
 
-/// Name of the file in the data directory. It has one record: [`SavedInstances`].
+/// Names of the files in the data directory.
 pub(super) const FILE: &str = "provisional-instances";
+pub(super) const SECOND_FILE: &str = "provisional-leases";
+
+/// Maximum size of a file, in bytes. A change is smaller than its registration, but also has the token.
+pub(super) const FILE_BYTES_MAX: usize = 2 * BYTES_MAX;
+
+/// Size of the table in bytes up to which the first file has everything.
+const SMALL_TABLE_BYTES: usize = 256 << 10;
+
+/// Size in bytes from which the second file takes no further registrations. Their clients repeat them.
+const SECOND_BYTES_MAX: usize = 64 << 20;
 
 /// Age of the file up to which the next run writes saved instances without waiting for their heartbeats,
 /// in milliseconds. A shorter TTL replaces it.
@@ -47,6 +59,17 @@ struct SavedLease {
     is_silent: bool,
 }
 
+/// Who would restore an unwritten change if this agent lost it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ChangeKind {
+    /// Nobody. It concerns a single instance without a lease.
+    Single,
+    /// Nobody. It removes instances of a lease, or may register the successors of removed instances.
+    Replacing,
+    /// Its client, which registers again.
+    Repeated,
+}
+
 impl SavedInstances {
     pub(super) fn is_empty(&self) -> bool {
         self.changes.is_empty() && self.leases.is_empty()
@@ -54,10 +77,38 @@ impl SavedInstances {
 }
 
 impl OwnedTable {
-    /// Returns the unwritten changes, and as many leases as fit while peers rely on them.
+    /// Returns the content of the first file.
     pub(super) fn to_save(&self, saved_ms: u64) -> SavedInstances {
-        let changes = self.changes_to_save(|_| true);
-        let mut room = RECORD_BYTES_MAX.saturating_sub(wire::encoded_length(&changes));
+        let is_small = self.is_small();
+        let changes =
+            self.changes_to_save(|kind| is_small || kind != ChangeKind::Repeated, usize::MAX);
+        let leases = if is_small { self.leases_to_save(usize::MAX) } else { Vec::new() };
+        SavedInstances { changes, leases, saved_ms }
+    }
+
+    /// Returns the content of the second file.
+    pub(super) fn to_save_second(&self, saved_ms: u64) -> SavedInstances {
+        if self.is_small() {
+            return SavedInstances::default();
+        }
+        let changes = self.changes_to_save(|kind| kind == ChangeKind::Repeated, SECOND_BYTES_MAX);
+        let room = SECOND_BYTES_MAX.saturating_sub(wire::encoded_length(&changes));
+        SavedInstances { changes, leases: self.leases_to_save(room), saved_ms }
+    }
+
+    /// Whether the first file has everything.
+    pub(super) fn is_small(&self) -> bool {
+        self.bytes() <= SMALL_TABLE_BYTES
+    }
+
+    /// Returns the unwritten changes of single instances, the oldest first. No client repeats these, and no
+    /// lease undoes their loss.
+    pub(super) fn to_back_up(&self) -> Vec<SavedChange> {
+        self.changes_to_save(|kind| kind == ChangeKind::Single, usize::MAX)
+    }
+
+    /// Returns as many leases as fit into `room` bytes, while peers rely on them.
+    fn leases_to_save(&self, mut room: usize) -> Vec<SavedLease> {
         let mut leases = Vec::new();
         for (service, entries) in self.services.iter().filter(|_| self.is_speaking) {
             for entry in entries.values().filter(|entry| !entry.rows.is_empty()) {
@@ -77,24 +128,33 @@ impl OwnedTable {
                 room -= entry.bytes;
             }
         }
-        SavedInstances { changes, leases, saved_ms }
+        leases
     }
 
-    /// Returns the unwritten changes of single instances, the oldest first. No client repeats these, and no
-    /// lease undoes their loss.
-    pub(super) fn to_back_up(&self) -> Vec<SavedChange> {
-        self.changes_to_save(|subject| matches!(subject, RegistrationSubjectV1::Instance(_)))
-    }
-
-    /// Leaves out the changes whose tokens need not be stored, because their clients will send heartbeats.
-    fn changes_to_save(&self, is_wanted: fn(&RegistrationSubjectV1) -> bool) -> Vec<SavedChange> {
+    /// Returns as many changes as fit into `room` bytes. Leaves out those whose tokens need not be stored,
+    /// because their clients will send heartbeats.
+    fn changes_to_save(
+        &self,
+        is_wanted: impl Fn(ChangeKind) -> bool,
+        mut room: usize,
+    ) -> Vec<SavedChange> {
         let mut saved = Vec::new();
         for ((namespace, _), entries) in self.services.iter().filter(|_| self.unwritten() > 0) {
             let unwritten = || entries.iter().filter(|(_, entry)| entry.is_unwritten());
             // The successors of removed instances must not come later than the removals.
             let is_shrinking = unwritten()
                 .any(|(_, it)| it.accepted.as_ref().is_some_and(|it| !it.removed.is_empty()));
-            for (subject, entry) in unwritten().filter(|(subject, _)| is_wanted(subject)) {
+            for (subject, entry) in unwritten() {
+                let kind = match subject {
+                    RegistrationSubjectV1::Instance(_) => ChangeKind::Single,
+                    _ if is_shrinking || matches!(entry.liveness, ClientLiveness::Unneeded) => {
+                        ChangeKind::Replacing
+                    }
+                    _ => ChangeKind::Repeated,
+                };
+                if !is_wanted(kind) || entry.bytes > room {
+                    continue;
+                }
                 let (Some(accepted), Some(change), Some(token)) =
                     (&entry.accepted, entry.change(subject), entry.token.clone())
                 else {
@@ -103,6 +163,7 @@ impl OwnedTable {
                 let comes_again =
                     !matches!(entry.liveness, ClientLiveness::Unneeded) && !is_shrinking;
                 if entry.is_running() && (token.is_empty() || !comes_again) {
+                    room -= entry.bytes;
                     saved.push(SavedChange {
                         scope: ClientScope {
                             kind: entry.kind,

@@ -17,7 +17,7 @@ use crate::contact::ContactPhase;
 use crate::leases::ClientScope;
 
 /// Maximum size of all registrations, in bytes. The agent does not become the owner of further ones.
-const BYTES_MAX: usize = 1 << 30;
+pub(super) const BYTES_MAX: usize = 1 << 30;
 
 /// Time between two calls of [`OwnedTable::on_tick`]. It is a small part of the shortest usual TTL.
 pub(super) const TICK: Duration = Duration::from_secs(1);
@@ -135,9 +135,9 @@ impl OwnedTable {
         self.totals.bytes < BYTES_MAX
     }
 
-    /// Returns the size of the registrations with accepted changes, in bytes.
-    pub(super) fn accepted_bytes(&self) -> usize {
-        self.totals.accepted_bytes
+    /// Returns the size of all registrations, in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.totals.bytes
     }
 
     /// Returns the number of accepted changes that the catalog lacks.

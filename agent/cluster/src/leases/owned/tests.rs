@@ -1,5 +1,6 @@
 //! Tests of the table of owned registrations.
 
+mod large_tables;
 mod lost_instances;
 
 use model::LogIndex;
