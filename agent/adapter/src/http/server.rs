@@ -16,6 +16,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use listener::{ConnectionActivity, GuardedStream, HEAD};
 use model::backend::BoxFuture;
+use rt::MemoryGauge;
 use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 use tower::{Service as _, ServiceBuilder};
@@ -47,6 +48,10 @@ const PING_AFTER: Duration = Duration::from_secs(20);
 
 /// Time in which running requests can finish when a connection is closed.
 const CLOSE_GRACE: Duration = Duration::from_secs(3);
+
+/// Estimated memory of an idle connection, in bytes. The buffers of hyper and h2 are most of it.
+const HTTP1_BYTES: usize = 20 << 10;
+const HTTP2_BYTES: usize = 40 << 10;
 
 /// Answers calls of gRPC, which need no router.
 pub type GrpcHandler = Box<dyn Fn(HttpRequest) -> BoxFuture<'static, HttpResponse> + Send + Sync>;
@@ -91,6 +96,9 @@ impl ConnectionHandler for HttpServer {
             };
             let Ok(Some(front)) = front else { return };
             let is_http2 = front.starts_with(PREFACE);
+            let memory = MemoryGauge::new("connections");
+            memory.set(if is_http2 { HTTP2_BYTES } else { HTTP1_BYTES });
+
             let stream = GuardedStream::new(stream, front, Arc::default());
             let served = match is_http2 {
                 true => self.serve_http2(stream, connection).boxed(),

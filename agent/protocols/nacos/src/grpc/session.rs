@@ -17,6 +17,7 @@ use model::Name;
 use model::appconfig::AppClient;
 use model::instance::{InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1};
 use model::text::case::fold;
+use rt::MemoryGauge;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
@@ -53,6 +54,10 @@ const LABELS_MAX: usize = 64;
 /// Maximum size of a label with its value, in bytes. Larger ones are ignored.
 const LABEL_BYTES_MAX: usize = 512;
 
+/// Measured memory of a session with its lease, and of each subscription, in bytes.
+const SESSION_BYTES: usize = 5 << 10;
+const SUBSCRIPTION_BYTES: usize = 500;
+
 /// A connection whose client has introduced itself.
 pub(super) struct GrpcSession {
     context: Arc<AdapterContext>,
@@ -77,13 +82,14 @@ struct SessionState {
     sources: SelectAll<Abortable<BoxStream<'static, Option<EncodedMessage>>>>,
     /// By namespace and query.
     subscriptions: BTreeMap<(Name, ServiceQuery), AbortHandle>,
-    /// By namespace and id.
-    leases: BTreeMap<(Name, u64), SessionLease>,
+    /// By namespace and id. They are boxed, because a map reserves room for many more.
+    leases: BTreeMap<(Name, u64), Box<SessionLease>>,
     /// `None` once the session has ended.
     connection: Option<Arc<OpenConnection>>,
     files: FileListeners,
     /// The fuzzy watches. Each yields what `sources` do.
     patterns: BTreeMap<NamePattern, BoxStream<'static, Option<EncodedMessage>>>,
+    memory: MemoryGauge,
 }
 
 /// The instances of a session in one namespace. A lease has one registration for all spellings of a
@@ -129,7 +135,9 @@ impl GrpcSession {
             connection: Some(Arc::default()),
             files: FileListeners::new(configs),
             patterns: BTreeMap::new(),
+            memory: MemoryGauge::new("connections"),
         };
+        state.count_memory();
         let last_heard = watch::Sender::new(context.clock.now());
         let is_sent_away = Arc::new(AtomicBool::new(false));
         if context.agent.cluster.is_server {
@@ -214,10 +222,9 @@ impl GrpcSession {
             let text = format!("a connection can register in {NAMESPACES_MAX} namespaces");
             return Err(NacosError::invalid(text));
         }
-        leases.entry(key).or_insert_with(|| SessionLease {
-            sender: sender.clone(),
-            services: BTreeMap::new(),
-            renewals: None,
+        leases.entry(key).or_insert_with(|| {
+            let sender = sender.clone();
+            Box::new(SessionLease { sender, services: BTreeMap::new(), renewals: None })
         });
         let lease = Some(InstanceLeaseV1 { id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 });
         let target =
@@ -282,13 +289,16 @@ impl GrpcSession {
         if let Some(replaced) = state.subscriptions.insert(key, handle) {
             replaced.abort();
         }
+        state.count_memory();
         Ok(())
     }
 
     pub(super) fn unsubscribe(&self, key: &(Name, ServiceQuery)) {
-        if let Some(subscription) = rt::lock(&self.state).subscriptions.remove(key) {
+        let mut state = rt::lock(&self.state);
+        if let Some(subscription) = state.subscriptions.remove(key) {
             subscription.abort();
         }
+        state.count_memory();
     }
 
     pub(super) fn listen(
@@ -360,7 +370,8 @@ impl GrpcSession {
         if self.is_sent_away.load(Ordering::Relaxed) {
             return;
         }
-        for ((_, id), SessionLease { sender, services, .. }) in leases {
+        for ((_, id), lease) in leases {
+            let SessionLease { sender, services, .. } = *lease;
             let target = |service| ChangeTarget {
                 service,
                 replaced: Vec::new(),
@@ -379,6 +390,10 @@ impl SessionState {
         self.sources.push(source);
         self.wake();
         handle
+    }
+
+    fn count_memory(&self) {
+        self.memory.set(SESSION_BYTES + self.subscriptions.len() * SUBSCRIPTION_BYTES);
     }
 
     fn wake(&mut self) {

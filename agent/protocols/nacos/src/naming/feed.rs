@@ -19,10 +19,11 @@ use cluster::traffic::{RouteChoice, ServiceRouter};
 use model::Name;
 use model::instance::{InstanceRead, InstanceReply};
 use model::rpc::RpcError;
+use rt::MemoryGauge;
 use tokio::sync::watch;
 
 use super::ListKey;
-use super::hosts::{HostList, ServiceQuery};
+use super::hosts::{HostList, ServiceQuery, have_same_lists};
 use super::removals::HeldRemovals;
 use crate::access::ClusterAccess;
 
@@ -49,6 +50,7 @@ pub(crate) struct ServiceSnapshot {
     has_removed: AtomicBool,
     /// `None` if the service has no traffic rules, or if they have been applied.
     routed: Option<RoutedSnapshots>,
+    _memory: MemoryGauge,
 }
 
 /// The inputs of routing, and the snapshots that were made from them.
@@ -61,6 +63,9 @@ struct RoutedSnapshots {
 impl ServiceSnapshot {
     fn new(query: &ServiceQuery, list: HostList, time_ms: u64) -> Self {
         let (query, message, datagram) = (query.clone(), OnceLock::new(), OnceLock::new());
+        // The push has the list once more.
+        let memory = MemoryGauge::new("shared_answers");
+        memory.set(list.hosts.capacity() + list.hosts.len());
         Self {
             query,
             list,
@@ -69,6 +74,7 @@ impl ServiceSnapshot {
             datagram,
             has_removed: AtomicBool::new(false),
             routed: None,
+            _memory: memory,
         }
     }
 
@@ -180,6 +186,8 @@ impl ServiceFeeds {
         // The round of the last push, and whether a later snapshot waits for its end.
         let (mut round, mut is_waiting): (Option<Arc<ListRound>>, _) = (None, false);
         let pacer = &self.access.context.agent.cluster.pacer;
+        // Whether the snapshot is also that of the latest answer.
+        let mut is_published = false;
         loop {
             let (now, current) = (clock.now(), InstanceReply::of(&answer.reply.body)?);
             let listed = removals.listed(now, current);
@@ -189,7 +197,9 @@ impl ServiceFeeds {
                 made: Mutex::default(),
             });
             let is_first = feed.borrow().is_none();
-            is_waiting |= self.publish(&listed, routed, query, feed);
+            if !std::mem::take(&mut is_published) {
+                is_waiting |= self.publish(&listed, routed, query, feed);
+            }
             let end = round.as_ref().map_or(now, |round| round.end());
             if is_waiting && end <= now {
                 is_waiting = false;
@@ -214,7 +224,14 @@ impl ServiceFeeds {
                 () = clock.sleep_until(end), if is_waiting => continue,
             };
             let replies = [current, InstanceReply::of(&next.reply.body)?];
-            removals.on_change(clock.now(), replies, query, watch.routing().is_some());
+            let is_routed = watch.routing().is_some();
+            is_published = !is_routed && deadline.is_none() && have_same_lists(replies);
+            if is_published {
+                let list = |reply| HostList::new(reply, query, None);
+                debug_assert_eq!(list(replies[0]), list(replies[1]));
+            } else {
+                removals.on_change(clock.now(), replies, query, is_routed);
+            }
             answer = next;
         }
     }

@@ -6,7 +6,7 @@ use model::api::json::Json;
 use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::instance::names::lease_id;
 use model::instance::{CatalogInstance, InstanceReply};
-use model::row::{ClientKindV1, NameMap, ServiceSettingsV1, Status};
+use model::row::{ClientKindV1, InstanceDetailsV1, NameMap, ServiceSettingsV1, ServiceV1, Status};
 use model::rpc::Instance;
 use serde_json::Value;
 
@@ -21,6 +21,9 @@ pub(crate) const CACHE_MS: u64 = 10_000;
 
 /// Maximum size of the list of clusters in a query, in bytes.
 const CLUSTERS_BYTES_MAX: usize = 1_024;
+
+/// Usual size of an encoded instance, in bytes. A list that has to grow leaves partly used memory behind.
+const HOST_BYTES: usize = 448;
 
 /// Key in the metadata of an instance that selects the form of its id.
 const ID_GENERATOR_KEY: &str = "preserved.instance.id.generator";
@@ -101,7 +104,8 @@ impl HostList {
                 included.map(|(it, (_, at))| (*it, Some(f64::from(at.weight) / 100.0))).collect()
             }
         };
-        let (mut json, service) = (Json::default(), query.service.to_string());
+        let service = query.service.to_string();
+        let mut json = Json::with_capacity(hosts.len() * HOST_BYTES);
         json.array(hosts, |json, (instance, weight)| {
             write_weighted_host(json, instance, &service, is_protected, weight);
         });
@@ -144,6 +148,46 @@ impl HostList {
         self.write_record(&mut json, query, time_ms, style);
         json.into_bytes()
     }
+}
+
+/// Whether two states of a service certainly have the same lists. A client that connects again changes only
+/// the lease, the owner and the times of its instance, and this costs far less than encoding a list.
+pub(crate) fn have_same_lists([old, new]: [&InstanceReply; 2]) -> bool {
+    old.settings == new.settings
+        && old.instances.len() == new.instances.len()
+        && old.instances.iter().zip(&new.instances).all(|(old, new)| is_listed_alike(old, new))
+}
+
+fn is_listed_alike(old: &CatalogInstance, new: &CatalogInstance) -> bool {
+    if old == new {
+        return true;
+    }
+    let [Some(old_details), Some(details)] =
+        [old, new].map(|it| it.details_of(ClientKindV1::Nacos))
+    else {
+        return false;
+    };
+
+    let same_details = InstanceDetailsV1 {
+        lease: details.lease.and(old_details.lease).or(details.lease),
+        registered_ms: old_details.registered_ms,
+        updated_ms: old_details.updated_ms,
+        create_index: old_details.create_index,
+        modify_index: old_details.modify_index,
+        ..details.clone()
+    };
+    let ServiceV1 { create_index, modify_index, .. } = *old.rows.service;
+    let same_service =
+        ServiceV1 { create_index, modify_index, ..ServiceV1::clone(&new.rows.service) };
+    same_details == *old_details
+        && same_service == *old.rows.service
+        && old.address() == new.address()
+        && statuses(old).eq(statuses(new))
+        && MirrorNotes::of(new).is_none()
+}
+
+fn statuses(instance: &CatalogInstance) -> impl Iterator<Item = (&Name, Status)> {
+    instance.rows.checks.iter().map(|check| (&check.id, check.status))
 }
 
 /// Whether an instance belongs to this spelling of its service. The catalog ignores case, and so do
@@ -281,7 +325,7 @@ pub(super) mod tests {
     use std::sync::Arc;
 
     use model::catalog::protection::METADATA_KEY;
-    use model::row::{CheckV1, NodeV1, ServiceV1};
+    use model::row::{CheckV1, NodeV1};
     use serde_json::{Value, json};
 
     use super::*;
