@@ -48,7 +48,7 @@ export class ChangeStream extends EventTarget {
   constructor(subject, place, end) {
     super();
     this.#subject = subject;
-    this.#run({ ...place, ...subject, keys: true, stale: true }, end);
+    this.#run({ ...place, ...subject, keys: true, stale: true, recent: true }, end);
   }
 
   /** @param {Subject} subject */

@@ -98,6 +98,10 @@ impl HistorySettingsV1 {
         Self { mode: HistoryModeV1::Off, age_ms_max: 3_600_000, bytes_max: 256 << 20 };
     /// Like [`Self::DEFAULT`], for znodes. Only agents follow them, and never far behind.
     pub const OF_ZNODES: Self = Self { age_ms_max: 300_000, bytes_max: 16 << 20, ..Self::DEFAULT };
+    /// The settings for readers that need no past; see [`HistoryOp::EnableRecent`]. Leaders recognise them by
+    /// their values, so they can never change.
+    pub const RECENT: Self =
+        Self { mode: HistoryModeV1::On, age_ms_max: 120_000, bytes_max: 60 << 20 };
     /// The values that operators can give `age_ms_max`: 10 s to 365 days.
     const AGE_MS: RangeInclusive<u64> = 10_000..=365 * 24 * 3_600_000;
     /// The values that operators can give `bytes_max`: 64 KiB to 8 GiB.
@@ -169,6 +173,12 @@ pub enum HistoryOp {
     /// Runs a command. The reply is [`Body::History`](crate::rpc::Body::History), with the status of
     /// the command's topic.
     Write(HistoryCommandV1),
+    /// Like [`HistoryCommandV1::Enable`], which replaces it at older servers, for a reader that reads all
+    /// again after a gap. Unless an operator has chosen limits, the topic gets [`HistorySettingsV1::RECENT`].
+    ///
+    /// `Enable` and `Configure` give such a topic the default limits again. So that other readers send
+    /// `Enable`, the leader tells them at their first read that the history is off.
+    EnableRecent(TopicV1),
 }
 
 impl From<HistoryOp> for Op {
@@ -188,7 +198,8 @@ pub struct ChangesRead {
     /// Only entries above this index are returned; it may be in the future. `None` stands for the
     /// current revision, and such a read never waits.
     pub after: Option<LogIndex>,
-    /// Whether the read continues a running stream. If not, it cannot begin before a compaction.
+    /// Whether the read continues a running stream, or its reader needs no past. If not, it cannot begin
+    /// before a compaction.
     pub continues: bool,
     /// Whether the read is refused unless the token may read every key of the ranges. If not, the
     /// changes that it may not read are left out.

@@ -37,7 +37,7 @@ pub(super) fn check_history(subject: &AclSubject, op: &HistoryOp) -> Result<(), 
         HistoryOp::Write(HistoryCommandV1::Compact(_)) => {
             all_keys(Access::Write).or_else(|_| operator(Access::Write))
         }
-        HistoryOp::Write(HistoryCommandV1::Enable(topic)) => {
+        HistoryOp::Write(HistoryCommandV1::Enable(topic)) | HistoryOp::EnableRecent(topic) => {
             let reads = |resource| subject.allows_some(resource, Access::Read);
             let (resource, is_reader) = match topic {
                 TopicV1::Kv => (Resource::Key, reads(Resource::Key)),

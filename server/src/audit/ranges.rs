@@ -55,6 +55,7 @@ pub(super) fn describe_history(op: &HistoryOp) -> AuditedOperation {
     let (name, topic) = match op {
         HistoryOp::Status => return ("operator.read", Vec::new()),
         HistoryOp::Changes(read) => ("history.read", read.topic),
+        HistoryOp::EnableRecent(topic) => ("history.enable", *topic),
         HistoryOp::Write(command) => match command {
             HistoryCommandV1::Enable(topic) => ("history.enable", *topic),
             HistoryCommandV1::Configure { topic, .. } => ("history.configure", *topic),

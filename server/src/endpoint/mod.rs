@@ -127,6 +127,8 @@ pub(crate) struct Endpoint {
     recent_facts: RecentFacts,
     /// Has a permit for each check of a large file's format that may run.
     format_checks: Arc<Semaphore>,
+    /// Lets one request at a time compare and change the settings of histories.
+    history_turn: Semaphore,
     searches: SearchQueue,
     /// Limits how many certificates of services this server signs.
     signatures: RateLimit,
@@ -172,6 +174,7 @@ impl Endpoint {
             passwords,
             recent_facts: RecentFacts::default(),
             format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),
+            history_turn: Semaphore::new(1),
             searches: SearchQueue::default(),
             signatures: RateLimit::default(),
             leader_losses: AtomicU64::new(0),

@@ -79,3 +79,14 @@ fn all_protocols_agree_about_an_instance() {
     nacos.ok("PUT", &format!("/nacos/v1/ns/instance?{query}&enabled=false"), "");
     all_show(&agent, "OUT_OF_SERVICE");
 }
+
+#[test]
+fn the_copy_for_eureka_needs_only_two_minutes_of_history() {
+    let agent = DevAgent::start("ports { eureka = 8761 }");
+    eventually("a short history", || {
+        eureka(&agent).get("/eureka/apps");
+        let catalog = &agent.json("/v1/operator/history")[1];
+        let is_short = catalog["Mode"] == "on" && catalog["MaxAge"] == "2m0s";
+        if is_short { Ok(()) } else { Err(catalog.to_string()) }
+    });
+}

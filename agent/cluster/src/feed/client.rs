@@ -1,11 +1,12 @@
 //! The client of a feed, and the reads that its subscribers send by themselves.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::TryFutureExt as _;
 use model::LogIndex;
-use model::command::Rejection;
 use model::history::{ChangeBatch, ChangesRead, HistoryCommandV1, HistoryOp};
 use model::range::{KEY_BYTES_MAX, KeyRangeV1, RangeEndV1, RangeRejectionV1};
 use model::rpc::{Consistency, Request, RpcError};
@@ -29,9 +30,14 @@ pub struct FeedClient {
     pub consistency: Consistency,
     /// Longest time to look for a server, in milliseconds.
     pub hold_ms: u64,
+    /// Whether the client may return later and ask for the changes that it has missed. If it reads all again
+    /// instead, the servers need to keep only the recent changes.
+    pub needs_past: bool,
     pub(super) feed: Arc<ChangeFeed>,
     pub(super) scope: Arc<FeedScope>,
     turns: Arc<Semaphore>,
+    /// Whether it has asked for the usual history without being told to.
+    has_enabled: Arc<AtomicBool>,
 }
 
 /// The reply to a read that catches up, with the turn that it occupies.
@@ -43,9 +49,11 @@ impl FeedClient {
         Self {
             consistency: Consistency::Default,
             hold_ms: 7_000,
+            needs_past: true,
             feed: Arc::clone(feed),
             scope: Arc::new(scope),
             turns: Arc::new(Semaphore::new(CATCHING_UP_MAX)),
+            has_enabled: Arc::default(),
         }
     }
 
@@ -65,17 +73,50 @@ impl FeedClient {
             None => KeyRangeV1 { start: Bytes::new(), end: RangeEndV1::Open },
         };
         let not_before = after.unwrap_or_default();
-        let first = ChangesRead { continues: false, not_before, ..self.read(&range, after) };
+        let continues = !self.needs_past && after.is_none();
+        let first = ChangesRead { continues, not_before, ..self.read(&range, after) };
         let batch = match self.ask(first.clone()).await {
-            Err(RpcError::Rejected(Rejection::Range(RangeRejectionV1::HistoryOff))) => {
-                let enable = HistoryOp::Write(HistoryCommandV1::Enable(self.scope.topic));
-                let enable = self.request(Request::new(enable.into()));
-                let not_before = self.feed.backend.ask(enable).await?.meta.index;
-                self.ask(ChangesRead { not_before, ..first }).await?
-            }
+            Err(error) if is_history_off(&error) => self.enable_and_ask(first).await?,
             reply => reply?,
         };
+
+        // Only the leader says that a history is too short for this client.
+        let is_unchecked = !continues && self.consistency != Consistency::Default;
+        if is_unchecked && !self.has_enabled.swap(true, Ordering::Relaxed) {
+            let client = self.clone();
+            self.feed.tasks.spawn_until_stop("change feed read", async move {
+                _ = client.enable(true).await;
+            });
+        }
         ChangeSubscription::new(self.clone(), range, after, batch)
+    }
+
+    /// Turns the history on, and repeats the first read.
+    async fn enable_and_ask(&self, first: ChangesRead) -> Result<ChangeBatch, RpcError> {
+        match self.enable(!first.continues).await {
+            Ok(not_before) => self.ask(ChangesRead { not_before, ..first }).await,
+            // The recent changes are better than none, as while the disk of the leader is full.
+            Err(error) if !first.continues && !is_outage(&error) => {
+                let reply = self.ask(ChangesRead { continues: true, ..first }).await;
+                reply.map_err(|second| if is_history_off(&second) { error } else { second })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Turns the history on, and returns the index from which it is.
+    async fn enable(&self, needs_past: bool) -> Result<LogIndex, RpcError> {
+        let send = |op: HistoryOp| {
+            let asking = self.feed.backend.ask(self.request(Request::new(op.into())));
+            asking.map_ok(|reply| reply.meta.index)
+        };
+        if !needs_past {
+            match send(HistoryOp::EnableRecent(self.scope.topic)).await {
+                Err(error) if error.is_foreign() => {}
+                result => return result,
+            }
+        }
+        send(HistoryOp::Write(HistoryCommandV1::Enable(self.scope.topic))).await
     }
 
     /// Returns the current revision of the topic, with a linearizable read. The token must be able
@@ -153,6 +194,10 @@ impl FeedClient {
             ..self.scope.request(request)
         }
     }
+}
+
+fn is_history_off(error: &RpcError) -> bool {
+    error.range_rejection() == Some(RangeRejectionV1::HistoryOff)
 }
 
 /// Copies a range, so that it does not keep the buffer of a connection alive.

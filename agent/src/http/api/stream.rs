@@ -63,6 +63,7 @@ async fn open(call: Call) -> Result<ApiResponse, ApiError> {
     };
     let mut client = FeedClient::new(&call.context.feed, scope);
     (client.consistency, client.hold_ms) = (options.consistency, rt::millis(options.hold));
+    client.needs_past = !call.params.has("recent");
     let range = (topic == TopicV1::Kv).then(|| KeyRangeV1::prefix(prefix.clone()));
     let subscription = client.subscribe(range.as_ref(), after).await.map_err(stream_error)?;
     if subscription.after() > subscription.applied() {

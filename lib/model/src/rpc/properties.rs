@@ -49,7 +49,8 @@ impl Op {
             Op::AppConfig(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::RangeTxn(txn) => OpProperties { is_write: txn.is_write(), ..OTHER },
             Op::History(op) => {
-                OpProperties { is_write: matches!(**op, HistoryOp::Write(_)), ..OTHER }
+                let is_write = matches!(**op, HistoryOp::Write(_) | HistoryOp::EnableRecent(_));
+                OpProperties { is_write, ..OTHER }
             }
             Op::ClientLease(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::ClientInstances(op) => match &**op {

@@ -71,6 +71,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("history changes", HistoryOp::Changes(changes).into()),
         ("history status", HistoryOp::Status.into()),
         ("history write", HistoryOp::Write(configure()).into()),
+        ("history enable recent", HistoryOp::EnableRecent(TopicV1::Catalog).into()),
         (
             "key import",
             Op::Kv(KvWrite::Import(KeyImport { revision: LogIndex(300), keys: vec![imported()] })),

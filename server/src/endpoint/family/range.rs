@@ -8,7 +8,7 @@ use model::history::{
     ChangesRead, HistoryCommandV1, HistoryModeV1, HistoryOp, HistorySettingsV1, TopicV1,
 };
 use model::range::{REQUEST_BYTES_MAX, RangeRejectionV1, RangeTxnV1};
-use model::rpc::{Body, Op, RpcError};
+use model::rpc::{Body, Consistency, Op, Request, RpcError};
 
 use crate::endpoint::write::WriteScope;
 use crate::endpoint::{Endpoint, WriteResult, rejected};
@@ -34,7 +34,7 @@ pub(in crate::endpoint) fn check_limits(op: &Op) -> Result<(), RpcError> {
             HistoryOp::Write(HistoryCommandV1::Configure { age_ms_max, bytes_max, .. }) => {
                 HistorySettingsV1::check(*age_ms_max, *bytes_max).map_err(rejected)
             }
-            HistoryOp::Status | HistoryOp::Write(_) => Ok(()),
+            HistoryOp::Status | HistoryOp::Write(_) | HistoryOp::EnableRecent(_) => Ok(()),
         },
         _ => Ok(()),
     }
@@ -90,30 +90,83 @@ impl Endpoint {
         self.propose(frame, Command::RangeTxnV1(txn)).await
     }
 
+    /// Fails if a stream begins while its topic keeps only the recent changes. Its agent then turns the
+    /// history on, which agents of all releases do after this error. Only the leader may ask for that, because
+    /// one of an older release would change nothing.
+    pub(in crate::endpoint) fn require_usual_history(
+        &self,
+        request: &Request,
+    ) -> Result<(), RpcError> {
+        let Op::History(op) = &request.op else { return Ok(()) };
+        let HistoryOp::Changes(read) = &**op else { return Ok(()) };
+        if read.continues || request.consistency != Consistency::Default {
+            return Ok(());
+        }
+
+        let status = self.parts.consensus.state().history_status(&request.namespace, read.topic);
+        if status.settings == HistorySettingsV1::RECENT {
+            return Err(RangeRejectionV1::HistoryOff.into());
+        }
+        Ok(())
+    }
+
     pub(in crate::endpoint) async fn write_history(
         &self,
         frame: &WriteScope<'_>,
         op: &HistoryOp,
     ) -> WriteResult {
-        let HistoryOp::Write(command) = *op else {
-            return Err(rejected("this operation is not a write"));
+        let topic = match *op {
+            HistoryOp::Write(command) => command.topic(),
+            HistoryOp::EnableRecent(topic) => topic,
+            _ => return Err(rejected("this operation is not a write")),
         };
         let consensus = &self.parts.consensus;
-        let status = || {
-            let state = consensus.state();
-            (state.applied(), state.history_status(frame.namespace, command.topic()))
-        };
+        let status = || consensus.state().history_status(frame.namespace, topic);
+
         // Many streams may begin at once, and need only one log entry.
-        if matches!(command, HistoryCommandV1::Enable(_)) {
-            consensus.confirm_lease().await?;
-            let (applied, status) = status();
-            match status.settings.mode {
-                HistoryModeV1::On => return Ok((applied, Body::History(vec![status]))),
-                HistoryModeV1::Forbidden => return Err(RangeRejectionV1::HistoryForbidden.into()),
-                HistoryModeV1::Off => {}
+        consensus.confirm_lease().await?;
+        if history_command(op, status().settings)?.is_some() {
+            let _turn = self.history_turn.acquire().await;
+            if let Some(command) = history_command(op, status().settings)? {
+                let (index, _) = self.propose(frame, Command::HistoryV1(command)).await?;
+                return Ok((index, Body::History(vec![status()])));
             }
         }
-        let (index, _) = self.propose(frame, Command::HistoryV1(command)).await?;
-        Ok((index, Body::History(vec![status().1])))
+        Ok((consensus.state().applied(), Body::History(vec![status()])))
     }
+}
+
+/// Returns the command that carries out a write on a topic with these settings, unless nothing must change.
+fn history_command(
+    op: &HistoryOp,
+    settings: HistorySettingsV1,
+) -> Result<Option<HistoryCommandV1>, RangeRejectionV1> {
+    use HistoryCommandV1::{Configure, Enable};
+    const USUAL: HistorySettingsV1 = HistorySettingsV1::DEFAULT;
+    const RECENT: HistorySettingsV1 = HistorySettingsV1::RECENT;
+    let configure = |topic, to: HistorySettingsV1| Configure {
+        topic,
+        mode: Some(HistoryModeV1::On),
+        age_ms_max: Some(to.age_ms_max),
+        bytes_max: Some(to.bytes_max),
+    };
+
+    Ok(match *op {
+        HistoryOp::EnableRecent(topic) if settings == USUAL => Some(configure(topic, RECENT)),
+        HistoryOp::Write(Enable(topic)) if settings == RECENT => Some(configure(topic, USUAL)),
+        HistoryOp::EnableRecent(topic) | HistoryOp::Write(Enable(topic)) => match settings.mode {
+            HistoryModeV1::Off => Some(Enable(topic)),
+            HistoryModeV1::On => None,
+            HistoryModeV1::Forbidden => return Err(RangeRejectionV1::HistoryForbidden),
+        },
+        HistoryOp::Write(Configure { topic, mode, age_ms_max, bytes_max })
+            if settings == RECENT =>
+        {
+            let age_ms_max = age_ms_max.or(Some(USUAL.age_ms_max));
+            let bytes_max = bytes_max.or(Some(USUAL.bytes_max));
+            Some(Configure { topic, mode, age_ms_max, bytes_max })
+        }
+        HistoryOp::Write(command) => Some(command),
+        HistoryOp::Changes(_) | HistoryOp::Status => None,
+    })
 }

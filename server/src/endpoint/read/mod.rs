@@ -68,6 +68,7 @@ impl Endpoint {
         if request.min_index == LogIndex::ZERO {
             self.confirm(confirm).await?;
             let subject = self.authorize(request).await?;
+            self.require_usual_history(request)?;
             return self.answer_now(request, subject).await;
         }
         // After this, the state has all writes from before the request. So a change can be sent
@@ -195,7 +196,9 @@ impl Endpoint {
             Op::AtIndex { index, .. } => *index,
             Op::History(op) => match &**op {
                 HistoryOp::Changes(read) => read.not_before,
-                HistoryOp::Status | HistoryOp::Write(_) => LogIndex::ZERO,
+                HistoryOp::Status | HistoryOp::Write(_) | HistoryOp::EnableRecent(_) => {
+                    LogIndex::ZERO
+                }
             },
             Op::ClientInstances(op) => match **op {
                 InstanceOp::Read { not_before, .. } => not_before,

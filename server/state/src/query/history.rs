@@ -52,7 +52,7 @@ pub fn query_revisions(
                 let all = TopicV1::ALL.map(|topic| state.history_status(namespace, topic));
                 Some(QueryResult::new(state.applied, Body::History(all.into())))
             }
-            HistoryOp::Write(_) => None,
+            HistoryOp::Write(_) | HistoryOp::EnableRecent(_) => None,
         },
         _ => None,
     })

@@ -81,7 +81,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         },
         Op::History(op) => match &**op {
             HistoryOp::Changes(read) => super::history::watched(read),
-            HistoryOp::Status | HistoryOp::Write(_) => Vec::new(),
+            HistoryOp::Status | HistoryOp::Write(_) | HistoryOp::EnableRecent(_) => Vec::new(),
         },
         Op::ClientInstances(_) => InstanceRead::of(op).map(super::clients::watched).unwrap_or_default(),
         Op::Traffic(_) => vec![WatchedData::Table(Table::TrafficRules)],

@@ -145,6 +145,7 @@ impl CatalogFollower {
         }
         let mut client = self.context.feed_client(self.sender.clone(), TopicV1::Catalog, false);
         client.hold_ms = rt::millis(HOLD);
+        client.needs_past = false;
         let subscribed = tokio::select! {
             biased;
             subscribed = client.subscribe(None, None) => subscribed,
