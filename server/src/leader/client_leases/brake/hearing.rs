@@ -3,7 +3,8 @@
 //! A client is *heard* for a late one if it has renewed its lease since that one became late, and is not late
 //! itself. To be not late is not enough: Eureka's clients stay so for two minutes after their last heartbeat.
 //!
-//! Each service and each host is read once, so the work is linear in the number of their instances.
+//! A round reads each service and each host once, so its work is linear in the number of their instances. It
+//! takes several steps in a large catalog, because renewals wait for each step.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,10 +22,14 @@ use crate::leader::client_leases::lease_timer::TimersByKey;
 /// last heard, and its service in lower case. The latest comes first.
 type HeardPorts = BTreeMap<u16, Vec<(u64, Name)>>;
 
-/// One look at the catalog, which remembers what it has read.
-struct HeardClients<'a> {
-    at: BrakeContext<'a>,
-    timers: &'a TimersByKey,
+/// Number of rows after which a step of a round ends. It takes some tens of milliseconds.
+const STEP_ROWS_MAX: usize = if cfg!(test) { 16 } else { 16_384 };
+
+/// One look at all late clients, which remembers what it has read.
+#[derive(Debug, Default)]
+pub(super) struct HearingRound {
+    /// The last client that the earlier steps have handled.
+    done: Option<LeaseKeyV1>,
     /// When each service's latest instance that callers may use was heard.
     services: BTreeMap<Name, Option<u64>>,
     hosts: BTreeMap<Name, HeardPorts>,
@@ -32,30 +37,47 @@ struct HeardClients<'a> {
     single_hosts: BTreeMap<LeaseKeyV1, bool>,
 }
 
-/// Starts or clears the times since which heard clients contradict each late one.
-pub(super) fn update(at: BrakeContext<'_>, timers: &TimersByKey, clients: &mut LateClients) {
-    let latest_ms = timers.values().filter_map(|timer| timer.heard_unless_late(at.now_ms)).max();
-    let mut heard = HeardClients {
-        at,
-        timers,
-        services: BTreeMap::new(),
-        hosts: BTreeMap::new(),
-        single_hosts: BTreeMap::new(),
-    };
-    let continued =
-        |since_ms: Option<u64>, holds: bool| holds.then(|| since_ms.unwrap_or(at.now_ms));
+/// One step of a round.
+struct HeardClients<'a> {
+    at: BrakeContext<'a>,
+    timers: &'a TimersByKey,
+    round: &'a mut HearingRound,
+    /// Number of rows that this step has read.
+    rows: usize,
+}
 
-    for (key, client) in clients.iter_mut() {
-        // While the only load balancer is down, no client is heard, and the catalog need not be read.
-        let late_ms = timers.get(&key).map(|timer| timer.late_ms);
-        let late_ms = late_ms.filter(|late_ms| latest_ms > Some(*late_ms));
+impl HearingRound {
+    /// Starts or clears the times since which heard clients contradict the next late ones. Returns whether
+    /// the round is complete.
+    pub(super) fn step(
+        &mut self,
+        at: BrakeContext<'_>,
+        timers: &TimersByKey,
+        clients: &mut LateClients,
+    ) -> bool {
+        let latest_ms = timers.values().filter_map(|it| it.heard_unless_late(at.now_ms)).max();
+        let continued =
+            |since_ms: Option<u64>, holds: bool| holds.then(|| since_ms.unwrap_or(at.now_ms));
 
-        let is_reused = late_ms.is_some_and(|late_ms| heard.has_address_of(client, late_ms));
-        client.reused_since_ms = continued(client.reused_since_ms, is_reused);
-        for instance in &mut client.instances {
-            let is_heard = late_ms.is_some() && heard.latest_of(&instance.service) > late_ms;
-            instance.heard_since_ms = continued(instance.heard_since_ms, is_heard);
+        let remaining = clients.after_mut(self.done);
+        let mut heard = HeardClients { at, timers, round: self, rows: 0 };
+        for (key, client) in remaining {
+            if heard.rows >= STEP_ROWS_MAX {
+                return false;
+            }
+            // While the only load balancer is down, no client is heard, and the catalog need not be read.
+            let late_ms = timers.get(&key).map(|timer| timer.late_ms);
+            let late_ms = late_ms.filter(|late_ms| latest_ms > Some(*late_ms));
+
+            let is_reused = late_ms.is_some_and(|late_ms| heard.has_address_of(client, late_ms));
+            client.reused_since_ms = continued(client.reused_since_ms, is_reused);
+            for instance in &mut client.instances {
+                let is_heard = late_ms.is_some() && heard.latest_of(&instance.service) > late_ms;
+                instance.heard_since_ms = continued(instance.heard_since_ms, is_heard);
+            }
+            heard.round.done = Some(key);
         }
+        true
     }
 }
 
@@ -77,11 +99,11 @@ impl HeardClients<'_> {
             return false;
         }
         let host = &client.address.host;
-        if !self.hosts.contains_key(host) {
+        if !self.round.hosts.contains_key(host) {
             let ports = self.read_host(host);
-            self.hosts.insert(Name::clone(host), ports);
+            self.round.hosts.insert(Name::clone(host), ports);
         }
-        let found = self.hosts.get(host).and_then(|ports| ports.get(&client.address.port));
+        let found = self.round.hosts.get(host).and_then(|ports| ports.get(&client.address.port));
         let Some(found) = found else { return false };
 
         let own: BTreeSet<Name> = client.instances.iter().map(|it| fold(&it.service)).collect();
@@ -93,9 +115,13 @@ impl HeardClients<'_> {
         let at = self.at;
         let mut latest = BTreeMap::<(u16, Name), u64>::new();
         for row in at.state.services_of_node(at.namespace, &node_name(host)) {
+            self.rows += 1;
             let Some((key, heard_ms)) = self.heard_lease(&row) else { continue };
-            let is_single =
-                self.single_hosts.entry(key).or_insert_with(|| has_one_host(at.tables(), key));
+            let is_single = self
+                .round
+                .single_hosts
+                .entry(key)
+                .or_insert_with(|| has_one_host(at.tables(), key));
             if *is_single && row.address == *host {
                 let latest_ms = latest.entry((row.port, fold(&row.name))).or_default();
                 *latest_ms = heard_ms.max(*latest_ms);
@@ -112,7 +138,7 @@ impl HeardClients<'_> {
 
     /// Returns when an instance of a service was last heard that callers may use, and that is not late.
     fn latest_of(&mut self, service: &Name) -> Option<u64> {
-        if let Some(latest_ms) = self.services.get(service) {
+        if let Some(latest_ms) = self.round.services.get(service) {
             return *latest_ms;
         }
 
@@ -120,12 +146,13 @@ impl HeardClients<'_> {
         // For Nacos, each spelling is a service of its own.
         let rows = self.at.state.instances(self.at.namespace, service);
         for row in rows.iter().filter(|row| row.name == *service) {
+            self.rows += 1;
             let heard_ms = self.heard_lease(row).map(|(_, heard_ms)| heard_ms);
             if heard_ms > latest_ms && is_usable(self.at, row) {
                 latest_ms = heard_ms;
             }
         }
-        self.services.insert(Name::clone(service), latest_ms);
+        self.round.services.insert(Name::clone(service), latest_ms);
         latest_ms
     }
 

@@ -1,6 +1,7 @@
 //! The late clients whose ports the leader probes, and the queue of these probes (no I/O).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use model::Name;
 use model::instance::checker::PortState;
@@ -54,6 +55,15 @@ impl LateClients {
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (LeaseKeyV1, &mut LateClient)> {
         self.by_key.iter_mut().map(|(key, client)| (*key, client))
+    }
+
+    /// Returns the clients with higher keys than `key`, or all.
+    pub(super) fn after_mut(
+        &mut self,
+        key: Option<LeaseKeyV1>,
+    ) -> impl Iterator<Item = (LeaseKeyV1, &mut LateClient)> {
+        let start = key.map_or(Bound::Unbounded, Bound::Excluded);
+        self.by_key.range_mut((start, Bound::Unbounded)).map(|(key, client)| (*key, client))
     }
 
     /// Begins to probe the port of a client, and returns that client. `None` if the probes have begun

@@ -30,6 +30,7 @@ use model::instance::checker::PortState;
 use model::row::{ClientKindV1, LeaseKeyV1};
 
 pub(super) use self::context::BrakeContext;
+use self::hearing::HearingRound;
 use self::late_clients::LateClients;
 use self::losses::ServiceLosses;
 use self::table::SilentInstance;
@@ -57,6 +58,8 @@ pub(super) struct RemovalBrake {
     closed: Vec<LeaseKeyV1>,
     /// The results of [`hearing::are_all_late`] since the last count.
     all_late: BTreeMap<Name, bool>,
+    /// The look for heard clients, while it needs further steps. Each count takes one.
+    hearing: Option<HearingRound>,
     next_count_ms: u64,
     next_hearing_ms: u64,
 }
@@ -145,6 +148,7 @@ impl RemovalBrake {
         self.trigger.on_count(at, &count);
         if !self.trigger.holds() {
             self.losses = ServiceLosses::default();
+            self.hearing = None;
             return;
         }
 
@@ -161,8 +165,9 @@ impl RemovalBrake {
 
         if at.now_ms >= self.next_hearing_ms {
             self.next_hearing_ms = at.now_ms + HEARING_GAP_MS;
-            hearing::update(at, timers, &mut self.clients);
+            self.hearing.get_or_insert_default();
         }
+        self.hearing.take_if(|round| round.step(at, timers, &mut self.clients));
     }
 
     fn add_client(&mut self, at: BrakeContext<'_>, timers: &TimersByKey, key: LeaseKeyV1) {

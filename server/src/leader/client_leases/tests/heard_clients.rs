@@ -167,3 +167,20 @@ fn a_program_that_closes_its_port_just_after_its_connection_leaves_soon() {
     leader.ports = Refusing;
     assert_eq!(leader.left_at(1, &[]), 0);
 }
+
+#[test]
+fn look_for_heard_clients_that_takes_several_steps_reaches_all_late_ones() {
+    let mut leader = TestLeader::with_ports(Silent);
+    // Each of ten services has six silent clients and one that is heard.
+    let silent = 1..=60;
+    let heard = Vec::from_iter(61..=70);
+    for id in silent.clone().chain(heard.clone()) {
+        leader.add(id, &format!("s{}", id % 10), 9_000, vec![instance(id, id, 80)]);
+    }
+
+    let mut left_at = |second| {
+        leader.left_at(second, &heard);
+        silent.clone().filter(|id| leader.lease(key(*id)).is_some()).count()
+    };
+    assert_eq!([left_at(40), left_at(60)], [60, 0]);
+}
