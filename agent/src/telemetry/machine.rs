@@ -16,6 +16,12 @@ pub(super) fn observe(tasks: usize) {
         metrics::gauge!("process.resident_memory_bytes").set(resident);
         metrics::gauge!("process.virtual_memory_bytes").set(reserved);
     }
+    if let Some((resident, anonymous)) = usage.resident.zip(usage.anonymous) {
+        let unused = anonymous.saturating_sub(rt::allocations::live_bytes() as u64);
+        metrics::gauge!("muster.memory_bytes", "holder" => "allocator").set(unused as f64);
+        let program = resident.saturating_sub(anonymous);
+        metrics::gauge!("muster.memory_bytes", "holder" => "program").set(program as f64);
+    }
     if let Some(time) = usage.processor_time {
         metrics::gauge!("process.cpu_seconds_total").set(time.as_millis() as f64 / 1_000.0);
     }

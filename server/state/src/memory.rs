@@ -2,6 +2,8 @@
 //!
 //! The sizes of rows are typical ones, and include their entries in the indexes.
 
+use model::history::TopicV1;
+
 use crate::state::{Space, State};
 
 const NODE_BYTES: usize = 600;
@@ -14,6 +16,8 @@ const VERSION_BYTES: usize = 400;
 const KEY_BYTES: usize = 120;
 const TOMBSTONE_BYTES: usize = 200;
 const TOKEN_BYTES: usize = 600;
+/// What a change of the catalog takes beyond its counted size, which has its row only in encoded form.
+const CATALOG_CHANGE_BYTES: usize = 190;
 
 impl State {
     /// Returns the names of groups of tables, each with its estimated bytes in all namespaces. Takes the
@@ -26,11 +30,16 @@ impl State {
             ("files", sum(|it| it.appconfig.bytes() as usize)),
             ("znodes", sum(|it| it.znodes.totals().bytes as usize)),
             ("tokens", sum(|it| it.acl.tokens.count() * TOKEN_BYTES)),
-            ("history", sum(|it| it.history.bytes() as usize)),
+            ("history", sum(history_bytes)),
             ("deleted_keys", sum(|it| it.tombstones.count() * TOMBSTONE_BYTES)),
             ("registration_times", sum(|it| it.clients.versions.count() * VERSION_BYTES)),
         ]
     }
+}
+
+fn history_bytes(space: &Space) -> usize {
+    let catalog_changes = space.history.topic(TopicV1::Catalog).log.len() as usize;
+    space.history.bytes() as usize + catalog_changes * CATALOG_CHANGE_BYTES
 }
 
 fn catalog_bytes(space: &Space) -> usize {

@@ -12,6 +12,7 @@ mod heartbeats;
 mod http_naming;
 mod locks;
 mod lost_ways;
+mod memory;
 mod migration;
 mod naming;
 mod pacing;

@@ -114,6 +114,8 @@ pub struct MachineMemory {
 pub struct ProcessUsage {
     /// Bytes in physical memory.
     pub resident: Option<u64>,
+    /// The part of these that belongs to no file, such as the program. Only Linux reports it.
+    pub anonymous: Option<u64>,
     /// Bytes in swap space.
     pub swapped: Option<u64>,
     /// Bytes of virtual memory.

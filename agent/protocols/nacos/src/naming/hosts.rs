@@ -169,7 +169,7 @@ fn is_listed_alike(old: &CatalogInstance, new: &CatalogInstance) -> bool {
     };
 
     let same_details = InstanceDetailsV1 {
-        lease: details.lease.and(old_details.lease).or(details.lease),
+        lease: old_details.lease,
         registered_ms: old_details.registered_ms,
         updated_ms: old_details.updated_ms,
         create_index: old_details.create_index,
@@ -180,6 +180,7 @@ fn is_listed_alike(old: &CatalogInstance, new: &CatalogInstance) -> bool {
     let same_service =
         ServiceV1 { create_index, modify_index, ..ServiceV1::clone(&new.rows.service) };
     same_details == *old_details
+        && details.lease.is_some() == old_details.lease.is_some()
         && same_service == *old.rows.service
         && old.address() == new.address()
         && statuses(old).eq(statuses(new))
@@ -324,8 +325,9 @@ fn write_weighted_host(
 pub(super) mod tests {
     use std::sync::Arc;
 
+    use model::LogIndex;
     use model::catalog::protection::METADATA_KEY;
-    use model::row::{CheckV1, NodeV1};
+    use model::row::{CheckV1, InstanceStatusV1, InstanceWeightV1, NodeV1};
     use serde_json::{Value, json};
 
     use super::*;
@@ -347,6 +349,45 @@ pub(super) mod tests {
         let checks = [Arc::new(CheckV1 { id, status, ..CheckV1::default() })].into_iter().collect();
         let rows = Instance { node: Arc::new(NodeV1::default()), service: service.into(), checks };
         CatalogInstance { rows, details: None }
+    }
+
+    #[test]
+    fn only_a_new_lease_of_an_equal_instance_leaves_the_lists_as_they_are() {
+        let reply = |word: &str, lease: Option<u64>, weight: u64, index: u64| {
+            let mut instance = instance(word);
+            Arc::make_mut(&mut instance.rows.service).modify_index = LogIndex(index);
+            instance.details = Some(Arc::new(InstanceDetailsV1 {
+                key: instance.key(),
+                service: "web".into(),
+                kind: ClientKindV1::Nacos,
+                lease,
+                status: InstanceStatusV1::Up,
+                weight: InstanceWeightV1(weight),
+                metadata: NameMap::default(),
+                record: Default::default(),
+                version: 0,
+                overrides: None,
+                registered_ms: index,
+                updated_ms: index,
+                create_index: LogIndex(index),
+                modify_index: LogIndex(index),
+            }));
+            InstanceReply { instances: vec![instance], ..InstanceReply::default() }
+        };
+
+        let old = reply("1+", Some(1), 1, 5);
+        for (new, are_same) in [
+            (reply("1+", Some(2), 1, 6), true),
+            (reply("1+", None, 1, 6), false),
+            (reply("1+", Some(2), 2, 6), false),
+            (reply("1-", Some(2), 1, 6), false),
+            (reply("1+a", Some(2), 1, 6), false),
+            (reply("2+", Some(2), 1, 6), false),
+            (InstanceReply::default(), false),
+        ] {
+            assert_eq!(have_same_lists([&old, &new]), are_same, "{new:?}");
+            assert_eq!(have_same_lists([&new, &old]), are_same, "{new:?}");
+        }
     }
 
     #[test]

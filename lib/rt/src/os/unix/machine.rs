@@ -68,6 +68,7 @@ pub fn process_usage() -> ProcessUsage {
     let files = fs::read_dir("/proc/self/fd").ok();
     ProcessUsage {
         resident: bytes(&status, "VmRSS"),
+        anonymous: bytes(&status, "RssAnon"),
         swapped: bytes(&status, "VmSwap"),
         reserved: bytes(&status, "VmSize"),
         processor_time: ticks.map(|ticks| Duration::from_millis(ticks * TICK_MS)),

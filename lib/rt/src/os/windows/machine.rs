@@ -103,6 +103,7 @@ pub fn process_usage() -> ProcessUsage {
     }
     .map(|result| result != 0);
     ProcessUsage {
+        anonymous: None,
         resident: has_memory.then_some(memory.WorkingSetSize as u64),
         swapped: None,
         reserved: has_memory.then_some(memory.PagefileUsage as u64),
