@@ -1,7 +1,7 @@
 """Measures the memory of three servers and a client agent under names that never return, and at rest afterwards.
 
 Eight kinds of objects are created, read and removed at the client agent, with ACLs. The history of the catalog, which
-Eureka's adapter turns on, keeps 30 s instead of an hour. The arguments are the minutes of load, the minutes of rest, and
+Eureka's adapter turns on, keeps only 30 s. The arguments are the minutes of load, the minutes of rest, and
 the objects of each kind in a second.
 """
 
