@@ -55,6 +55,7 @@ server:
     size: 10Gi
     # Default: the default class of the cluster.
     className: ""
+  # Enough for 100,000 instances, or for 25,000 applications of Nacos that are connected to the servers.
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 2Gi}
