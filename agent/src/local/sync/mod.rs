@@ -37,7 +37,7 @@ use tokio::time::Instant;
 
 use self::diff::{BATCH_OPS_MAX, CatalogCopy, CatalogPush, PushOutcome};
 use self::everywhere::{RefusedServices, acceptance, refused_service};
-use self::refused_checks::failing_checks;
+use self::refused_checks::written_checks;
 use self::schedule::SyncSchedule;
 use self::unsynced::SyncTarget;
 use super::LocalRegistry;
@@ -287,7 +287,7 @@ impl CatalogSyncer {
                 match self.settle(push, result, &mut failed) {
                     Ok(PushOutcome::Refused) => {
                         permitted = false;
-                        unreported.extend(failing_checks(push));
+                        unreported.extend(written_checks(push));
                     }
                     Ok(_) => {}
                     Err(error) => {
@@ -317,7 +317,7 @@ impl CatalogSyncer {
         let reports = self.local.state().failure_reports(refused, &catalog, is_filtered);
         for batch in reports.chunks(BATCH_OPS_MAX) {
             for (report, result) in batch.iter().zip(self.send(batch).await?) {
-                let check = failing_checks(report).next().unwrap_or_default();
+                let check = written_checks(report).next().unwrap_or_default();
                 match result {
                     Ok(()) => tracing::warn!(namespace = self.local.logged_namespace(), %check,
                         "failing check reported with the agent's token, because its own token is \

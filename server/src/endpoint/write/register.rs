@@ -119,20 +119,23 @@ pub(super) fn check_sizes(asked: &Registration) -> Result<(), RpcError> {
         .map_err(rejected)
 }
 
-/// Returns whether a registration only gives a worse status to checks that the catalog has.
+/// Returns whether a registration only concerns checks that the catalog has, and leaves them failing
+/// at least as badly.
 ///
 /// An agent needs only the permission for its node to write this, so that it can report the failure
 /// of a service whose token no longer exists. That permission also allows it to remove the service.
 pub(super) fn only_reports_failures(asked: &Registration, state: &State, namespace: &str) -> bool {
-    let is_worse = |check: &CheckV1| {
+    let is_no_better = |check: &CheckV1| {
         state.check(namespace, &asked.node.name, &check.id).is_some_and(|known| {
-            check.status > known.status && check.service_id == known.service_id
+            check.status != Status::Passing
+                && check.status >= known.status
+                && check.service_id == known.service_id
         })
     };
     asked.skip_node_update
         && asked.services.is_empty()
         && !asked.checks.is_empty()
-        && asked.checks.iter().all(is_worse)
+        && asked.checks.iter().all(is_no_better)
 }
 
 /// Validates an instance of a service, and fills in defaults.

@@ -537,3 +537,30 @@ fn cost_of_a_registration_does_not_grow_with_the_number_of_services() {
     let [few, many] = fastest;
     assert!(many < few * 10, "{few:?} with 100 services, {many:?} with 10,000");
 }
+
+#[test]
+fn check_that_passes_again_without_its_token_gives_that_as_its_output() {
+    let mut state = state(false);
+    let service = json!({"Name": "web", "Check": {"CheckID": "a", "TTL": "1h"}});
+    with_service(&mut state, service, "gone");
+    let mut catalog = mirror(&state).checks;
+    let refused = [Name::from("a")].into();
+
+    for (status, output, wanted) in [
+        (Status::Passing, "fine", Some(crate::local::PASSES_WITHOUT_TOKEN)),
+        (Status::Passing, "still fine", None),
+        (Status::Warning, "slow", Some("slow")),
+        (Status::Critical, "down", None),
+    ] {
+        state.ttl_heartbeat("a", status, output, now(), 0.0).expect("a TTL check");
+        let written = state.failure_reports(&refused, &catalog, false).pop().map(|report| {
+            let Op::Register(mut registration) = report.op else { panic!("no registration") };
+            registration.checks.remove(0)
+        });
+        assert_eq!(written.as_ref().map(|check| &*check.output), wanted);
+        if let Some(check) = written {
+            assert_eq!(check.status, Status::Critical);
+            catalog = vec![check.into()];
+        }
+    }
+}
