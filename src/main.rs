@@ -4,7 +4,6 @@ mod allocator;
 mod commands;
 mod config;
 mod log;
-mod problems;
 mod process;
 mod protocols;
 #[cfg(all(target_os = "linux", target_env = "gnu", target_feature = "crt-static"))]

@@ -12,6 +12,7 @@
 //! | `run` | starts the other modules and connects them |
 //! | [`http`] | Consul's HTTP API and the web UI |
 //! | `doctor` | judges whether the cluster is healthy and safe, and why a service gets no calls |
+//! | [`problems`], `problem_reports` | the kinds of work that can fail; tells the leader which of them do |
 //! | [`dns`] | the DNS server |
 //! | [`events`] | user events that this node has received |
 //! | `remote_exec` | runs programs for `muster exec` |
@@ -49,7 +50,8 @@ mod lan_pool;
 pub mod leaves;
 pub mod local;
 mod peer_driver;
-mod problems;
+mod problem_reports;
+pub mod problems;
 pub mod registries;
 mod remote_exec;
 mod run;

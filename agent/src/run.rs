@@ -141,6 +141,8 @@ async fn start_agent(
     let context = startup.api_context(&cluster, leaves);
     let http_connections = http::start(context, routes, http_listeners, tasks);
 
+    startup.start_problem_reports();
+
     let backend = Arc::clone(&startup.backends.plain);
     let agent = startup.into_agent(local, cluster, direct_dns, http_connections);
     agent.follow_tokens(tasks);

@@ -41,6 +41,16 @@ groups:
           summary: The task {{ $labels.task }} fails on {{ $labels.instance }}.
           description: '"muster doctor" at that agent has the error and the remedy.'
 
+      # Only the leader has these counts, so the alert must not depend on the instance.
+      - alert: MusterAgentsHaveProblems
+        expr: max by (job, task, level) (max_over_time(muster_agent_problems[2m])) > 0
+        for: 5m
+        labels:
+          severity: '{{ if eq $labels.level "failure" }}critical{{ else }}warning{{ end }}'
+        annotations:
+          summary: The task {{ $labels.task }} fails on {{ $value }} agents of {{ $labels.job }}.
+          description: '"muster doctor" names the nodes and the remedy.'
+
       - alert: MusterServerUnhealthy
         expr: max by (job) (consul_autopilot_healthy) == 0
         for: 2m

@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
+use agent::problems::process as problems;
 use cli::escape;
 use rt::Clock;
 use server::AuditSink;
@@ -12,7 +13,6 @@ use tracing::Level;
 use super::file::{FileSettings, LogFile};
 use super::outputs::{self, FINISH_MAX};
 use super::queue::LogQueue;
-use crate::problems;
 
 /// Puts the server's lines into the queue of the file.
 pub(super) struct AuditFile(Arc<LogQueue>);

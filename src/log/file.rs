@@ -6,11 +6,11 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
+use agent::problems::process as problems;
 use rt::{Clock, ProblemHandle, os};
 use tracing::Level;
 
 use super::outputs::LogOutput;
-use crate::problems;
 
 /// Name of the log file if `log_file` is a directory.
 const NAME: &str = "consul.log";

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use agent::problems::process as problems;
 use rt::{Clock, ProblemHandle, ProblemKind};
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
@@ -12,7 +13,6 @@ use tracing_subscriber::fmt::MakeWriter;
 use super::file::{FileSettings, LogFile};
 use super::queue::LogQueue;
 use super::syslog::{Syslog, SyslogFacility};
-use crate::problems;
 
 /// Maximum time that the process waits at its end until an output has written all lines.
 pub(super) const FINISH_MAX: Duration = Duration::from_secs(2);

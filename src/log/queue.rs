@@ -5,10 +5,9 @@ use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
+use agent::problems::process as problems;
 use rt::{Clock, OutputLossCounter};
 use tracing::Level;
-
-use crate::problems;
 
 /// Maximum total size of the lines in the queue, in bytes.
 const BYTES_MAX: usize = 4 << 20;

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use agent::problems::process as problems;
 use node::one_line;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
@@ -10,7 +11,6 @@ use super::RunningProcess;
 use crate::config::reloader::Reloader;
 use crate::config::{ReloadTrigger, Settings, Tunables, listener_lifetimes};
 use crate::log::LogHandle;
-use crate::problems;
 
 /// With `auto_reload_config`, how often the agent checks whether its configuration files have
 /// changed.
@@ -61,6 +61,19 @@ impl LiveSettings {
     }
 }
 
+/// Lists the settings that need a restart as a problem, except those with which an agent finds its
+/// cluster. Each new server changes these on all agents, which need them only at their next start.
+fn note_pending_restart(waiting: &[&str]) {
+    let is_for_start =
+        |path: &&str| ["retry_join", "retry_join_wan", "bootstrap_expect"].contains(path);
+    let pending: Vec<&str> = waiting.iter().copied().filter(|path| !is_for_start(path)).collect();
+    if pending.is_empty() {
+        problems::RESTART.succeed("");
+    } else {
+        problems::RESTART.fail("", pending.join(", "));
+    }
+}
+
 impl RunningProcess {
     /// Reads the settings again and applies them. Logs the result, and returns the settings that
     /// need a restart.
@@ -73,7 +86,10 @@ impl RunningProcess {
         let reloaded = self.apply_settings(log, reloader, trigger).await;
         problems::RELOAD.note("", &reloaded);
         match &reloaded {
-            Ok(_) => tracing::info!("configuration reloaded"),
+            Ok(waiting) => {
+                note_pending_restart(waiting);
+                tracing::info!("configuration reloaded");
+            }
             Err(error) => tracing::error!(%error, "reload failed, keeping the old settings"),
         }
         reloaded

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use agent::config::{Config, HttpListen};
+use agent::problems::process as problems;
 use bytes::Bytes;
 use cli::child::{self, Child, ChildInput, ChildOutput, OrphanPolicy};
 use cli::client::escape;
@@ -25,8 +26,6 @@ use serde_json::Value;
 use tls::ClientTls;
 use tls::http::{ResponseBodyError, client_builder, limited_body};
 use tokio::sync::watch;
-
-use crate::problems;
 
 /// Time between SIGTERM and SIGKILL for a handler that still runs when the agent stops.
 const GRACE: Duration = Duration::from_secs(2);
@@ -173,6 +172,7 @@ impl WatchTask {
     async fn run(&self) {
         let mut state = WatchState::new(&self.definition.spec);
         let name = &self.definition.spec.path;
+        let mut handler_problem = problems::WATCH_HANDLER.handle();
         loop {
             let Ok((index, data)) = tokio::select! {
                 biased;
@@ -187,6 +187,7 @@ impl WatchTask {
                     request(call, &self.agent.trust, index, &data, &self.stop).await
                 }
             };
+            handler_problem.set(handled.as_ref().err().map(|error| format!("{name}: {error}")));
             if let Err(error) = handled {
                 tracing::error!(watch = %name, %error,
                     "the handler of this watch failed; it runs again after the next change");

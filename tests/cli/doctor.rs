@@ -136,7 +136,7 @@ fn doctor_and_top_show_other_namespaces_syncs_templates_and_limits() {
     finds(&dev, &[], "acls-off", "Access control is off on n");
     assert_eq!(finds(&dev, &[], "template-failing", "none"), 2);
     dev.put("/v1/kv/none", "now");
-    assert_eq!(finds(&dev, &[], "templates-ok", "Other agents' templates were not checked"), 1);
+    assert_eq!(finds(&dev, &[], "templates-ok", "No template fails on"), 1);
 
     dev.put("/v1/namespace", r#"{"Name": "prod"}"#);
     register(&dev, "?ns=prod", "pay\u{1b}[2J", "critical", &Value::Null);

@@ -1,7 +1,8 @@
 //! Work that fails shows in `doctor` and in the metrics, until it succeeds.
 
 use std::fs;
-use std::net::UdpSocket;
+use std::net::{TcpStream, UdpSocket};
+use std::path::Path;
 
 use serde_json::{Value, json};
 use support::http::http;
@@ -88,7 +89,7 @@ fn a_failed_reload_and_a_lost_audit_log_show_at_another_server() {
     let found = shown(&asked, "reload", "log_levl", || {});
     assert_eq!([&found["Level"], &found["Arguments"]["node"]], ["failure", "s1"]);
     eventually("the metric", || {
-        let value = series(&broken, &scraper, r#"task="reload""#);
+        let value = series(&broken, &scraper, r#"muster_problems{task="reload""#);
         (value == "1").then_some(()).ok_or(value)
     });
     assert!(
@@ -105,7 +106,7 @@ fn a_failed_reload_and_a_lost_audit_log_show_at_another_server() {
     let write = || drop(broken.http("PUT", &format!("/v1/kv/key?token={ROOT}"), ""));
     shown(&asked, "audit-log", "audit.json", write);
     gone(&broken, "reload", || {});
-    assert_eq!(series(&broken, &scraper, r#"task="reload""#), "0");
+    assert_eq!(series(&broken, &scraper, r#"muster_problems{task="reload""#), "0");
 
     fs::remove_file(&audit).expect("removed");
     gone(&asked, "audit-log", write);
@@ -208,4 +209,93 @@ fn servers_that_cannot_form_one_cluster_say_why() {
 
     drop(other);
     gone(&expecting, "bootstrap", || {});
+}
+
+/// Starts a server, and client agents that read this file too.
+fn with_clients(dir: &Path, network: &Network, file: &Path, count: u8) -> (Muster, Vec<Muster>) {
+    let server = Muster::member(dir, network, 1, "s1", &["-server", "-bootstrap", &acl()]);
+    let file = format!("-config-file={}", file.display());
+    let client = |n: u8| Muster::member(dir, network, n + 1, &format!("c{n}"), &[&acl(), &file]);
+    (server, (1..=count).map(client).collect())
+}
+
+#[test]
+fn problems_of_client_agents_are_grouped_at_the_leader_and_at_the_next_one() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let network = Network::new();
+    let own = dir.path().join("own.hcl");
+    fs::write(&own, "").expect("written");
+    let (mut server, clients) = with_clients(dir.path(), &network, &own, 2);
+    let reader = token(&server, "one", r#"node "c2" { policy = "read" }"#);
+
+    fs::write(&own, "hidden_name = 1").expect("written");
+    for client in &clients {
+        shown(client, "reload", "hidden_name", || client.signal(libc::SIGHUP));
+    }
+    let found = shown(&server, "reload", "Nodes (2): c1, c2", || {});
+    assert_eq!(found["Level"], "failure");
+    assert!(!found.to_string().contains("hidden_name"), "{found}");
+    assert_eq!(series(&server, ROOT, "muster_agent_problems{"), "2");
+    let seen = server.get(&format!("/v1/doctor/cluster?token={reader}")).text();
+    assert!(seen.contains("Nodes (1): c2") && !seen.contains("c1"), "{seen}");
+
+    server.kill();
+    server.start();
+    shown(&server, "agents-pending", "not complete yet", || {});
+    gone(&server, "agents-pending", || {});
+    shown(&server, "reload", "Nodes (2): c1, c2", || {});
+
+    fs::write(&own, "").expect("written");
+    clients.iter().for_each(|client| client.signal(libc::SIGHUP));
+    shown(&server, "agents-ok", "of 2", || {});
+    assert_eq!(series(&server, ROOT, "muster_agent_problems{"), "0");
+}
+
+#[test]
+fn agent_whose_token_is_refused_is_named_through_gossip() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let network = Network::new();
+    let own = dir.path().join("own.hcl");
+    fs::write(&own, "").expect("written");
+    let (server, clients) = with_clients(dir.path(), &network, &own, 1);
+    let use_token = |secret: &str| {
+        let body = json!({"Token": secret}).to_string();
+        eventually("the token is set", || {
+            let path = format!("/v1/agent/token/agent?token={ROOT}");
+            let answer = http(&clients[0].address(), "PUT", &path, body.as_bytes())?;
+            (answer.status == 200).then_some(()).ok_or(answer.text())
+        });
+    };
+
+    // This token may report only for another node.
+    use_token(&token(&server, "other", r#"node "c2" { policy = "write" }"#));
+    fs::write(&own, "log_levl = 1").expect("written");
+    shown(&server, "use-token", "Nodes (1): c1", || clients[0].signal(libc::SIGHUP));
+    assert_eq!(finding(&server, "reload"), Ok(None));
+
+    use_token(ROOT);
+    shown(&server, "reload", "Nodes (1): c1", || {});
+    gone(&server, "use-token", || {});
+}
+
+#[test]
+fn too_few_open_files_a_failing_handler_and_a_lost_data_directory_reach_the_leader() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let network = Network::new();
+    let server = Muster::member(dir.path(), &network, 1, "s1", &["-server", "-bootstrap", &acl()]);
+    let own_dir = tempfile::tempdir().expect("a directory");
+    let watch = r#"-hcl=watches = [{ type = "nodes", args = ["false"] }]"#;
+    let limit = ["sh", "-c", r#"ulimit -n 256 && exec "$@""#, "sh"].map(str::to_owned);
+    let client = Muster::prepare_member(own_dir.path(), &network, 2, "c1", &[&acl(), watch]);
+    let mut client = client.wrapped(limit.into());
+    client.start();
+    shown(&server, "watch-handler", "Nodes (1): c1", || {});
+
+    let connect = |_| TcpStream::connect(client.address()).expect("a connection");
+    let _held: Vec<TcpStream> = (0..190).map(connect).collect();
+    client.wait_for_log("raise the limit of open files");
+    shown(&server, "open-files", "Nodes (1): c1", || {});
+
+    fs::remove_file(own_dir.path().join("c1/node-id")).expect("deleted");
+    shown(&server, "data-dir", "Nodes (1): c1", || {});
 }

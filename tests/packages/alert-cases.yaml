@@ -70,6 +70,17 @@ tests:
       - {expr: *reload, eval_time: 6m, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: *reload, eval_time: 16m}
 
+  - name: agents, through an election
+    interval: 1m
+    input_series:
+      - {series: 'muster_agent_problems{job="j",instance="a",task="data-dir",level="failure"}', values: 0 9x2 0x20}
+      - {series: 'muster_agent_problems{job="j",instance="b",task="data-dir",level="failure"}', values: 0x4 9x9 0x9}
+    promql_expr_test:
+      - expr: &agents count(ALERTS{alertname="MusterAgentsHaveProblems", alertstate="firing", severity="critical"})
+        eval_time: 5m30s
+      - {expr: *agents, eval_time: 6m, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: *agents, eval_time: 18m}
+
   - name: watch
     interval: 1m
     input_series:

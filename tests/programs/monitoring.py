@@ -136,6 +136,7 @@ def client_agent_fails_to_reload_and_dies(cluster):
     mistake.write_text("log_levl = 1")
     cluster.client.process.send_signal(signal.SIGHUP)
     expect_alert("MusterTaskFailing", 'muster="client", task="reload", severity="critical"')
+    expect_alert("MusterAgentsHaveProblems", 'task="reload", severity="critical"')
 
     cluster.client.kill()
     expect_alert("MusterAgentDown", 'muster="client"')

@@ -13,7 +13,7 @@ from typing import Any
 from support import eventually
 
 from agents import Agent, Cluster
-from diagnosis import Doctor
+from diagnosis import NOTICE_TIME, Doctor, names
 from drawing import Scenario
 from network import SERVER_PORT
 
@@ -54,6 +54,17 @@ def blocked_port(cluster: Cluster, doctor: Doctor) -> None:
     follower = next(server for server in cluster.servers if server is not cluster.leader())
     with follower.host.dropping(f"tcp dport {SERVER_PORT}"):
         doctor.expect("the server", [], [follower.name])
+
+
+def blocked_client(cluster: Cluster, doctor: Doctor) -> None:
+    """The servers name a client agent that gets no datagrams of gossip."""
+
+    def is_named() -> bool:
+        found = doctor.ask(cluster.servers[0])
+        return any(it["Arguments"].get("task") == "gossip-udp" and names(it) == {cluster.caller.name} for it in found)
+
+    with cluster.caller.host.dropping("udp dport 8301"):
+        eventually("a server names the client agent", is_named, NOTICE_TIME)
 
 
 def expired_certificate(cluster: Cluster, doctor: Doctor) -> None:
@@ -100,7 +111,7 @@ def second_cluster(cluster: Cluster, doctor: Doctor) -> None:
 
 BREAKAGES: dict[str, Callable[[Cluster, Doctor], None]] = {
     play.__name__.replace("_", "-"): play
-    for play in (wrong_gossip_key, blocked_port, expired_certificate, deleted_token, wrong_clock, second_cluster)
+    for play in (wrong_gossip_key, blocked_port, blocked_client, expired_certificate, deleted_token, wrong_clock, second_cluster)
 }
 
 

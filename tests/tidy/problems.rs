@@ -46,7 +46,7 @@ fn files_that_retry_report_their_problems() {
 
 #[test]
 fn each_kind_of_problem_has_its_own_name_and_chinese_texts() {
-    let kind = Regex::new(r#"(?s)ProblemKind::new\(\s*"([a-z-]+)"(.*?);\n"#).expect("a pattern");
+    let kind = Regex::new(r#"ProblemKind::new\(\s*"([a-z-]+)""#).expect("a pattern");
     let chinese = read(&root().join("agent/ui/js/text/tasks.js"));
 
     let mut tasks = std::collections::BTreeSet::new();
@@ -54,12 +54,23 @@ fn each_kind_of_problem_has_its_own_name_and_chinese_texts() {
         for found in kind.captures_iter(&read(path)) {
             let task = &found[1];
             assert!(tasks.insert(task.to_owned()), "two kinds are named {task}");
-            let is_translated = chinese.contains(&format!("'{task}':"));
-            assert!(
-                is_translated || found[2].contains("with_own_finding"),
-                "{task} lacks Chinese texts"
-            );
+            assert!(chinese.contains(&format!("'{task}':")), "{task} lacks Chinese texts");
         }
     }
     assert!(tasks.len() > 30, "{tasks:?}");
+}
+
+#[test]
+fn readers_of_reports_know_each_kind_of_problem_of_an_agent() {
+    let kind = Regex::new(r"static (\w+): ProblemKind").expect("a pattern");
+    let known = read(&root().join("agent/src/problems/known.rs"));
+
+    let mut paths = sources();
+    paths.retain(|path| !path.ends_with("tests.rs") && !path.starts_with(root().join("server")));
+    for path in paths {
+        for found in kind.captures_iter(&read(&path)) {
+            let name = &found[1];
+            assert!(known.contains(&format!("::{name},")), "add {name} to problems/known.rs");
+        }
+    }
 }

@@ -70,3 +70,16 @@ test('work that fails on a server is shown with its remedy in both languages', a
     await page.locator('.findings li', { hasText: message }).getByText(remedy).waitFor();
   }
 });
+
+test('the problem of client agents takes one line in both languages', async (t) => {
+  const settings = { watches: [{ type: 'nodes', args: ['false'] }] };
+  await Agent.start('c1', settings);
+  await Agent.start('c2', settings);
+  for (const [locale, message, remedy] of [
+    ['en-US', 'An agent cannot run the handler of a watch. Nodes (2): c1, c2', 'Correct the handler.'],
+    ['zh-CN', 'Agent 无法运行 watch 的处理程序。节点（2）：c1, c2', '请修正处理程序'],
+  ]) {
+    const page = await open(t, first, '/ui/', { locale });
+    await page.locator('.findings li', { hasText: message }).getByText(remedy).waitFor();
+  }
+});

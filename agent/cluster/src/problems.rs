@@ -14,13 +14,15 @@ pub static SERVER_REQUESTS: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(15);
 
-pub(crate) static OUTAGE_FILES: ProblemKind = ProblemKind::new(
+/// The last known answers, and the other files for an outage.
+pub static OUTAGE_FILES: ProblemKind = ProblemKind::new(
     "outage-files",
     "save what it needs after a restart without servers",
     "Check the free space and the permissions of its data directory.",
 );
 
-pub(crate) static SUBSCRIBERS: ProblemKind = ProblemKind::new(
+/// The report of the clients that follow files.
+pub static SUBSCRIBERS: ProblemKind = ProblemKind::new(
     "subscribers",
     "report the subscribers of configuration files",
     "Check the permissions of acl.tokens.agent.",
@@ -28,7 +30,8 @@ pub(crate) static SUBSCRIBERS: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(90);
 
-pub(crate) static XDS_STREAM: ProblemKind = ProblemKind::new(
+/// A stream of xDS that was refused.
+pub static XDS_STREAM: ProblemKind = ProblemKind::new(
     "xds-stream",
     "serve a client of xDS",
     "The client keeps its old addresses. Give it a valid token with service:read and node:read, \

@@ -90,6 +90,11 @@ impl PoolSecurity {
 }
 
 impl GossipConfig {
+    /// Whether this node is a server, according to its tags.
+    pub(crate) fn is_server(&self) -> bool {
+        self.tags.get("role").is_some_and(|role| &**role == "consul")
+    }
+
     /// Returns the path of the keyring file, or `None` if this node keeps no such file.
     pub(crate) fn keyring_path(&self) -> Option<PathBuf> {
         let kept = self.security.keyring_file && self.pool == PoolKind::Lan;

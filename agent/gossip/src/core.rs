@@ -10,9 +10,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::NodeId;
 use model::gossip::event::GossipEvent;
 use model::gossip::members::{MemberState, MembershipError};
+use model::{Name, NodeId};
 use rt::Rng;
 
 use crate::config::GossipConfig;
@@ -438,6 +438,11 @@ impl Core {
     /// Sets how long other members keep this node in their tables after it has failed.
     pub(crate) fn set_remembered(&mut self, time: Option<Duration>) {
         reap::set_remembered(&mut self.context, time);
+    }
+
+    /// Sets or removes one of this node's tags.
+    pub(crate) fn set_tag(&mut self, name: &str, value: Option<Name>) {
+        reap::set_own_tag(&mut self.context, name, value);
     }
 
     /// Tells the other members that this process is about to restart.

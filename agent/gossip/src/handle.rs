@@ -212,6 +212,8 @@ pub(crate) enum DriverCommand {
     Tunnel { via: NodeId, done: oneshot::Sender<Option<TunnelPlan>> },
     /// See [`Gossip::announce_restart`].
     AnnounceRestart,
+    /// See [`Gossip::set_tag`].
+    SetTag { name: &'static str, value: Option<Name> },
     /// See [`Membership::failures`].
     Failures { done: oneshot::Sender<BTreeMap<NodeId, FailureKind>> },
     /// See [`Gossip::confirmed_failures`].
@@ -281,6 +283,12 @@ impl Gossip {
         if !is_alone && self.commands.send(DriverCommand::AnnounceRestart).await.is_ok() {
             tokio::time::sleep(ANNOUNCE_TIME).await;
         }
+    }
+
+    /// Sets or removes a tag of this node for the rest of this run. Each change reaches all members.
+    pub async fn set_tag(&self, name: &'static str, value: Option<Name>) {
+        // If gossip has stopped, this node has no tags any more.
+        let _ = self.commands.send(DriverCommand::SetTag { name, value }).await;
     }
 
     /// The address of the gossip sockets, with the actual port.

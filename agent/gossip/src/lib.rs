@@ -54,7 +54,7 @@ mod measure;
 mod members;
 pub mod planted;
 mod pool;
-mod problems;
+pub mod problems;
 #[cfg(any(test, fuzzing, feature = "sim"))]
 pub mod sim;
 mod start;

@@ -2,29 +2,50 @@
 
 use rt::ProblemKind;
 
-pub(crate) static JOIN: ProblemKind = ProblemKind::new(
+/// The first join, and each later one.
+pub static JOIN: ProblemKind = ProblemKind::new(
     "join",
     "join the cluster",
     "Check retry_join, the gossip key, the node's name, and the port 8301 for UDP and TCP.",
 )
 .with_own_finding();
 
-pub(crate) static JOIN_WAN: ProblemKind = ProblemKind::new(
+/// The same between datacenters.
+pub static JOIN_WAN: ProblemKind = ProblemKind::new(
     "join-wan",
     "join the servers of other datacenters",
     "Check retry_join_wan, the gossip key, and the port 8302 for UDP and TCP.",
 );
 
-pub(crate) static MEMBER_FILE: ProblemKind = ProblemKind::new(
+/// The file with the members for the next start.
+pub static MEMBER_FILE: ProblemKind = ProblemKind::new(
     "member-file",
     "save the list of members",
     "Check the free space and the permissions of its data directory.",
 );
 
-pub(crate) static COORDINATE: ProblemKind = ProblemKind::new(
+/// The upload of the coordinate.
+pub static COORDINATE: ProblemKind = ProblemKind::new(
     "coordinate",
     "send its network coordinate to the servers",
     "Give acl.tokens.agent the permission node:write, or set disable_coordinates.",
 )
 .if_repeated()
 .lapsing(60);
+
+/// This node is deaf, so only pings over TCP keep it in the pool.
+pub static DATAGRAMS: ProblemKind = ProblemKind::new(
+    "gossip-udp",
+    "use gossip over UDP",
+    "It learns late of failures and events. Open the port 8301 for UDP, in both directions.",
+);
+
+/// The subject is the address of the other node. A node that has only moved is accepted within seconds,
+/// and a copy stops trying after a minute.
+pub static DUPLICATE_MEMBER: ProblemKind = ProblemKind::new(
+    "duplicate-member",
+    "admit a node with the name or the id of a live member",
+    "That machine is probably a copy. Give it its own node_name and an empty data directory.",
+)
+.if_repeated()
+.lapsing(300);

@@ -100,7 +100,7 @@ pub async fn start(
     };
     let (ready, is_ready) = oneshot::channel();
     let (pool, advertised) = (config.pool, config.advertise.ip());
-    let is_server = config.tags.get("role").is_some_and(|role| &**role == "consul");
+    let is_server = config.is_server();
     let driver_rng = rng.clone();
     spawn(pool, move || drive(config, generation, driver_rng, parts, ready), tasks)?;
     is_ready.await.map_err(|_| GossipError::Thread(io::Error::other("it ended at once")))?;

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use rt::{ConnectionLimit, ConnectionPermit, Tasks, TooManyConnections};
+use rt::{ConnectionLimit, ConnectionPermit, ProblemKind, Tasks, TooManyConnections};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::closing::{RESPOND_MAX, respond};
@@ -17,6 +17,16 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// gives the reason. Each of these connections takes a file descriptor for up to a second. All
 /// other refused connections are closed without a response.
 const REFUSALS_MAX: usize = 256;
+
+/// A client is refused, because the listeners have used up their share of the open files.
+pub static OPEN_FILES: ProblemKind = ProblemKind::new(
+    "open-files",
+    "accept all clients, because it may open too few files",
+    "Raise LimitNOFILE of the service, or ulimit -n, and restart it. Or close idle connections.",
+)
+.severe()
+.at_once()
+.lapsing(60);
 
 /// Serves the connections of one protocol. It is cloned for each connection.
 pub trait ConnectionServer: Clone + Send + 'static {
@@ -74,8 +84,9 @@ pub async fn accept<P: ConnectionServer>(
         let Some(ip) = client else {
             // If the limit is reached, close the connection without a response. An explanation is
             // not necessary, because only users with access to the socket file can connect.
-            if let Ok(permit) = connections.admit_local() {
-                begin(accepted, tls.as_ref(), server.clone(), &tasks, permit);
+            match connections.admit_local() {
+                Ok(permit) => begin(accepted, tls.as_ref(), server.clone(), &tasks, permit),
+                Err(_) => note_lack_of_files(&connections),
             }
             continue;
         };
@@ -83,6 +94,9 @@ pub async fn accept<P: ConnectionServer>(
             Ok(permit) => begin(accepted, tls.as_ref(), server.clone(), &tasks, permit),
             Err(reached) => {
                 metrics::counter!("http.connections_refused").increment(1);
+                if reached == TooManyConnections::InTotal {
+                    note_lack_of_files(&connections);
+                }
                 if server.uses_http()
                     && let Ok(permit) = refusals.admit(ip)
                 {
@@ -91,6 +105,14 @@ pub async fn accept<P: ConnectionServer>(
                 }
             }
         }
+    }
+}
+
+/// Reports the problem, and logs its beginning.
+fn note_lack_of_files(connections: &ConnectionLimit) {
+    let open = connections.open();
+    if OPEN_FILES.fail("", format_args!("{open} connections are open")) {
+        tracing::warn!(open, "refusing connections: raise the limit of open files");
     }
 }
 

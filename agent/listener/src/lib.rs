@@ -18,7 +18,7 @@ mod guard;
 mod https;
 mod listener;
 
-pub use self::accept::{ConnectionServer, accept};
+pub use self::accept::{ConnectionServer, OPEN_FILES, accept};
 pub use self::guard::{ConnectionActivity, GuardedStream, HEAD, RequestGuard};
 pub use self::https::{HttpsAcceptor, HttpsTls};
 pub use self::listener::{

@@ -13,7 +13,7 @@ use cluster::view::{ASK_HOLD, EntryHandle, View, ViewAnswer, ViewError, ViewQuer
 use futures_util::future::join_all;
 use model::Name;
 use model::instance::InstanceRead;
-use model::rpc::{Body, Consistency, Op};
+use model::rpc::{Body, Consistency, Op, RpcError};
 use rt::{Clock, Rng};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::timeout;
@@ -30,6 +30,7 @@ use super::message::render::{EncodingBuffers, SendOptions, render};
 use super::message::write;
 use super::recursor::Recursors;
 use super::settings::AnswerSettings;
+use crate::problems;
 
 /// Time limit for an answer. After this time, resolvers have already tried another server.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
@@ -478,6 +479,9 @@ impl Inputs {
                 Ok(answer)
             }
             Err(error) => {
+                if let ViewError::Rpc(cause @ RpcError::AclNotFound) = &error {
+                    problems::DNS_TOKEN.fail("", cause);
+                }
                 self.unkept = true;
                 Err(error)
             }

@@ -8,6 +8,7 @@ use model::diagnosis::{
     AgentFacts, BackupFacts, BackupPause, ClusterSurvey, NodeProblem, ServerFacts, ServiceSample,
     SurveyedServer,
 };
+use model::problem_report::AgentProblems;
 use model::row::Status;
 use model::rpc::RpcError;
 use model::text::date::rfc3339;
@@ -17,6 +18,7 @@ use super::agents::{ReportingAgent, is_dev, judge_agents};
 use super::finding::{Finding, listed};
 use super::gossip::{GossipEvidence, judge_gossip};
 use super::kinds::*;
+use super::reports::judge_reports;
 use super::trials::{AgentTrials, judge_trials};
 
 /// A disk is low below this many times its reserve, which is 1 GiB with the default reserve.
@@ -42,6 +44,8 @@ pub(crate) struct ClusterEvidence {
     pub(crate) trials: AgentTrials,
     /// The work that fails on the servers and on this agent.
     pub(crate) problems: Vec<NodeProblem>,
+    /// What agents have reported to the leader, or why that is unknown. `None` if it was not asked for.
+    pub(crate) reports: Option<Result<AgentProblems, String>>,
 }
 
 impl ClusterEvidence {
@@ -55,6 +59,7 @@ impl ClusterEvidence {
             gossip,
             trials: AgentTrials::default(),
             problems: Vec::new(),
+            reports: None,
         }
     }
 }
@@ -119,6 +124,10 @@ pub(crate) fn judge_cluster(evidence: &ClusterEvidence) -> Vec<Finding> {
     members(evidence, &mut found);
     judge_trials(&evidence.trials, &mut found);
     problems(evidence, &mut found);
+    if let Some(reports) = &evidence.reports {
+        let local = evidence.local.as_ref().and_then(|local| local.as_ref().ok());
+        judge_reports(reports, local.map(|local| &*local.node), &mut found);
+    }
     found
 }
 

@@ -296,16 +296,42 @@ pub(super) static TASK_RETRYING: FindingKind = problem(
     "Since {since}, {node} cannot {action}: {error}",
     "{remedy}",
 );
+pub(super) static AGENTS_FAILING: FindingKind = problem(
+    ("agents-failing", Failure, "agents"),
+    "An agent cannot {action}. Nodes ({count}): {nodes}",
+    "{remedy} The node's log or `muster doctor` there has the error.",
+);
+pub(super) static AGENTS_RETRYING: FindingKind =
+    FindingKind { code: "agents-retrying", level: Warning, ..AGENTS_FAILING };
+pub(super) static AGENTS_UNKNOWN: FindingKind = problem(
+    ("agents-unknown", Unknown, "agents"),
+    "The problems of other agents were not checked: {reason}",
+    "Remove this cause, or run `muster doctor` on their machines.",
+);
+pub(super) static AGENTS_TOO_OLD: FindingKind = problem(
+    ("agents-too-old", Unknown, "agents"),
+    "The release of these agents cannot report problems ({count}): {nodes}",
+    "Upgrade them, or run `muster doctor` on their machines.",
+);
+pub(super) static AGENTS_PENDING: FindingKind = problem(
+    ("agents-pending", Unknown, "agents"),
+    "The leader is new, so the list of the agents' problems is not complete yet.",
+    "Try again in 20 seconds, or later with over 1,000 nodes.",
+);
+pub(super) static AGENTS_TRUNCATED: FindingKind = problem(
+    ("agents-truncated", Unknown, "agents"),
+    "The agents have more problems than the leader lists.",
+    "Solve those that are listed, and try again.",
+);
+pub(super) static AGENTS_OK: FindingKind =
+    fine("agents-ok", "agents", "No client agent reports a problem, of {count}.");
 pub(super) static TEMPLATE_FAILING: FindingKind = problem(
     ("template-failing", Failure, "templates"),
     "The template for {file} on {node} is not current: {error}",
-    "Correct the template, its command or its data. Only this agent's templates were checked.",
+    "Correct the template, its command or its data.",
 );
-pub(super) static TEMPLATES_OK: FindingKind = fine(
-    "templates-ok",
-    "templates",
-    "No template fails on {node}. Other agents' templates were not checked.",
-);
+pub(super) static TEMPLATES_OK: FindingKind =
+    fine("templates-ok", "templates", "No template fails on {node}.");
 pub(super) static SERVERS_OUTSIDE: FindingKind = problem(
     ("servers-outside", Failure, "servers"),
     "These servers of {datacenter} run, but are not in its Raft cluster: {servers}",
@@ -436,6 +462,12 @@ pub(super) static CHECK_FAILING: FindingKind = problem(
     ("check-failing", Warning, "checks"),
     "{instance} on {node} fails the check {check}: {output}",
     "Repair the instance, or correct the check.",
+);
+pub(super) static CHECK_TOKEN_REFUSED: FindingKind = problem(
+    ("check-token-refused", Warning, "checks"),
+    "{instance} on {node} passes the check {check}, but the token with which it was registered was \
+     deleted or is refused.",
+    "Register it again on that node, with a valid token. Until then, the check counts as failing.",
 );
 pub(super) static IN_MAINTENANCE: FindingKind = problem(
     ("in-maintenance", Warning, "maintenance"),

@@ -9,6 +9,7 @@
 //! | `cluster` | servers, backups, services, syncs, templates, and work that fails |
 //! | `agents` | settings, keys, certificates and limits of the servers and of this agent |
 //! | `gossip` | the servers of gossip and of Raft, in all datacenters |
+//! | `reports` | the problems that agents have reported to the leader |
 //! | `trials` | the tokens, the DNS and the registrations of this agent |
 //! | `service` | the calls of one service |
 
@@ -17,6 +18,7 @@ mod cluster;
 mod finding;
 mod gossip;
 mod kinds;
+mod reports;
 mod service;
 #[cfg(test)]
 mod tests;

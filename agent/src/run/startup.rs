@@ -28,6 +28,7 @@ use crate::http::ApiContext;
 use crate::leaves::Leaves;
 use crate::local::LocalError;
 use crate::peer_driver::{self, PeerDependencies};
+use crate::problem_reports::{ProblemReporter, SelfExamination};
 use crate::registries::LocalRegistries;
 use crate::templates::{self, TemplateDependencies, TemplateStatuses};
 
@@ -316,6 +317,32 @@ impl<'a> AgentStartup<'a> {
             rng: self.outside.rng.clone(),
         };
         peer_driver::start(&self.config, peers, sources, self.tasks).await;
+    }
+
+    /// Starts the tasks that find this agent's problems and tell the leader about them.
+    pub(super) fn start_problem_reports(&self) {
+        let reporter = ProblemReporter {
+            node: self.config.node_name.as_str().into(),
+            node_id: self.config.node_id,
+            is_server: self.config.server,
+            gossip: Arc::clone(&self.outside.gossip),
+            backend: Arc::clone(&self.backends.plain),
+            contact: self.contact.clone(),
+            tokens: Arc::clone(&self.outside.tokens),
+            clock: self.outside.clock.clone(),
+            rng: self.outside.rng.clone(),
+        };
+        self.tasks.spawn_until_stop("problem reports", reporter.run());
+
+        if !self.config.server {
+            let examination = SelfExamination {
+                data_dir: self.config.data_dir.clone(),
+                facts: self.outside.facts.clone(),
+                backend_control: Arc::clone(&self.outside.backend_control),
+                gossip: self.membership(),
+            };
+            self.tasks.spawn_until_stop("self-examination", examination.run());
+        }
     }
 
     /// Collects the parts that the handlers of the HTTP API use.

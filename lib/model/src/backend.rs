@@ -12,6 +12,7 @@ use futures_core::Stream;
 
 use crate::diagnosis::{ClusterSurvey, GossipFacts};
 use crate::id::Name;
+use crate::problem_report::AgentProblems;
 use crate::rpc::{Reply, Request, RpcError, RpcResult};
 
 /// A boxed future, the return type of the traits `Backend` and `Membership`. Dropping it cancels
@@ -67,6 +68,11 @@ pub trait BackendControl: Send + Sync + 'static {
     /// not filtered for any token.
     fn own_survey(&self) -> BoxFuture<'static, Option<(ClusterSurvey, GossipFacts)>> {
         Box::pin(async { None })
+    }
+
+    /// Returns the problems that agents have reported, if this is the leader. They are not filtered either.
+    fn agent_problems(&self) -> Option<AgentProblems> {
+        None
     }
 }
 

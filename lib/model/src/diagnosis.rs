@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{Name, NodeId};
+use crate::problem_report::{AgentProblems, ProblemReport};
 use crate::row::Status;
 use crate::rpc::{Body, Op, RpcError};
 
@@ -33,8 +34,8 @@ pub fn indirect_servers(
     (!addresses.is_empty()).then(|| (INDIRECT_SERVERS.to_owned(), addresses.join(", ")))
 }
 
-/// A request for facts. Any server answers it, also without a leader. In the mode `consistent`, the
-/// server first tries to catch up with the leader, and uses no cached facts.
+/// A request for facts. Unless it is for the leader, any server answers it, also without one. In the mode
+/// `consistent`, the server first tries to catch up with the leader, and uses no cached facts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum DiagnosisOp {
     /// Collects the facts of all servers and namespaces, as far as the token may read them.
@@ -51,6 +52,11 @@ pub enum DiagnosisOp {
     Problems,
     /// Returns [`DiagnosisReply::Problems`] with those of the server that receives the request.
     OwnProblems,
+    /// Gives the leader the problems of an agent. The reply is [`Body::Done`]. Send this and the next
+    /// operation only if [`crate::problem_report::servers_collect_reports`].
+    ReportProblems(Box<ProblemReport>),
+    /// Asks the leader for the problems that agents have reported.
+    AgentProblems,
 }
 
 /// The reply to a [`DiagnosisOp`] of the same name.
@@ -65,6 +71,7 @@ pub enum DiagnosisReply {
     BlockedNodes(Vec<(Name, Name)>),
     Gossip(GossipFacts),
     Problems(Vec<NodeProblem>),
+    AgentProblems(AgentProblems),
 }
 
 /// Work that fails on a node. It carries its texts, so that agents can show the tasks of later releases.

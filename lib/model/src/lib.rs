@@ -36,6 +36,7 @@
 //! | [`history`] | reads of recent changes, and the settings for keeping them |
 //! | [`query`] | requests to write and run prepared queries |
 //! | [`diagnosis`] | the facts that `muster doctor` judges |
+//! | [`problem_report`] | how the problems of agents reach the leader |
 //! | [`rpc`] | requests and replies between agents and servers |
 //! | [`backend`] | the interface of agents to the servers |
 //! | [`text`] | parsers and formats of the text that users write |
@@ -60,6 +61,7 @@ pub mod history;
 pub mod id;
 pub mod instance;
 pub mod namespace;
+pub mod problem_report;
 pub mod query;
 pub mod range;
 pub mod row;

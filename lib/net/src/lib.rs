@@ -75,7 +75,7 @@ pub use message::{
     encode_answer, encode_any_answer, encode_request,
 };
 pub use pool::Pool;
-pub use problems::node_problems;
+pub use problems::{HANDSHAKE, node_problems};
 pub use retry_pause::retry_pause;
 pub use socket::listen;
 

@@ -5,7 +5,7 @@ use rt::ProblemKind;
 use rt::problems::Problem;
 
 /// A server that does not answer at all has a finding of its own.
-pub(crate) static HANDSHAKE: ProblemKind = ProblemKind::new(
+pub static HANDSHAKE: ProblemKind = ProblemKind::new(
     "server-handshake",
     "open a connection that a server accepts",
     "Check the certificates, the clocks and the datacenter of both nodes.",

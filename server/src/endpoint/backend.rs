@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use model::backend::{Backend, BackendControl, BoxFuture, ByteStream, ServerLinkState};
 use model::diagnosis::{ClusterSurvey, GossipFacts};
+use model::problem_report::AgentProblems;
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
 use model::{Name, NodeId};
 use net::{OpenWriteGuard, RetryLedger};
@@ -151,6 +152,10 @@ impl BackendControl for LocalBackend {
     fn own_survey(&self) -> BoxFuture<'static, Option<(ClusterSurvey, GossipFacts)>> {
         let endpoint = Arc::clone(&self.0.endpoint);
         Box::pin(async move { endpoint.own_survey().await.ok() })
+    }
+
+    fn agent_problems(&self) -> Option<AgentProblems> {
+        self.0.endpoint.all_agent_problems()
     }
 
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {

@@ -179,6 +179,10 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         | Op::CoordinateMaps
         | Op::AgentCertificate(_) => OpRule::here(),
         Op::Diagnosis(DiagnosisOp::Report | DiagnosisOp::OwnProblems) => OpRule::here(),
+        // Only the leader has the reports, which it keeps in memory.
+        Op::Diagnosis(DiagnosisOp::ReportProblems(_) | DiagnosisOp::AgentProblems) => {
+            OpRule { target: OpLocation::Leader, ..OpRule::read() }
+        }
         Op::Diagnosis(_) => OpRule { target: OpLocation::Here, ..OpRule::read() },
         Op::RaftConfiguration => {
             OpRule { target: OpLocation::LeaderUnlessStale, ..OpRule::read().exempt() }
@@ -341,6 +345,9 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             | DiagnosisOp::Problems
             | DiagnosisOp::OwnProblems,
         ) => operator(Access::Read),
+        Op::Diagnosis(DiagnosisOp::ReportProblems(report)) => {
+            RequiredPermission::WriteOnNode(Resource::Node, &report.node)
+        }
         // The reply has only what the token may read.
         Op::Diagnosis(_) => RequiredPermission::ValidToken,
         Op::NamespaceWrite(_) => operator(Access::Write),

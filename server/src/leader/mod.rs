@@ -85,6 +85,7 @@ use crate::config::Config;
 use crate::config_entry::ConfigEntryLock;
 use crate::consensus::{Consensus, Proposal};
 use crate::datacenters::Datacenters;
+use crate::diagnosis::AgentReports;
 use crate::problems;
 
 /// Pause before a new leader tries again to confirm its leadership.
@@ -128,6 +129,8 @@ pub(crate) struct LeaderState {
     pub(crate) config_changes: ConfigEntryLock,
     /// The clients that watch files of the configuration centre.
     pub(crate) subscribers: SubscriberReports,
+    /// The problems that agents have reported.
+    pub(crate) agent_reports: AgentReports,
     /// Why the last scheduled snapshot has failed, while this server leads.
     pub(crate) snapshot_error: std::sync::Mutex<Option<model::Name>>,
     /// The agents that receive no gossip.
@@ -200,6 +203,7 @@ impl LeaderTasks {
     fn begin(context: &LeaderContext, tasks: &Tasks, term: u64, epoch: u64) -> Self {
         tracing::info!(term, restores = epoch, "this server is the leader: starting leader tasks");
         context.duties.subscribers.reset(context.clock.now());
+        context.duties.agent_reports.reset(context.clock.now());
         let term_tasks = tasks.child();
         let duties = start_term_tasks(context.clone(), term_tasks.clone());
         term_tasks.spawn_until_stop("leader duties", duties);
@@ -226,6 +230,7 @@ impl LeaderTasks {
         // new view afterwards.
         context.duties.autopilot.forget();
         context.duties.subscribers.reset(context.clock.now());
+        context.duties.agent_reports.reset(context.clock.now());
     }
 
     async fn stop_epoch_tasks(&self, context: &LeaderContext) {

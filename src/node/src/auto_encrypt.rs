@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent::problems::process as problems;
 use cluster::acl::TokenStore;
 use model::Name;
 use model::backend::Backend;
@@ -19,8 +20,6 @@ use rt::{Backoff, Clock, Rng, millis};
 use serde::{Deserialize, Serialize};
 use tls::RpcTlsSource;
 use tokio::time::sleep;
-
-use crate::problems;
 
 /// Name of the file in the data directory.
 const FILE: &str = "auto-encrypt.json";

@@ -17,7 +17,6 @@ mod client;
 mod detours;
 mod facts;
 mod node;
-mod problems;
 mod tasks;
 
 use model::{CONSUL_VERSION, MUSTER_VERSION};

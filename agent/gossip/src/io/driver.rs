@@ -468,6 +468,7 @@ impl Driver {
                 let _ = done.send(TunnelPlan::new(&self.core.context, via, params));
             }
             DriverCommand::AnnounceRestart => self.core.announce_restart(),
+            DriverCommand::SetTag { name, value } => self.core.set_tag(name, value),
             DriverCommand::Failures { done } => {
                 let _ = done.send(self.core.failures());
             }

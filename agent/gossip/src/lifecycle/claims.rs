@@ -9,6 +9,7 @@ use model::NodeId;
 use crate::context::{CoreContext, CoreRequest};
 use crate::lifecycle::MemberLifecycle;
 use crate::members::entry::MemberEntry;
+use crate::problems;
 use crate::wire::dropped;
 use crate::wire::exchange::{Hello, HelloError, HelloRefusal, RefusalKind, frame};
 use crate::wire::identity::Id;
@@ -49,7 +50,11 @@ impl MemberLifecycle {
             dropped("hello");
             HelloRefusal::new(RefusalKind::Version, text).encode()
         })?;
-        self.check_hello(ctx, &hello).map_err(|refusal| {
+        let checked = self.check_hello(ctx, &hello);
+        if ctx.config.is_server() {
+            note_duplicate(&hello, checked.as_ref().err());
+        }
+        checked.map_err(|refusal| {
             // The members of another cluster may look for the last owner of this address for days.
             if !matches!(refusal.kind, RefusalKind::Yourself | RefusalKind::OtherNode) {
                 metrics::counter!("memberlist.tcp.refused").increment(1);
@@ -179,6 +184,23 @@ impl NameConflicts {
         let asked = self.asked.get(holder).filter(|at| ctx.now < **at + ASKED_FOR);
         let heard = ctx.table.other(holder).map(|entry| entry.peer.heard);
         asked.zip(heard).is_some_and(|(at, heard)| heard <= *at && ctx.now >= *at + SILENCE)
+    }
+}
+
+/// Lists a refusal for a name or an id as a problem, because the refused node cannot report it. Only
+/// servers do so: a copy contacts all members that its original knew.
+fn note_duplicate(hello: &Hello, refusal: Option<&HelloRefusal>) {
+    let address = hello.id.addr;
+    match refusal {
+        Some(HelloRefusal {
+            kind: RefusalKind::ConflictingId | RefusalKind::NameTaken,
+            text,
+            ..
+        }) => {
+            problems::DUPLICATE_MEMBER.fail(address, text);
+        }
+        Some(_) => {}
+        None => _ = problems::DUPLICATE_MEMBER.succeed(address),
     }
 }
 

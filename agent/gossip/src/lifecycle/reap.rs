@@ -99,7 +99,7 @@ pub(crate) fn announce_restart(ctx: &mut CoreContext) {
 }
 
 /// Sets or removes one of this node's tags.
-fn set_own_tag(ctx: &mut CoreContext, name: &str, value: Option<Name>) {
+pub(crate) fn set_own_tag(ctx: &mut CoreContext, name: &str, value: Option<Name>) {
     let Some(own) = ctx.table.get(&ctx.config.node_id).and_then(MemberEntry::record) else {
         return;
     };

@@ -37,6 +37,12 @@ const CHINESE = {
   'join-failing': ['此 Agent 无法加入集群：{error}', '请检查 retry_join、Gossip 密钥、节点名称是否唯一，以及 8301 端口的 UDP 和 TCP。'],
   'task-failing': ['{node} 自 {since} 起无法{action}：{error}', '{remedy}'],
   'task-retrying': ['{node} 自 {since} 起无法{action}：{error}', '{remedy}'],
+  'agents-failing': ['Agent 无法{action}。节点（{count}）：{nodes}', '{remedy}具体错误见该节点的日志，或在该节点上运行 `muster doctor`。'],
+  'agents-retrying': ['Agent 无法{action}。节点（{count}）：{nodes}', '{remedy}具体错误见该节点的日志，或在该节点上运行 `muster doctor`。'],
+  'agents-unknown': ['未检查其他 Agent 的问题：{reason}', '请排除该原因，或在这些机器上运行 `muster doctor`。'],
+  'agents-too-old': ['这些 Agent 的版本无法上报问题（{count}）：{nodes}', '请升级它们，或在其机器上运行 `muster doctor`。'],
+  'agents-pending': ['Leader 刚刚选出，Agent 的问题列表尚不完整。', '请在 20 秒后重试；节点超过 1,000 个时需要更久。'],
+  'agents-truncated': ['Agent 的问题多于 Leader 能列出的数量。', '请先解决已列出的问题，然后重试。'],
   'disk-full': ['{server} 的磁盘仅剩 {free} MiB。空间如此少的 Server 若是 Leader，会拒绝写入。', '请释放其数据目录所在磁盘的空间。'],
   'disk-low': ['{server} 的磁盘仅剩 {free} MiB。', '请释放空间。低于 {reserve} MiB 时将拒绝写入。'],
   'disk-unknown': ['未检查 {server} 的磁盘：{reason}', '请检查其数据目录。'],
@@ -69,7 +75,7 @@ const CHINESE = {
   'sync-failing': ['同步任务 {sync} 失败或已停止。', '原因见 `muster sync status`。'],
   'sync-incomplete': ['同步任务 {sync} 未完全成功。', '原因见 `muster sync status`。'],
   'agent-unknown': ['未检查本 Agent 的模板、设置和证书：{reason}', '需要具有 agent:read 权限的令牌，以及能验证该令牌的 Server。'],
-  'template-failing': ['{node} 上 {file} 的模板不是最新的：{error}', '请修正模板、其命令或其数据。只检查了本 Agent 的模板。'],
+  'template-failing': ['{node} 上 {file} 的模板不是最新的：{error}', '请修正模板、其命令或其数据。'],
 };
 
 /**

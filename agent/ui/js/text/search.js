@@ -9,7 +9,7 @@ export const say = texts({
     en: 'Finds services, addresses of instances, and the files that you may read. The contents of secret files and drafts are not searched.',
     zh: '可查找服务、实例地址以及您有权读取的文件。不会搜索加密文件和草稿的内容。',
   },
-  noMatches: { en: 'Nothing found', zh: '没有匹配的结果' },
+  noMatches: { en: 'Nothing found in this namespace', zh: '此命名空间中没有匹配的结果' },
   files: { en: 'Files', zh: '文件' },
   onlyPublic: { en: 'Only public files', zh: '仅公共文件' },
   withLabel: (/** @type {string} */ label) => ({ en: `Label: ${label}`, zh: `标签：${label}` }),

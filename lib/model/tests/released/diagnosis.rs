@@ -8,10 +8,13 @@ use model::diagnosis::{
     ExpiringCertificate, FailingSync, GossipFacts, GossipServer, LimitUsage, NamespaceHealth,
     NodeProblem, ServerFacts, ServiceSample, SurveyedServer,
 };
+use model::problem_report::{AgentProblems, NodeSample, ProblemReport, ReportGap, ReportedProblem};
 use model::row::Status;
 use model::rpc::{Body, Op};
 
 pub(super) fn ops() -> Vec<(&'static str, Op)> {
+    let report =
+        ProblemReport { node: "n".into(), id: NodeId([3; 16]), problems: vec![reported()] };
     vec![
         ("diagnosis survey", DiagnosisOp::Survey.into()),
         ("diagnosis report", DiagnosisOp::Report.into()),
@@ -20,6 +23,8 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("diagnosis gossip", DiagnosisOp::Gossip.into()),
         ("diagnosis problems", DiagnosisOp::Problems.into()),
         ("diagnosis own problems", DiagnosisOp::OwnProblems.into()),
+        ("diagnosis report problems", DiagnosisOp::ReportProblems(Box::new(report)).into()),
+        ("diagnosis agent problems", DiagnosisOp::AgentProblems.into()),
     ]
 }
 
@@ -70,6 +75,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         ("diagnosis blocked nodes", DiagnosisReply::BlockedNodes(blocked).into()),
         ("diagnosis gossip", DiagnosisReply::Gossip(gossip()).into()),
         ("diagnosis problems", DiagnosisReply::Problems(vec![problem()]).into()),
+        ("diagnosis agent problems", DiagnosisReply::AgentProblems(agent_problems()).into()),
     ]
 }
 
@@ -86,4 +92,17 @@ fn gossip() -> GossipFacts {
 fn problem() -> NodeProblem {
     let [node, task, action, error, remedy] = ["n", "t", "a", "e", "r"].map(Into::into);
     NodeProblem { node, task, action, since_ms: 5, error, remedy, is_severe: true }
+}
+
+fn reported() -> ReportedProblem {
+    ReportedProblem { task: "reload".into(), is_severe: true }
+}
+
+fn agent_problems() -> AgentProblems {
+    AgentProblems {
+        groups: vec![(reported(), NodeSample { count: 12, names: vec!["n".into()] })],
+        client_count: 20,
+        too_old: NodeSample { count: 1, names: vec!["old".into()] },
+        gap: Some(ReportGap::TooMany),
+    }
 }

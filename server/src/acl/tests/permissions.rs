@@ -8,6 +8,7 @@ use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use model::diagnosis::DiagnosisOp;
 use model::etcd_auth::{EtcdAuthEditV1, EtcdAuthOp};
 use model::gossip::event::UserEvent;
+use model::problem_report::ProblemReport;
 use model::query::{QueryExecution, QueryWrite, RemoteExecution};
 use model::row::{
     AutopilotV1, CoordinateV1, NodeCoordinateV1, PreparedQueryV1, QueryServiceV1, ServiceV1,
@@ -122,7 +123,13 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::Diagnosis(DiagnosisOp::Report) => (Needs::Read, DiagnosisOp::Gossip.into()),
         Op::Diagnosis(DiagnosisOp::Gossip) => (Needs::Read, DiagnosisOp::Problems.into()),
         Op::Diagnosis(DiagnosisOp::Problems) => (Needs::Read, DiagnosisOp::OwnProblems.into()),
-        Op::Diagnosis(DiagnosisOp::OwnProblems) => (Needs::Read, Op::Datacenters),
+        Op::Diagnosis(DiagnosisOp::OwnProblems) => (Needs::Read, DiagnosisOp::AgentProblems.into()),
+        Op::Diagnosis(DiagnosisOp::AgentProblems) => {
+            let id = model::NodeId([1; 16]);
+            let report = ProblemReport { node: text(), id, problems: Vec::new() };
+            (Needs::Token, DiagnosisOp::ReportProblems(Box::new(report)).into())
+        }
+        Op::Diagnosis(DiagnosisOp::ReportProblems(_)) => (Needs::Write, Op::Datacenters),
         Op::Datacenters => (Needs::Nothing, Op::RaftConfiguration),
         Op::RaftConfiguration => (Needs::Read, Op::Register(Box::new(registration()))),
         Op::Register(_) => {

@@ -11,8 +11,9 @@ use model::diagnosis::{
     ClusterSurvey, DiagnosisOp, DiagnosisReply, GossipFacts, NodeProblem, ServerFacts,
     SurveyedServer,
 };
-use model::gossip::members::MemberState;
-use model::rpc::{Consistency, RaftServer, Request, RpcError, RpcResult};
+use model::gossip::members::{Member, MemberState};
+use model::problem_report::AgentProblems;
+use model::rpc::{Body, Consistency, RaftServer, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use tokio::time::{Instant, timeout};
 
@@ -93,8 +94,28 @@ impl Endpoint {
             DiagnosisOp::OwnProblems => {
                 DiagnosisReply::Problems(net::node_problems(&self.parts.config.node_name))
             }
+            DiagnosisOp::ReportProblems(report) => {
+                let members = self.parts.gossip.members();
+                let stored = self.parts.duties.agent_reports.put(report, &members, self.now());
+                stored.map_err(|error| rejected(error.to_string()))?;
+                return self.reply(LogIndex::ZERO, Body::Done);
+            }
+            DiagnosisOp::AgentProblems => {
+                DiagnosisReply::AgentProblems(self.agent_problems(&token))
+            }
         };
         self.reply(LogIndex::ZERO, reply.into())
+    }
+
+    /// Returns the problems of all agents for the metrics, if this server leads.
+    pub(in crate::endpoint) fn all_agent_problems(&self) -> Option<AgentProblems> {
+        self.leadership.get().is_leader.then(|| self.agent_problems(&AclSubject::unlimited()))
+    }
+
+    fn agent_problems(&self, token: &AclSubject) -> AgentProblems {
+        let members = self.parts.gossip.members();
+        let is_readable = |member: &Member| token.reads(Resource::Node, &member.name);
+        self.parts.duties.agent_reports.summary(&members, is_readable, self.now())
     }
 
     /// Returns the facts for the metrics. Without a token, the other servers cannot be asked.

@@ -50,6 +50,7 @@ async fn metrics(
     let failing = syncs.filter(|check| check.status != Status::Passing).count();
     metrics::gauge!("muster.sync.failing").set(failing as f64);
     health.count_problems();
+    health.count_agent_problems(&*call.context.backend_control);
     let accept = call.headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let asked = call.params.text("format") == "prometheus"
         || accept.contains("application/openmetrics-text")

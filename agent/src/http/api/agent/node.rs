@@ -78,6 +78,9 @@ async fn myself(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse, Ap
             listeners(fields, "GRPC", &[]);
             listeners(fields, "GRPCTLS", &[]);
             fields.name("ProtocolAdapters").texts(&config.adapters);
+            fields.name("ACLTokens").object(|tokens| {
+                tokens.bool("EnablePersistence", config.acl.persist_tokens);
+            });
             fields.bool("ConnectEnabled", config.connect_enabled);
             fields.bool("EnableScriptChecks", config.enable_script_checks);
             // Consul's `debug` command needs the next two fields.

@@ -14,6 +14,7 @@ use model::diagnosis::{
     AgentFactsSource, DiagnosisOp, DiagnosisReply, INDIRECT_SERVERS, NodeProblem,
 };
 use model::gossip::members::MemberState;
+use model::problem_report::{AgentProblems, servers_collect_reports};
 use model::row::NameMap;
 use model::rpc::{Body, ClientProtocol, Consistency, Instance, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
@@ -45,8 +46,8 @@ use crate::templates::TemplateStatuses;
 const HOLD: Duration = Duration::from_secs(3);
 /// Maximum time for each of the steps, which run at the same time.
 const STEP_MAX: Duration = Duration::from_secs(4);
-/// Maximum wait for the leader of another datacenter, which follows a step.
-const REMOTE_MAX: Duration = Duration::from_secs(2);
+/// Maximum wait for a leader, of this or another datacenter, which follows a step.
+const LEADER_MAX: Duration = Duration::from_secs(2);
 
 /// The parts of the agent that the findings about it come from.
 struct AgentParts {
@@ -139,13 +140,17 @@ async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse
     };
     // The new servers know no old token, so this needs no permission.
     trials.awaits_restore = options.dc.is_empty() && call.context.authorizer.awaits_restore();
-    if !survey.as_ref().is_ok_and(|survey| survey.has_leader) {
+    let has_leader = survey.as_ref().is_ok_and(|survey| survey.has_leader);
+    if !has_leader {
         // These failures follow from the outage.
         (trials.dns_error, trials.sync_error) = (None, None);
     }
     let mut evidence =
         ClusterEvidence { blocked_nodes, trials, problems, ..ClusterEvidence::new(survey, gossip) };
     evidence.problems.extend(remote_problems);
+    if has_leader {
+        evidence.reports = Box::pin(agent_problems(&call, &options)).await;
+    }
     if options.dc.is_empty() {
         if let Ok(caller) = &caller {
             evidence.failed_members = failed_members(&call, caller);
@@ -168,11 +173,29 @@ async fn server_problems(call: &Call, options: &Options) -> Vec<NodeProblem> {
     }
 }
 
+/// Asks the leader for the reports of agents. Returns `None` if there are neither reports nor client agents.
+async fn agent_problems(call: &Call, options: &Options) -> Option<Result<AgentProblems, String>> {
+    let members = call.context.gossip.members();
+    if options.dc.is_empty() && !servers_collect_reports(&members) {
+        let has_clients = members.alive().any(|member| !member.is_server());
+        return has_clients.then(|| Err("the release of a server is too old".to_owned()));
+    }
+
+    let options = Options { consistency: Consistency::Default, ..options.clone() };
+    let answer = timeout(LEADER_MAX, diagnose(call, &options, DiagnosisOp::AgentProblems)).await;
+    Some(match answer {
+        Ok(Ok(DiagnosisReply::AgentProblems(problems))) => Ok(problems),
+        Ok(Ok(_)) => Err(RpcError::unexpected_reply().to_string()),
+        Ok(Err(error)) => Err(error.or_needs_upgrade("this list").to_string()),
+        Err(_) => Err("the leader has not answered in time".to_owned()),
+    })
+}
+
 /// Returns the severe problems of another datacenter's servers, named as in the WAN pool.
 async fn remote_problems(call: &Call, options: &Options, dc: Name) -> Vec<NodeProblem> {
     let options = Options { dc, consistency: Consistency::Stale, ..options.clone() };
     let mut problems =
-        timeout(REMOTE_MAX, server_problems(call, &options)).await.unwrap_or_default();
+        timeout(LEADER_MAX, server_problems(call, &options)).await.unwrap_or_default();
     problems.retain(|problem| problem.is_severe);
     for problem in &mut problems {
         problem.node = format!("{}.{}", problem.node, options.dc).into();
@@ -193,7 +216,7 @@ async fn gossip(call: &Call, options: &Options) -> (GossipEvidence, Vec<NodeProb
     let ask = async |name: Name| {
         let (dc, namespace) = (Name::clone(&name), DEFAULT_NAMESPACE.into());
         let options = Options { dc, namespace, ..options.clone() };
-        let servers = match timeout(REMOTE_MAX, call.send(&options, Op::RaftConfiguration)).await {
+        let servers = match timeout(LEADER_MAX, call.send(&options, Op::RaftConfiguration)).await {
             Ok(Ok(reply)) => match reply.body {
                 Body::RaftServers { servers, .. } => Ok(servers.iter().map(|it| it.id).collect()),
                 _ => Err(RpcError::unexpected_reply().to_string()),

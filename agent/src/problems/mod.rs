@@ -1,6 +1,16 @@
 //! The work of an agent that reports its failures to [`rt::problems`].
+//!
+//! | module | contents |
+//! |---|---|
+//! | `process` | the kinds that the binary reports: settings, logs, watches |
+//! | `known` | finds the kind that another agent's report names |
+
+mod known;
+pub mod process;
 
 use rt::ProblemKind;
+
+pub(crate) use self::known::kind_of;
 
 pub(crate) static CATALOG_SYNC: ProblemKind = ProblemKind::new(
     "catalog-sync",
@@ -87,3 +97,63 @@ pub(crate) static METRICS: ProblemKind = ProblemKind::new(
 )
 .if_repeated()
 .lapsing(30);
+
+/// Only queries reveal it, and a cached answer says nothing about the token.
+pub(crate) static DNS_TOKEN: ProblemKind = ProblemKind::new(
+    "dns-token",
+    "answer DNS, because the token for it does not exist",
+    "Create acl.tokens.dns again, in a cluster from init with `muster init -finish`.",
+)
+.severe()
+.with_own_finding()
+.if_repeated()
+.lapsing(60);
+
+// A client agent finds the following by examining itself. `doctor` asks servers for the same facts.
+
+pub(crate) static DATA_DIR: ProblemKind = ProblemKind::new(
+    "data-dir",
+    "use its data directory",
+    "Free up space on its disk. If its files were deleted, restart the agent.",
+)
+.severe()
+.at_once();
+
+pub(crate) static CERTIFICATE_LIFETIME: ProblemKind = ProblemKind::new(
+    "certificate-lifetime",
+    "rely on a certificate, which expires soon or is not valid",
+    "Check the clock. Otherwise replace the certificate, and reload the agent.",
+)
+.with_own_finding()
+.at_once();
+
+pub(crate) static FILE_RESERVE: ProblemKind = ProblemKind::new(
+    "file-reserve",
+    "open many more files",
+    "Raise LimitNOFILE of the service, and restart it.",
+)
+.with_own_finding()
+.at_once();
+
+pub(crate) static DIRECT_CONNECTION: ProblemKind = ProblemKind::new(
+    "direct-connection",
+    "reach all servers without the help of another agent",
+    "Open the way to the port 8300 of the servers.",
+)
+.with_own_finding();
+
+// The leader finds the following in the gossip tag of an agent that cannot send its report.
+
+pub(crate) static TOKEN_REFUSED: ProblemKind = ProblemKind::new(
+    "use-token",
+    "use its own token, which the servers refuse",
+    "Give acl.tokens.agent a token with node:write. In a cluster from init, run `muster init -finish`.",
+)
+.severe();
+
+pub(crate) static SERVERS_UNREACHABLE: ProblemKind = ProblemKind::new(
+    "reach-servers",
+    "connect to any server, although gossip reaches them",
+    "Check the port 8300 of the servers, and the certificates, the clock and the token of the agent.",
+)
+.severe();
