@@ -20,8 +20,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(10);
 pub(super) const COMMAND: Command = Command {
     name: "doctor",
     summary: "Checks whether the cluster is healthy and safe, or why a service gets no calls.
-Without a service, it checks all servers and namespaces, and the templates of this agent. With one,
-run it on the caller's machine, with the caller's token and namespace.
+Without a service, it checks all servers and namespaces, and names the agents that have problems. With
+one, run it on the caller's machine, with the caller's token and namespace.
 
     muster doctor
     muster doctor -from=web db
@@ -83,6 +83,10 @@ impl DoctorReport {
                     StatusCode::FORBIDDEN => {
                         "Give a valid token with this permission in MUSTER_HTTP_TOKEN."
                     }
+                    StatusCode::TOO_MANY_REQUESTS => {
+                        "Close idle connections. Or raise the agent's limit of open files, or \
+                         limits.http_max_conns_per_client if one address has too many."
+                    }
                     _ => "Remove this cause, and try again.",
                 };
                 let report = response.json::<Self>();
@@ -141,6 +145,13 @@ fn run(given: &ParsedArgs) -> CommandResult {
         "failure" => Err(Failure::Code(2)),
         _ => Err(Failure::Code(1)),
     }
+}
+
+/// Makes an agent repeat the writes for which its token was refused, as each diagnosis does. It would
+/// otherwise report that problem until its next attempt. An agent that does not answer is skipped.
+pub(crate) fn retry_refused_writes(agent: &BlockingClient) {
+    let request = agent.request(Method::GET, CLUSTER).query(&[("consistent", "")]);
+    let _ = agent.run(request.within(ANSWER_MAX / 4));
 }
 
 /// Prints the findings about the cluster that have this code, as warnings.

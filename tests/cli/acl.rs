@@ -345,10 +345,9 @@ fn templates_and_agent_tokens_have_commands() {
     let preview = ["-name=builtin/service", "-var=name:api"];
     let preview = done(&dev, &["templated-policy", "preview"], &preview);
     assert!(preview.contains("service \"api\""), "{preview}");
-    assert_eq!(
-        done(&dev, &["set-agent-token"], &["agent", ROOT]),
-        "ACL token \"agent\" set successfully\n"
-    );
+    let (code, out, err) = acl(&dev, &["set-agent-token"], &["agent", ROOT]);
+    assert_eq!((code, &*out), (0, "ACL token \"agent\" set successfully\n"));
+    assert!(err.contains("loses this change when it restarts"), "{err}");
     let (code, _, err) = acl(&dev, &["set-agent-token"], &["bogus", ROOT]);
     assert!(code == 1 && err.contains("unknown type of token \"bogus\""), "{err}");
 }
@@ -505,7 +504,8 @@ fn a_user_logs_in_with_a_password_and_is_named_as_author() {
     assert!(log_in(&first).is_err() && log_in(&second).is_ok_and(|new| new != secret));
     assert_eq!(object(&dev, &["user", "list"], &[]), json!([user]));
     assert_eq!(object(&dev, &["user", "read"], &["-name=ANN"]), user);
-    done(&dev, &["user", "delete"], &["-name=ann"]);
+    let (code, _, err) = acl(&dev, &["user", "delete"], &["-name=ann"]);
+    assert!(code == 0 && err.contains("stays critical after its next failure"), "{err}");
     assert_eq!(done(&dev, &["user", "list"], &[]), "");
     assert!(log_in(&second).is_err());
 }

@@ -1,6 +1,8 @@
-//! `init` replaces tokens and the authority, and never brings old ones back.
+//! `init` replaces tokens and the authority, and never brings old ones back. Also other changes of
+//! such a cluster, as its administrator sees them.
 
 use std::fs;
+use std::net::TcpListener;
 
 use support::{Muster, Network};
 use tempfile::TempDir;
@@ -154,4 +156,87 @@ fn the_authority_of_two_datacenters_is_replaced_in_three_rounds() {
     let said = cluster.run("muster init -delete-old-tokens -dir=muster-dc2").expect("deleted");
     assert_eq!(said.matches(" in dc2\"").count(), 4, "{said}");
     cluster.run(&format!("cmp {TOKEN_FILE} muster-dc2/admin/management.token")).expect("equal");
+}
+
+#[test]
+fn service_whose_token_was_replaced_says_why_it_stays_critical() {
+    let mut cluster = SmallCluster::start();
+    cluster.add("muster-cluster/clients", 2);
+    let at_client = format!("-http-addr={}", cluster.agents[1].2.address());
+    let program = TcpListener::bind((cluster.network.ip(2), 0)).expect("a socket");
+    let address = program.local_addr().expect("an address");
+    let register = format!(
+        "muster services register {at_client} -name=reports -check-tcp={address} -check-interval=1s"
+    );
+    let doctor = "muster doctor reports || true";
+    cluster.wait_for(&register, "Registered");
+    cluster.wait_for(doctor, "1 of 1");
+
+    assert!(
+        cluster
+            .run("muster init -rotate-tokens")
+            .expect("replaced")
+            .contains("register them again")
+    );
+    cluster.install_and_reload(0);
+    cluster.install_and_reload(1);
+    let said = cluster.run("muster init -delete-old-tokens 2>&1").expect("deleted");
+    assert!(said.contains("stays critical after its next failure"), "{said}");
+
+    drop(program);
+    cluster.wait_for(doctor, "connection refused");
+    let _program = TcpListener::bind(address).expect("the same socket");
+    cluster.wait_for(doctor, "the token with which it was registered was deleted");
+    cluster.wait_for("muster doctor || true", "checks to the catalog. Nodes (1): app");
+
+    cluster.wait_for(&register, "Registered");
+    cluster.wait_for(doctor, "1 of 1");
+}
+
+#[test]
+fn new_adapter_needs_a_restart_and_the_administrator_sees_who_lacks_it() {
+    let mut cluster = SmallCluster::start();
+    cluster.add("muster-cluster/clients", 2);
+    assert!(!cluster.run("muster init -update").expect("written").contains("restart"));
+    let steps = cluster.run("muster init -update -adapter=eureka").expect("written");
+    assert!(steps.contains("systemctl restart") && !steps.contains("reload"), "{steps}");
+
+    cluster.install_and_reload(1);
+    cluster.wait_for("muster doctor || true", "without a restart. Nodes (1): app");
+    let at_client = format!("muster doctor -http-addr={} || true", cluster.agents[1].2.address());
+    cluster.wait_for(&at_client, "without a restart: ports.eureka");
+
+    cluster.restart(1);
+    cluster.wait_for("muster doctor || true", "No client agent reports a problem");
+}
+
+#[test]
+fn administrator_drains_a_client_machine_in_all_namespaces() {
+    let mut cluster = SmallCluster::start();
+    cluster.add("muster-cluster/clients", 2);
+    let at_client = format!("-http-addr={}", cluster.agents[1].2.address());
+    cluster.run("muster namespace create shop").expect("created");
+    let register = format!("muster services register {at_client} -namespace=shop -name=cart");
+    let doctor = "muster doctor -namespace=shop cart || true";
+    cluster.wait_for(&register, "Registered");
+    cluster.wait_for(doctor, "1 of 1");
+
+    cluster.assert_refused("muster maint -enable -node=ap", "sees no node");
+    cluster.assert_refused("muster maint -node=app", "-node needs -enable or -disable");
+    cluster.run("muster maint -enable -node=app -reason=disk").expect("enabled");
+    cluster.wait_for(doctor, "cart on app is taken out: disk");
+    cluster.run("muster maint -disable -node=app").expect("disabled");
+    cluster.wait_for(doctor, "1 of 1");
+
+    // A node without an agent exists only in its namespace, and nothing would remove a passing check.
+    let api = format!("http://{}/v1", cluster.agents[0].2.address());
+    let curl = format!("curl -sf -H \"X-Consul-Token: $(cat {TOKEN_FILE})\"");
+    let node = r#"{"Node": "db", "Address": "10.0.0.9", "Service": {"Service": "cart"}}"#;
+    cluster
+        .run(&format!("{curl} -X PUT {api}/catalog/register?ns=shop -d '{node}'"))
+        .expect("registered");
+    cluster.run("muster maint -enable -namespace=shop -node=db -reason=disk").expect("enabled");
+    cluster.wait_for(doctor, "cart on db is taken out: disk");
+    cluster.run("muster maint -disable -namespace=shop -node=db").expect("disabled");
+    assert_eq!(cluster.run(&format!("{curl} {api}/health/node/db?ns=shop")), Ok("[]".to_owned()));
 }

@@ -1,6 +1,6 @@
 //! `acl set-agent-token`: changes a token that the agent uses for its own requests.
 
-use serde_json::{Map, json};
+use serde_json::{Map, Value, json};
 
 use super::super::client;
 use super::{Command, CommandResult, body, out, text_argument};
@@ -48,11 +48,16 @@ fn set(given: &ParsedArgs) -> CommandResult {
     };
     let token = text_argument(token)?;
     let fields = Map::from_iter([("Token".to_owned(), json!(token.trim()))]);
-    TargetAgent::First.connect(given)?.put(
-        &client::path("/v1/agent/token", name),
-        &[],
-        body(fields),
-    )?;
+    let agent = TargetAgent::First.connect(given)?;
+    agent.put(&client::path("/v1/agent/token", name), &[], body(fields))?;
     out::line(format!("ACL token \"{kind}\" set successfully"));
+
+    let myself: Value = agent.get("/v1/agent/self", &[]).unwrap_or_default();
+    if myself["DebugConfig"]["ACLTokens"]["EnablePersistence"] != true {
+        out::error(format!(
+            "warning: without acl.enable_token_persistence, the agent loses this change when it \
+             restarts. Also set acl.tokens.{name} in its configuration."
+        ));
+    }
     Ok(())
 }

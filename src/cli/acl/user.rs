@@ -8,7 +8,7 @@ use super::object::USER;
 use super::permissions::{self, OF_TOKENS, SHARED};
 use super::{
     Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, password,
-    print_list, required, set_texts, show,
+    print_list, required, set_texts, show, warn_of_registrations,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
@@ -86,7 +86,9 @@ The user's token gets a new secret, which ends all earlier logins.
         client: true,
         run: |given| {
             no_arguments(given)?;
-            USER.delete(&BlockingClient::new(given)?, required(given, "name")?)
+            USER.delete(&BlockingClient::new(given)?, required(given, "name")?)?;
+            warn_of_registrations("the token of this user");
+            Ok(())
         },
     },
     Command {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use model::row::{NODE_MAINTENANCE, SERF_HEALTH};
 use model::text::duration::quote;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::client::identity::{AgentIdentity, TargetAgent};
 use crate::client::{self, BlockingClient};
@@ -18,6 +19,7 @@ static FLAGS: &[Flag] = &[
     flag("disable", Kind::Bool, "End the maintenance."),
     flag("reason", Kind::Value, "Reason for the maintenance, shown in the notes of the check."),
     flag("service", Kind::Value, "Id of a service of this node. Default: the whole node."),
+    flag("node", Kind::Value, "Name of another node. Needs node:write for it, and a leader."),
 ];
 
 pub(crate) const COMMAND: Command = Command {
@@ -30,6 +32,7 @@ disabled.
 Without flags, shows what is under maintenance.
 
     muster maint -enable -reason='new disk'
+    muster maint -enable -node=app-7
     muster maint -disable -service=web-1",
     arguments: "",
     flags: || [FLAGS, &[FORMAT]].concat(),
@@ -55,6 +58,14 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if json && (enable || disable) {
         return Err("-format=json is for the list; leave out -enable and -disable".into());
     }
+    if let Some(node) = given.get("node") {
+        if enable == disable || service.is_some() {
+            return Err("-node needs -enable or -disable, and is for a whole node".into());
+        }
+        let agent = BlockingClient::new(given)?;
+        return set_through_catalog(&agent, node, enable, reason.unwrap_or_default());
+    }
+
     let target =
         if enable || disable { TargetAgent::First } else { TargetAgent::FirstThatResponds };
     let agent = target.connect(given)?;
@@ -89,6 +100,41 @@ fn set(agent: &BlockingClient, enable: bool, service: Option<&str>, reason: &str
         Some(id) => format!("Service maintenance is now {state} for {}", quote(id)),
         None => format!("Node maintenance is now {state}"),
     });
+    Ok(())
+}
+
+/// Asks for the maintenance of any node. Its agent takes the request over from the catalog, and removes
+/// the check when that is passing.
+fn set_through_catalog(
+    agent: &BlockingClient,
+    node: &str,
+    enable: bool,
+    reason: &str,
+) -> CommandResult {
+    let found: Value = agent.get(&client::path("/v1/catalog/node", node), &[])?;
+    if !found["Node"]["Node"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(node)) {
+        return Err(
+            format!("the token sees no node {}; see `muster catalog nodes`", quote(node)).into()
+        );
+    }
+
+    let checks: Vec<Value> = agent.get(&client::path("/v1/health/node", node), &[])?;
+    let has_agent = checks.iter().any(|check| check["CheckID"] == SERF_HEALTH);
+    let write = |path: &str, body: Value| agent.put(path, &[], Some(body.to_string().into_bytes()));
+    if enable || has_agent {
+        let status = if enable { "critical" } else { "passing" };
+        let check = json!({"CheckID": NODE_MAINTENANCE, "Name": "Node Maintenance Mode",
+            "Status": status, "Notes": reason});
+        write(
+            "/v1/catalog/register",
+            json!({"Node": node, "SkipNodeUpdate": true, "Check": check}),
+        )?;
+    } else {
+        write("/v1/catalog/deregister", json!({"Node": node, "CheckID": NODE_MAINTENANCE}))?;
+    }
+
+    let state = if enable { "enabled" } else { "disabled" };
+    out::line(format!("Node maintenance is now {state} for {}", quote(node)));
     Ok(())
 }
 

@@ -44,6 +44,15 @@ impl ClusterFeatures {
         self.apollo_port.filter(|_| adapter.name == "apollo").unwrap_or(adapter.port)
     }
 
+    /// Whether agents that run with the features `before` get these only through a restart.
+    pub(super) fn need_restart(&self, before: &Self) -> bool {
+        let ports =
+            |it: &Self| -> Vec<u16> { it.adapters.iter().map(|one| it.port_of(one)).collect() };
+        self.has_ui != before.has_ui
+            || self.has_backups != before.has_backups
+            || ports(self) != ports(before)
+    }
+
     /// Changes what the flags name. `known` has all adapters.
     pub(super) fn apply(
         &mut self,

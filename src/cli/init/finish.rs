@@ -12,9 +12,9 @@ use super::acl_setup::AclSetup;
 use super::config::CA_FILE;
 use super::directory::ClusterDirectory;
 use super::folders::MANAGEMENT_FILE;
-use crate::CommandResult;
 use crate::client::{self, ApiClient, BlockingClient, Credential};
 use crate::console::{flags, out};
+use crate::{CommandResult, doctor};
 
 /// Default of `-wait`.
 pub(super) const WAIT: Duration = Duration::from_secs(60);
@@ -36,6 +36,7 @@ pub(super) fn run(directory: &ClusterDirectory<'_>, wait: Duration) -> CommandRe
         for agent in &agents {
             match create_all(agent, &setup) {
                 Ok(()) => {
+                    agents.iter().for_each(doctor::retry_refused_writes);
                     out::line("All tokens of the agents exist.");
                     return Ok(());
                 }

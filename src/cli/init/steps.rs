@@ -40,8 +40,14 @@ machines of the cluster: it has the key of the certificate authority.
 }
 
 /// Returns the instructions after an update of a running cluster. `has_changed` is about its list of
-/// servers. `new_servers` have been added, or have another address.
-pub(super) fn after_update(dir: &str, has_changed: bool, new_servers: &[&PlannedServer]) -> String {
+/// servers. `new_servers` have been added, or have another address. `needs_restart` says that a reload
+/// would not apply the new settings.
+pub(super) fn after_update(
+    dir: &str,
+    has_changed: bool,
+    new_servers: &[&PlannedServer],
+    needs_restart: bool,
+) -> String {
     let (option, env) = (dir_option(dir), env_file(dir));
     let mut steps = Vec::new();
     if has_changed {
@@ -52,11 +58,19 @@ pub(super) fn after_update(dir: &str, has_changed: bool, new_servers: &[&Planned
     steps.extend(new_servers.iter().map(|PlannedServer { name, address, .. }| {
         format!("Copy the folder {name} to its machine, and start the server:\n\n    # on {address}\n    {}", start(name))
     }));
-    steps.push(format!(
-        "Copy the folder of each running agent to its machine, and install it, on one server at a time.
+    if needs_restart {
+        steps.push(restart_servers());
+        steps.push(format!(
+            "Give each client agent its folder, and restart it:\n\n    {}",
+            start(CLIENTS)
+        ));
+    } else {
+        steps.push(format!(
+            "Copy the folder of each running agent to its machine, and install it, on one server at a time.
 The agents do not need them at once. A reload is enough for new certificates and master keys:\n\n    {}",
-        reload("FOLDER")
-    ));
+            reload("FOLDER")
+        ));
+    }
     numbered(dir, &steps)
 }
 
@@ -85,18 +99,16 @@ data, repeat this command when it can reach them. Otherwise, copy each folder an
 /// Returns the instructions after `-rotate-tokens`.
 pub(super) fn after_new_tokens(dir: &str, cluster: &ClusterPlan) -> String {
     let mut steps = vec![
-        format!(
-            "Copy each server's folder to its machine, and restart the server. Go on to the next one when
-\"muster operator autopilot state\" shows that the cluster is healthy:\n\n    {}",
-            start("FOLDER")
-        ),
+        restart_servers(),
         format!("Give each client agent its folder:\n\n    {}", reload(CLIENTS)),
     ];
     if cluster.primary.is_none() {
         steps.push(update_of_others(dir));
     }
     steps.push(format!(
-        "The old tokens are still valid. Delete them:\n\n    muster init -delete-old-tokens{}",
+        "The old tokens are still valid. If you have registered services with the old management token,
+register them again with another one. Otherwise they stay critical after their next failure.
+Then delete the old tokens:\n\n    muster init -delete-old-tokens{}",
         dir_option(dir)
     ));
     numbered(dir, &steps)
@@ -135,6 +147,14 @@ pub(super) fn after_removal(server: &PlannedServer) -> String {
         "\nDelete the folder {}. If that server still runs, stop it:\n\n    muster leave -http-addr=https://{}",
         server.name,
         server.https_address()
+    )
+}
+
+fn restart_servers() -> String {
+    format!(
+        "Copy each server's folder to its machine, and restart the server. Go on to the next one when
+\"muster operator autopilot state\" shows that the cluster is healthy:\n\n    {}",
+        start("FOLDER")
     )
 }
 

@@ -13,6 +13,7 @@ use super::folders::{self, CA_KEY_FILE, MANAGEMENT_FILE};
 use super::gossip_key::{ClusterKeyring, running_key};
 use super::probe::{self, ServerReaction};
 use super::{authority, steps, tokens};
+use crate::acl::warn_of_registrations;
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
 use crate::{CommandResult, doctor};
@@ -58,6 +59,7 @@ pub(super) fn run(given: &ParsedArgs, dir: &str, adapters: &[AdapterPort]) -> Co
         cluster.old_secrets.revoked.append(&mut cluster.old_secrets.replaced);
         folders::write_all(directory.path, &cluster)?;
         finish::run(&directory, WAIT)?;
+        warn_of_registrations("an old token");
         doctor::warn_of(&server, "deleted-token-configured");
         String::new()
     } else if given.is("rotate-gossip-key") {
@@ -162,5 +164,6 @@ fn usual_steps(dir: &str, before: &ClusterPlan, cluster: &ClusterPlan) -> String
     };
     let new_servers: Vec<_> = cluster.servers.iter().filter(is_new).collect();
     let has_changed = !new_servers.is_empty() || before.servers.len() != cluster.servers.len();
-    steps::after_update(dir, has_changed, &new_servers)
+    let needs_restart = cluster.features.need_restart(&before.features);
+    steps::after_update(dir, has_changed, &new_servers, needs_restart)
 }
