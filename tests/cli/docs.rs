@@ -345,6 +345,11 @@ fn the_page_on_troubleshooting_is_true() {
 }
 
 #[test]
+fn the_page_on_partial_restores_is_true() {
+    follow("docs/operating/partial-restore.md", 10);
+}
+
+#[test]
 fn the_page_on_backups_is_true() {
     follow("docs/operating/backup.md", 7);
 }
