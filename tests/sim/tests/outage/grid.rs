@@ -113,7 +113,7 @@ fn single_faults_break_no_rule() {
     }
 
     assert!(!cells.is_empty(), "no cell has such a name; see tests/sim/tests/outage/grid.rs");
-    assert!(series::passes("cell", &cells), "see `scripts/test sim grid CELL`");
+    assert!(series::passes("cell", &cells, 0), "see `scripts/test sim grid CELL`");
 }
 
 impl Fault {

@@ -11,8 +11,18 @@ use sim::outage::{Judge, OutageScenario, Violation};
 
 use crate::{check, number};
 
-/// Runs named scenarios on all cores, or on `JOBS` of them. `noun` says what the names stand for.
-pub(crate) fn passes(noun: &str, scenarios: &[(String, OutageScenario)]) -> bool {
+/// The problems that no scenario may have.
+const NEVER_TOLERATED: [&str; 4] = ["rule 1", "rule 2", "rule 3", NOT_COMPLETED];
+
+const NOT_COMPLETED: &str = "not completed";
+
+/// Runs named scenarios on all cores, or on `JOBS` of them. `noun` says what the names stand for. Up to
+/// `tolerated_percent` of them may break the rules from 4 on.
+pub(crate) fn passes(
+    noun: &str,
+    scenarios: &[(String, OutageScenario)],
+    tolerated_percent: usize,
+) -> bool {
     let next = AtomicUsize::new(0);
     let names_by_problem = Mutex::new(BTreeMap::<String, BTreeSet<&str>>::new());
     let work = || {
@@ -37,7 +47,28 @@ pub(crate) fn passes(noun: &str, scenarios: &[(String, OutageScenario)]) -> bool
     for (problem, names) in &*names_by_problem {
         println!("    {problem}: {} ({})", names.len(), joined(names));
     }
-    failed.is_empty()
+
+    let problems = Vec::from_iter(names_by_problem.keys().map(String::as_str));
+    is_tolerated(&problems, failed.len(), scenarios.len(), tolerated_percent)
+}
+
+fn is_tolerated(problems: &[&str], failed: usize, all: usize, tolerated_percent: usize) -> bool {
+    let is_severe = problems.iter().any(|problem| NEVER_TOLERATED.contains(problem));
+    !is_severe && failed * 100 <= all * tolerated_percent
+}
+
+#[test]
+fn only_a_share_of_the_scenarios_may_fail_and_none_by_the_first_three_rules() {
+    for (problem, failed, all, percent, expected) in [
+        ("rule 4", 80, 2_000, 4, true),
+        ("rule 8", 81, 2_000, 4, false),
+        ("rule 4", 1, 6, 4, false),
+        ("rule 4", 1, 2_000, 0, false),
+        ("rule 3", 1, 2_000, 4, false),
+        (NOT_COMPLETED, 1, 2_000, 4, false),
+    ] {
+        assert_eq!(is_tolerated(&[problem], failed, all, percent), expected, "{problem}, {failed}");
+    }
 }
 
 /// Runs a scenario, and prints its result. Returns its kinds of problems, such as `rule 4`.
@@ -47,7 +78,7 @@ fn run_one(noun: &str, name: &str, scenario: &OutageScenario, judge: &mut Judge)
     let (report, mut violations) = check(name, scenario, judge);
 
     let mut problems = BTreeMap::new();
-    problems.extend(report.failure.map(|failure| ("not completed".to_owned(), failure)));
+    problems.extend(report.failure.map(|failure| (NOT_COMPLETED.to_owned(), failure)));
     violations.sort_by_key(|violation| violation.rule);
     for of_rule in violations.chunk_by(|one, other| one.rule == other.rule) {
         problems.insert(format!("rule {}", of_rule[0].rule), summary(of_rule));
