@@ -19,9 +19,21 @@ class SuiteTests(unittest.TestCase):
     def test_release_runs_every_suite(self) -> None:
         listed = run("scripts/test", "--help").stdout.split("Suites:")[1]
         suites = set(re.findall(r"^  (\S+)", listed, re.MULTILINE))
-        steps = re.findall(r"^ *\w+ .*scripts/test ([a-z-]+)", (ROOT / ".ci/run").read_text(), re.MULTILINE)
+        steps = re.findall(r"^\w.*scripts/test ([a-z-]+)", (ROOT / ".ci/steps.txt").read_text(), re.MULTILINE)
         # A measurement needs a machine without other work.
         self.assertEqual(set(steps), suites - {"measure"})
+
+    def test_each_step_has_its_own_name_and_a_known_time_and_kind(self) -> None:
+        rows = [line.split() for line in (ROOT / ".ci/steps.txt").read_text().splitlines() if line[:1].isalpha()]
+        self.assertEqual(len({row[0] for row in rows}), len(rows))
+        self.assertEqual({row[1] for row in rows}, {"always", "release", "manual"})
+        self.assertEqual({row[2] for row in rows}, {"check", "test", "optional"})
+        self.assertEqual(run(".ci/run", "--list").stdout.splitlines(), [" ".join(row[:2]) for row in rows])
+
+    def test_unknown_step_is_refused_before_any_step_runs(self) -> None:
+        done = run(".ci/run", "lint", "lnit")
+        self.assertEqual((done.returncode, done.stdout), (2, ""))
+        self.assertIn("there is no step lnit", done.stderr)
 
     def test_suite_gets_the_remaining_arguments(self) -> None:
         done = run("scripts/test", "scenarios", "--list", "7-8")

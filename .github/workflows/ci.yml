@@ -1,5 +1,5 @@
-# Runs .ci/run for each change, and builds and tests on Windows and macOS. For a tag, also makes a draft
-# release with the packages and the images.
+# Runs .ci/run for each change, and builds and tests on Windows and macOS. For a tag, runs each step of
+# .ci/steps.txt as a job, and makes a draft release with the packages and the images.
 # This file passes actionlint, but has not run on GitHub.
 name: CI
 
@@ -13,14 +13,44 @@ permissions:
   contents: read
 
 jobs:
-  test:
+  # The arguments of .ci/run for each job of `test`. A change has one job, without arguments.
+  plan:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.ref_type == 'tag' && 360 || 120 }}
+    outputs:
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        run: |
+          steps='[""]'
+          if [ "$GITHUB_REF_TYPE" = tag ]; then
+            steps=$(.ci/run --list | awk '$2 != "manual" { print $1 }' | jq --compact-output --null-input --raw-input '[inputs]')
+          fi
+          echo "steps=$steps" >>"$GITHUB_OUTPUT"
+
+  test:
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.plan.outputs.steps) }}
+    runs-on: ubuntu-24.04
+    # Each job also compiles what its step needs.
+    timeout-minutes: 120
     # The tests install Debian's packages, mount file systems and create network namespaces.
     container:
       image: rust:1.95.0-bookworm
       options: --privileged --init
+      volumes:
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
     steps:
+      # A runner promises only 14 GB, which the largest steps need for themselves.
+      - name: Free disk space
+        run: find /unused -mindepth 2 -delete
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
@@ -45,10 +75,10 @@ jobs:
             ~/.cache/muster-ci
             ~/go/pkg/mod
           key: ci-${{ hashFiles('rust-toolchain.toml', 'Cargo.lock', '**/package-lock.json', '**/requirements.txt', '**/go.sum') }}
-      - run: .ci/run ${{ github.ref_type == 'tag' && '--release' || '' }}
+      - run: .ci/run ${{ matrix.step }}
 
   # The tests of the real binary need Linux. These systems get the tests of rt::os, and tests/foreign
-  # with their own program in every role.
+  # with their own program in every role. No download waits for this job.
   native:
     strategy:
       fail-fast: false
@@ -87,13 +117,19 @@ jobs:
 
   packages:
     if: github.ref_type == 'tag'
-    needs: [test, native]
+    needs: test
     runs-on: ubuntu-24.04
     # The .deb needs at least the C library of the system that builds it.
     container: ubuntu:22.04
     strategy:
+      fail-fast: false
       matrix:
-        arch: [amd64, arm64]
+        include:
+          - { name: amd64, arguments: --arch amd64, artifact: download-amd64 }
+          - { name: arm64, arguments: --arch arm64, artifact: download-arm64 }
+          - { name: windows, arguments: zip, artifact: untested-zip }
+    # Only amd64 has run on real machines. Another platform that fails is left out of the release.
+    continue-on-error: ${{ matrix.name != 'amd64' }}
     steps:
       - name: Install git, a C compiler and rustup
         shell: bash
@@ -109,19 +145,18 @@ jobs:
       - name: Check that the tag names this version
         run: grep -xF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: rustup toolchain install
-      - if: matrix.arch == 'arm64'
+      - if: matrix.name == 'arm64'
         run: |
           scripts/install-packages crossbuild-essential-arm64 qemu-user
           rustup target add aarch64-unknown-linux-gnu
-      - run: scripts/package --arch ${{ matrix.arch }}
-      - if: matrix.arch == 'amd64'
+      - if: matrix.name == 'windows'
         run: |
           scripts/install-packages gcc-mingw-w64-x86-64-win32 nasm zip
           rustup target add x86_64-pc-windows-gnu
-          scripts/package zip
+      - run: scripts/package ${{ matrix.arguments }}
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.arch }}
+          name: ${{ matrix.artifact }}
           path: target/packages/
           if-no-files-found: error
 
@@ -129,6 +164,7 @@ jobs:
   published-zip:
     needs: packages
     runs-on: windows-2025
+    continue-on-error: true
     timeout-minutes: 30
     defaults:
       run:
@@ -145,7 +181,7 @@ jobs:
           python-version: "3.11"
       - uses: actions/download-artifact@v5
         with:
-          name: amd64
+          name: untested-zip
           path: target/packages
       - name: Unpack the program
         run: |
@@ -159,12 +195,18 @@ jobs:
         env:
           MUSTER_BINARY: target/muster.exe
           MUSTER_FOREIGN_WORK: target/test-foreign
+      - uses: actions/upload-artifact@v4
+        with:
+          name: download-windows
+          path: target/packages/
 
   # Each image is built on a machine of its architecture, because a build under emulation takes hours.
   images:
     if: github.ref_type == 'tag'
     needs: test
+    continue-on-error: ${{ matrix.arch != 'amd64' }}
     strategy:
+      fail-fast: false
       matrix:
         include:
           - { arch: amd64, os: ubuntu-24.04 }
@@ -183,7 +225,7 @@ jobs:
           docker save "muster:$version" | gzip >"muster-$version-image-${{ matrix.arch }}.tar.gz"
       - uses: actions/upload-artifact@v4
         with:
-          name: image-${{ matrix.arch }}
+          name: download-image-${{ matrix.arch }}
           path: muster-*-image-*.tar.gz
           if-no-files-found: error
 
@@ -195,6 +237,7 @@ jobs:
     steps:
       - uses: actions/download-artifact@v5
         with:
+          pattern: download-*
           merge-multiple: true
       - run: sha256sum muster* >SHA256SUMS
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes muster* SHA256SUMS
