@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use support::PATIENCE;
 use support::process::BackgroundProcess;
+use support::processor_waits;
 
 use crate::{Muster, dev, eventually, run};
 
@@ -31,15 +32,22 @@ fn a_service_is_registered_while_the_command_runs() {
     let errors = dir.path().join("errors");
     let command = register(&dev, &errors);
     wait_for_db(&dev, true);
-    // After 8 s, the service is still there, so the command has renewed its lease of 3 s.
-    // Deregistering the service ends the lease, and the command must then create a new one.
-    std::thread::sleep(Duration::from_secs(8));
+
+    // The lease lasts 3 s. If it ended, the command would say so and register the service again.
+    let said = || std::fs::read_to_string(&errors).expect("the errors");
+    processor_waits::repeat_after_stalls(|| {
+        let before = said().len();
+        std::thread::sleep(Duration::from_secs(8));
+        let new = said().split_off(before);
+        if new.is_empty() { Ok(()) } else { Err(new) }
+    });
     wait_for_db(&dev, true);
+
+    // Deregistering the service ends the lease, and the command must then create a new one.
     let gone = r#"{"Node": "db1", "ServiceID": "db"}"#;
     assert_eq!(dev.put("/v1/catalog/deregister", gone), "true");
     wait_for_db(&dev, true);
-    let said = std::fs::read_to_string(&errors).expect("the errors");
-    assert!(said.contains("has ended; registering db again"), "{said}");
+    assert!(said().contains("has ended; registering db again"), "{}", said());
 
     command.signal(libc::SIGTERM);
     let (code, out, _) = command.end(PATIENCE);

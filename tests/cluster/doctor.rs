@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use support::certificates::Authority;
 use support::process::{Cluster, cli};
-use support::{Muster, Network, eventually, now};
+use support::processor_waits;
+use support::{Muster, Network, eventually};
 
 const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
 const GOSSIP_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
@@ -129,9 +130,7 @@ fn a_safe_cluster_is_fine_until_servers_differ_fail_and_vanish() {
     cluster.servers.iter_mut().for_each(Muster::kill);
     shows(&third, ROOT, &[], 2, &["has no leader", "may be outdated"]);
     third.kill();
-    let began = now();
-    run(&client, ROOT, &["doctor"], &[]);
-    assert!(began.elapsed() < Duration::from_secs(8), "{:?}", began.elapsed());
+    processor_waits::within(Duration::from_secs(8), || run(&client, ROOT, &["doctor"], &[]));
     shows(&client, ROOT, &[], 2, &["No server answers", "No template fails on c11"]);
     let (_, out, _) = run(&client, ROOT, &["doctor"], &["pay"]);
     assert!(out.contains("Other namespaces were not searched"), "{out}");

@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use support::namespaces::Namespaces;
 use support::process::{Cluster, PATIENT};
+use support::processor_waits;
 use support::{Network, PATIENCE, http, now, thread, within};
-
-use crate::processor_waits;
 
 /// Default duration of the load, in seconds.
 const SECONDS: u64 = 18;

@@ -8,12 +8,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use support::process::{Cluster, PATIENT, cli};
-use support::{Muster, Network, PATIENCE, eventually, http, now, thread};
-
-use crate::processor_waits;
+use support::processor_waits;
+use support::{Muster, Network, PATIENCE, eventually, http, thread};
 
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 const OTHER: &str = "qxycTi/SsePj/TZzCBmNXw==";
@@ -22,7 +21,6 @@ const ALL: [&str; 3] = ["s1", "s2", "s3"];
 const RECORDED: usize = 40;
 
 fn encrypted() -> Cluster {
-    processor_waits::measure();
     let flag = format!("-encrypt={KEY}");
     Cluster::start_as(3, Network::new(), |_, server| server.argument(&flag).argument(PATIENT))
 }
@@ -41,13 +39,11 @@ fn failed(server: &Muster) -> Vec<String> {
         .collect()
 }
 
-/// Checks that the server has reported no other members as failed than these, unless the machine
-/// has stalled since `began`.
-fn assert_only_failed(server: &Muster, names: &[&str], began: Instant) {
+/// Fails if the server has reported other members as failed than these.
+fn only_failed(server: &Muster, names: &[&str]) -> Result<(), String> {
     let failed = failed(server);
-    let stalled = processor_waits::have_stalled_since(began);
-    let expected = failed.iter().all(|name| names.contains(&name.as_str()));
-    assert!(expected || stalled, "{failed:?} at {}", server.ip);
+    let is_expected = failed.iter().all(|name| names.contains(&name.as_str()));
+    if is_expected { Ok(()) } else { Err(format!("{failed:?} have failed at {}", server.ip)) }
 }
 
 fn keys_on_disk(cluster: &Cluster) -> Vec<Vec<String>> {
@@ -122,7 +118,11 @@ fn drops(server: &Muster, reason: &str) -> u64 {
 
 #[test]
 fn an_eavesdropper_can_neither_read_nor_replay_nor_forge_packets() {
-    let (cluster, began) = (encrypted(), now());
+    processor_waits::repeat_after_stalls(replay_and_forge_packets);
+}
+
+fn replay_and_forge_packets() -> Result<(), String> {
+    let cluster = encrypted();
     let (dir, network) = (cluster.dir.path(), &cluster.network);
     let stop = Arc::new(AtomicBool::new(false));
     let tap = eavesdrop(network.ip(99), network.ip(11), Arc::clone(&stop));
@@ -194,13 +194,18 @@ fn an_eavesdropper_can_neither_read_nor_replay_nor_forge_packets() {
     let answer = String::from_utf8_lossy(&answer).into_owned();
     assert!(answer.contains("wrong gossip key") && !answer.contains("s1"), "{answer}");
     for server in &cluster.servers {
-        assert_only_failed(server, &["c11"], began);
+        only_failed(server, &["c11"])?;
     }
+    Ok(())
 }
 
 #[test]
 fn a_key_is_replaced_under_load() {
-    let (cluster, began) = (encrypted(), now());
+    processor_waits::repeat_after_stalls(replace_a_key_under_load);
+}
+
+fn replace_a_key_under_load() -> Result<(), String> {
+    let cluster = encrypted();
     let stop = Arc::new(AtomicBool::new(false));
     let written = Arc::new(AtomicUsize::new(0));
     let writers: Vec<_> = (0..3)
@@ -253,7 +258,7 @@ fn a_key_is_replaced_under_load() {
     writers.into_iter().for_each(|writer| writer.join().expect("every write succeeded"));
     assert!(written.load(Ordering::Relaxed) > so_far);
     for server in &cluster.servers {
-        assert_only_failed(server, &[], began);
+        only_failed(server, &[])?;
         server.wait_for_members(PATIENCE, 1, &ALL);
     }
 
@@ -263,15 +268,19 @@ fn a_key_is_replaced_under_load() {
     cluster.servers[1].start();
     cluster.servers[1].wait_for_members(PATIENCE, 1, &ALL);
     cluster.servers[1].wait_for_log("put the current key into the settings");
+    Ok(())
 }
 
 #[test]
 fn encryption_is_switched_on_without_a_stop() {
+    processor_waits::repeat_after_stalls(switch_encryption_on);
+}
+
+fn switch_encryption_on() -> Result<(), String> {
     let settings = tempfile::tempdir().expect("a directory");
     let file = settings.path().join("gossip.json");
     let write = |text: String| fs::write(&file, text).expect("written");
     write("{}".to_owned());
-    processor_waits::measure();
     let flag = format!("-config-file={}", file.display());
     let mut cluster = Cluster::start_as(3, Network::new(), |_, server| server.argument(&flag));
     for (incoming, outgoing) in [(false, false), (false, true), (true, true)] {
@@ -280,7 +289,6 @@ fn encryption_is_switched_on_without_a_stop() {
                 "encrypt_verify_outgoing": {outgoing}}}"#
         ));
         for n in 0..3 {
-            let began = now();
             let before: Vec<usize> = cluster.servers.iter().map(|s| failed(s).len()).collect();
             cluster.servers[n].signal(libc::SIGTERM);
             cluster.servers[n].wait(PATIENCE);
@@ -294,9 +302,9 @@ fn encryption_is_switched_on_without_a_stop() {
                 // On a busy machine, a restart may take so long that the member is marked as
                 // failed.
                 let new = failed(server).split_off(before);
-                let stalled = processor_waits::have_stalled_since(began);
-                let expected = new.iter().all(|name| *name == restarted);
-                assert!(expected || stalled, "{new:?} while {restarted}");
+                if new.iter().any(|name| *name != restarted) {
+                    return Err(format!("{new:?} have failed while {restarted} restarted"));
+                }
             }
         }
     }
@@ -306,4 +314,5 @@ fn encryption_is_switched_on_without_a_stop() {
         let (_, out, err) = keyring(&cluster.servers[0], &["-list", "-local-only"]);
         if out.contains(&format!("{KEY} [3/3]")) { Ok(()) } else { Err(out + &err) }
     });
+    Ok(())
 }

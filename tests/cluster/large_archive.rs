@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use support::process::{command_without_cloud, program};
+use support::processor_waits;
 use support::{Muster, Network, PATIENCE, now};
-
-use crate::processor_waits;
 
 /// Memory that a command may allocate, in KiB. It is half of the data in the test.
 const COMMAND_KIB_MAX: u64 = 48 << 10;

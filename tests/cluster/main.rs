@@ -34,7 +34,6 @@ mod outage_large;
 mod parked;
 mod peers;
 mod problems;
-mod processor_waits;
 mod proxy;
 mod reads;
 mod refuse;

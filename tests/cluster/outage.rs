@@ -10,9 +10,8 @@ use std::time::{Duration, Instant};
 
 use support::http::request;
 use support::process::Muster;
+use support::processor_waits::{self, IndependentAgent};
 use support::{Network, eventually, http, now, thread};
-
-use crate::processor_waits::{self, IndependentAgent};
 
 /// Longest time that an answer may take. An agent that waits for a server takes at least a second.
 /// Unoptimized programs need much more processor time, and several tests may run at once.

@@ -8,13 +8,13 @@ use std::time::Duration;
 use serde_json::json;
 use support::http::Answer;
 use support::process::Cluster;
+use support::processor_waits::IndependentAgent;
 use support::{Muster, Network, PATIENCE, eventually, http, now, within};
 
 use crate::outage::{
     INSTANCES, Load, PATHS, discover, look_up, resolve, until_last_known, until_responding,
     until_saved,
 };
-use crate::processor_waits::IndependentAgent;
 
 /// Default duration of the outage, in seconds.
 const SECONDS: u64 = 15;

@@ -21,6 +21,7 @@ pub mod namespaces;
 pub mod net;
 pub mod openssl;
 pub mod process;
+pub mod processor_waits;
 pub mod provider;
 pub mod register;
 pub mod relay;

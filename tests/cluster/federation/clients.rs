@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use support::processor_waits;
 use support::{dns, http, now, thread};
 
 use super::run_query;
-use crate::processor_waits;
 
 /// Longest time that a client waits for instances. A prepared query waits for other datacenters for
 /// up to 7 s.

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 use support::process::RARE_ELECTIONS;
+use support::processor_waits;
 use support::{Network, PATIENCE, dns, eventually, now};
 
 use super::clients::Clients;
 use super::{Federation, run_query};
-use crate::processor_waits;
 
 /// Sets the status of the only instance of `db` in this datacenter. When this function returns, the
 /// datacenter's server has stored the status.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use support::processor_waits;
 use support::{eventually, now};
 
 use super::clients::Clients;
 use super::{Federation, UNREACHABLE};
-use crate::processor_waits;
 
 /// Longest time for a few requests after a whole datacenter has failed. It is shorter than the 7 s
 /// for which a request would wait for a leader.
@@ -14,6 +14,10 @@ const AT_ONCE: Duration = Duration::from_secs(5);
 
 #[test]
 fn clients_find_instances_while_the_servers_of_a_datacenter_restart() {
+    processor_waits::repeat_after_stalls(restart_the_servers_of_dc2);
+}
+
+fn restart_the_servers_of_dc2() -> Result<(), String> {
     let mut federation = Federation::start(&[1, 3, 1]);
     federation.register_web();
     let (all, next) = (federation.web_of(2), federation.web_of(3));
@@ -40,7 +44,10 @@ fn clients_find_instances_while_the_servers_of_a_datacenter_restart() {
     assert_eq!(federation.run_query(), Ok(next));
     assert_eq!(federation.client.put("/v1/kv/near", "1"), "true");
     let took = began.elapsed();
-    assert!(took < AT_ONCE || processor_waits::have_stalled_since(began), "{took:?}");
+    if took >= AT_ONCE {
+        return Err(format!("requests have waited {took:?} for a datacenter that has stopped"));
+    }
+
     for server in &mut federation.servers[1] {
         server.start();
     }
@@ -51,4 +58,5 @@ fn clients_find_instances_while_the_servers_of_a_datacenter_restart() {
     });
     eventually("another write to dc2", || federation.write("2"));
     clients.end();
+    Ok(())
 }

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use support::disk::Shim;
 use support::process::{Cluster, PATIENT};
+use support::processor_waits;
 use support::{Network, eventually, http, now};
 
 use super::{becomes, own_time};
-use crate::processor_waits;
 
 const FLUSH: Duration = Duration::from_secs(1);
 /// Longest time until there is a leader that commits.

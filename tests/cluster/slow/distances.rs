@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use support::certificates::Authority;
 use support::process::RARE_ELECTIONS;
+use support::processor_waits::{self, IndependentAgent};
 use support::relay::Relay;
 use support::{Muster, Network, eventually, now};
 
 use super::{becomes, instance, over_dns, over_http, own_time, query};
 use crate::federation::Federation;
-use crate::processor_waits::{self, IndependentAgent};
 use crate::secondary::ROOT;
 
 /// The datacenter of each server, and the round trip to it from other datacenters in milliseconds. A relay

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use support::appconfig::AppClient;
 use support::process::{Cluster, PATIENT, RARE_ELECTIONS};
+use support::processor_waits::{self, IndependentAgent};
 use support::relay::Relay;
 use support::{Muster, Network, eventually, zookeeper};
 
 use super::becomes;
-use crate::processor_waits::{self, IndependentAgent};
 
 /// Largest chunk that passes the faulty link. With the usual MTU, small messages that pile up during a
 /// stall of the machine could exceed it too.

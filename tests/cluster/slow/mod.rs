@@ -22,9 +22,8 @@ use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use support::processor_waits;
 use support::{Muster, dns, eventually, now};
-
-use crate::processor_waits;
 
 /// Returns the length of a period without the stalls of the machine, and prints both.
 fn own_time(what: &str, from: Instant, until: Instant) -> Duration {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use support::http::request;
 use support::namespaces::Namespaces;
 use support::process::{Cluster, PATIENT};
+use support::processor_waits;
 use support::{Network, eventually, now};
 
 use super::{becomes, own_time};
-use crate::processor_waits;
 
 const WRONG_MTU: u16 = 1_400;
 /// Longest time from the first large write until another leader commits.

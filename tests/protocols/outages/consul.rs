@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use support::dns::addresses;
 use support::http::Answer;
-use support::now;
 use support::process::{Cluster, PATIENT};
+use support::{now, processor_waits};
 
 use super::*;
 use crate::harness::{ACL, ServerAndClient, token};
@@ -68,9 +68,7 @@ fn prepared_queries_in_dns_do_not_wait_for_silent_servers() {
     let resolved = || addresses(&agents.client.ip, "q.query.consul").1.join(" ");
     until("127.0.0.1", resolved);
     agents.server.signal(libc::SIGSTOP);
-    let began = now();
-    assert_eq!(resolved(), "127.0.0.1");
-    assert!(began.elapsed() < Duration::from_millis(2_500), "{:?}", began.elapsed());
+    assert_eq!(processor_waits::within(Duration::from_millis(2_500), resolved), "127.0.0.1");
 }
 
 #[test]

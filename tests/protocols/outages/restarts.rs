@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
+use support::processor_waits;
 use support::thread;
 
 use super::*;
@@ -42,9 +43,11 @@ fn agent_that_has_left_does_not_wait_for_silent_servers() {
     owner.wait_for_members(PATIENCE, 1, &["c2", "c3", "s1"]);
     agents.server.signal(libc::SIGSTOP);
     restart(&mut owner);
-    let began = support::now();
-    until("true", || text(&admin(&owner), "/v1/agent/members").contains("c2").to_string());
-    assert!(began.elapsed().as_secs() < 8, "the attempt to reach the server takes 10 s");
+
+    // The attempt to reach the server takes 10 s.
+    processor_waits::within(std::time::Duration::from_secs(8), || {
+        until("true", || text(&admin(&owner), "/v1/agent/members").contains("c2").to_string());
+    });
 }
 
 #[test]

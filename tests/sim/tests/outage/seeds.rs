@@ -48,7 +48,10 @@ fn nearly_all_drawn_scenarios_keep_the_contract() {
 
     let scenarios = seeds.into_iter().map(OutageScenario::draw).filter(is_short_enough);
     let named = Vec::from_iter(scenarios.map(|it| (it.seed.to_string(), it)));
-    assert!(series::passes("seed", &named, TOLERATED_PERCENT), "see `scripts/test sim outage SEED`");
+    assert!(
+        series::passes("seed", &named, TOLERATED_PERCENT),
+        "see `scripts/test sim outage SEED`"
+    );
 }
 
 #[expect(clippy::print_stdout, reason = "tells people which seeds do not run")]

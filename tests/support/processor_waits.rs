@@ -8,8 +8,9 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
-use support::http::request;
-use support::{Muster, Network, PATIENCE, now, thread};
+
+use crate::http::request;
+use crate::{Muster, Network, PATIENCE, now, skip, thread};
 
 /// Pause between two measurements.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -19,6 +20,8 @@ const SHORT: Duration = Duration::from_millis(10);
 const PROCESSORS_MAX: usize = 8;
 /// If a thread waits for a processor for this long, a live process can seem to be dead.
 const STALL: Duration = Duration::from_millis(500);
+/// Number of attempts after which [`repeat_after_stalls`] skips a test.
+const ATTEMPTS: usize = 3;
 /// Pause between two requests to an [`IndependentAgent`].
 const REQUEST_PAUSE: Duration = Duration::from_millis(50);
 /// Longest time that such a request takes while the processors are free.
@@ -62,13 +65,13 @@ fn measure_processor(number: usize) {
 }
 
 /// Starts to measure.
-pub(crate) fn measure() {
+pub fn measure() {
     waits();
 }
 
 /// Returns for how much of this period a thread would have waited for a processor. If several
 /// processors were busy at the same time, this time counts once.
-pub(crate) fn between(from: Instant, until: Instant) -> Duration {
+pub fn between(from: Instant, until: Instant) -> Duration {
     let waits = waits().lock().unwrap_or_else(PoisonError::into_inner);
     let spans = waits.iter().map(|(end, length)| (*end - *length, *end));
     let mut spans: Vec<(Instant, Instant)> =
@@ -84,23 +87,54 @@ pub(crate) fn between(from: Instant, until: Instant) -> Duration {
 }
 
 /// Returns the longest wait that ended in this period.
-pub(crate) fn longest(from: Instant, until: Instant) -> Duration {
+pub fn longest(from: Instant, until: Instant) -> Duration {
     let waits = waits().lock().unwrap_or_else(PoisonError::into_inner);
     let ended = waits.iter().filter(|(end, _)| (from..=until).contains(end));
     ended.map(|(_, length)| *length).max().unwrap_or_default()
 }
 
 /// Whether the machine has stalled since this time, so that answers may have been too late.
-pub(crate) fn have_stalled_since(from: Instant) -> bool {
+pub fn have_stalled_since(from: Instant) -> bool {
     // If a stall has just ended, give the other threads time to record it.
     std::thread::sleep(2 * PAUSE);
     longest(from, now()) >= STALL
 }
 
+/// Runs a test that a stall of the machine can spoil. Its error fails the test, unless there was a stall: then
+/// the test is repeated, and finally skipped.
+#[track_caller]
+pub fn repeat_after_stalls(mut test: impl FnMut() -> Result<(), String>) {
+    measure();
+
+    for _ in 0..ATTEMPTS {
+        let began = now();
+        let Err(error) = test() else { return };
+        assert!(have_stalled_since(began), "{error}");
+    }
+    skip("the machine stalled in each attempt");
+}
+
+/// Returns the result of `work`, and fails unless it has taken less than `limit`. The time in which threads have
+/// waited for a processor does not count.
+#[track_caller]
+pub fn within<T>(limit: Duration, work: impl FnOnce() -> T) -> T {
+    measure();
+    let began = now();
+    let result = work();
+    let ended = now();
+
+    // If a stall has just ended, give the other threads time to record it.
+    std::thread::sleep(2 * PAUSE);
+    let took = ended - began;
+    let waited = between(began, ended);
+    assert!(took < limit + waited, "{took:?}, of which the processors were busy for {waited:?}");
+    result
+}
+
 /// An agent that needs no other process to answer requests. If its answers are late, it had to wait
 /// for a processor. The other agents have to wait as long, although a thread that only sleeps may
 /// get a processor at once.
-pub(crate) struct IndependentAgent {
+pub struct IndependentAgent {
     stop: Arc<AtomicBool>,
     asking: Option<JoinHandle<()>>,
     _agent: Muster,
@@ -108,7 +142,7 @@ pub(crate) struct IndependentAgent {
 
 impl IndependentAgent {
     /// Starts the agent, and sends requests to it until this value is dropped.
-    pub(crate) fn start(dir: &Path) -> Self {
+    pub fn start(dir: &Path) -> Self {
         let agent = Muster::dev(dir, &Network::new().ip(1), &[]);
         agent.wait_for_leader();
         let (address, stop) = (agent.address(), Arc::new(AtomicBool::new(false)));
