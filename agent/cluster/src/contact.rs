@@ -8,7 +8,7 @@
 //! | [`Contact::has_leader`] | a server that knows a leader responds | at once |
 //! | [`Contact::is_connected`] | any server responds | at once |
 //! | [`Contact::has_no_server`] | reads get their last known answers | 75 ms after the last connection has ended |
-//! | [`ContactPhase::is_lost`] | the agent's changes do not reach the catalog, so peers correct its reads | after 0.5 s without a connection, 2 s without a leader, or when the leader's disk is full |
+//! | [`ContactPhase::is_outage`] | the agent's changes do not reach the catalog, so peers correct its reads | after 0.5 s without a connection, 2 s without a leader, or when the leader's disk is full |
 //! | [`Contact::is_unreachable`] | requests no longer wait for a server | after 1 s without a connection |
 //! | [`ContactPhase::Returning`] | the leader is back, and peers still correct its catalog | at the end of an outage, for at least 90 s |
 
@@ -137,7 +137,7 @@ impl Contact {
 
         let ContactStatus { phase, link, has_had_leader, is_unreachable, .. } = self.status();
         let is_failing = if has_had_leader { !link.connected } else { waited >= START_WAIT };
-        phase == ContactPhase::Lost(OutageCause::NoServer)
+        phase == ContactPhase::Outage(OutageCause::NoServer)
             || is_unreachable
             || is_failing && self.link_age() >= RECONNECT_WAIT
     }
@@ -249,7 +249,7 @@ impl Contact {
         let SharedContact { tracker, status, has_leader, peers, new_deadline, .. } = &*self.0;
         let (tracker, now) = (&mut *rt::lock(tracker), self.now());
         let (before, deadline) = (tracker.status(), tracker.deadline());
-        if before.phase.is_lost() && peers.get().is_some_and(|peers| peers.has_readers()) {
+        if before.phase.is_outage() && peers.get().is_some_and(|peers| peers.has_readers()) {
             tracker.on_readers();
         }
         let result = event(tracker, now);

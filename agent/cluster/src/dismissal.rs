@@ -114,7 +114,7 @@ impl ClientDismissal {
             return false;
         }
         let status = self.contact.status();
-        !status.has_had_leader && !status.phase.is_lost()
+        !status.has_had_leader && !status.phase.is_outage()
     }
 
     fn admit(&self, client: impl FnOnce() -> (ClientKey, Refusal)) -> Result<(), RpcError> {

@@ -43,7 +43,7 @@ pub enum ContactPhase {
     /// It has just started or just lost the leader, and expects one soon.
     Electing,
     /// Its changes do not reach the catalog. This is an outage.
-    Lost(OutageCause),
+    Outage(OutageCause),
     /// The outage is over, but the catalog may still be older than what the agents know.
     Returning,
     /// The servers are a new cluster that waits for a restore, which will undo what is written now.
@@ -99,8 +99,8 @@ pub struct ContactTracker {
 
 impl ContactPhase {
     /// Whether this is an outage.
-    pub fn is_lost(self) -> bool {
-        matches!(self, Self::Lost(_))
+    pub fn is_outage(self) -> bool {
+        matches!(self, Self::Outage(_))
     }
 
     /// Whether the catalog alone is good enough for answers.
@@ -112,7 +112,7 @@ impl ContactPhase {
 impl ContactStatus {
     /// Whether this is a server in an outage whose clients may do better at the other servers.
     pub fn may_be_cut_off(&self) -> bool {
-        self.phase.is_lost() && self.link.may_be_cut_off
+        self.phase.is_outage() && self.link.may_be_cut_off
     }
 }
 
@@ -160,7 +160,7 @@ impl ContactTracker {
         // An agent that has never had a leader may be part of a new cluster, whose catalog cannot be
         // behind.
         self.needs_return |=
-            status.phase.is_lost() && status.has_had_leader && now >= status.since + SHORT_OUTAGE;
+            status.phase.is_outage() && status.has_had_leader && now >= status.since + SHORT_OUTAGE;
         status.has_had_leader |= link.leader_known;
         if link.leader_known && std::mem::take(&mut self.has_lost_servers) {
             status.servers_back = Some(now);
@@ -170,7 +170,7 @@ impl ContactTracker {
     /// Records that a peer has lost the servers, or that the leader has refused a registration. Returns
     /// whether the servers should be tested, because an idle connection reveals neither.
     pub fn on_alarm(&mut self, now: Duration) -> bool {
-        let is_new = !self.status.phase.is_lost() && now + ALARM_TIME / 3 * 2 >= self.alarm_end;
+        let is_new = !self.status.phase.is_outage() && now + ALARM_TIME / 3 * 2 >= self.alarm_end;
         if is_new {
             self.alarm_end = now + ALARM_TIME;
         }
@@ -186,7 +186,7 @@ impl ContactTracker {
     /// Records that clients get answers from peers. After an outage, these must not be replaced by the
     /// catalog's older ones.
     pub fn on_readers(&mut self) {
-        self.needs_return |= self.status.phase.is_lost();
+        self.needs_return |= self.status.phase.is_outage();
     }
 
     /// Records that the catalog was older than what the peers say.
@@ -200,7 +200,7 @@ impl ContactTracker {
     /// Records that the catalog may lack instances although this run has seen no outage.
     pub fn on_catalog_doubted(&mut self, now: Duration) {
         self.needs_return = true;
-        if !self.status.phase.is_lost() {
+        if !self.status.phase.is_outage() {
             self.enter(now, self.after_outage());
         }
     }
@@ -219,20 +219,20 @@ impl ContactTracker {
         self.lost_since = is_failing.then(|| self.lost_since.unwrap_or(now));
         self.status.is_unreachable = !link.connected && now >= link_since + UNREACHABLE_AFTER;
         let is_outage = self.lost_since.is_some_and(|since| {
-            phase.is_lost() || now >= since + self.outage_delay() || now < self.alarm_end
+            phase.is_outage() || now >= since + self.outage_delay() || now < self.alarm_end
         });
         self.has_lost_servers |= !link.connected && (is_outage || self.status.is_unreachable);
         let next = match phase {
-            _ if is_outage && link.leader_known => ContactPhase::Lost(OutageCause::NoDiskSpace),
-            _ if is_outage && self.has_lost_servers => ContactPhase::Lost(OutageCause::NoServer),
-            _ if is_outage => ContactPhase::Lost(OutageCause::NoLeader),
-            ContactPhase::Lost(_) if self.needs_return => self.after_outage(),
+            _ if is_outage && link.leader_known => ContactPhase::Outage(OutageCause::NoDiskSpace),
+            _ if is_outage && self.has_lost_servers => ContactPhase::Outage(OutageCause::NoServer),
+            _ if is_outage => ContactPhase::Outage(OutageCause::NoLeader),
+            ContactPhase::Outage(_) if self.needs_return => self.after_outage(),
             ContactPhase::Returning if is_failing || now < self.return_end => phase,
             ContactPhase::Replaced => phase,
             _ if link.leader_known => ContactPhase::Led,
             _ => ContactPhase::Electing,
         };
-        if phase.is_lost() && next.is_lost() {
+        if phase.is_outage() && next.is_outage() {
             self.status.phase = next;
         } else if next != phase {
             self.enter(now, next);
@@ -243,7 +243,7 @@ impl ContactTracker {
     pub fn deadline(&self) -> Option<Duration> {
         let ContactStatus { phase, link, link_since, is_unreachable, .. } = self.status;
         let of_phase = match self.lost_since {
-            Some(since) => (!phase.is_lost()).then(|| since + self.outage_delay()),
+            Some(since) => (!phase.is_outage()).then(|| since + self.outage_delay()),
             None => (phase == ContactPhase::Returning).then_some(self.return_end),
         };
         let of_link = (!link.connected && !is_unreachable).then(|| link_since + UNREACHABLE_AFTER);
@@ -276,7 +276,7 @@ impl ContactTracker {
 
 #[cfg(test)]
 mod tests {
-    use super::ContactPhase::{Electing, Led, Lost, Replaced, Returning};
+    use super::ContactPhase::{Electing, Led, Outage, Replaced, Returning};
     use super::OutageCause::{NoDiskSpace, NoLeader, NoServer};
     use super::*;
 
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn agent_that_restarts_in_an_outage_waits_only_for_an_election() {
-        play(&[(0, "doubted", Returning), (1_999, "", Returning), (2_000, "", Lost(NoServer))]);
+        play(&[(0, "doubted", Returning), (1_999, "", Returning), (2_000, "", Outage(NoServer))]);
     }
 
     #[test]
@@ -338,9 +338,9 @@ mod tests {
         let status = play(&[
             (0, "leader", Led),
             (1_000, "no leader", Electing),
-            (3_000, "", Lost(NoLeader)),
-            (4_000, "no server", Lost(NoServer)),
-            (9_000, "no leader", Lost(NoServer)),
+            (3_000, "", Outage(NoLeader)),
+            (4_000, "no server", Outage(NoServer)),
+            (9_000, "no leader", Outage(NoServer)),
             (13_000, "leader", Returning),
             (100_000, "behind", Returning),
             (129_999, "", Returning),
@@ -354,11 +354,11 @@ mod tests {
         play(&[
             (0, "leader", Led),
             (1_000, "no server", Electing),
-            (1_500, "", Lost(NoServer)),
+            (1_500, "", Outage(NoServer)),
             (5_000, "leader", Led),
             (6_000, "no leader", Electing),
-            (6_100, "alarm", Lost(NoLeader)),
-            (6_200, "readers", Lost(NoLeader)),
+            (6_100, "alarm", Outage(NoLeader)),
+            (6_200, "readers", Outage(NoLeader)),
             (7_000, "leader", Returning),
         ]);
     }
@@ -368,7 +368,7 @@ mod tests {
         play(&[
             (0, "leader", Led),
             (1_000, "alarm", Led),
-            (1_100, "full", Lost(NoDiskSpace)),
+            (1_100, "full", Outage(NoDiskSpace)),
             (20_000, "space", Returning),
             (21_000, "replaced", Replaced),
             (900_000, "no server", Replaced),

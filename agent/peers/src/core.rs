@@ -174,7 +174,7 @@ impl PeerCore {
         }
         let before = std::mem::replace(&mut self.ctx.mode, mode);
         let was_cut_off = std::mem::replace(&mut self.ctx.may_be_cut_off, contact.may_be_cut_off());
-        let has_no_server = contact.phase.is_lost() && !contact.link.connected;
+        let has_no_server = contact.phase.is_outage() && !contact.link.connected;
         let had_no_server = std::mem::replace(&mut self.ctx.has_no_server, has_no_server);
         if (was_cut_off, had_no_server, before) != (self.ctx.may_be_cut_off, has_no_server, mode) {
             self.reader.change_all();

@@ -20,7 +20,7 @@ impl From<ContactPhase> for DiscoveryMode {
     fn from(phase: ContactPhase) -> Self {
         match phase {
             ContactPhase::Led | ContactPhase::Electing => Self::Normal,
-            ContactPhase::Lost(_) => Self::Outage,
+            ContactPhase::Outage(_) => Self::Outage,
             ContactPhase::Returning if planted(Bug::NoReturnPhase) => Self::Normal,
             ContactPhase::Returning | ContactPhase::Replaced => Self::Returning,
         }

@@ -350,7 +350,7 @@ impl DnsResponder {
     ) -> ReadResult {
         // The label of a service without instances could be an alias of another name.
         let is_for_alias = InstanceRead::of(&question.op) == Some(&InstanceRead::ServiceNames);
-        if is_for_alias && self.view.contact().phase().is_lost() {
+        if is_for_alias && self.view.contact().phase().is_outage() {
             let left = deadline.for_answer(self.clock.now());
             let asking = timeout(left, self.ask_servers(question, max_stale, deadline));
             return Box::pin(asking).await.unwrap_or(Err(ViewError::Outage));

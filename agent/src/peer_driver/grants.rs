@@ -133,7 +133,7 @@ pub(super) fn may_ask(status: &ContactStatus) -> bool {
 fn available_signer(status: &ContactStatus) -> GrantSigner {
     if may_ask(status) {
         GrantSigner::Leader
-    } else if status.link.connected && status.phase.is_lost() {
+    } else if status.link.connected && status.phase.is_outage() {
         GrantSigner::LeaderlessServer
     } else {
         GrantSigner::Nobody

@@ -93,7 +93,7 @@ impl FakeDatacenter {
     /// Makes the servers fail, and returns once the outage has begun and the peers have spoken.
     pub async fn begin_outage(&self, health: ServerHealth) {
         self.catalog.set_health(health);
-        self.view.contact().until(|status| status.phase.is_lost()).await;
+        self.view.contact().until(|status| status.phase.is_outage()).await;
         self.settle().await;
     }
 

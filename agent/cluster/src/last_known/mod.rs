@@ -483,7 +483,7 @@ impl LastKnown {
     async fn follow_outages(self: Arc<Self>) {
         _ = self.loaded.subscribe().wait_for(|loaded| *loaded).await;
         loop {
-            let has_no_server = ContactPhase::Lost(OutageCause::NoServer);
+            let has_no_server = ContactPhase::Outage(OutageCause::NoServer);
             self.contact
                 .until(|status| status.phase == has_no_server || status.is_unreachable)
                 .await;

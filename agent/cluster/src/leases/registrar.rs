@@ -103,7 +103,7 @@ impl InstanceRegistrar {
     /// Whether registrations are provisional now.
     pub fn is_provisional(&self) -> bool {
         let OwnedInstances { source, contact, .. } = &*self.owned;
-        source.is_some() && contact.phase().is_lost()
+        source.is_some() && contact.phase().is_outage()
     }
 
     /// Makes a change for the client with this address, and returns whether its object exists. During an
@@ -158,7 +158,7 @@ impl InstanceRegistrar {
         // Repeating a change has no further effect, so it may also reach a server.
         tokio::select! {
             biased;
-            _ = contact.until(|status| status.phase.is_lost()) => {}
+            _ = contact.until(|status| status.phase.is_outage()) => {}
             result = committing => {
                 if !result.as_ref().is_err_and(RestoreGuard::has_caused) {
                     return result;
@@ -307,7 +307,7 @@ impl InstanceRegistrar {
         let contact = &self.owned.contact;
         tokio::select! {
             biased;
-            _ = contact.until(|status| status.phase.is_lost()) => false,
+            _ = contact.until(|status| status.phase.is_outage()) => false,
             result = self.disconnects.report(scope, id, grace) => {
                 // If the leader is only overloaded, the lease runs out by itself.
                 result.unwrap_or_else(|error| is_outage(&error) && contact.has_leader())

@@ -93,7 +93,7 @@ impl InstanceWriter {
         let mut interrupted = None;
         while let Some(mut batch) = interrupted.take().or_else(take) {
             let contact = &self.keeper.contact;
-            batch.retain(|queued| !(queued.answer.is_closed() && contact.phase().is_lost()));
+            batch.retain(|queued| !(queued.answer.is_closed() && contact.phase().is_outage()));
             if batch.is_empty() {
                 continue;
             }
@@ -139,7 +139,7 @@ impl InstanceWriter {
             if is_closed { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
-        self.keeper.contact.until(|status| status.phase.is_lost()).await;
+        self.keeper.contact.until(|status| status.phase.is_outage()).await;
     }
 
     /// Sends statements in one request, with the client of each, which the audit log names.

@@ -182,7 +182,7 @@ async fn idle(table: &EntryTable, entry: &CacheEntry) {
         let is_missing = entry.answer().is_some_and(|answer| is_missing(&answer.reply.body));
         let idle_max = if is_missing { MISSING_IDLE_MAX } else { IDLE_MAX };
         let left = idle_max.saturating_sub(entry.idle(table.now_ms()));
-        let is_outage = || !table.contact.is_connected() || table.contact.phase().is_lost();
+        let is_outage = || !table.contact.is_connected() || table.contact.phase().is_outage();
         if !left.is_zero() {
             tokio::time::sleep(left).await;
         } else if entry.answer().is_some() && (entry.is_broken() || is_outage()) {

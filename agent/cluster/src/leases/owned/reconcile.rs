@@ -66,7 +66,7 @@ pub(super) async fn run(owned: Arc<OwnedInstances>) {
     let (mut unowned, mut pause) = (BTreeSet::new(), OLD_SERVERS_PAUSE.first);
     let mut problem = SERVER_REQUESTS.handle();
     loop {
-        owned.contact.until(|status| status.link.leader_known && !status.phase.is_lost()).await;
+        owned.contact.until(|status| status.link.leader_known && !status.phase.is_outage()).await;
         let (requests, answers): (Vec<_>, Vec<_>) =
             owned.change(|table| begin(&owned, table)).into_iter().unzip();
         if requests.is_empty() {

@@ -330,9 +330,9 @@ impl OwnedTable {
     /// Follows the phase, and whether the peers need offers.
     pub(super) fn on_contact(&mut self, phase: ContactPhase, is_speaking: bool, now: Instant) {
         let is_interrupted =
-            |phase: ContactPhase| phase.is_lost() || phase == ContactPhase::Replaced;
+            |phase: ContactPhase| phase.is_outage() || phase == ContactPhase::Replaced;
         let before = std::mem::replace(&mut self.phase, phase);
-        let is_same = before == phase || before.is_lost() && phase.is_lost();
+        let is_same = before == phase || before.is_outage() && phase.is_outage();
         let is_turn = !is_same && (is_interrupted(before) || is_interrupted(phase));
         if !is_turn && is_speaking == self.is_speaking {
             return;
@@ -365,7 +365,7 @@ impl OwnedTable {
 
     /// Awaits the next heartbeat of each client, because a new leader has given all leases their full time.
     pub(in crate::leases) fn on_new_leader(&mut self, now: Instant) {
-        if self.phase.is_lost() {
+        if self.phase.is_outage() {
             return;
         }
         self.elected = Some(now);
@@ -452,7 +452,7 @@ impl OwnedTable {
         self.totals.add(entry);
         match entry.need {
             _ if !stays => return self.remove(key),
-            Some(need) if !self.phase.is_lost() => _ = self.due.insert((need, key.clone())),
+            Some(need) if !self.phase.is_outage() => _ = self.due.insert((need, key.clone())),
             _ => {}
         }
         self.touch(&key.0);
@@ -481,7 +481,7 @@ impl OwnedTable {
                     changed.insert(service.clone());
                 }
                 let is_due = is_due || entry.need != old_need;
-                if let Some(need) = entry.need.filter(|_| is_due && stays && !phase.is_lost()) {
+                if let Some(need) = entry.need.filter(|_| is_due && stays && !phase.is_outage()) {
                     due.insert((need, (service.clone(), subject.clone())));
                 }
                 stays
@@ -495,7 +495,7 @@ impl OwnedTable {
         (entry.number, entry.bytes) = (self.last_number, entry.size());
         self.totals.add(&entry);
         self.touch(&key.0);
-        if let Some(need) = entry.need.filter(|_| !self.phase.is_lost()) {
+        if let Some(need) = entry.need.filter(|_| !self.phase.is_outage()) {
             self.due.insert((need, key.clone()));
         }
 

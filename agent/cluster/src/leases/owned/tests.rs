@@ -16,7 +16,7 @@ use crate::contact::{ContactPhase, OutageCause};
 use crate::leases::{ChangeTarget, ClientScope};
 
 const TTL: Duration = Duration::from_secs(15);
-const LOST: ContactPhase = ContactPhase::Lost(OutageCause::NoServer);
+const LOST: ContactPhase = ContactPhase::Outage(OutageCause::NoServer);
 
 /// A table with a clock. All changes concern the service `Web`.
 struct OwnerFixture {
