@@ -38,6 +38,7 @@ static KINDS: &[&ProblemKind] = &[
     &cluster::problems::OUTAGE_FILES,
     &cluster::problems::SUBSCRIBERS,
     &cluster::problems::XDS_STREAM,
+    &cluster::problems::PROVISIONAL_INSTANCES,
     &gossip::problems::JOIN,
     &gossip::problems::JOIN_WAN,
     &gossip::problems::MEMBER_FILE,
