@@ -66,7 +66,7 @@ impl ClientRead {
 
     /// Returns the maximum age of an answer from the agent's own data. A `max_stale` that the client has
     /// not named is a setting, which only spreads reads over the servers.
-    pub(super) fn age_max(&self) -> Option<Duration> {
+    pub(super) fn last_known_age_max(&self) -> Option<Duration> {
         self.max_stale.filter(|_| self.policy == ReadPolicy::AsNamed)
     }
 }

@@ -58,7 +58,7 @@ impl View {
 
         // The rows of instances without an agent are as old as the servers' answer.
         let age_ms = answer.reply.meta.last_contact_ms;
-        if read.age_max().is_some_and(|most| age_ms > rt::millis(most)) {
+        if read.last_known_age_max().is_some_and(|most| age_ms > rt::millis(most)) {
             return Err(RpcError::NoLeader.into());
         }
         Ok(answer)

@@ -8,7 +8,7 @@ use crate::merge::DiscoveryMode;
 /// What happens with the result of a merge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Publication {
-    /// The entry stays as it is, and its first clients go on waiting.
+    /// The entry stays as it is. If it has no answer yet, its clients go on waiting.
     Wait,
     /// Its first clients get an error, because an empty list could be wrong.
     Unknown,
@@ -41,6 +41,7 @@ pub(super) struct MergeFacts {
     /// Whether the entry has no answer yet, and still follows the peers.
     pub(super) is_first: bool,
     pub(super) accepted: AcceptedRows,
+    /// `None` if no server has answered this very question, now or before.
     pub(super) known: Option<KnownAnswer>,
     /// Whether the agent has tried to get the permissions of the token.
     pub(super) has_checked_token: bool,
@@ -49,7 +50,8 @@ pub(super) struct MergeFacts {
     pub(super) is_empty: bool,
     /// Whether waiting longer for peers would add nothing.
     pub(super) is_settled: bool,
-    /// Whether the result is based on rows of the servers, which may be those of another question.
+    /// Whether the result is based on rows of the servers. Without `known`, another entry about the same
+    /// service has shared them.
     pub(super) has_server_rows: bool,
     /// Whether the agent's last run has seen the instances end, and none are hidden from the token.
     pub(super) has_seen_removals: bool,

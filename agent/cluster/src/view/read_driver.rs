@@ -1,11 +1,13 @@
 //! Follows the [`ReadPlan`] of a read. Reads of HTTP, DNS, the adapters and prepared queries all run here,
 //! unless a cache entry has their answer.
 //!
-//! | function | sources |
-//! |---|---|
-//! | [`View::read`] | the next function, or the merge with peers |
-//! | [`EntryTable::ask_unmerged`] | the next function, or the last known answer |
-//! | [`EntryTable::ask_servers`] | the servers in the mode of the read, or any server |
+//! | function | its part of the plan | it first tries | and otherwise |
+//! |---|---|---|---|
+//! | [`View::read`] | `source` | `ask_unmerged` | the merge with peers |
+//! | [`EntryTable::ask_unmerged`] | `last_known` | `ask_servers` | the last known answer |
+//! | [`EntryTable::ask_servers`] | `first_attempt` | the servers in the mode of the read | any server |
+//!
+//! Cache entries and merges begin at the second row, through [`EntryTable::ask`].
 //!
 //! Tens of thousands of blocking reads may wait in these functions. So the futures that they rarely need
 //! are boxed, and large ones are passed by reference.
@@ -57,7 +59,7 @@ impl View {
             }
         };
 
-        if let Some(answer) = answer.filter(|it| self.accept(read, &facts, &it.answer.reply)) {
+        if let Some(answer) = answer.filter(|it| self.on_reply(read, &facts, &it.answer.reply)) {
             return Ok(answer);
         }
         let answer = Box::pin(self.ask_merged(read, began)).await?;
@@ -104,15 +106,16 @@ impl View {
         (facts, ReadPlan::new(&facts, &contact, read.deadline_at(now), now))
     }
 
-    /// Returns whether a reply stands without the peers, and prepares a query for the next outage.
-    fn accept(&self, read: &ClientRead, facts: &ReadFacts, reply: &Reply) -> bool {
+    /// Learns from a reply: notices that this node counts as failed, and prepares a query for the next
+    /// outage. Returns false if the reply must be merged with what peers say.
+    fn on_reply(&self, read: &ClientRead, facts: &ReadFacts, reply: &Reply) -> bool {
         let Some(peers) = self.peers().filter(|_| facts.is_correctable()) else { return true };
         let contact = &self.table.contact;
 
         // The servers take this node for failed: it still receives, but its own packets are lost.
-        let is_substitute = reply.meta.consistency != read.question.consistency;
+        let has_other_mode = reply.meta.consistency != read.question.consistency;
         let is_checked = read.policy != ReadPolicy::Available;
-        if is_substitute && is_checked && peers.is_taken_for_failed(&reply.body) {
+        if has_other_mode && is_checked && peers.is_taken_for_failed(&reply.body) {
             contact.on_catalog_doubted();
             return false;
         }
@@ -198,7 +201,7 @@ impl EntryTable {
     }
 
     /// Runs `ask` for a merged read, as long as a leader may answer. `None` if it is skipped or given up.
-    pub(super) async fn ask_leader_for_merge<F: Future>(
+    pub(super) async fn ask_leader_for_merge<T, F: Future<Output = Result<T, RpcError>>>(
         &self,
         read: &ClientRead,
         has_other_rows: bool,
@@ -215,7 +218,7 @@ impl EntryTable {
     }
 
     /// Waits for `ask`, until one of the limits is reached.
-    async fn attempt<F: Future>(
+    async fn attempt<T, F: Future<Output = Result<T, RpcError>>>(
         &self,
         read: &ClientRead,
         limits: &AttemptLimits,
@@ -226,7 +229,11 @@ impl EntryTable {
 
         let repeat = limits.repeat_after.map(async |after| {
             sleep(after).await;
-            Box::pin(ask()).await
+            // The first request was admitted, and may only be slow.
+            match Box::pin(ask()).await {
+                Err(error) if error.is_limited() => pending().await,
+                answer => answer,
+            }
         });
         let silence = limits.on_silence.map(|timeout| timeout.elapse(&*self.backend, began));
         let outage = self.until_mode(|mode| mode == DiscoveryMode::Outage);
@@ -343,7 +350,7 @@ pub(super) fn or_last_known<'a, T: 'a>(
     let bounds = ReadBounds {
         after: blocking.after,
         wait: if read.is_blocking() { blocking.time + blocking.jitter_max } else { Duration::ZERO },
-        age_max: read.age_max(),
+        age_max: read.last_known_age_max(),
         silence: rule.on_silence,
     };
 

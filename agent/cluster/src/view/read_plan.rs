@@ -51,10 +51,11 @@ pub(super) struct ReadFacts {
     pub(super) is_blocking: bool,
     /// Whether a cache entry can follow its answer.
     pub(super) is_cacheable: bool,
-    /// Whether that entry still has a merged answer, whose index can be above the servers' one.
+    /// Whether that entry still has a merged answer, whose index can be above the servers' one. Only
+    /// [`ReadPlan::source`] depends on it.
     pub(super) has_overlay: bool,
-    /// Whether there may be a last known answer. It is needed only for [`ReadPolicy::Available`] without
-    /// a working leader.
+    /// Whether there may be a last known answer. That costs a lookup, so it is false unless the plan needs
+    /// it: for [`ReadPolicy::Available`] without a working leader.
     pub(super) is_stored: bool,
 }
 
@@ -184,6 +185,10 @@ impl ReadSource {
                 let alarm_after = (!read.is_blocking).then_some(leader_timeout.silent);
                 Self::ServersUntilOutage { alarm_after }
             }
+            // A stale read ends its first attempt when an outage begins, and is merged afterwards.
+            ReadPolicy::Available if has_peers && read.consistency != Consistency::Stale => {
+                Self::ServersUntilOutage { alarm_after: None }
+            }
             _ => Self::Servers,
         }
     }
@@ -221,7 +226,7 @@ fn prefer_leader(
     })
 }
 
-/// Returns the first attempt for [`ReadPolicy::Available`]. If peers can help, it does not outlast the leader.
+/// Returns the first attempt for [`ReadPolicy::Available`]. An outage ends that of a stale read.
 fn stay_available(read: &ReadFacts, contact: &ContactFacts) -> FirstAttempt {
     let is_for_peers = read.data.is_correctable() || read.data == ReadData::QueryInput;
     let on_outage = is_for_peers && read.is_local_and_stale() && contact.mode.is_some();

@@ -100,7 +100,7 @@ async fn the_policy_decides_who_answers_in_place_of_the_leader() {
         // The outage begins while the read waits.
         (PreferLeader, Leaderless, web(), Merged, 1_990..2_200),
         (AsNamed, Leaderless, web(), Merged, 1_990..2_200),
-        (Available, Leaderless, web(), LastKnown, 3_000..3_001),
+        (Available, Leaderless, web(), Merged, 1_990..2_200),
         (PreferLeader, Silent, web(), LastKnown, 2_000..2_001),
         (PreferLeader, Stopped, web(), LastKnown, 65..101),
         (Available, Stopped, web(), LastKnown, 65..101),
@@ -165,6 +165,23 @@ async fn a_read_for_the_leader_is_merged_during_an_outage() {
         assert_eq!(answer.reply.meta.consistency, Consistency::Stale);
         assert!(answer.is_from_peers && !answer.reply.meta.known_leader);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_waits_when_an_outage_begins_does_not_wait_for_its_hold_time() {
+    let dc = WebDatacenter::start().await;
+    dc.healthy(from_leader(question("web"))).await.unwrap();
+
+    dc.catalog.set_health(ServerHealth::Leaderless);
+    dc.peers.deregister(2, "web-1");
+    dc.view.contact().until(|status| !status.link.leader_known).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+
+    // The first answer of an entry may come before its peers have spoken, but the next one is corrected.
+    let (_, ms) = dc.timed(from_leader(question("web"))).await;
+    assert!(ms <= 1_200, "{ms} ms");
+    dc.settle().await;
+    assert_eq!(dc.healthy(from_leader(question("web"))).await.unwrap(), "web-2");
 }
 
 #[tokio::test(start_paused = true)]

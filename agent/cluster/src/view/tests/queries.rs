@@ -1,5 +1,7 @@
 //! Tests of prepared queries that the agent runs itself, because the servers have failed.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use model::QueryId;
 use model::query::QueryExecution;
 use model::row::{PreparedQueryV1, Status};
@@ -68,6 +70,30 @@ async fn a_query_gets_its_last_result_after_150_ms_of_silence_and_a_late_one_is_
     dc.settle().await;
     dc.catalog.set_health(ServerHealth::Silent);
     assert_eq!(dc.timed(execution(0)).await, (Ok("web-1 web-2 web-3".into()), 150));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_query_survives_a_rate_limit_for_its_repetition() {
+    let is_first = AtomicBool::new(true);
+    let delay = move |request: &Request| {
+        let is_query = matches!(request.op, Op::PreparedQueryExecute(_));
+        let is_slow = is_query && is_first.swap(false, Ordering::Relaxed);
+        tokio::time::sleep(Duration::from_millis(if is_slow { 1_500 } else { 0 }))
+    };
+    let start = Instant::now();
+    let servers = FakeServers::delayed(delay, move |request| {
+        if start.elapsed() < Duration::from_millis(1_500) {
+            return Err(RpcError::Busy);
+        }
+        Ok(Reply { meta: Meta::new(LogIndex(1), request.consistency), body: Body::Done })
+    });
+    let tasks = Tasks::new();
+    let view = View::new(servers.backend(), Clock::system(), Rng::from_seed(1), &tasks);
+
+    let read = ClientRead::available(from_leader(execution(0)), view.deadline(ASK_HOLD));
+    let read = ClientRead { policy: ReadPolicy::PreferLeader, ..read };
+    let found = view.read(&read, &*view.table).await.unwrap();
+    assert_eq!(found.answer.reply.meta.consistency, Consistency::Default);
 }
 
 #[tokio::test(start_paused = true)]

@@ -74,7 +74,8 @@ fn peers_correct_local_reads_in_an_outage_and_after_it() {
     let cases = [
         (HTTP, LED, until_outage(Some(Duration::from_secs(2)))),
         (BLOCKING, ELECTING, until_outage(None)),
-        (FRESH, LED, ReadSource::Servers),
+        (FRESH, LED, until_outage(None)),
+        (DNS_QUERY, LED, ReadSource::Servers),
         (HTTP, NO_PEERS, ReadSource::Servers),
         (HTTP, NO_LEADER, ReadSource::Merged),
         (NAMED, DISK_FULL, ReadSource::Merged),
