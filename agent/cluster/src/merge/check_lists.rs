@@ -60,14 +60,8 @@ impl CheckListReader {
         known: Option<&Reply>,
         caller: Option<&Caller>,
     ) -> MergedBody {
-        let mut merged = MergedBody {
-            body: Body::Checks(Vec::new()),
-            is_filtered: false,
-            is_complete: false,
-            is_settled: true,
-            has_server_rows: known.is_some(),
-            has_just_found_server: false,
-        };
+        let empty = MergedBody::unchanged(Body::Checks(Vec::new()));
+        let mut merged = MergedBody { has_server_rows: known.is_some(), ..empty };
         let Some(Reply { meta, body: Body::Checks(known) }) = known else { return merged };
 
         let mut readers = rt::lock(&self.readers);

@@ -79,9 +79,7 @@ impl View {
         };
 
         let deadline = read.deadline_at(self.table.clock.now());
-        let of_leader = ClientRead::available(question.clone(), deadline);
-        let ask = || self.table.ask(question, deadline);
-        match self.table.ask_leader_for_merge(&of_leader, held.is_ok(), ask).await {
+        match self.table.ask_leader_for_merge(question, deadline, held.is_ok()).await {
             Some(Ok(fresh)) if fresh.source != AnswerSource::LastKnown => {
                 return Ok(match self.table.get(&stale(question)) {
                     Some(entry) => entry.merged_with(&self.table, fresh.answer.reply),

@@ -18,12 +18,10 @@ impl View {
         question: &ViewQuery,
         deadline: Deadline,
     ) -> RpcResult {
-        if question.consistency != Consistency::Stale {
-            let read = ClientRead::available(question.clone(), deadline);
-            let ask = || self.table.ask(question, deadline);
-            if let Some(answer) = self.table.ask_leader_for_merge(&read, true, ask).await {
-                return Ok(answer?.answer.reply);
-            }
+        if question.consistency != Consistency::Stale
+            && let Some(answer) = self.table.ask_leader_for_merge(question, deadline, true).await
+        {
+            return Ok(answer?.answer.reply);
         }
 
         let stale = ViewQuery { consistency: Consistency::Stale, ..question.clone() };

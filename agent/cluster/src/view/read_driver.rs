@@ -200,20 +200,23 @@ impl EntryTable {
         (answer, if has_leader { AnswerSource::Servers } else { AnswerSource::LeaderlessServer })
     }
 
-    /// Runs `ask` for a merged read, as long as a leader may answer. `None` if it is skipped or given up.
-    pub(super) async fn ask_leader_for_merge<T, F: Future<Output = Result<T, RpcError>>>(
+    /// Like [`EntryTable::ask`], as long as a leader may answer a merged read. `None` if the attempt is
+    /// skipped or given up.
+    pub(super) async fn ask_leader_for_merge(
         &self,
-        read: &ClientRead,
+        question: &ViewQuery,
+        deadline: Deadline,
         has_other_rows: bool,
-        ask: impl Fn() -> F,
-    ) -> Option<F::Output> {
+    ) -> Option<Result<SourcedAnswer, RpcError>> {
+        let read = ClientRead::available(question.clone(), deadline);
         let contact = self.contact_facts();
-        let facts = self.read_facts(read, &contact);
+        let facts = self.read_facts(&read, &contact);
         let now = self.clock.now();
 
-        match read_plan::attempt_for_merge(&facts, &contact, has_other_rows, read.deadline, now) {
+        let ask = || self.ask(question, deadline);
+        match read_plan::attempt_for_merge(&facts, &contact, has_other_rows, deadline, now) {
             FirstAttempt::Skipped => None,
-            FirstAttempt::Limited(limits) => self.attempt(read, &limits, self, ask).await,
+            FirstAttempt::Limited(limits) => self.attempt(&read, &limits, self, ask).await,
         }
     }
 

@@ -59,14 +59,14 @@ struct SavedLease {
     is_silent: bool,
 }
 
-/// Who would restore an unwritten change if this agent lost it.
+/// The kinds of unwritten changes. Clients repeat only the last kind if this agent loses it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ChangeKind {
-    /// Nobody. It concerns a single instance without a lease.
+    /// The change concerns a single instance without a lease.
     Single,
-    /// Nobody. It removes instances of a lease, or may register the successors of removed instances.
+    /// The change removes instances of a lease, or may register the successors of removed instances.
     Replacing,
-    /// Its client, which registers again.
+    /// The change is a registration that its client sends again.
     Repeated,
 }
 
@@ -145,12 +145,12 @@ impl OwnedTable {
             let is_shrinking = unwritten()
                 .any(|(_, it)| it.accepted.as_ref().is_some_and(|it| !it.removed.is_empty()));
             for (subject, entry) in unwritten() {
+                let comes_again =
+                    !matches!(entry.liveness, ClientLiveness::Unneeded) && !is_shrinking;
                 let kind = match subject {
                     RegistrationSubjectV1::Instance(_) => ChangeKind::Single,
-                    _ if is_shrinking || matches!(entry.liveness, ClientLiveness::Unneeded) => {
-                        ChangeKind::Replacing
-                    }
-                    _ => ChangeKind::Repeated,
+                    _ if comes_again => ChangeKind::Repeated,
+                    _ => ChangeKind::Replacing,
                 };
                 if !is_wanted(kind) || entry.bytes > room {
                     continue;
@@ -160,8 +160,6 @@ impl OwnedTable {
                 else {
                     continue;
                 };
-                let comes_again =
-                    !matches!(entry.liveness, ClientLiveness::Unneeded) && !is_shrinking;
                 if entry.is_running() && (token.is_empty() || !comes_again) {
                     room -= entry.bytes;
                     saved.push(SavedChange {

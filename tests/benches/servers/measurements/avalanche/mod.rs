@@ -40,7 +40,7 @@ const LOOK: Duration = Duration::from_millis(200);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AvalancheSize {
     pub(crate) instances: u64,
-    /// Fewer are used if one server could not take them all.
+    /// Maximum number of connections. The run opens no more than one server can accept.
     pub(crate) connections: u64,
     /// Shortest time for which each event is observed.
     pub(crate) observed: Duration,
