@@ -6,6 +6,7 @@ mod metrics;
 pub(super) mod notify;
 mod readiness;
 mod reload;
+mod runtime;
 mod signals;
 
 use std::sync::{Arc, Mutex};
@@ -44,17 +45,7 @@ pub(crate) fn run(
     reloader: &Reloader,
     manager: ServiceManager,
 ) -> Result<u8, String> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        // Look first for tasks in the queue that all threads share. A change may wake thousands of
-        // blocking queries, and most of them are in this queue, because the queue of a single
-        // thread is short. With this setting, the runtime sends all their responses before it reads
-        // the clients' next requests.
-        .global_queue_interval(1)
-        .on_thread_start(rt::allocations::begin_batches)
-        .on_thread_stop(rt::allocations::end_batches)
-        .enable_all()
-        .build()
-        .map_err(|error| format!("cannot start threads: {error}"))?;
+    let runtime = runtime::build().map_err(|error| format!("cannot start threads: {error}"))?;
     let code = runtime.block_on(async {
         let tasks = Tasks::new();
         tasks.spawn_until_stop("release of memory", crate::allocator::keep_releasing());
