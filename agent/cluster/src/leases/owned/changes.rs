@@ -152,6 +152,10 @@ impl OwnedTable {
                 removed.retain(|instance| !self.is_registered(&key.0, instance));
             }
         }
+        // A late request can make a connection that its client has given up seem newer than the open one.
+        if matches!(change, InstanceChangeV1::EndLease(_)) {
+            removed.retain(|instance| !self.has_other_connection(key, instance));
+        }
         let old_change = old.and_then(|old| old.accepted.as_deref());
         removed.extend(old_change.into_iter().flat_map(|it| it.removed.iter().cloned()));
         if let InstanceChangeV1::Deregister(instance) = change {
@@ -180,6 +184,13 @@ impl OwnedTable {
     fn is_registered(&self, service: &ServiceKey, instance: &InstanceKeyV1) -> bool {
         let entries = self.services.get(service).into_iter().flat_map(BTreeMap::values);
         entries.flat_map(|entry| entry.keys()).any(|key| key.folded() == instance.folded())
+    }
+
+    /// Whether an open connection has an instance in another registration than that with this key.
+    fn has_other_connection(&self, key: &EntryKey, instance: &InstanceKeyV1) -> bool {
+        let entries = self.services.get(&key.0).into_iter().flatten();
+        let others = entries.filter(|(subject, entry)| **subject != key.1 && entry.is_connected());
+        others.flat_map(|(_, entry)| entry.keys()).any(|key| key.folded() == instance.folded())
     }
 
     /// Lets the other registrations of a service follow a change of their instances: those with a lease

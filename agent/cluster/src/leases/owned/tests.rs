@@ -295,6 +295,34 @@ fn closed_connection_removes_only_what_it_has_registered() {
 }
 
 #[test]
+fn closed_connection_does_not_remove_the_instance_of_an_open_one_that_has_registered_earlier() {
+    let mut owner = OwnerFixture::new();
+    owner.enter(LOST);
+    let [open, given_up] = [1, 2].map(|lease| {
+        let (change, open) = (add("a", lease), Arc::new(OpenConnection::default()));
+        let connection = Some(Arc::downgrade(&open));
+        let target = ChangeTarget { service: "Web".into(), connection, ..ChangeTarget::default() };
+        let made = ClientChange {
+            key: &key(&change),
+            scope: &scope(""),
+            change: &change,
+            target: &target,
+        };
+        owner.table.accept(&made, owner.now).expect("room");
+        owner.run(TICK);
+        open
+    });
+
+    drop(given_up);
+    owner.accept(&InstanceChangeV1::EndLease(2));
+    assert_eq!(owner.run(TICK), (1, 0));
+
+    drop(open);
+    owner.accept(&InstanceChangeV1::EndLease(1));
+    assert_eq!(owner.run(TICK), (0, 1));
+}
+
+#[test]
 fn restarted_agent_only_remembers_its_clients_until_their_next_heartbeat() {
     let mut owner = OwnerFixture::with_lease();
     owner.enter(LOST);
