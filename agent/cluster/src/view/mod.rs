@@ -30,6 +30,7 @@
 //! | `table`, `entry`, `size` | the entries and their limits |
 //! | `follow`, `permissions`, `subscription` | keep an entry current, and deliver its changes |
 //! | `overlay`, `publication` | merge the answer of an entry; decide whether clients get the result (no I/O) |
+//! | `merge_budget` | limits the processor time of these merges (no I/O) |
 //! | `merged_reads` | merges reads that need the leader, and runs prepared queries on merged rows |
 //! | `queries`, `failover` | read the inputs of such a query, in this datacenter and in others |
 //! | `bound_keys` | finds the keys that are bound to configuration files |
@@ -39,6 +40,7 @@ mod client_read;
 mod entry;
 mod failover;
 mod follow;
+mod merge_budget;
 mod merged_reads;
 mod overlay;
 mod permissions;

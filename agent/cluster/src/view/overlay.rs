@@ -89,7 +89,9 @@ async fn merge_until_normal(
     };
     let merging = async {
         while changes.changed().await.is_ok() {
-            update(&|_| {});
+            table.until_merge_is_due().await;
+            changes.mark_unchanged();
+            table.count_as_merge(|| update(&|_| {}));
             if is_wide {
                 sleep(SILENT_SERVER_WAIT).await;
             }
@@ -262,6 +264,20 @@ impl ViewAnswer {
 }
 
 impl EntryTable {
+    async fn until_merge_is_due(&self) {
+        let pause = rt::lock(&self.merge_budget).pause(Duration::from_millis(self.now_ms()));
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
+    }
+
+    fn count_as_merge(&self, merge: impl FnOnce()) {
+        let began = self.clock.now();
+        merge();
+        let took = self.clock.now() - began;
+        rt::lock(&self.merge_budget).on_merge(Duration::from_millis(self.now_ms()), took);
+    }
+
     /// Gives merged rows their index and source.
     pub(super) fn merged_answer(
         &self,

@@ -12,6 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::entry::CacheEntry;
+use super::merge_budget::MergeBudget;
 use super::{ENTRIES_MAX, EntryHandle, HELD_MEMORY, PermissionWatch, ViewQuery, ViewSettings};
 use crate::contact::Contact;
 use crate::last_known::{LastKnown, OutagePolicy, ReadKey};
@@ -35,6 +36,7 @@ pub(super) struct EntryTable {
     pub(super) peers: OnceLock<Arc<PeerSource>>,
     /// Number of entries with an overlay.
     pub(super) overlays: AtomicUsize,
+    pub(super) merge_budget: Mutex<MergeBudget>,
     /// A time, and the prepared queries whose definitions were read since, with token and namespace.
     pub(super) definitions: Mutex<(u64, BTreeSet<[Name; 3]>)>,
     /// The time before which the servers are not asked for bound prefixes, because they are too old.
@@ -83,6 +85,7 @@ impl EntryTable {
             rng,
             peers: OnceLock::new(),
             overlays: AtomicUsize::new(0),
+            merge_budget: Mutex::default(),
             definitions: Mutex::default(),
             bindings_retry_ms: AtomicU64::new(0),
             late_queries: Arc::new(Semaphore::new(LATE_QUERIES_MAX)),
