@@ -57,6 +57,12 @@ pub trait Consensus: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether no other server can lead now, and [`Consensus::state`] has every write that was
+    /// acknowledged. Unlike with [`Consensus::lease_holds`], a follower may have applied newer entries.
+    fn is_sole_leader(&self) -> bool {
+        false
+    }
+
     /// On the leader, waits until a default read may be answered from [`Consensus::state`].
     ///
     /// The call returns at once if a quorum has responded recently, which means within half the

@@ -94,6 +94,7 @@ pub(crate) struct FakeConsensus {
     pub(crate) lags: ValueSender<bool>,
     /// Duration of a leadership confirmation in milliseconds.
     pub(crate) confirm_ms: AtomicU64,
+    pub(crate) is_sole_leader: AtomicBool,
     /// The cluster time of an entry is its index plus this many milliseconds.
     pub(crate) elapsed_ms: AtomicU64,
     /// Errors that the next proposals and removals of servers return. The last error in the list is
@@ -121,6 +122,7 @@ impl FakeConsensus {
             ready: AtomicBool::new(true),
             lags: ValueSender::default(),
             confirm_ms: AtomicU64::new(0),
+            is_sole_leader: AtomicBool::new(false),
             elapsed_ms: AtomicU64::new(0),
             faults: Mutex::default(),
             unapplied: Mutex::default(),
@@ -221,6 +223,10 @@ impl Consensus for FakeConsensus {
             }
             None => ready(Ok(self.apply(proposal))),
         }
+    }
+
+    fn is_sole_leader(&self) -> bool {
+        self.is_sole_leader.load(Ordering::SeqCst)
     }
 
     fn confirm_lease(&self) -> BoxFuture<'static, Result<(), RpcError>> {

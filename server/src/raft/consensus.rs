@@ -131,6 +131,10 @@ impl Consensus for Raft {
         self.0.lease_holds()
     }
 
+    fn is_sole_leader(&self) -> bool {
+        self.0.is_sole_leader()
+    }
+
     fn confirm_lease(&self) -> BoxFuture<'static, Result<(), RpcError>> {
         let core = self.0.core.clone();
         let timing = self.0.timing_now();

@@ -15,6 +15,7 @@ use crate::acl::{
 };
 use crate::endpoint::route::TimeLimits;
 use crate::endpoint::table::need;
+use crate::endpoint::write::renewal::only_moves_timers;
 use crate::endpoint::write::{WriteScope, session};
 use crate::endpoint::{
     AdmittedRequest, Caller, Endpoint, ReadConfirmation, ReadProgress, WriteResult, rejected,
@@ -123,7 +124,11 @@ impl Endpoint {
         if !self.has_rules_for(request) || !caller.needs_token() {
             return Ok(AclSubject::unlimited());
         }
-        self.confirm(ReadConfirmation::Lease).await?;
+        if only_moves_timers(&request.op) {
+            self.confirm_for_renewal().await?;
+        } else {
+            self.confirm(ReadConfirmation::Lease).await?;
+        }
         self.authorize(request).await
     }
 

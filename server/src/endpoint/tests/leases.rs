@@ -1,9 +1,12 @@
 //! Tests of catalog leases, and of services that are deregistered everywhere.
 
+use std::sync::atomic::Ordering;
+
 use model::backend::Backend;
+use model::client_lease::LeaseOp;
 use model::command::{LeaseCommandV1, RegisterV1};
 use model::gossip::event::GossipEvent;
-use model::row::NodeV1;
+use model::row::{ClientKindV1, NodeV1};
 use model::rpc::{CatalogLease, NewLease, Registration};
 use model::{LeaseId, Name};
 use tokio::time::timeout;
@@ -86,6 +89,29 @@ async fn a_lease_lives_as_long_as_it_is_renewed() {
     assert_eq!(ending, [id]);
     let unknown = Err(RpcError::NotFound(format!("Lease id '{text}' not found")));
     assert_eq!(write(&backend, renew(&text)).await, unknown, "its end has been proposed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_do_not_wait_for_a_long_entry_unless_another_server_may_lead() {
+    let (stage, backend) = leading();
+    stage.duties.client_leases.begin(&stage.consensus.state(), Instant::now());
+    let id = created(&backend).await.to_string();
+    stage.consensus.confirm_ms.store(5_000, Ordering::SeqCst);
+
+    for (is_sole_leader, wait_ms) in [(true, 200), (false, 5_000)] {
+        stage.consensus.is_sole_leader.store(is_sole_leader, Ordering::SeqCst);
+        let of_client = Op::from(LeaseOp::Renew(ClientKindV1::Etcd, vec![1]));
+        let closed = Op::from(LeaseOp::Disconnect(ClientKindV1::Nacos, Vec::new()));
+        let of_session = Op::SessionRenew { id: "unknown".into() };
+
+        for (op, is_found) in
+            [(renew(&id), true), (of_client, true), (closed, true), (of_session, false)]
+        {
+            let began = Instant::now();
+            assert_eq!(write(&backend, op).await.is_ok(), is_found);
+            assert_eq!(began.elapsed(), Duration::from_millis(wait_ms));
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

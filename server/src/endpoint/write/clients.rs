@@ -1,7 +1,7 @@
 //! Client leases.
 //!
 //! Permissions and results depend on the stored rows, so each operation first confirms that this
-//! server still leads and has applied all earlier entries.
+//! server still leads and has applied all earlier entries. Operations that only move timers wait briefly for these.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +24,10 @@ use crate::leader::BRAKED_KINDS;
 impl Endpoint {
     pub(super) async fn client_lease(&self, frame: &WriteScope<'_>, op: &LeaseOp) -> WriteResult {
         let consensus = &self.parts.consensus;
-        consensus.confirm_lease().await?;
+        match op {
+            LeaseOp::Renew(..) | LeaseOp::Disconnect(..) => self.confirm_for_renewal().await?,
+            _ => consensus.confirm_lease().await?,
+        }
         frame.permissions(&consensus.state()).check(op)?;
         let revision = || consensus.state().table_index(frame.namespace, Table::Kv);
         let mut index = revision();

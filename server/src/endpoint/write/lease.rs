@@ -42,14 +42,14 @@ impl Endpoint {
         names.into_iter().flatten().find(has_agent).cloned()
     }
 
-    /// Restarts the TTL of a lease. See [`Endpoint::renew`] for the order of the steps.
+    /// Restarts the TTL of a lease. See [`Endpoint::renew_session`] for the order of the steps.
     pub(in crate::endpoint) async fn renew_lease(
         &self,
         namespace: &str,
         text: &Name,
     ) -> WriteResult {
         let unknown = || RpcError::NotFound(format!("Lease id '{text}' not found"));
-        self.parts.consensus.confirm_lease().await?;
+        self.confirm_for_renewal().await?;
         let id: LeaseId = text.parse().map_err(|_| unknown())?;
         let known = self.parts.consensus.state().lease(namespace, id).ok_or_else(unknown)?;
         if !self.parts.duties.leases.renew(id, known.ttl_ms, self.now())? {

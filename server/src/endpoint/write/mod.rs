@@ -6,6 +6,7 @@
 //! | `register`, `session`, `key`, `txn` | validation and defaults |
 //! | `lease` | catalog leases; deregistration everywhere |
 //! | `clients` | client leases |
+//! | `renewal` | renewals of sessions; what all renewals wait for |
 //! | `instances` | the instances of Nacos, Eureka and Polaris |
 //! | `config_entry` | changes of config entries, see [`crate::config_entry`] |
 //! | `appconfig` | the configuration centre, see [`crate::appconfig`] |
@@ -22,6 +23,7 @@ mod lease;
 mod newcomer;
 mod node_copy;
 mod register;
+pub(super) mod renewal;
 pub(super) mod session;
 pub(super) mod traffic;
 pub(super) mod txn;
@@ -175,7 +177,7 @@ impl Endpoint {
                 // The text is not a session id, so there is no session to end.
                 Err(_) => Ok((self.parts.consensus.state().applied(), Body::Done)),
             },
-            Op::SessionRenew { id } => self.renew(frame.namespace, id).await,
+            Op::SessionRenew { id } => self.renew_session(frame.namespace, id).await,
             Op::Txn(ops) => {
                 let Some(ops) = txn::known(ops) else {
                     return Err(rejected("this transaction contains an invalid operation"));
@@ -335,25 +337,6 @@ impl Endpoint {
             self.parts.duties.coordinates.add(row.clone(), update.soon);
         }
         Ok((state.applied(), Body::Bool(known)))
-    }
-
-    async fn renew(&self, namespace: &str, text: &Name) -> WriteResult {
-        let unknown = || RpcError::NotFound(format!("Session id '{text}' not found"));
-        // A server that has lost leadership without noticing it must not tell a client that the
-        // session exists.
-        self.parts.consensus.confirm_lease().await?;
-        let id: SessionId = text.parse().map_err(|_| unknown())?;
-        let state = self.parts.consensus.state();
-        let session = state.session(namespace, id).ok_or_else(unknown)?;
-        if session.ttl_ms > 0 && !self.parts.duties.timers.renew(id, session.ttl_ms, self.now())? {
-            // The leader has already proposed to end this session.
-            return Err(unknown());
-        }
-        // Check the session again. If it has ended since the first check, the renewal has started a
-        // new timer for a session that no longer exists.
-        let state = self.parts.consensus.state();
-        let session = state.session(namespace, id).ok_or_else(unknown)?;
-        Ok((state.applied(), Body::Sessions(vec![session])))
     }
 }
 

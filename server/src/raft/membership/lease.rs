@@ -93,14 +93,22 @@ impl Node {
     /// Returns whether this server may answer a default read from its current state. The conditions
     /// are listed at the beginning of this file.
     pub(in crate::raft) fn lease_holds(&self) -> bool {
+        self.applied_as_sole_leader().is_some_and(|id| id.index >= self.announced.index())
+    }
+
+    /// Returns whether all conditions are met except the fourth.
+    pub(in crate::raft) fn is_sole_leader(&self) -> bool {
+        self.applied_as_sole_leader().is_some()
+    }
+
+    /// Returns the last applied entry, if all conditions are met except the fourth.
+    fn applied_as_sole_leader(&self) -> Option<LogId> {
         let QuorumContact { leads, term, acked, alone } = self.metrics.look(QuorumContact::of);
-        leads
-            && (alone || acked.is_some_and(|acked| acked.elapsed() < self.timing.lease()))
-            && !self.handed_over.in_term(term)
-            && self
-                .published
-                .applied()
-                .is_some_and(|id| id.leader_id.term == term && id.index >= self.announced.index())
+        let has_quorum = alone || acked.is_some_and(|acked| acked.elapsed() < self.timing.lease());
+        if !leads || !has_quorum || self.handed_over.in_term(term) {
+            return None;
+        }
+        self.published.applied().filter(|id| id.leader_id.term == term)
     }
 }
 

@@ -48,6 +48,7 @@ async fn the_lease_ends_before_servers_with_shorter_timeouts_elect_another_leade
     others[leader(others).await].set("k", "new").await.expect("written");
     assert!(old.raft.leadership().get().is_leader, "it has not noticed the election");
     assert!(!old.raft.lease_holds());
+    assert!(!old.raft.is_sole_leader());
     assert!(old.raft.last_contact_ms() >= Some(350), "stale reads say how old they may be");
     assert!(old.raft.confirm_lease().await.is_err());
 }
@@ -105,6 +106,7 @@ async fn the_lease_does_not_hold_until_announced_entries_are_applied() {
     let next = raft.0.published.applied().map(|id| log_id(id.leader_id.term, id.index + 1));
     raft.0.announced.raise(next);
     assert!(!raft.lease_holds());
+    assert!(raft.is_sole_leader(), "renewals need not wait");
     servers[at].set("k", "w").await.expect("written");
     until("the entry is applied", || raft.lease_holds().then_some(())).await;
 }
