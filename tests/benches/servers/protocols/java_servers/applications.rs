@@ -14,6 +14,9 @@ use crate::table::{Figures, Table};
 /// Time that a server gets to release memory. Muster does that every 10 s.
 const SETTLE: Duration = Duration::from_secs(22);
 
+/// Number of applications that connect at once. Not every server could answer all of them in time.
+const WAVE: u64 = 500;
+
 /// Measures a new server for each number of applications.
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let kind = bench.program.kind;
@@ -25,10 +28,11 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
         // The first applications also make the server load its code.
         let first = connect(&server, 0, SERVICE_SIZE).await?;
         let before_kib = server.resident_kib();
-        let others = connect(&server, SERVICE_SIZE, count.next_multiple_of(SERVICE_SIZE)).await?;
+        let connections = count.next_multiple_of(SERVICE_SIZE);
+        let others = connect(&server, SERVICE_SIZE, connections).await?;
 
         let added_kib = server.resident_kib().saturating_sub(before_kib);
-        let each_kib = Some(added_kib as f64 / others.plan().connections as f64);
+        let each_kib = Some(added_kib as f64 / connections as f64);
         let what = format!("{count} applications of Nacos with {SUBSCRIPTIONS} subscriptions each");
         table.add(what, kind, Figures { each_kib, ..Figures::default() });
         if kind == Kind::Muster {
@@ -47,15 +51,23 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
 }
 
 /// Starts this many applications, and waits until the server is at rest.
-async fn connect(server: &Cluster, first_instance: u64, count: u64) -> Result<Fleet, String> {
-    let fleet = Fleet::start(FleetPlan {
-        first_instance,
-        subscriptions: SUBSCRIPTIONS,
-        redo_interval: JAVA_REDO_INTERVAL,
-        ..FleetPlan::new(server.nacos_grpc_address(), count, count, SERVICE_SIZE)
-    })?;
-    fleet.until_served().await?;
+async fn connect(server: &Cluster, first_instance: u64, count: u64) -> Result<Vec<Fleet>, String> {
+    let mut fleets = Vec::new();
+    for started in (0..count).step_by(WAVE as usize) {
+        let size = WAVE.min(count - started);
+        let fleet = Fleet::start(FleetPlan {
+            first_instance: first_instance + started,
+            subscriptions: SUBSCRIPTIONS,
+            redo_interval: JAVA_REDO_INTERVAL,
+            ..FleetPlan::new(server.nacos_grpc_address(), size, size, SERVICE_SIZE)
+        })?;
+        fleet.until_served().await?;
+        fleets.push(fleet);
+    }
+
     sleep(SETTLE).await;
-    fleet.until_served().await?;
-    Ok(fleet)
+    for fleet in &fleets {
+        fleet.until_served().await?;
+    }
+    Ok(fleets)
 }
