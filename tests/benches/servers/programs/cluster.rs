@@ -3,8 +3,10 @@
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -25,6 +27,8 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 const LOOK: Duration = Duration::from_millis(20);
 /// Number of ports that one server needs.
 const PORTS: usize = 7;
+/// The ports of servers. Linux gives higher ones to outgoing connections, also while a server is down.
+const PORT_RANGE: Range<u16> = 20_000..31_000;
 
 /// Settings that only some measurements need.
 #[derive(Debug, Clone, Default)]
@@ -419,12 +423,22 @@ pub(crate) fn adapter_connections_max() -> u64 {
     files.unwrap_or(u64::MAX) / 10 * 3
 }
 
-/// Returns ports that are currently unused.
+/// Returns ports that are currently unused, and that no other cluster of this process has got lately.
 fn free_ports(count: usize) -> io::Result<Vec<[u16; PORTS]>> {
-    // Keep all listeners open until the last port is found, so that no port is returned twice.
-    let held: io::Result<Vec<TcpListener>> =
-        (0..count * PORTS).map(|_| TcpListener::bind("127.0.0.1:0")).collect();
-    let ports: io::Result<Vec<u16>> =
-        held?.iter().map(|listener| Ok(listener.local_addr()?.port())).collect();
-    Ok(ports?.as_chunks::<PORTS>().0.to_vec())
+    static TRIED: AtomicUsize = AtomicUsize::new(0);
+    // Two benchmarks at once begin at different ports.
+    let first = std::process::id() as usize * 100;
+    let next_port = |_| {
+        let position = (first + TRIED.fetch_add(1, Ordering::Relaxed)) % PORT_RANGE.len();
+        PORT_RANGE.start + position as u16
+    };
+    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
+
+    let candidates = PORT_RANGE.map(next_port);
+    let free = candidates.filter(|port| is_free(*port) && is_free(port + java::NACOS_GRPC_OFFSET));
+    let ports: Vec<u16> = free.take(count * PORTS).collect();
+    if ports.len() < count * PORTS {
+        return Err(io::ErrorKind::AddrInUse.into());
+    }
+    Ok(ports.as_chunks::<PORTS>().0.to_vec())
 }
