@@ -16,6 +16,7 @@ FILES = {
         #[test] fn good() {}
         #[test] fn bad() { panic!() }
         #[test] fn good_with_program() { panic!() }""",
+    "tests/outside.rs": "#[test] fn integration() {}",
     "tests/needs.txt": "absent-program absent-package ^small/.*with_program\n",
     # As for a user without sudo.
     "scripts/install-packages": "#!/bin/sh\n[ $# = 0 ]\n",
@@ -45,7 +46,18 @@ class RustSuiteTests(WorkspaceTest):
     def test_run_ends_with_one_sum(self):
         code, lines = self.shell("tests/run")
         self.assertNotEqual(code, 0)
-        self.assertEqual(lines[-1], "total: 1 passed, 1 failed, 1 skipped")
+        self.assertEqual(lines[-1], "total: 2 passed, 1 failed, 1 skipped")
+
+    def test_unit_tests_that_do_not_compile_fail_the_run_after_the_integration_tests(self):
+        code, lines = self.shell("echo '#[test] fn broken() { absent() }' >src/lib.rs && tests/run 2>&1")
+        self.assertNotEqual(code, 0)
+        self.assertRegex("\n".join(lines), "(?s)integration.*cannot find function `absent`")
+
+    def test_failed_integration_test_fails_the_run(self):
+        changes = "echo '#[test] fn good() {}' >src/lib.rs && echo '#[test] fn bad() { panic!() }' >tests/outside.rs"
+        code, lines = self.shell(f"{changes} && tests/run")
+        self.assertNotEqual(code, 0)
+        self.assertEqual(lines[-1], "total: 1 passed, 1 failed, 0 skipped")
 
     def test_missing_program_skips_its_tests_with_the_reason(self):
         for name, passed in [("good", 1), ("with_program", 0)]:
