@@ -1,6 +1,6 @@
 //! Records the registrations and removals of clients in the table, with or without a leader (no I/O).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use model::Name;
 use model::instance::owners::CLOCK_SKEW;
@@ -9,7 +9,7 @@ use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
 use model::rpc::RpcError;
 
 use super::entry::{AcceptedChange, ClientLiveness, OwnedRegistration};
-use super::table::{EntryKey, OwnedTable, ServiceKey, service_key};
+use super::table::{EntryKey, OwnedTable, service_key};
 use super::{Moment, rows};
 use crate::leases::{ChangeTarget, ClientScope};
 
@@ -145,16 +145,15 @@ impl OwnedTable {
         now: Moment,
     ) {
         let mut removed: Vec<InstanceKeyV1> = old.into_iter().flat_map(|old| old.keys()).collect();
+        let has_own_keys = !removed.is_empty();
         // The adapter does not know the keys that a repair or the leader has chosen.
-        if removed.is_empty() {
+        if !has_own_keys {
             removed.clone_from(&target.replaced);
-            if matches!(change, InstanceChangeV1::EndLease(_)) {
-                removed.retain(|instance| !self.is_registered(&key.0, instance));
-            }
         }
-        // A late request can make a connection that its client has given up seem newer than the open one.
         if matches!(change, InstanceChangeV1::EndLease(_)) {
-            removed.retain(|instance| !self.has_other_connection(key, instance));
+            // A late request can make a connection that its client has given up seem newer than the open one.
+            let keeps = |other: &OwnedRegistration| !has_own_keys || other.is_connected();
+            removed.retain(|instance| !self.others_with(key, instance).any(keeps));
         }
         let old_change = old.and_then(|old| old.accepted.as_deref());
         removed.extend(old_change.into_iter().flat_map(|it| it.removed.iter().cloned()));
@@ -180,17 +179,16 @@ impl OwnedTable {
         entry.needs_writing();
     }
 
-    /// Whether any registration has an instance, as that of a client's next connection does.
-    fn is_registered(&self, service: &ServiceKey, instance: &InstanceKeyV1) -> bool {
-        let entries = self.services.get(service).into_iter().flat_map(BTreeMap::values);
-        entries.flat_map(|entry| entry.keys()).any(|key| key.folded() == instance.folded())
-    }
-
-    /// Whether an open connection has an instance in another registration than that with this key.
-    fn has_other_connection(&self, key: &EntryKey, instance: &InstanceKeyV1) -> bool {
+    /// Returns the registrations apart from `key` that have an instance, as that of a client's next
+    /// connection does.
+    fn others_with(
+        &self,
+        key: &EntryKey,
+        instance: &InstanceKeyV1,
+    ) -> impl Iterator<Item = &OwnedRegistration> {
         let entries = self.services.get(&key.0).into_iter().flatten();
-        let others = entries.filter(|(subject, entry)| **subject != key.1 && entry.is_connected());
-        others.flat_map(|(_, entry)| entry.keys()).any(|key| key.folded() == instance.folded())
+        let others = entries.filter(|(subject, _)| **subject != key.1).map(|(_, entry)| &**entry);
+        others.filter(|entry| entry.keys().any(|key| key.folded() == instance.folded()))
     }
 
     /// Lets the other registrations of a service follow a change of their instances: those with a lease
