@@ -49,12 +49,14 @@ mod tests {
     fn every_task_runs_during_an_overload() {
         let runtime = build().expect("threads");
         let count = 1_000 * runtime.metrics().num_workers();
-        let (start, served) = (Arc::new(Barrier::new(count)), Arc::new(AtomicUsize::new(0)));
+        let start = Arc::new(Barrier::new(count));
+        let served = Arc::new(AtomicUsize::new(0));
 
         runtime.block_on(async {
             let tasks = Tasks::new();
             for _ in 0..count {
-                let (start, served) = (Arc::clone(&start), Arc::clone(&served));
+                let start = Arc::clone(&start);
+                let served = Arc::clone(&served);
                 tasks.spawn_until_stop("busy", async move {
                     start.wait().await;
                     for round in 0_u64.. {

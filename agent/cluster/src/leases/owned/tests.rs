@@ -299,7 +299,8 @@ fn closed_connection_does_not_remove_the_instance_of_an_open_one_that_has_regist
     let mut owner = OwnerFixture::new();
     owner.enter(LOST);
     let [open, given_up] = [1, 2].map(|lease| {
-        let (change, open) = (add("a", lease), Arc::new(OpenConnection::default()));
+        let change = add("a", lease);
+        let open = Arc::new(OpenConnection::default());
         let connection = Some(Arc::downgrade(&open));
         let target = ChangeTarget { service: "Web".into(), connection, ..ChangeTarget::default() };
         let made = ClientChange {
