@@ -1,8 +1,8 @@
 """The shop behind the manual's load balancer, whose failure must not fail any call."""
 
-import subprocess
 import time
 
+from addresses import AddedAddress
 from init_cluster import InitCluster
 from shop import ADAPTER_PORTS, APPLICATIONS, LEASE_TIME, SHOP, Shop, ShopScenarios, registry_options
 from support import Machine, Program, eventually
@@ -16,7 +16,7 @@ class ShopBehindBalancerScenarios(Shop):
     """Three servers and no client agents. The clients of Nacos, Eureka and Polaris know only HAProxy."""
 
     def __init__(self, machine: Machine) -> None:
-        subprocess.run(["ip", "address", "replace", f"{NETWORK}.1/24", "dev", "lo"], check=True)
+        AddedAddress(machine, f"{NETWORK}.1/24", "lo")
         cluster = InitCluster(machine, ADAPTER_PORTS, network=NETWORK)
 
         settings = machine.folder / "haproxy.cfg"

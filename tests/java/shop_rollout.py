@@ -1,7 +1,6 @@
 """Rollouts of a file to three instances of Spring Cloud Alibaba, each with its own address and client agent."""
 
-import subprocess
-
+from addresses import AddedAddress
 from init_cluster import MUSTER, InitAgent, InitCluster
 from jvm import PORTS, Jvm, wait_for_start
 from shop import ADAPTER_PORTS
@@ -60,7 +59,7 @@ class ShopRolloutScenarios:
 
         self.carts = []
         for number, ip in enumerate(ADDRESSES):
-            subprocess.run(["ip", "address", "add", f"{ip}/32", "dev", "apps"], check=True)
+            AddedAddress(machine, f"{ip}/32", "apps")
             self.carts.append(Cart(self.cluster.add_client(f"c{number}", ADAPTER_PORTS), ip, token))
         self.expect_price(400)
 
