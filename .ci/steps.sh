@@ -16,7 +16,12 @@ optional_step() { run_step optional "$@"; }
 # Starts one command that runs next to the steps.
 start_in_background() {
     : >"$step_files/background"
-    { "$@" >>"$step_files/background" 2>&1; echo $? >"$step_files/background-code"; } &
+    {
+        # The processor time of a step is that of the whole machine, so it includes some of this.
+        TIMEFORMAT='in the background: processors %0U s, and %0S s in the kernel'
+        { time "$@" >>"$step_files/background" 2>&1; } 2>"$step_files/background-time"
+        echo $? >"$step_files/background-code"
+    } &
     background=$!
 }
 
@@ -76,6 +81,7 @@ run_step() { # kind, name, command…
 # Prints the results, and fails if a step has failed. With --release, it also fails after a skip.
 report() {
     local status=$((all_failed > 0))
+    [ ! -s "$step_files/background-time" ] || results+=("$(cat "$step_files/background-time")")
     printf '%s\n' "${failures[@]}" "" "${results[@]}" "finished in $SECONDS s" "${skips[@]}"
     if [ "${1:-}" = --release ] && ((all_skipped)); then
         echo "error: no test may be skipped for a release"

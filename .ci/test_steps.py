@@ -67,6 +67,7 @@ class StepTests(unittest.TestCase):
         step = 'later() { start_in_background "${@:2}"; test_step "$1" background_result; }; later'
         self.assertEqual(report(CARGO, 0, step), (0, ["5 passed, 0 failed, 0 skipped"]))
         self.assertEqual(report(CARGO, 1, step), (1, ["5 passed, 1 failed, 0 skipped"]))
+        self.assertIn("in the background: processors 0 s", run(CARGO, 0, step)[1])
 
     def test_release_refuses_skips(self) -> None:
         self.assertEqual(report(CARGO, option="--release")[0], 0)
