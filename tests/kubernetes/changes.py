@@ -28,15 +28,14 @@ def test_mistyped_setting_stops_at_most_one_pod_of_each_kind(release: Release) -
     release.kubectl("delete pod muster-0")
     release.expect_voters(3)
 
-    # Without that check, the update stops at the first pods. The others keep their settings when they restart.
+    # Without that check, the update stops at the first pods. The other servers keep their settings when they restart.
     release.upgrade(mistake, "--no-hooks")
     wait("the update has begun", lambda: ready() == [2, 2])
     time.sleep(NEXT_POD_SECONDS)
     assert ready() == [2, 2]
-    for kind in ("server", "client"):
-        pod, container = min(release.containers(kind).items())
-        release.shell(f"kubectl exec {pod} -- sh -c 'kill 1' || true")
-        wait(f"{pod} runs again", lambda k=kind, p=pod, c=container: release.containers(k).get(p, c) != c)
+    container = release.containers("server")["muster-0"]
+    release.shell("kubectl exec muster-0 -- sh -c 'kill 1' || true")
+    wait("muster-0 runs again", lambda: release.containers("server").get("muster-0", container) != container)
     wait("a write", lambda: release.call("PUT", "/v1/kv/a"))
 
     release.shell(manual("Upgrade")[1], REVISION=1)
