@@ -5,14 +5,12 @@ import json
 import re
 import shutil
 import tarfile
-import unittest
 
 import targets
 from programs import (
     EMULATOR,
     FOREIGN,
     FOREIGN_FILE,
-    IS_WINDOWS,
     NATIVE,
     ROOT,
     WORK,
@@ -71,7 +69,6 @@ class Alone(ForeignTest):
         self.assertIn("is in use by another process", run(server.command, self.folder, code=1))
 
 
-@unittest.skipUnless(IS_WINDOWS, "only Windows has this")
 class OnWindows(ForeignTest):
     def windows(self, *command, **options):
         return run([*EMULATOR, *command], self.folder, **options)
