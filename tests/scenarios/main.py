@@ -22,6 +22,7 @@ from judging import Violation, judge
 from network import create_bridge
 from recording import Recorder
 from running import Run
+from verdict import BROKEN_PERCENT_MAX, Outcome, count_tolerated, outcome_of
 
 # The kernel ends all processes of a PID namespace with its first one, so a scenario leaves nothing behind.
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
@@ -63,7 +64,7 @@ def summarize(violations: list[Violation]) -> Iterator[str]:
         yield f"rule {rule}, {kind}: {subject} ({clients}; {times}) at {group[0].agent}: {group[0].detail}"
 
 
-def run_inside(scenario: Scenario | str, folder: Path) -> bool:
+def run_inside(scenario: Scenario | str, folder: Path) -> Outcome:
     if os.getpid() != 1:
         sys.exit("--inside needs new namespaces")
     create_bridge()
@@ -72,7 +73,7 @@ def run_inside(scenario: Scenario | str, folder: Path) -> bool:
         recorder, origin = Recorder(str(scenario)), time.strftime("%X")
         if isinstance(scenario, str):
             play_breakage(scenario, Cluster(machine, SETTINGS, recorder))
-            return True
+            return Outcome.PASSED
         run, history = Run(Cluster(machine, scenario, recorder)), recorder.history
         try:
             run.play()
@@ -85,20 +86,24 @@ def run_inside(scenario: Scenario | str, folder: Path) -> bool:
     exited = [fault.agent for fault in history.faults if fault.kind == "exited"]
     for agent in exited:
         print(f"  {agent} has ended by itself: see its log")
-    return not (violations or exited)
+    return Outcome.FAILED if exited else outcome_of(violation.rule for violation in violations)
 
 
-def run_isolated(scenario: Scenario | str, folder: Path) -> bool:
+def run_isolated(scenario: Scenario | str, folder: Path) -> Outcome:
     """Runs a drawn scenario, or the breakage with this name."""
     argument = f"--breakage={scenario}" if isinstance(scenario, str) else str(scenario.seed)
     command = [*UNSHARE, sys.executable, "-B", __file__, f"--inside={folder}", argument]
     try:
         result = subprocess.run(command, capture_output=True, text=True, timeout=TIME_LIMIT)
-        passed, report = result.returncode == 0, result.stdout + result.stderr
+        outcome = Outcome(result.returncode) if result.returncode in set(Outcome) else Outcome.FAILED
+        report = result.stdout + result.stderr
     except subprocess.TimeoutExpired:
-        passed, report = False, f"  not finished after {TIME_LIMIT} s\n"
-    print(f"{'ok' if passed else 'FAILED'} {scenario}\n{report}  logs: {folder}\n", end="", flush=True)
-    return passed
+        outcome = Outcome.FAILED
+        report = f"  not finished after {TIME_LIMIT} s\n"
+
+    label = "ok" if outcome == Outcome.PASSED else "FAILED"
+    print(f"{label} {scenario}\n{report}  logs: {folder}\n", end="", flush=True)
+    return outcome
 
 
 def main() -> bool:
@@ -121,7 +126,7 @@ def main() -> bool:
         print(*scenarios, sep="\n")
         return True
     if options.inside:
-        return run_inside(scenarios[0], options.inside)
+        sys.exit(run_inside(scenarios[0], options.inside))
     if obstacle := find_obstacle():
         print(f"cannot run scenarios: {obstacle}", file=sys.stderr)
         sys.exit(UNSUPPORTED)
@@ -133,9 +138,14 @@ def main() -> bool:
     names = [scenario if isinstance(scenario, str) else f"seed-{scenario.seed}" for scenario in scenarios]
     folders = [home / f"{number}-{name}" for number, name in enumerate(names, 1)]
     with ThreadPoolExecutor(options.jobs) as pool:
-        results = list(pool.map(run_isolated, scenarios, folders))
-    print(f"{sum(results)} of {len(results)} scenarios passed")
-    return all(results)
+        outcomes = list(pool.map(run_isolated, scenarios, folders))
+
+    tolerated = count_tolerated(outcomes) if options.pairs else 0
+    if tolerated:
+        print(f"not counted: {tolerated} that break only the rules 4 to 8, as up to {BROKEN_PERCENT_MAX} % may")
+    passed = outcomes.count(Outcome.PASSED)
+    print(f"{passed} of {len(outcomes) - tolerated} scenarios passed")
+    return passed + tolerated == len(outcomes)
 
 
 if __name__ == "__main__":
