@@ -43,28 +43,36 @@ fn decode(content: &[u8]) -> (Cow<'_, str>, &'static str) {
     }
 }
 
-/// Encodes the changed text of a properties file as the original is encoded.
-pub(crate) fn encode_like(text: &str, original: &[u8]) -> Vec<u8> {
+/// Encodes the changed text of a properties file as the original is encoded. Returns `None` if the
+/// result would be read as another text: only its bytes tell which encoding a file has.
+pub(crate) fn encode_like(text: &str, original: &[u8]) -> Option<Vec<u8>> {
     let (_, encoding) = decode(original);
+    let is_unicode = encoding.starts_with("UTF");
+    let text = if is_unicode { Cow::Borrowed(text) } else { escape_beyond_latin1(text).into() };
+
     let marks = [UTF8_MARK, b"\xff\xfe", b"\xfe\xff"];
-    let has_mark = |mark: &&[u8]| {
-        original.starts_with(mark) && (*mark == UTF8_MARK || encoding.starts_with("UTF"))
-    };
+    let has_mark = |mark: &&[u8]| original.starts_with(mark) && (*mark == UTF8_MARK || is_unicode);
     let mut bytes = marks.into_iter().find(has_mark).unwrap_or_default().to_vec();
     match encoding.split(' ').next() {
         Some("UTF-8") => bytes.extend(text.as_bytes()),
         Some("UTF-16LE") => bytes.extend(text.encode_utf16().flat_map(u16::to_le_bytes)),
         Some("UTF-16BE") => bytes.extend(text.encode_utf16().flat_map(u16::to_be_bytes)),
-        _ => {
-            for unit in text.encode_utf16() {
-                match u8::try_from(unit) {
-                    Ok(byte) => bytes.push(byte),
-                    Err(_) => bytes.extend(format!("\\u{unit:04X}").bytes()),
-                }
-            }
+        _ => bytes.extend(text.chars().filter_map(|character| u8::try_from(character).ok())),
+    }
+
+    (text_of(&bytes) == text).then_some(bytes)
+}
+
+/// Replaces each character that Latin-1 lacks with its escape for properties files.
+fn escape_beyond_latin1(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for unit in text.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte) => escaped.push(char::from(byte)),
+            Err(_) => escaped.push_str(&format!("\\u{unit:04X}")),
         }
     }
-    bytes
+    escaped
 }
 
 /// A content that is decoded as by [`text_of`].

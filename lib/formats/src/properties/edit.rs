@@ -72,12 +72,11 @@ impl PropertiesFile {
     }
 
     /// Returns the file with these changes. Of several changes of a key, the last one counts. Fails
-    /// if the result exceeds a limit.
+    /// if the result exceeds a limit, or cannot be written in the encoding of the file.
     pub fn edit(&self, changes: &[PropertyChange<'_>]) -> Result<Self, Problem> {
         let original = text_of(&self.content);
-        if encode_like(&original, &self.content) != self.content {
-            let text = "this encoding cannot be written; save the file as UTF-8".to_owned();
-            return Err(Problem { line: 1, column: 1, text });
+        if encode_like(&original, &self.content).as_ref() != Some(&self.content) {
+            return Err(unwritable_encoding());
         }
         let mut pending: BTreeMap<_, _> = changes.iter().map(|it| (it.key, *it)).collect();
         let (mut new, mut end) = (EditedText::new(&self.text, &original), 0);
@@ -111,8 +110,13 @@ impl PropertiesFile {
                 new.add_property(change.key, value);
             }
         }
-        Self::parse(&encode_like(&new.text, &self.content))
+        Self::parse(&encode_like(&new.text, &self.content).ok_or_else(unwritable_encoding)?)
     }
+}
+
+fn unwritable_encoding() -> Problem {
+    let text = "this encoding cannot be written; save the file as UTF-8".to_owned();
+    Problem { line: 1, column: 1, text }
 }
 
 /// Joins parts of the original text, with their own line ends, and new lines.
@@ -215,6 +219,25 @@ mod tests {
         ];
         for (old, value, new) in cases {
             assert_eq!(edited(old, "t", value).content(), new, "{}", old.escape_ascii());
+        }
+    }
+
+    #[test]
+    fn a_change_is_refused_if_the_result_would_be_read_in_another_encoding() {
+        let removal = PropertyChange { key: "a", value: None, comment: None };
+        let addition = PropertyChange { value: Some("1"), ..removal };
+        let cases: [(&[u8], PropertyChange); 3] = [
+            // Half a character of UTF-16 is missing, and the new line would complete it.
+            (b"\xfe\xffbb[", PropertyChange { comment: Some("why"), ..addition }),
+            // The rest of this Latin-1 is valid UTF-8, in which `b` has another value.
+            (b"a=\xe9\nb=\xc3\xa9\n", removal),
+            // Without its first character, nothing shows that this is UTF-16.
+            (b"a\0\n\0\x2d\x4e", removal),
+        ];
+        for (content, change) in cases {
+            let file = PropertiesFile::parse(content).expect("valid");
+            let problem = file.edit(&[change]).expect_err("the other keys would change");
+            assert!(problem.text.ends_with("save the file as UTF-8"), "{}", content.escape_ascii());
         }
     }
 
