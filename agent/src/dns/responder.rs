@@ -317,6 +317,7 @@ impl DnsResponder {
             }
             drop(turn);
             let rows = missing.questions.into_iter().map(|question| async {
+                self.prepare_routing(&question);
                 let result = self.ask(question.clone(), settings.dns.max_stale, deadline).await;
                 let routing = match result.as_ref().ok().and_then(|it| service_of(&question, &it.1))
                 {
@@ -338,6 +339,14 @@ impl DnsResponder {
             }
         }
         Arc::new(failure())
+    }
+
+    /// Begins to read the traffic rules for a service that the agent has answered before. If no server
+    /// responds, the query then waits once for rules and instances, and not for one after the other.
+    fn prepare_routing(&self, question: &ViewQuery) {
+        if matches!(question.op, Op::HealthService { .. }) && self.view.may_be_stored(question) {
+            self.traffic.prepare(&TrafficScope::of(question));
+        }
     }
 
     /// Reads rows. If the servers run an older release, which has no index of addresses, uses our
@@ -433,7 +442,7 @@ impl DnsResponder {
 }
 
 /// Returns the service whose instances an answer lists, unless it has none. So a mistyped name never
-/// causes a read of traffic rules.
+/// waits for traffic rules.
 fn service_of<'a>(
     question: &'a ViewQuery,
     answer: &ViewAnswer,

@@ -375,6 +375,11 @@ impl View {
         Some((self.table.held(entry), answer))
     }
 
+    /// Whether the question may have a last known answer. Never waits.
+    pub fn may_be_stored(&self, question: &ViewQuery) -> bool {
+        self.table.may_be_stored(question)
+    }
+
     /// Whether no answer may be used now, because of an outage and `acl.down_policy`.
     pub fn is_withheld(&self) -> bool {
         self.table.is_withheld()

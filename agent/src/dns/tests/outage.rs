@@ -69,6 +69,45 @@ async fn a_restarted_agent_answers_earlier_questions_without_servers() {
     assert_eq!(code(&udp(agent.address, &never).await), ResponseCode::NXDomain);
 }
 
+/// Each of the two reads may wait for servers, and the client should not wait twice.
+#[tokio::test]
+async fn the_traffic_rules_of_a_known_service_are_read_together_with_its_instances() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let data_dir = Some(folder.path().to_owned());
+    let config = ClusterSettings { server: false, data_dir, ..fake::settings() };
+    let node = question("foo.node.consul", RecordType::A);
+    let service = question("web.service.consul", RecordType::A);
+    let agent = start(Servers::new(web(2)), |backend, tasks| policy(backend, &config, tasks));
+    until_answers(agent.address, &node, 1).await;
+    until_answers(agent.address, &service, 2).await;
+    agent.tasks.stop_and_wait(LIMIT).await;
+    drop(agent);
+    until_closed(folder.path()).await;
+
+    let servers = Servers::new(web(1));
+    servers.set_answering(false);
+    let agent = start(servers, |backend, tasks| policy(backend, &config, tasks));
+    // This answer shows that the agent has read its file. From now on, reads wait for the leader.
+    until_answers(agent.address, &node, 1).await;
+    let settings = DnsSettings { allow_stale: false, ..DnsSettings::default() };
+    agent.settings.send_replace(Arc::new(settings));
+
+    let mistyped = question("web.service.nowhere.consul", RecordType::A);
+    let asking = async {
+        tokio::join!(udp(agent.address, &mistyped), udp(agent.address, &service)).1.answers.len()
+    };
+    let releasing = async {
+        while agent.servers.rules.request_count() == 0 {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        agent.servers.set_answering(true);
+    };
+    let both = tokio::time::timeout(LIMIT, async { tokio::join!(asking, releasing).0 });
+
+    assert_eq!(both.await.expect("the rules are read"), 1, "the answer is the last known one");
+    assert!(agent.servers.rules.requests().iter().all(|request| request.dc.is_empty()));
+}
+
 #[tokio::test]
 async fn nothing_is_answered_if_no_token_may_be_trusted_without_servers() {
     let agent = start(Servers::new(web(2)), |_, _| OutagePolicy::Nothing);
