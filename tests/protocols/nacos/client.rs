@@ -91,6 +91,12 @@ impl JavaClient {
         assert_eq!(self.try_register(service, instance(ip)), 0);
     }
 
+    #[track_caller]
+    pub(super) fn deregister(&self, service: &str, ip: &str) {
+        let request = json!({"type": "deregisterInstance", "instance": instance(ip)});
+        self.ok("InstanceRequest", "InstanceResponse", naming(service, request));
+    }
+
     /// Subscribes to some clusters of a service, and returns the response.
     #[track_caller]
     pub(super) fn subscribe(&self, service: &str, clusters: &str) -> Value {

@@ -17,5 +17,6 @@ mod migration;
 mod naming;
 mod pacing;
 mod prometheus;
+mod reconnections;
 mod servers_only;
 mod shared_addresses;

@@ -35,8 +35,7 @@ fn instances_belong_to_their_connection_and_reach_subscribers() {
     let request = naming("web", json!({"type": "batchRegisterInstance", "instances": batch}));
     provider.ok("BatchInstanceRequest", "BatchInstanceResponse", request);
     consumer.wait_for_hosts("10.0.0.3 10.0.0.4");
-    let request = json!({"type": "deregisterInstance", "instance": instance("10.0.0.3")});
-    provider.ok("InstanceRequest", "InstanceResponse", naming("web", request));
+    provider.deregister("web", "10.0.0.3");
     consumer.wait_for_hosts("");
 
     provider.register("web", "10.0.0.5");
@@ -62,8 +61,7 @@ fn providers_that_register_again_at_once_never_leave_an_empty_list() {
     for weight in [2.0, 3.0, 4.0] {
         let start = tokio::time::Instant::now();
         for (provider, ip) in &providers {
-            let request = json!({"type": "deregisterInstance", "instance": instance(ip)});
-            provider.ok("InstanceRequest", "InstanceResponse", naming("web", request));
+            provider.deregister("web", ip);
         }
         assert_eq!(agent.json("/v1/health/service/web"), json!([]));
         for (provider, ip) in &providers {

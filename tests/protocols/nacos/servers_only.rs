@@ -14,7 +14,7 @@ const PORTS: &str = "-hcl=ports { nacos = 8848, eureka = 8761 }";
 const READY: &str = "GET /v1/console/health/readiness";
 const FILE: &str = "/v1/cs/configs?group=shop&dataId=db";
 
-fn start(args: &[&str]) -> Cluster {
+pub(super) fn start(args: &[&str]) -> Cluster {
     let cluster = Cluster::start_with(&[&[PORTS], args].concat());
     cluster.servers.iter().for_each(wait_until_ready);
     cluster
@@ -54,7 +54,7 @@ fn change_persistent(server: &Muster, method: &str, n: u8) {
 }
 
 /// Returns the addresses of a service in the leader's catalog.
-fn in_catalog(server: &Muster, service: &str) -> String {
+pub(super) fn in_catalog(server: &Muster, service: &str) -> String {
     let answer = admin(server).get(&format!("/v1/catalog/service/{service}?consistent"));
     let Ok(rows) = answer.try_json() else { return answer.text() };
     let rows = rows.as_array().into_iter().flatten();

@@ -93,8 +93,7 @@ fn names_that_differ_in_case_are_different_services() {
         http.wait_for_hosts(&format!("serviceName={service}"), ip);
     }
     http.wait_for_text("GET /v1/ns/service/list", r#"{"count":2,"doms":["Pay","pay"]}"#);
-    let request = json!({"type": "deregisterInstance", "instance": instance(IP)});
-    client.ok("InstanceRequest", "InstanceResponse", naming("UAT@@a", request));
+    client.deregister("UAT@@a", IP);
     http.wait_for_hosts("serviceName=UAT@@a", "");
     http.wait_for_hosts("serviceName=uat@@a", IP);
     client.connection.client.disconnect();

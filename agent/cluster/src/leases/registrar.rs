@@ -11,7 +11,7 @@ use model::acl::{Access, Resource};
 use model::backend::BoxFuture;
 use model::client_lease::{RECONNECT_GRACE, are_many_or_all};
 use model::command::Rejection;
-use model::instance::{InstanceChangeV1, InstanceStatementV1};
+use model::instance::{CatalogInstance, InstanceChangeV1, InstanceLeaseV1, InstanceStatementV1};
 use model::rpc::RpcError;
 use tokio::time::{sleep, sleep_until};
 
@@ -33,7 +33,10 @@ const CLOSE_GRACE: Duration = Duration::from_millis(700);
 
 /// The same after a timeout, which the connections of one outage reach up to 5 s apart. A client that has
 /// given up on this agent may also try another silent one before it registers again.
-const TIMEOUT_GRACE: Duration = Duration::from_secs(7);
+///
+/// It also applies while this server sends clients away. The Java client then sometimes connects twice in a
+/// row, closes the first of these connections itself, and registers again only after 3 s.
+const LONG_GRACE: Duration = Duration::from_secs(7);
 
 /// Changes instances, and speaks for those whose clients this agent hears.
 pub struct InstanceRegistrar {
@@ -269,7 +272,8 @@ impl InstanceRegistrar {
         let now = self.owned.writer.keeper.clock.now();
         let has_stalled = self.owned.change(|table| table.has_just_stalled(now));
         let is_timeout = has_stalled || cause == ConnectionEnd::TimedOut;
-        let grace = if is_timeout { TIMEOUT_GRACE } else { CLOSE_GRACE };
+        let is_sending_away = self.owned.contact.status().may_be_cut_off();
+        let grace = if is_timeout || is_sending_away { LONG_GRACE } else { CLOSE_GRACE };
         if self.leave_to_leader(scope, id, grace).await {
             return false;
         }
@@ -293,6 +297,17 @@ impl InstanceRegistrar {
         let closing = self.closing.load(Ordering::Relaxed);
         let open = self.owned.writer.keeper.held.load(Ordering::Relaxed);
         are_many_or_all(closing, closing + open)
+    }
+
+    /// Returns the leases in which this agent still has an instance that `is_meant` selects, although their
+    /// connections have closed. Only leases of the same token count, and none if an open connection has the instance.
+    pub fn leases_without_connection(
+        &self,
+        scope: &ClientScope,
+        service: &str,
+        is_meant: &dyn Fn(&CatalogInstance) -> bool,
+    ) -> Vec<InstanceLeaseV1> {
+        self.owned.change(|table| table.leases_without_connection(scope, service, is_meant))
     }
 
     /// Registers the instances again that a connection has lost. Call this when its client answers the request

@@ -1,10 +1,10 @@
 //! Records the registrations and removals of clients in the table, with or without a leader (no I/O).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::Name;
 use model::instance::owners::CLOCK_SKEW;
-use model::instance::{CatalogRegistration, InstanceChangeV1};
+use model::instance::{CatalogInstance, CatalogRegistration, InstanceChangeV1, InstanceLeaseV1};
 use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
 use model::rpc::RpcError;
 
@@ -101,6 +101,24 @@ impl OwnedTable {
         self.take_from_others(made.key, &entry);
         self.insert(made.key.clone(), entry);
         Ok(())
+    }
+
+    /// See [`InstanceRegistrar::leases_without_connection`](crate::leases::InstanceRegistrar::leases_without_connection).
+    pub(in crate::leases) fn leases_without_connection(
+        &self,
+        scope: &ClientScope,
+        service: &str,
+        is_meant: &dyn Fn(&CatalogInstance) -> bool,
+    ) -> Vec<InstanceLeaseV1> {
+        let entries = self.services.get(&service_key(scope, service));
+        let holders = entries.into_iter().flat_map(BTreeMap::values);
+        let holders = Vec::from_iter(holders.filter(|entry| entry.rows.iter().any(is_meant)));
+        if holders.iter().any(|entry| entry.is_connected()) {
+            return Vec::new();
+        }
+
+        let own = holders.iter().filter(|entry| entry.token.as_ref() == Some(&scope.token));
+        own.filter_map(|entry| entry.terms).collect()
     }
 
     /// Returns the registration after a change. `None` if it has instances of a connection that has closed

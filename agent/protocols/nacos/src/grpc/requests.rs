@@ -182,6 +182,14 @@ impl GrpcApi {
         if let Some(session) = session {
             let _turn = session.turn.acquire().await;
             let (registration, target) = session.registration(&scope.sender, name, instances)?;
+            if verb == "deregisterInstance"
+                && !session.has_instances(&scope.sender, name)
+                && let Ok(endpoint) = InstanceAddress::parse(RequestFields::Json(one))
+            {
+                Box::pin(self.naming.deregister_earlier(scope, &service, &endpoint, &target))
+                    .await?;
+            }
+
             let held = HeldRegistration::of(&registration);
             self.naming.write_to(scope, &target, &InstanceChangeV1::Register(registration)).await?;
             session.on_registered(&scope.sender, held);

@@ -232,6 +232,15 @@ impl GrpcSession {
         Ok((InstanceRegistrationV1 { service: Name::clone(service), lease, instances }, target))
     }
 
+    /// Whether the session has instances of a service, in this spelling.
+    pub(super) fn has_instances(&self, sender: &Sender, service: &Name) -> bool {
+        let folded = fold(service);
+        rt::lock(&self.state).leases.values().any(|lease| {
+            lease.sender.namespace == sender.namespace
+                && lease.services.get(&folded) == Some(service)
+        })
+    }
+
     /// Records whether the session has instances of a service now, and renews its lease while it
     /// has any.
     pub(super) fn on_registered(&self, sender: &Sender, held: HeldRegistration) {

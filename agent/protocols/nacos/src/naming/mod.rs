@@ -25,7 +25,9 @@ use cluster::view::ViewAnswer;
 use model::Name;
 use model::acl::Access;
 use model::instance::names::{group_and_name, nacos_second_key};
-use model::instance::{CatalogInstance, InstanceChangeV1, InstanceRead, InstanceReply};
+use model::instance::{
+    CatalogInstance, InstanceChangeV1, InstanceRead, InstanceRegistrationV1, InstanceReply,
+};
 use model::row::ClientKindV1;
 use model::rpc::RpcError;
 use rt::{BoundedCache, MemoryShare};
@@ -149,6 +151,37 @@ impl NamingService {
             }
         };
         self.write(scope, name, InstanceChangeV1::Deregister(key)).await
+    }
+
+    /// Repeats a deregistration for the client's earlier connections to this agent. Their instances stay for a
+    /// while after they have closed, and a client that stops may not have registered on its new connection yet.
+    pub(crate) async fn deregister_earlier(
+        &self,
+        scope: &RequestScope,
+        service: &ServiceName,
+        endpoint: &InstanceAddress,
+        target: &ChangeTarget,
+    ) -> NacosResult<()> {
+        let name = &service.catalog;
+        let is_meant = |instance: &CatalogInstance| {
+            let details = instance.details_of(ClientKindV1::Nacos).filter(|it| it.service == *name);
+            let lease = details.and_then(|it| it.lease);
+            endpoint.is_of(instance)
+                && lease.is_some_and(|id| !endpoint.has_heartbeat_lease(service, id))
+        };
+        let registrar = &self.access.context.agent.cluster.instances;
+        let leases =
+            registrar.leases_without_connection(&lease_scope(&scope.sender), name, &is_meant);
+
+        for lease in leases {
+            let empty = InstanceRegistrationV1 {
+                service: Name::clone(name),
+                lease: Some(lease),
+                instances: Vec::new(),
+            };
+            self.write_to(scope, target, &InstanceChangeV1::Register(empty)).await?;
+        }
+        Ok(())
     }
 
     /// Returns `None` if no leader answers in time.
