@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use support::{Muster, eventually, now};
+use support::{Muster, now};
 
 use super::client::{HttpClient, JavaClient, PORT};
 use super::heartbeats::{listed, register, until};
@@ -67,10 +67,7 @@ fn deregistration_removes_the_instance_of_a_closed_connection_but_not_of_an_open
 
     // The last instance of a service would stay for 10 s.
     drop(first);
-    eventually("the end of the first connection", || {
-        let sessions = agents.client.metric("muster_nacos_sessions");
-        if sessions == 1.0 { Ok(()) } else { Err(sessions.to_string()) }
-    });
+    until("1", || agents.client.metric("muster_nacos_sessions").to_string());
     second.deregister("web", "10.0.0.3");
     assert_eq!(in_catalog(&agents.server, "web"), "10.0.0.2");
     second.deregister("web", "10.0.0.2");

@@ -25,16 +25,14 @@ use cluster::view::ViewAnswer;
 use model::Name;
 use model::acl::Access;
 use model::instance::names::{group_and_name, nacos_second_key};
-use model::instance::{
-    CatalogInstance, InstanceChangeV1, InstanceRead, InstanceRegistrationV1, InstanceReply,
-};
+use model::instance::{CatalogInstance, InstanceChangeV1, InstanceRead, InstanceReply};
 use model::row::ClientKindV1;
 use model::rpc::RpcError;
 use rt::{BoundedCache, MemoryShare};
 
 use self::feed::{ClientLabels, FeedReceiver, ServiceFeeds, ServiceSnapshot};
 use self::hosts::{HostList, ServiceQuery, is_in_service};
-use self::instance::InstanceAddress;
+use self::instance::{InstanceAddress, registration};
 use crate::access::{ClusterAccess, FRESH_HOLD, RequestScope, if_namespace_exists};
 use crate::error::NacosResult;
 use crate::names::ServiceName;
@@ -174,12 +172,7 @@ impl NamingService {
             registrar.leases_without_connection(&lease_scope(&scope.sender), name, &is_meant);
 
         for lease in leases {
-            let empty = InstanceRegistrationV1 {
-                service: Name::clone(name),
-                lease: Some(lease),
-                instances: Vec::new(),
-            };
-            self.write_to(scope, target, &InstanceChangeV1::Register(empty)).await?;
+            self.write_to(scope, target, &registration(service, Some(lease), Vec::new())).await?;
         }
         Ok(())
     }
