@@ -189,7 +189,10 @@ impl RestoreCommitV1 {
 }
 
 /// Highest version of the replicated state's format that this release supports.
-pub const STATE_VERSION: u32 = 12;
+pub const STATE_VERSION: u32 = 13;
+
+/// State version of the previous release. Every server supports it, and no cluster works below it.
+pub const STATE_VERSION_MIN: u32 = 12;
 
 /// Body of [`Command::AutopilotV1`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
