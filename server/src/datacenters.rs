@@ -21,13 +21,6 @@ pub(crate) const FIRST_ANSWER_USUAL: Duration = Duration::from_millis(1_500);
 /// A reply with a body.
 pub(crate) type ReplyWithBody = Result<(Reply, ByteStream), RpcError>;
 
-/// Whether an error of [`Datacenters::ask`] means that the other datacenter is down or cut off, and
-/// not that it has refused the request or is busy.
-pub(crate) fn is_outage(error: &RpcError) -> bool {
-    use RpcError::{Broken, Leaving, NoLeader, NoPathToDatacenter};
-    matches!(error, NoPathToDatacenter | NoLeader | Leaving | Broken(_)) || error.is_remote_outage()
-}
-
 /// Access to the other datacenters.
 pub(crate) trait Datacenters: Send + Sync {
     /// Names of the other known datacenters, nearest first.

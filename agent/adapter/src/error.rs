@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use model::command::Rejection;
-use model::rpc::RpcError;
+use model::rpc::{FailureKind, RpcError};
 
 /// The kind of an [`RpcError`], from which an adapter chooses the error of its protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl ErrorKind {
             RpcError::NotFound(_) => Self::NotFound,
             RpcError::Rejected(Rejection::OutcomeUnknown) => Self::Unavailable,
             _ if error.is_upgrade_needed() || error.is_disk_full() => Self::Unavailable,
-            RpcError::Rejected(_) => Self::Refused,
+            _ if error.kind() == FailureKind::Refused => Self::Refused,
             _ => Self::Unavailable,
         }
     }
@@ -50,11 +50,11 @@ impl ErrorKind {
     }
 }
 
-/// Returns the text of an error for a client. If the servers do not know the request, it says what
-/// to do about that.
+/// Returns the text of an error for a client. If the error may mean that the servers do not know the
+/// request, the text also says to upgrade.
 pub fn error_text(error: &RpcError) -> String {
-    match error.is_foreign() {
-        true => "the servers run a release without this protocol: upgrade all of them".to_owned(),
+    match error.kind() == FailureKind::Protocol {
+        true => format!("{error}; if a server runs an older release, upgrade it"),
         false => error.to_string(),
     }
 }

@@ -42,7 +42,7 @@ impl AdapterContext {
         sender: &Sender,
         error: &RpcError,
     ) -> BoxFuture<'static, ()> {
-        if error.is_temporary() {
+        if error.kind().is_temporary() {
             SERVER_REQUESTS.fail(title, error);
         }
 

@@ -20,7 +20,7 @@ use crate::leases::{ClientScope, HeartbeatAnswer, InstanceRegistrar, LeaseKeeper
 use crate::pacing::ListPacer;
 use crate::recent_writes::RecentWrites;
 use crate::traffic::Traffic;
-use crate::view::{View, ViewAnswer, ViewError, ViewQuery, is_unanswered};
+use crate::view::{View, ViewAnswer, ViewError, ViewQuery};
 
 /// Longest time that a read looks for the leader if the view has an answer too.
 const LEADER_HOLD: Duration = Duration::from_secs(1);
@@ -99,7 +99,7 @@ impl Cluster {
         let read = Request::new(InstanceRead::Selected(Vec::new()).into());
         let read = Request { consistency: Consistency::Stale, hold_ms: READY_HOLD_MS, ..read };
         match self.backend.ask(read).await {
-            Err(error) if is_unanswered(&error) => Err(error),
+            Err(error) if error.kind().is_unanswered() => Err(error),
             Ok(Reply { meta, .. })
                 if meta.known_leader && meta.last_contact_ms >= rt::millis(UNHEALTHY_LAG) =>
             {

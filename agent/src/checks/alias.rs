@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::view::is_outage;
 use futures_util::future::{AbortHandle, Abortable, BoxFuture};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -184,7 +183,7 @@ impl RemoteAlias {
                     failures += 1;
                     // While no server answers, or the servers are overloaded, nothing is known
                     // about the target. So the check keeps its status.
-                    if failures > 1 && !is_outage(&error) {
+                    if failures > 1 && !error.kind().is_outage() {
                         let text = format!("cannot read the checks of node {}: {error}", self.node);
                         self.report(Status::Critical, &text);
                     }

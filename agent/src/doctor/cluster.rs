@@ -165,7 +165,7 @@ fn without_survey(error: &RpcError, trials: &AgentTrials) -> Vec<Finding> {
     let unknown = |reason: &str| CLUSTER_UNKNOWN.with("reason", reason);
     if error.is_foreign() {
         vec![unknown("the release of the server that was asked is too old")]
-    } else if error.is_temporary() && !error.is_limited() {
+    } else if error.kind().is_unanswered() {
         let kind = if trials.join_error.is_some() { &NO_SERVERS_UNJOINED } else { &NO_SERVERS };
         vec![kind.with("error", error), unknown("no server answers")]
     } else {

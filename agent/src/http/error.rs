@@ -7,7 +7,7 @@ use http::StatusCode;
 use model::api::json::Json;
 use model::command::Rejection;
 use model::range::RangeRejectionV1;
-use model::rpc::{ErrorCause, RpcError};
+use model::rpc::{ErrorCause, FailureKind, RpcError};
 
 /// An error response. The text is the response body, byte for byte: clients match on it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -108,16 +108,6 @@ impl ApiError {
         json.into_bytes().into()
     }
 
-    /// Explains the error with which servers of an older release answer a request for `feature`.
-    pub(crate) fn or_needs_upgrade(self, feature: &str) -> Self {
-        match self {
-            ApiError::Rpc(error) if error.is_foreign() => ApiError::Internal(format!(
-                "the servers run a release without {feature}: upgrade all of them"
-            )),
-            error => error,
-        }
-    }
-
     /// Adds a note in parentheses to a refusal, or to the error for a missing object.
     pub(crate) fn with_note(mut self, note: &str) -> Self {
         if let ApiError::Forbidden(text)
@@ -137,10 +127,15 @@ impl ApiError {
         if self.status() != StatusCode::FORBIDDEN || !of_token {
             return self;
         }
-        ApiError::Forbidden(format!(
+
+        let text = format!(
             "{text} (the request had no token; the agent used its default token, \
              acl.tokens.default)"
-        ))
+        );
+        match self {
+            ApiError::Rpc(_) => ApiError::Rpc(RpcError::Forbidden(text)),
+            _ => ApiError::Forbidden(text),
+        }
     }
 }
 
@@ -163,7 +158,7 @@ impl From<ViewError> for ApiError {
 /// Returns the text of an error from the servers. If the error may mean that an older release does
 /// not know the operation, the text also says to upgrade.
 fn rpc_text(error: &RpcError) -> String {
-    match error.is_foreign() {
+    match error.kind() == FailureKind::Protocol {
         true => format!("{error}; if a server runs an older release, upgrade it"),
         false => error.to_string(),
     }

@@ -110,7 +110,7 @@ async fn look_up(call: &Call) -> Result<TokenLookup, ApiError> {
         Ok(Some(home)) => Ok(TokenLookup::Here(home)),
         Ok(None) => Ok(TokenLookup::Unchecked),
         Err(AclError::Rpc(error)) if error.is_denied() => Box::pin(look_up_remotely(call)).await,
-        Err(AclError::Rpc(error)) if error.is_temporary() => Err(error.into()),
+        Err(AclError::Rpc(error)) if error.kind().is_temporary() => Err(error.into()),
         // The servers have no access control yet, or refuse all requests with this token.
         Err(_) => Ok(TokenLookup::Unwatched(Arc::new(TokenHome::NONE))),
     }

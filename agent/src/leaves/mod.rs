@@ -13,7 +13,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use cluster::view::{ASK_HOLD, View, ViewQuery, ViewSubscription, is_outage};
+use cluster::view::{ASK_HOLD, View, ViewQuery, ViewSubscription};
 use model::backend::Backend;
 use model::connect::{ConnectOp, ConnectReply, LeafCertificate, SignedCertificate};
 use model::rpc::{Request, RpcError};
@@ -215,7 +215,7 @@ impl Leaves {
             None => self.request(key).await,
         };
         match issued {
-            Err(error) if is_outage(&error) => stored.ok_or(error),
+            Err(error) if error.kind().is_outage() => stored.ok_or(error),
             issued => issued.inspect(|leaf| store.put(&key.1, leaf, self.clock.wall_ms())),
         }
     }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use cluster::leases::BackupChange;
 use cluster::problems::SERVER_REQUESTS;
 use cluster::record;
-use cluster::view::is_outage;
 use model::NodeId;
 use model::gossip::members::Membership as _;
 use model::instance::owners::CHANGE_AGE_MAX_MS;
@@ -154,7 +153,7 @@ async fn write(sources: &PeerDependencies, change: &BackupChange) {
             other => other.err(),
         };
         let Some(error) = error else { return };
-        if !is_outage(&error) && !error.is_disk_full() {
+        if !error.kind().is_outage() && !error.is_disk_full() {
             tracing::warn!(%error,
                 "the servers refuse a change of instances that a failed agent has accepted without them");
             return;

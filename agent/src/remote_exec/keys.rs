@@ -70,11 +70,7 @@ impl JobKeys {
             match self.ask(Consistency::Default, Op::Kv(write.clone())).await {
                 Ok(Body::Bool(true)) => return Ok(()),
                 Ok(_) => return Err(format!("cannot write {name}: another session holds the key")),
-                Err(error)
-                    if error.may_retry()
-                        || error.is_limited()
-                        || matches!(error, RpcError::NoServers) =>
-                {
+                Err(error) if error.kind().is_outage() => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 Err(error) => return Err(error.to_string()),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::acl::{AclError, Authorizer};
-use cluster::view::{ASK_HOLD, View, ViewError, ViewQuery, ViewSubscription, is_outage};
+use cluster::view::{ASK_HOLD, View, ViewError, ViewQuery, ViewSubscription};
 use model::acl::{Access, Resource};
 use model::appconfig::{AppClient, AppRead, AppReply, ContentBody, FileView};
 use model::connect::{CaRoots, ConnectOp, ConnectReply};
@@ -86,7 +86,7 @@ impl ReadFollower {
         loop {
             let error = self.follow_in_namespace(&question, report, &mut pause).await;
             report(match &error {
-                ViewError::Rpc(refusal) if !is_outage(refusal) => {
+                ViewError::Rpc(refusal) if !refusal.kind().is_outage() => {
                     DataAnswer::Failed(error.to_string())
                 }
                 _ => DataAnswer::Unavailable(error.to_string()),
@@ -119,7 +119,7 @@ impl ReadFollower {
                 Err(error) => error,
             };
             report(match &error {
-                AclError::Rpc(cause) if is_outage(cause) => {
+                AclError::Rpc(cause) if cause.kind().is_outage() => {
                     DataAnswer::Unavailable(error.to_string())
                 }
                 _ => DataAnswer::Failed(error.to_string()),
@@ -153,7 +153,7 @@ impl ReadFollower {
                 },
                 // An empty list from `default` would replace that of the token's namespace.
                 Ok(None) => return ViewError::Outage,
-                Err(AclError::Rpc(error)) if error.is_denied() || error.is_temporary() => {
+                Err(AclError::Rpc(error)) if error.is_denied() || error.kind().is_temporary() => {
                     return ViewError::Rpc(error);
                 }
                 // The servers have no access control yet, or refuse all reads with this token.

@@ -6,6 +6,7 @@
 
 mod cause;
 mod error;
+mod failure_kind;
 mod properties;
 mod protocol;
 mod reply;
@@ -46,6 +47,7 @@ use crate::znode::ZnodeOp;
 
 pub use self::cause::ErrorCause;
 pub use self::error::RpcError;
+pub use self::failure_kind::FailureKind;
 pub use self::properties::OpProperties;
 pub use self::protocol::ClientProtocol;
 pub use self::reply::{

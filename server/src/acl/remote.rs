@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use super::resolver::TOKEN_BYTES;
 use super::{AclSubject, clear_foreign_rules, primary_datacenter};
 use crate::config::Config;
-use crate::datacenters::{Datacenters, is_outage};
+use crate::datacenters::Datacenters;
 
 /// Maximum time for which an unknown secret is remembered. It is short, because the secret may
 /// belong to a token that was just created.
@@ -156,7 +156,8 @@ impl Inner {
         };
         // Only an outage gives permissions to an unchecked token, because any client can make the
         // primary datacenter busy. And if tokens are replicated, a missing one is hardly valid.
-        if !is_outage(&error) || acl.replicate_tokens {
+        let is_primary_down = error.kind().is_temporary() && !error.kind().is_undecided();
+        if !is_primary_down || acl.replicate_tokens {
             return Err(error);
         }
         let identity = AclIdentity {

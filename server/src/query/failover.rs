@@ -199,7 +199,7 @@ fn too_late() -> RpcError {
 
 /// Whether the error leaves open which instances a datacenter has.
 fn is_silent(error: &RpcError) -> bool {
-    error.may_retry() || error.is_remote_outage()
+    error.kind().is_outage()
 }
 
 #[cfg(test)]

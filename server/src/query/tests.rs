@@ -537,7 +537,7 @@ async fn a_failover_without_a_result_says_which_datacenters_are_silent() {
     let request = Request::new(Op::PreparedQueryExecute(Box::new(named("q"))));
     let error = dc1.run(request, &others).await.expect_err("dc2 may have instances");
 
-    assert!(error.is_remote_outage());
+    assert_eq!(error.kind(), model::rpc::FailureKind::RemoteUnreachable);
     assert_eq!(error.silent_datacenters(), Some(vec!["dc2"]));
 }
 

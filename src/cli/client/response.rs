@@ -1,12 +1,32 @@
 //! A response that has arrived whole.
 
-use model::rpc::RpcError;
+use model::rpc::{FailureKind, RpcError};
 use reqwest::StatusCode;
 use reqwest::header::{self, HeaderMap};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::{ApiError, ApiResult};
+
+/// Parts of the texts with which Consul and agents of release 0.5.0 report a broken connection to a server.
+/// Their common beginning, `rpc error making call`, is no sign: Consul puts it before refusals too.
+const BROKEN_TEXTS: [&str; 15] = [
+    "rpc error making call: cannot connect to ",
+    " broke before the answer arrived",
+    " did not answer in time",
+    " no longer leads",
+    " is no longer alive",
+    "rpc error making call: the stream was closed",
+    "leadership lost while committing log",
+    "rpc error getting client",
+    "rpc error making call: EOF",
+    "rpc error making call: stream closed",
+    "rpc error making call: session shutdown",
+    "i/o deadline reached",
+    "i/o timeout",
+    "connection reset by peer",
+    "broken pipe",
+];
 
 /// Response of the agent, with its whole body.
 pub struct ApiResponse {
@@ -81,12 +101,10 @@ impl ApiResponse {
         let code = self.status.as_u16();
         let text = format!("Unexpected response code: {code} ({}){advice}", text.trim());
 
-        if !self.is_unavailable() {
-            ApiError::Refused(self.status, text)
-        } else if self.reports(&RpcError::NoLeader) {
-            ApiError::NoLeader(text)
-        } else {
-            ApiError::Unavailable(text)
+        match self.failure() {
+            FailureKind::NoLeader => ApiError::NoLeader(text),
+            kind if kind.is_temporary() => ApiError::Unavailable(text),
+            _ => ApiError::Refused(self.status, text),
         }
     }
 
@@ -96,7 +114,7 @@ impl ApiResponse {
         let text = String::from_utf8_lossy(&self.body);
 
         if text.contains("Namespaces are a Consul Enterprise feature") {
-            "; create it with muster namespace create, or upgrade the agent"
+            "; create it with muster namespace create"
         } else if text.trim() == RpcError::AclNotFound.to_string() {
             "; give the SecretID of a current token, not its AccessorID"
         } else {
@@ -104,24 +122,38 @@ impl ApiResponse {
         }
     }
 
-    /// Returns whether the body has the text of this error. Consul may put other text around it.
-    fn reports(&self, error: &RpcError) -> bool {
-        String::from_utf8_lossy(&self.body).contains(&error.to_string())
+    /// Whether the request has failed for a reason that says nothing about the request itself.
+    pub(super) fn is_unavailable(&self) -> bool {
+        self.failure().is_temporary()
     }
 
-    /// Consul's API has the status 500 both for outages and for invalid requests, so its text decides.
-    pub(super) fn is_unavailable(&self) -> bool {
-        let outages = [
-            RpcError::NoLeader,
-            RpcError::NoServers,
-            RpcError::NoPathToDatacenter,
-            RpcError::NotReady,
-        ];
-        match self.status.as_u16() {
-            429 | 502..=504 => true,
-            500 => outages.iter().any(|outage| self.reports(outage)),
-            _ => false,
-        }
+    /// Returns what has failed, if this response is an error.
+    fn failure(&self) -> FailureKind {
+        let named = self.header(FailureKind::HEADER).and_then(FailureKind::named);
+        named.unwrap_or_else(|| match self.status.as_u16() {
+            429 => FailureKind::Limited,
+            500 => failure_in(&String::from_utf8_lossy(&self.body)),
+            502..=504 => FailureKind::Broken,
+            _ => FailureKind::Refused,
+        })
+    }
+}
+
+/// Returns the failure that the body of a response with status 500 reports. Consul and agents of release 0.5.0
+/// send this status for outages and for invalid requests, and no header that tells them apart.
+fn failure_in(text: &str) -> FailureKind {
+    let outages = [
+        RpcError::NoLeader,
+        RpcError::NoServers,
+        RpcError::NoPathToDatacenter,
+        RpcError::NotReady,
+        RpcError::remote_outage(),
+    ];
+    // Consul may put other text around its errors.
+    match outages.iter().find(|outage| text.contains(&outage.to_string())) {
+        Some(outage) => outage.kind(),
+        None if BROKEN_TEXTS.iter().any(|part| text.contains(part)) => FailureKind::Broken,
+        None => FailureKind::Refused,
     }
 }
 
@@ -160,10 +192,36 @@ mod tests {
     }
 
     #[test]
+    fn header_decides_instead_of_the_text() {
+        for (kind, body, is_outage) in [
+            ("broken", "a text that no list has", true),
+            ("remote-unreachable", "", true),
+            ("refused", "invalid session \"No cluster leader\"", false),
+            ("protocol", "rpc error making call: a message exceeds the frame", false),
+            ("of-a-later-release", "No cluster leader", true),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(FailureKind::HEADER, header::HeaderValue::from_static(kind));
+            let response =
+                ApiResponse::new(StatusCode::INTERNAL_SERVER_ERROR, headers, body.into());
+            assert_eq!(response.error().is_outage(), is_outage, "{kind}");
+        }
+    }
+
+    #[test]
     fn outages_are_told_from_refusals() {
         for (status, body, is_outage) in [
             (500, "No cluster leader", true),
             (500, "rpc error making call: No known Consul servers", true),
+            (
+                500,
+                "rpc error making call: the connection to 10.0.0.1:8300 broke before the answer arrived",
+                true,
+            ),
+            (500, "rpc error making call: 10.0.0.1:8300 did not answer in time", true),
+            (500, "rpc error making call: EOF", true),
+            (500, "Remote DC has no server currently reachable", true),
+            (500, "rpc error making call: Missing node registration", false),
             (429, "", true),
             (503, "", true),
             (500, "Invalid session", false),

@@ -175,15 +175,8 @@ impl Authorizer {
                 self.note_login(&login, None);
                 Err(LoginError::Refused)
             }
-            Err(LoginError::Rpc(error)) if is_outage(&error) && !error.is_limited() => {
+            Err(LoginError::Rpc(error)) if error.kind().is_unanswered() => {
                 Ok(self.stored_password(&login).await.ok_or(error)?)
-            }
-            // Servers of older releases have no users.
-            Err(LoginError::Rpc(error)) if error.is_foreign() => {
-                match self.resolve(&secret).await {
-                    Ok(_) => Ok(secret),
-                    Err(_) => Err(LoginError::Refused),
-                }
             }
             result => result,
         }
@@ -250,7 +243,7 @@ impl Authorizer {
         let key = LoginName::AccessKey(Name::clone(&signed.key_name));
         match self.logins.with_signature(signed.clone(), Name::clone(&agent_token), client).await {
             Ok(token) => Ok(self.store_login(key, agent_token, token)),
-            Err(LoginError::Rpc(error)) if is_outage(&error) && !error.is_limited() => {
+            Err(LoginError::Rpc(error)) if error.kind().is_unanswered() => {
                 Ok(self.stored_signature(&signed).await.ok_or(error)?)
             }
             Err(error) => Err(error),
@@ -396,7 +389,7 @@ impl Authorizer {
         }
         match self.resolve(secret).await {
             Ok(_) => Ok(self.known_expiry(secret)),
-            Err(AclError::Rpc(error)) if is_undecided(&error) => Err(error),
+            Err(AclError::Rpc(error)) if error.kind().is_undecided() => Err(error),
             Err(_) => Ok(None),
         }
     }
@@ -429,7 +422,7 @@ impl Authorizer {
         let caller = match resolved {
             Ok(caller) if caller.is_checked() => Some(caller),
             Ok(_) => self.stored_caller(secret).transpose()?,
-            Err(AclError::Rpc(error)) if is_outage(&error) && !is_undecided(&error) => {
+            Err(AclError::Rpc(error)) if error.kind().is_unreachable() => {
                 self.stored_caller(secret).transpose()?
             }
             Err(error) => return Err(error),
@@ -530,11 +523,11 @@ impl Authorizer {
             answer = match self.identity(secret, Consistency::Default).await {
                 // The leader cannot say now whether there is such a token. Forget what is known
                 // about it, because it may have been deleted.
-                Err(error) if is_undecided(&error) => {
+                Err(error) if error.kind().is_undecided() => {
                     self.known.with(|known| known.doubt(secret));
                     return Err(error.into());
                 }
-                Err(error) if is_outage(&error) => Err(RpcError::AclNotFound),
+                Err(error) if error.kind().is_unreachable() => Err(RpcError::AclNotFound),
                 answer => answer,
             };
         }
@@ -553,10 +546,12 @@ impl Authorizer {
                 self.on_missing(secret);
                 Err(RpcError::AclNotFound.into())
             }
-            Err(error) if !self.server && is_undecided(&error) => {
+            Err(error) if !self.server && error.kind().is_undecided() => {
                 self.while_undecided(secret, error)
             }
-            Err(error) if !self.server && is_outage(&error) => self.without_servers(secret),
+            Err(error) if !self.server && error.kind().is_unreachable() => {
+                self.without_servers(secret)
+            }
             Err(error) => Err(error.into()),
         }
     }
@@ -624,16 +619,4 @@ impl Authorizer {
             None => Ok(Arc::new(Caller::unchecked(self.settings.default_allow))),
         }
     }
-}
-
-/// Whether the servers respond, but cannot answer now: there are too many requests, or a server has
-/// not caught up yet. This says nothing about the token.
-fn is_undecided(error: &RpcError) -> bool {
-    error.is_limited() || *error == RpcError::NotReady
-}
-
-/// Whether the error means that no server could answer. If a server has refused the request, this
-/// is not an outage.
-fn is_outage(error: &RpcError) -> bool {
-    error.may_retry() || matches!(error, RpcError::NoServers)
 }

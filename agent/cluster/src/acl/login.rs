@@ -109,9 +109,7 @@ impl Logins {
         let token = match checked {
             // Without servers, a secret gets what it would get as the token of a request.
             Err(LoginError::Rpc(error))
-                if error.is_temporary()
-                    && !error.is_limited()
-                    && secret.parse::<AclId>().is_ok() =>
+                if error.kind().is_unanswered() && secret.parse::<AclId>().is_ok() =>
             {
                 self.forgive(attempt.as_ref());
                 return Ok(secret);
@@ -197,7 +195,9 @@ impl Logins {
             let extends = self.settings.down_policy != DownPolicy::Deny;
             match (running.ok_or(RpcError::Busy)?.await, known) {
                 (Ok(token), _) => Ok(CheckedToken::Confirmed(token, self.settings.token_ttl)),
-                (Err(LoginError::Rpc(error)), Some(known)) if extends && error.is_temporary() => {
+                (Err(LoginError::Rpc(error)), Some(known))
+                    if extends && error.kind().is_temporary() =>
+                {
                     Ok(CheckedToken::Confirmed(known.token, RETRY))
                 }
                 (Err(LoginError::Refused), Some(known)) => {

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::client_files::{ClientFiles, FileChange, FileFreshness, FileScope, KnownFile};
 use super::{FileClient, FileFollower, SubscriberGuard, WaitKind, files_of};
 use crate::last_known::app_read;
-use crate::view::{ViewAnswer, ViewError, ViewQuery, ViewSubscription, is_outage};
+use crate::view::{ViewAnswer, ViewError, ViewQuery, ViewSubscription};
 
 /// Maximum number of files and apps that a client can name for one stream.
 pub const STREAM_FILES_MAX: usize = 5_000;
@@ -236,7 +236,7 @@ impl FileStream {
         match view.ask(question).await {
             Ok(answer) => Ok(answer.reply.meta.known_leader.then_some(answer)),
             Err(ViewError::Outage) => Ok(None),
-            Err(ViewError::Rpc(error)) if is_outage(&error) => Ok(None),
+            Err(ViewError::Rpc(error)) if error.kind().is_outage() => Ok(None),
             Err(error) => Err(error),
         }
     }

@@ -15,7 +15,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use super::shared_read::{ChangeFeed, FeedScope, is_all};
 use super::subscription::ChangeSubscription;
 use crate::problems::SERVER_REQUESTS;
-use crate::view::is_outage;
 
 /// Number of subscribers of one client that can catch up at once. Each holds a reply until the
 /// client has taken it.
@@ -96,7 +95,7 @@ impl FeedClient {
         match self.enable(!first.continues).await {
             Ok(not_before) => self.ask(ChangesRead { not_before, ..first }).await,
             // The recent changes are better than none, as while the disk of the leader is full.
-            Err(error) if !first.continues && !is_outage(&error) => {
+            Err(error) if !first.continues && !error.kind().is_outage() => {
                 let reply = self.ask(ChangesRead { continues: true, ..first }).await;
                 reply.map_err(|second| if is_history_off(&second) { error } else { second })
             }
@@ -148,7 +147,7 @@ impl FeedClient {
             let mut problem = SERVER_REQUESTS.handle();
             loop {
                 match feed.ask(request.clone(), seen).await {
-                    Err(error) if is_outage(&error) => {
+                    Err(error) if error.kind().is_outage() => {
                         problem.fail(&error);
                         feed.back_off(&mut pause).await;
                     }

@@ -18,7 +18,6 @@ use super::change::FeedChange;
 use super::distributor::{ChangeDistributor, NextFeedRead, SubscriberId};
 use crate::problems::SERVER_REQUESTS;
 use crate::shared_limit::SharedLimit;
-use crate::view::is_outage;
 
 /// Maximum number of shared reads. A client agent's connection to a server must keep room for the
 /// view and for other requests.
@@ -204,7 +203,7 @@ impl ChangeFeed {
                     // Let the subscribers run, even if the next reply is ready at once.
                     tokio::task::yield_now().await;
                 }
-                Err(error) if is_outage(&error) => {
+                Err(error) if error.kind().is_outage() => {
                     read.update(|core, _| core.on_unfinished());
                     self.back_off(&mut pause).await;
                 }

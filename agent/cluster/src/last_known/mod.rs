@@ -52,7 +52,7 @@ use model::backend::Backend;
 use model::connect::ConnectReply;
 use model::gossip::members::{Members, Membership};
 use model::row::SecretV1;
-use model::rpc::{Body, Consistency, Meta, Op, Reply, RpcError, RpcResult};
+use model::rpc::{Body, Consistency, FailureKind, Meta, Op, Reply, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use peers::TAG;
 use rt::{Clock, Tasks};
@@ -255,7 +255,7 @@ impl LastKnown {
                 return Err(RpcError::NotReady);
             }
             // A query has tried to fail over, so its local instances have failed.
-            Err(error) if read.is_local && error.is_remote_outage() => {
+            Err(error) if read.is_local && error.kind() == FailureKind::RemoteUnreachable => {
                 self.answers(read.share()).remove_if(&read.bytes, &|_, it| it.is_local_result);
                 self.unsaved.notify_one();
             }

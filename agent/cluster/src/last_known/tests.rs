@@ -126,7 +126,8 @@ impl Fixture {
         };
         let asking =
             async { self.last_known.checked(&read, servers.fake.backend().ask(request).await) };
-        let asked = self.last_known.or_last_known(&read, bounds, asking, crate::view::is_outage);
+        let asked =
+            self.last_known.or_last_known(&read, bounds, asking, |it| it.kind().is_outage());
         let (reply, from_servers) = match timeout(LIMIT, asked).await.ok()?.ok()? {
             AnswerWithOrigin::Servers(reply) => (reply, true),
             AnswerWithOrigin::LastKnown(reply) => (reply, false),

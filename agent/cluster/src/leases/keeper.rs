@@ -18,7 +18,6 @@ use super::ClientScope;
 use super::queues::ScopeQueues;
 use crate::contact::Contact;
 use crate::problems::SERVER_REQUESTS;
-use crate::view::{is_outage, is_unanswered};
 
 /// Time for which renewals in the background are collected.
 const COLLECT_TIME: Duration = Duration::from_millis(100);
@@ -157,7 +156,7 @@ impl LeaseKeeper {
                     pause = ttl / 3;
                     match answer.map(|renewal| renewal.result) {
                         Ok(RenewalResult::Renewed(_)) => {}
-                        Err(error) if is_outage(&error) => pause = RETRY_PAUSE,
+                        Err(error) if error.kind().is_outage() => pause = RETRY_PAUSE,
                         Ok(RenewalResult::Unknown) if keeper.contact.link_age() < REPAIR_TIME => {
                             pause = RETRY_PAUSE;
                         }
@@ -218,7 +217,7 @@ impl LeaseKeeper {
                 let asked = ids.iter().map(|(id, _)| *id).collect();
                 let results = match self.send(&scope, asked, Some(BACKGROUND_HOLD_MS)).await {
                     Ok((_, results)) => results,
-                    Err(error) if is_outage(&error) => {
+                    Err(error) if error.kind().is_outage() => {
                         problem.fail(&error);
                         self.put_back(&scope, &all[sent * RENEWALS_MAX..]);
                         sleep(RETRY_PAUSE).await;
@@ -274,7 +273,7 @@ impl LeaseKeeper {
             self.backend.ask(Request { hold_ms, ..request }).await.inspect_err(|error| {
                 // A server whose own packets are lost still hears the leader for a while. Its leases are
                 // running out, so it must not also wait for an election.
-                if is_unanswered(error)
+                if error.kind().is_unanswered()
                     && rt::millis(self.clock.now() - began) >= BACKGROUND_HOLD_MS
                 {
                     self.contact.on_alarm();

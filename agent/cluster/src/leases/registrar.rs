@@ -21,7 +21,6 @@ use super::{ChangeTarget, ClientScope, InstanceWriter, OpenConnection};
 use crate::acl::{AclError, RestoreGuard};
 use crate::merge::PeerSource;
 use crate::problems::PROVISIONAL_INSTANCES;
-use crate::view::is_outage;
 
 /// How long a failed change waits for the outage to begin, if the servers are gone or lack disk space. An
 /// agent that has just started needs three seconds to declare one.
@@ -325,7 +324,7 @@ impl InstanceRegistrar {
             _ = contact.until(|status| status.phase.is_outage()) => false,
             result = self.disconnects.report(scope, id, grace) => {
                 // If the leader is only overloaded, the lease runs out by itself.
-                result.unwrap_or_else(|error| is_outage(&error) && contact.has_leader())
+                result.unwrap_or_else(|error| error.kind().is_outage() && contact.has_leader())
             }
         }
     }

@@ -14,7 +14,6 @@ use super::labels::CallerLabels;
 use super::quota::{QuotaDecision, QuotaLoanResult, QuotaTable};
 use super::rule_feeds::{ServiceKey, ServiceRules};
 use crate::problems::SERVER_REQUESTS;
-use crate::view::is_outage;
 
 /// Average pause between two requests for the same service. Each pause is random, because an agent
 /// that always came just after another one would always find the bucket empty.
@@ -85,7 +84,7 @@ impl QuotaLimiter {
                 Ok(Reply { body: Body::QuotaGrants(grants), .. }) => {
                     QuotaLoanResult::Granted(grants)
                 }
-                Err(error) if is_outage(error) => QuotaLoanResult::Unanswered,
+                Err(error) if error.kind().is_outage() => QuotaLoanResult::Unanswered,
                 _ => QuotaLoanResult::Refused,
             };
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::catalog::delta;
 use model::id::LogIndex;
-use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult};
+use model::rpc::{Body, Consistency, Op, Reply, Request, RpcResult};
 use rt::Backoff;
 
 use super::entry::CacheEntry;
@@ -101,7 +101,7 @@ async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
             LogIndex::ZERO
         }
         Ok(SourcedAnswer { answer, .. }) => keep(guard, LogIndex::ZERO, answer.reply).0,
-        Err(error) if is_unanswered(&error) && entry.has_overlay() => {
+        Err(error) if error.kind().is_unanswered() && entry.has_overlay() => {
             entry.set_broken(table.now_ms());
             entry.offer(table, None);
             guard.resize(0);
@@ -155,7 +155,7 @@ async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
                     (false, false) => Duration::ZERO,
                 };
             }
-            Err(error) if is_outage(&error) => {
+            Err(error) if error.kind().is_outage() => {
                 if !entry.is_broken() {
                     tracing::debug!(request = %subject(&entry.question.op), %error,
                         "cannot update cached catalog data; retrying");
@@ -283,20 +283,6 @@ impl TrafficBudget {
 /// because people read a file right after they have published it.
 fn shortest_pause(op: &Op) -> Duration {
     if matches!(op, Op::AppConfig(_)) { Duration::ZERO } else { RENEW_PAUSE }
-}
-
-/// Returns true if the servers could not answer, and false if they refused the request. A rate
-/// limit does not count as a refusal, because it says nothing about the data.
-pub fn is_outage(error: &RpcError) -> bool {
-    error.may_retry()
-        || error.is_limited()
-        || matches!(error, RpcError::NoServers)
-        || error.is_remote_outage()
-}
-
-/// Like [`is_outage`], but false for a rate limit, which a client must see so that it slows down.
-pub fn is_unanswered(error: &RpcError) -> bool {
-    is_outage(error) && !error.is_limited()
 }
 
 /// Names the data that a read asks for, for the log.

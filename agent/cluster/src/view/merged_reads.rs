@@ -12,9 +12,7 @@ use model::{LogIndex, Name, QueryId};
 use tokio::time::Instant;
 
 use super::read_plan::{SILENT_SERVER_WAIT, query_timeout};
-use super::{
-    ASK_HOLD, AnswerSource, ClientRead, View, ViewAnswer, ViewError, ViewQuery, is_unanswered,
-};
+use super::{ASK_HOLD, AnswerSource, ClientRead, View, ViewAnswer, ViewError, ViewQuery};
 use crate::deadline::{Deadline, STEP_MIN};
 use crate::merge::{DiscoveryMode, PeerSource, QueryRerun, definition_for, keep_listed};
 
@@ -86,7 +84,7 @@ impl View {
                     None => fresh.answer,
                 });
             }
-            Some(Err(error)) if !is_unanswered(&error) => return Err(error.into()),
+            Some(Err(error)) if !error.kind().is_unanswered() => return Err(error.into()),
             _ => {}
         }
 
@@ -138,7 +136,7 @@ impl View {
                         }
                         reply.meta.known_leader
                     }
-                    Err(error) => !is_unanswered(&error),
+                    Err(error) => !error.kind().is_unanswered(),
                 },
             };
             if !is_done {
@@ -187,7 +185,7 @@ impl View {
         let (known, explained) = tokio::join!(self.execute_query(question, deadline), explaining);
         let definition = explained.as_ref().and_then(definition_in);
         let (known, has_result) = match (known, definition.zip(explained.as_ref())) {
-            (Err(error), Some((query, reply))) if is_unanswered(&error) => {
+            (Err(error), Some((query, reply))) if error.kind().is_unanswered() => {
                 (Reply { meta: reply.meta, body: empty_result(query) }, false)
             }
             (known, _) => (known?, true),

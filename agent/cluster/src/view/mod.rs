@@ -76,7 +76,6 @@ pub use client_read::{
     AnswerSource, BlockingWait, ClientRead, ReadPolicy, RequestSender, ServerAttempt, SourcedAnswer,
 };
 pub use entry::EntryHandle;
-pub use follow::{is_outage, is_unanswered};
 pub use permissions::PermissionWatch;
 pub(crate) use size::measured;
 pub use subscription::ViewSubscription;

@@ -16,7 +16,7 @@ use model::rpc::{Body, Op};
 use rt::Tasks;
 use tokio::sync::watch;
 
-use super::{ASK_HOLD, ViewQuery, is_outage};
+use super::{ASK_HOLD, ViewQuery};
 use crate::last_known::names_hash;
 use crate::settings::ClusterSettings;
 
@@ -87,7 +87,7 @@ impl PermissionWatch {
         let (dc, token) = (Name::clone(dc), Name::clone(token));
         let question = ViewQuery { dc, token, ..ViewQuery::new(Op::AclRead(AclRead::Identity)) };
         let body = match self.backend.ask(question.request(ASK_HOLD)).await {
-            Err(error) if is_outage(&error) => return None,
+            Err(error) if error.kind().is_outage() => return None,
             answer => answer.map(|reply| reply.body),
         };
         let mut hasher = DefaultHasher::new();

@@ -26,7 +26,7 @@ use super::merged_reads::stale;
 use super::read_plan::{self, AttemptLimits, ELECTION_WAIT, FirstAttempt, ReadData};
 use super::read_plan::{ContactFacts, LastKnownRule, ReadFacts, ReadPlan, ReadSource};
 use super::table::EntryTable;
-use super::{ReadPolicy, View, ViewError, ViewQuery, is_outage, is_unanswered};
+use super::{ReadPolicy, View, ViewError, ViewQuery};
 use crate::Deadline;
 use crate::last_known::{AnswerWithOrigin, LastKnown, ReadBounds, ReadKey, is_configuration};
 use crate::merge::{DiscoveryMode, is_mergeable};
@@ -357,6 +357,9 @@ pub(super) fn or_last_known<'a, T: 'a>(
         silence: rule.on_silence,
     };
 
-    let is_replaced = if rule.on_rate_limit { is_outage } else { is_unanswered };
+    let is_replaced = move |error: &RpcError| match rule.on_rate_limit {
+        true => error.kind().is_outage(),
+        false => error.kind().is_unanswered(),
+    };
     last_known.or_last_known(key, bounds, asking, is_replaced)
 }

@@ -83,10 +83,9 @@ impl From<RpcError> for EtcdError {
             (
                 RpcError::Protocol(_) | RpcError::Rejected(Rejection::Other(_)),
                 ErrorKind::Unavailable,
-            ) => Self::new(
-                GrpcCode::Unavailable,
-                format!("muster: all servers must be upgraded first: {error}"),
-            ),
+            ) => {
+                Self::new(GrpcCode::Unavailable, format!("muster: {}", adapter::error_text(&error)))
+            }
             (_, ErrorKind::Unavailable) => Self::TIMED_OUT,
             (_, ErrorKind::Busy) => Self::TOO_MANY_REQUESTS,
             (_, ErrorKind::Denied) => Self::PERMISSION_DENIED,
@@ -153,7 +152,8 @@ mod tests {
             (RpcError::NoServers, GrpcCode::Unavailable, "no leader"),
             (RpcError::Broken("lost".into()), GrpcCode::Unavailable, "timed out"),
             (RpcError::Rejected(Rejection::OutcomeUnknown), GrpcCode::Unavailable, "timed out"),
-            (RpcError::Protocol("unknown".into()), GrpcCode::Unavailable, "upgraded"),
+            (RpcError::Protocol("unknown".into()), GrpcCode::Unavailable, "upgrade it"),
+            (RpcError::remote_outage(), GrpcCode::Unavailable, "Remote DC"),
             (RpcError::agent_limited(), GrpcCode::ResourceExhausted, "too many requests"),
             (other("disk space exhausted: …"), GrpcCode::ResourceExhausted, "space exceeded"),
             (other("no such thing"), GrpcCode::FailedPrecondition, "muster: no such thing"),

@@ -7,7 +7,6 @@ use adapter::http::{HttpParams, StatusCode};
 use adapter::{AdapterContext, Sender};
 use cluster::acl::Caller;
 use cluster::leases::{ChangeTarget, ClientScope, HeartbeatAnswer};
-use cluster::view::is_outage;
 use model::Name;
 use model::acl::{Access, Resource};
 use model::instance::aliases::derived_metadata;
@@ -114,7 +113,7 @@ impl InstanceCall<'_> {
             _ => match Box::pin(self.of_leader(RENEWAL_HOLD_MS)).await {
                 Ok(found) if found.as_ref().is_some_and(is_valid) => {}
                 Ok(_) => return Err(EurekaError::NOT_FOUND),
-                Err(error) if is_outage(&error) => {}
+                Err(error) if error.kind().is_outage() => {}
                 Err(error) => return Err(error.into()),
             },
         }

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 use adapter::{AdapterContext, ErrorKind, Sender};
 use bytes::Bytes;
 use cluster::appconfig::{FileAnswer, app_read};
-use cluster::view::is_outage;
 use model::Name;
 use model::appconfig::{
     AppClient, AppRead, AppReply, ContentBody, ReleaseSelector, ReleaseView, check_short_name,
@@ -190,7 +189,7 @@ impl Repository {
             for set in sets.into_iter().flatten().filter(|_| check_short_name("app", app).is_ok()) {
                 let is_optional = required.is_none() && set != FileSet::Current;
                 files = match self.read_set(sender, app, set, may_be_left_out).await {
-                    Err(error) if is_optional && is_outage(&error) => continue,
+                    Err(error) if is_optional && error.kind().is_outage() => continue,
                     files => files?,
                 };
                 if let Some(found) = files.look_up(app, AppLayout::FILE, &AppClient::default()) {
@@ -267,7 +266,9 @@ impl Repository {
                 self.has_old_servers.store(true, Ordering::Relaxed);
                 return Ok(None);
             }
-            Err(error) if is_outage(&error) && self.has_old_servers.load(Ordering::Relaxed) => {
+            Err(error)
+                if error.kind().is_outage() && self.has_old_servers.load(Ordering::Relaxed) =>
+            {
                 return Ok(None);
             }
             answer => answer?,

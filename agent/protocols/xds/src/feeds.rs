@@ -120,7 +120,7 @@ impl FeedFollower {
                     self.feed.send_replace(FeedState::Unknown);
                 }
                 // The pause reports it.
-                _ if error.is_temporary() => {}
+                _ if error.kind().is_temporary() => {}
                 _ => _ = SERVER_REQUESTS.fail(TITLE, &error),
             }
             self.context.pause_after(TITLE, &self.sender, &error).await;

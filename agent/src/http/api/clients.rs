@@ -51,7 +51,7 @@ async fn leases(call: Call) -> Result<ApiResponse, ApiError> {
         text.parse::<u32>().ok().filter(|limit| (1..=PAGE_LEASES_MAX).contains(limit))
     })?;
     let op = LeaseOp::List { kind, after, limit: limit.unwrap_or(LEASES_DEFAULT) };
-    let reply = call.send(&options, op.into()).await.map_err(needs_upgrade)?;
+    let reply = call.send(&options, op.into()).await?;
     let LeaseReply::Leases(rows) = reply.body.try_into()? else { return Err(unexpected_reply()) };
     Ok(ApiResponse::json(Json::build(|json| json.array(&rows, lease))))
 }
@@ -69,8 +69,7 @@ pub(super) fn parameter<T>(
 
 async fn instances(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, service) = (call.options()?, call.named("Missing service name")?);
-    let reply = call.ask(&options, InstanceRead::Service(service).into()).await;
-    let reply = reply.map_err(needs_upgrade)?;
+    let reply = call.ask(&options, InstanceRead::Service(service).into()).await?;
     let found = InstanceReply::of(&reply.body)?;
     let node = call.params.text("node");
     let id = call.params.text("id");
@@ -86,7 +85,7 @@ async fn put_override(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let (key, edits) = override_edits(&call.json()?)?;
     let op = InstanceOp::Write(None, vec![InstanceChangeV1::Edit(key, edits)]);
-    let reply = call.send(&options, op.into()).await.map_err(needs_upgrade)?;
+    let reply = call.send(&options, op.into()).await?;
     match only_result(reply.body)? {
         Body::Bool(true) => Ok(ApiResponse::bool(true)),
         _ => Err(ApiError::NotFound("The node has no instance with this ServiceID".into())),
@@ -95,8 +94,7 @@ async fn put_override(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn read_metadata(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, service) = (call.options()?, call.named("Missing service name")?);
-    let reply = call.ask(&options, InstanceRead::Service(service).into()).await;
-    let reply = reply.map_err(needs_upgrade)?;
+    let reply = call.ask(&options, InstanceRead::Service(service).into()).await?;
     let record = NacosServiceSettings::of(InstanceReply::of(&reply.body)?.settings.as_deref());
     let json = serde_json::to_vec(&record.metadata).map_err(|_| unexpected_reply())?;
     Ok(ApiResponse::json(json).meta(&reply.meta))
@@ -108,8 +106,7 @@ async fn put_metadata(call: Call) -> Result<ApiResponse, ApiError> {
     let metadata = serde_json::from_value(call.json()?);
     let metadata =
         metadata.map_err(|_| ApiError::BadRequest("The body must be an object of texts".into()))?;
-    let read = call.send(&options, InstanceRead::Service(Name::clone(&name)).into()).await;
-    let read = read.map_err(needs_upgrade)?;
+    let read = call.send(&options, InstanceRead::Service(Name::clone(&name)).into()).await?;
     let old = InstanceReply::of(&read.body)?.settings.as_deref();
     let change = InstanceChangeV1::PutSettings(ServiceSettingsV1 {
         name,
@@ -123,8 +120,7 @@ async fn put_metadata(call: Call) -> Result<ApiResponse, ApiError> {
 async fn read_threshold(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let service = call.named("Missing service name")?;
-    let reply = call.ask(&options, InstanceRead::Service(service).into()).await;
-    let reply = reply.map_err(needs_upgrade)?;
+    let reply = call.ask(&options, InstanceRead::Service(service).into()).await?;
 
     let settings = InstanceReply::of(&reply.body)?.settings.as_deref();
     let threshold = settings.and_then(|it| it.protection_threshold.parse::<f64>().ok());
@@ -142,8 +138,7 @@ async fn put_threshold(call: Call) -> Result<ApiResponse, ApiError> {
         _ => return Err(ApiError::BadRequest("Threshold must be a number, or null".into())),
     };
 
-    let read = call.send(&options, InstanceRead::Service(Name::clone(&name)).into()).await;
-    let read = read.map_err(needs_upgrade)?;
+    let read = call.send(&options, InstanceRead::Service(Name::clone(&name)).into()).await?;
     let old = InstanceReply::of(&read.body)?.settings.as_deref();
     let change = InstanceChangeV1::PutSettings(ServiceSettingsV1 {
         name,
@@ -205,10 +200,6 @@ fn override_edits(body: &Value) -> Result<(InstanceKeyV1, Vec<InstanceEditV1>), 
         return Err(ApiError::BadRequest(text.into()));
     }
     Ok((key, edits))
-}
-
-fn needs_upgrade(error: ApiError) -> ApiError {
-    error.or_needs_upgrade("the protocols of etcd, Nacos and Eureka")
 }
 
 fn lease(json: &mut Json, status: &LeaseStatus) {

@@ -55,7 +55,6 @@ async fn import(call: Call) -> Result<ApiResponse, ApiError> {
     });
     let import = KeyImport { revision: LogIndex(body.revision), keys: keys.collect() };
     import.validate().map_err(|error| ApiError::BadRequest(error.to_string()))?;
-    let reply = call.send(&call.write_options()?, Op::Kv(KvWrite::Import(import))).await;
-    reply.map_err(|error| error.or_needs_upgrade("the import of keys"))?;
+    call.send(&call.write_options()?, Op::Kv(KvWrite::Import(import))).await?;
     Ok(ApiResponse::json(b"true".to_vec()))
 }

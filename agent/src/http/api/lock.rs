@@ -18,7 +18,6 @@ use crate::http::route::Route;
 const REASON: HeaderName = HeaderName::from_static("x-muster-lock-reason");
 /// Longest time for which a failed attempt waits for a leader that can name the reason.
 const REASON_HOLD: Duration = Duration::from_secs(1);
-const FEATURE: &str = "the lock queue";
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![Route::watch("/v1/lock/queue/", queue)]
@@ -33,8 +32,7 @@ async fn queue(call: Call) -> Result<ApiResponse, ApiError> {
         call.params.has("session").then(|| call.params.text("session").parse::<SessionId>());
     let session =
         session.transpose().map_err(|why| ApiError::BadRequest(format!("session: {why}")))?;
-    let reply = call.ask(&options, Op::LockQueue { key: call.rest.clone(), session }).await;
-    let reply = reply.map_err(|error| error.or_needs_upgrade(FEATURE))?;
+    let reply = call.ask(&options, Op::LockQueue { key: call.rest.clone(), session }).await?;
     let queue = LockQueue::try_from(reply.body)?;
     let body = json!({
         "Key": call.rest_text(),
@@ -54,19 +52,16 @@ pub(super) async fn acquire(
     flags: u64,
 ) -> Result<ApiResponse, ApiError> {
     let (key, session) = (call.rest.clone(), call.params.text("acquire").as_ref().into());
-    let reply = match call.params.has("queue") {
-        true => {
-            let op = Op::Kv(KvWrite::AcquireOrWait { key, value, flags, session });
-            call.send(options, op).await.map_err(|error| error.or_needs_upgrade(FEATURE))?
-        }
-        false => {
-            call.send(options, Op::Kv(KvWrite::Acquire { key, value, flags, session })).await?
-        }
+    let write = match call.params.has("queue") {
+        true => KvWrite::AcquireOrWait { key, value, flags, session },
+        false => KvWrite::Acquire { key, value, flags, session },
     };
+    let reply = call.send(options, Op::Kv(write)).await?;
+
     match reply.body {
         Body::Bool(true) | Body::Done => Ok(ApiResponse::bool(true)),
         Body::Bool(false) => {
-            let reason = Box::pin(find_reason(call, options, reply.meta.index)).await;
+            let reason = Box::pin(find_reason(call, options)).await;
             let reason = HeaderValue::from_static(reason.unwrap_or("unknown"));
             Ok(ApiResponse::bool(false).header(REASON, reason))
         }
@@ -74,35 +69,22 @@ pub(super) async fn acquire(
     }
 }
 
-/// Returns why the log entry with the index `failed` did not acquire the lock.
-async fn find_reason(call: &Call, options: &Options, failed: LogIndex) -> Option<&'static str> {
+/// Returns why the session of the request has not acquired the lock.
+async fn find_reason(call: &Call, options: &Options) -> Option<&'static str> {
     let options = Options {
         consistency: Consistency::Default,
         min_index: LogIndex::ZERO,
         hold: options.hold.min(REASON_HOLD),
         ..options.clone()
     };
-    let (key, session) = (call.rest.clone(), call.params.text("acquire").parse().ok());
-    let reply = match call.send(&options, Op::LockQueue { key: key.clone(), session }).await {
-        Err(ApiError::Rpc(error)) if error.is_foreign() => {
-            call.send(&options, Op::KvGet { key }).await
-        }
-        reply => reply,
-    };
-    reason(&reply.ok()?.body, failed)
-}
+    let session = call.params.text("acquire").parse().ok();
+    let reply =
+        call.send(&options, Op::LockQueue { key: call.rest.clone(), session }).await.ok()?;
 
-fn reason(found: &Body, failed: LogIndex) -> Option<&'static str> {
-    Some(match found {
-        Body::LockQueue(queue) => match **queue {
-            LockQueue { holder: None, is_delayed: true, .. } => "lock-delay",
-            LockQueue { holder: None, length: 1.., .. } => "waiters",
-            // If the lock is free now, its holder has released it after the attempt.
-            _ => "held",
-        },
-        // Older servers have no waiters. So a lock that was free can only have had a lock-delay.
-        Body::KvEntry(Some(row)) if row.session.is_some() || row.modify_index > failed => "held",
-        Body::KvEntry(_) => "lock-delay",
-        _ => return None,
+    Some(match LockQueue::try_from(reply.body).ok()? {
+        LockQueue { holder: None, is_delayed: true, .. } => "lock-delay",
+        LockQueue { holder: None, length: 1.., .. } => "waiters",
+        // If the lock is free now, its holder has released it after the attempt.
+        _ => "held",
     })
 }

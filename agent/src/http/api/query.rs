@@ -5,7 +5,6 @@ mod recent;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use cluster::view::is_outage;
 use http::HeaderMap;
 use model::api::json::Json;
 use model::api::query::{self, QueryDefinitionError};
@@ -185,7 +184,7 @@ async fn execute(
         }
         (Ok((reply, status)), _) => outcome(&reply, status),
         (Err(ApiError::Rpc(error)), Some((reply, age, _)))
-            if is_outage(&error) && age <= fresh.stale_if_error =>
+            if error.kind().is_outage() && age <= fresh.stale_if_error =>
         {
             outcome(&reply, CacheStatus::Hit(age.as_secs()))
         }

@@ -19,8 +19,7 @@ pub(crate) fn routes() -> Vec<Route> {
 async fn search(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let query = query(&call)?;
-    let reply = call.ask(&options, AppOp::Search(query).into()).await;
-    let reply = reply.map_err(|error| error.or_needs_upgrade("the search"))?;
+    let reply = call.ask(&options, AppOp::Search(query).into()).await?;
     let results = SearchResults::try_from(reply.body)?;
     Ok(ApiResponse::json(as_json(&results)).meta(&reply.meta))
 }

@@ -1,7 +1,6 @@
 //! `/v1/status`: addresses of the leader and of the Raft peers. It works without a leader, because
 //! health probes and starting clients use it.
 
-use cluster::view::is_unanswered;
 use model::Name;
 use model::api::json::Json;
 use model::rpc::{Body, Consistency, Op};
@@ -31,7 +30,7 @@ async fn leader(call: Call) -> Result<ApiResponse, ApiError> {
         Ok(Body::Address(address)) => json.text(&address),
         Ok(_) => return Err(unexpected_reply()),
         // Health pages of applications ask this. An error would take them all out of use.
-        Err(error) if options.dc.is_empty() && is_unanswered(&error) => json.text(""),
+        Err(error) if options.dc.is_empty() && error.kind().is_unanswered() => json.text(""),
         Err(error) => return Err(error.into()),
     };
     Ok(ApiResponse::json(json.into_bytes()))

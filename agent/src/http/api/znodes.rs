@@ -53,8 +53,7 @@ async fn import(call: Call) -> Result<ApiResponse, ApiError> {
     };
     let znodes: Result<Vec<_>, _> = items.iter().map(copy::from_json).collect();
     let op = ZnodeOp::Import(znodes.map_err(ApiError::BadRequest)?);
-    let reply = call.send(&call.write_options()?, op.into()).await;
-    let reply = reply.map_err(|error| error.or_needs_upgrade("znodes"))?;
+    let reply = call.send(&call.write_options()?, op.into()).await?;
     let ZnodeReply::Imported(failures) = reply.body.try_into()? else {
         return Err(unexpected_reply());
     };
@@ -82,8 +81,7 @@ async fn read_one(
 ) -> Result<Result<ZnodeAnswer, ZnodeErrorV1>, ApiError> {
     let options = Options { min_index: LogIndex::ZERO, ..call.options()? };
     let op = ZnodeOp::Read(ZnodeReads { reads: vec![read], ..ZnodeReads::default() });
-    let reply = call.ask(&options, op.into()).await;
-    let reply = reply.map_err(|error| error.or_needs_upgrade("znodes"))?;
+    let reply = call.ask(&options, op.into()).await?;
     match ZnodeReply::try_from(reply.body) {
         Ok(ZnodeReply::Answers(mut answers)) => answers.pop().ok_or_else(unexpected_reply),
         _ => Err(unexpected_reply()),

@@ -14,6 +14,7 @@ use http::{HeaderMap, Method, StatusCode};
 use hyper::body::Body as _;
 use model::api::json;
 use model::backend::ByteStream;
+use model::rpc::FailureKind;
 
 use super::parts::{self, BodyParts};
 use super::{ApiResponse, ContentType};
@@ -164,6 +165,10 @@ fn failure(error: &ApiError) -> Response {
         && let Ok(value) = HeaderValue::from_str(allow)
     {
         response.headers_mut().insert(header::ALLOW, value);
+    }
+    if let ApiError::Rpc(cause) = error {
+        let kind = HeaderValue::from_static(cause.kind().name());
+        response.headers_mut().insert(FailureKind::HEADER, kind);
     }
     // Both statuses are only used for rate limits and overload.
     if matches!(error.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {

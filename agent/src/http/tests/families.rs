@@ -56,27 +56,33 @@ async fn expect(server: &TestServer, table: &[(&str, &str, u16, &str)]) {
 }
 
 #[tokio::test]
-async fn servers_without_queues_still_show_why_a_lock_was_refused() {
+async fn refused_lock_has_no_reason_if_the_leader_is_lost() {
     let server = open(|request| match &request.op {
         Op::Kv(KvWrite::Acquire { .. }) => reply(Body::Bool(false)),
-        Op::KvGet { key } if key == "held" => {
-            let row = KvV1 { session: Some(SessionId([1; 16])), ..(*entry("held", "")).clone() };
-            reply(Body::KvEntry(Some(Arc::new(row))))
-        }
-        Op::KvGet { key } if key == "free" => {
-            let row = KvV1 { modify_index: LogIndex(1), ..(*entry("free", "")).clone() };
-            reply(Body::KvEntry(Some(Arc::new(row))))
-        }
-        Op::KvGet { .. } => Err(RpcError::NoLeader),
-        _ => Err(RpcError::Protocol("unknown operation".to_owned())),
+        _ => Err(RpcError::NoLeader),
     })
     .await;
-    for (key, reason) in [("held", "held"), ("free", "lock-delay"), ("other", "unknown")] {
-        let seen = server.send("PUT", &format!("/v1/kv/{key}?acquire=s"), "", b"").await;
-        assert_eq!((&*seen.text(), seen.header("x-muster-lock-reason")), ("false", Some(reason)));
+
+    let seen = server.send("PUT", "/v1/kv/a?acquire=s", "", b"").await;
+    assert_eq!((&*seen.text(), seen.header("x-muster-lock-reason")), ("false", Some("unknown")));
+}
+
+#[tokio::test]
+async fn errors_of_the_servers_name_their_kind_in_a_header() {
+    for (error, kind) in [
+        (RpcError::NoLeader, "no-leader"),
+        (RpcError::Broken("reset".into()), "broken"),
+        (RpcError::remote_outage(), "remote-unreachable"),
+        (RpcError::agent_limited(), "limited"),
+        (RpcError::AclNotFound, "refused"),
+    ] {
+        let server = open(move |_| Err(error.clone())).await;
+        let seen = server.send("PUT", "/v1/kv/a", "", b"").await;
+        assert_eq!(seen.header("x-muster-failure"), Some(kind));
+
+        let invalid = server.send("PUT", "/v1/kv/", "", b"").await;
+        assert_eq!(invalid.header("x-muster-failure"), None);
     }
-    let text = "the servers run a release without the lock queue: upgrade all of them";
-    expect(&server, &[("PUT", "/v1/kv/held?acquire=s&queue", 500, text)]).await;
 }
 
 #[tokio::test]

@@ -29,7 +29,7 @@ use std::time::Duration;
 use model::backend::{Backend, ServerLinkState};
 use model::gossip::members::{Members, Membership};
 use model::row::CheckV1;
-use model::rpc::{Body, NodeWithServices, Op, Reply, Request, RpcError};
+use model::rpc::{Body, FailureKind, NodeWithServices, Op, Reply, Request, RpcError};
 use model::{Name, NodeId};
 use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot};
@@ -225,7 +225,7 @@ impl CatalogSyncer {
                 *rt::lock(&self.local.sync_error) = Some(error.clone());
                 let now = self.clock.now();
                 self.schedule.on_pushed();
-                if error.is_temporary() {
+                if error.kind().is_temporary() {
                     let (draw, is_limited) = (self.rng.unit(), error.is_limited());
                     self.schedule.on_push_failed(now, count, draw, is_limited);
                 } else if error.is_missing_namespace() && !is_full {
@@ -390,17 +390,17 @@ impl CatalogSyncer {
     /// operation separately, so that an invalid one does not block the others.
     async fn send(&self, pushes: &[CatalogPush]) -> Result<Vec<Result<(), RpcError>>, RpcError> {
         match self.write(pushes).await {
-            Err(error) if !error.is_temporary() && pushes.len() > 1 => {
+            Err(error) if !stops_all_pushes(&error) && pushes.len() > 1 => {
                 tracing::warn!(namespace = self.local.logged_namespace(), %error,
                     "the servers rejected a batch of catalog changes; sending them one by one");
             }
-            Err(error) if !error.is_temporary() => return Ok(vec![Err(error)]),
+            Err(error) if !stops_all_pushes(&error) => return Ok(vec![Err(error)]),
             answer => return answer,
         }
         let mut results = Vec::with_capacity(pushes.len());
         for push in pushes {
             match self.write(std::slice::from_ref(push)).await {
-                Err(error) if !error.is_temporary() => results.push(Err(error)),
+                Err(error) if !stops_all_pushes(&error) => results.push(Err(error)),
                 answer => results.extend(answer?),
             }
         }
@@ -479,4 +479,10 @@ impl CatalogSyncer {
         let deferred = self.local.state().next_deferred().map(|due| self.schedule.push_time(due));
         look.min(self.schedule.next()).min(deferred.unwrap_or(look)).max(now)
     }
+}
+
+/// Whether other pushes would fail in the same way. An outage of the primary datacenter concerns only
+/// the tokens that the servers have to look up there.
+fn stops_all_pushes(error: &RpcError) -> bool {
+    error.kind().is_temporary() && error.kind() != FailureKind::RemoteUnreachable
 }

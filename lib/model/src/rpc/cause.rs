@@ -1,7 +1,7 @@
 //! Errors that differ only in their texts: creates them, and tells them apart.
 //!
-//! Earlier releases cannot decode new variants of [`RpcError`], so many causes travel as text. Other
-//! releases recognise these texts too, so they must not change.
+//! The previous release cannot decode new variants of [`RpcError`], so many causes travel as text. It
+//! recognises these texts too, and some are replicated outcomes, so they must not change.
 
 use super::RpcError;
 use crate::acl::LOGIN_REFUSED;
@@ -108,9 +108,6 @@ impl RpcError {
 
     /// Creates the error for a write that exceeds the leader's rate limit (status 503). No other
     /// server can execute it.
-    ///
-    /// There is no variant for this error, because the first releases could not decode one. They
-    /// derive the status from the error text.
     pub fn leader_limited() -> Self {
         Self::Rejected(Rejection::Other(LEADER_LIMITED.to_owned()))
     }
@@ -121,7 +118,7 @@ impl RpcError {
     }
 
     /// Creates the error for a request that names a namespace, in a cluster that has never had one
-    /// except `default`. Releases without namespaces send the same text.
+    /// except `default`.
     pub fn without_namespaces(name: &str) -> Self {
         Self::Rejected(Rejection::Other(format!("{WITHOUT}{name}\"")))
     }
@@ -180,8 +177,7 @@ impl Rejection {
 
     /// Creates the error for an agent that registers a service which a client has deregistered
     /// everywhere. The text is part of the replicated outcome, and agents recognise it, so it must
-    /// not change. There is no variant for this error, because earlier releases could not decode
-    /// one.
+    /// not change.
     pub fn deregistered_everywhere(service: &str) -> Self {
         Self::Other(format!("{}{service}{}", DEREGISTERED.0, DEREGISTERED.1))
     }

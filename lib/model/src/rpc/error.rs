@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::ErrorCause;
+use super::{ErrorCause, FailureKind};
 use crate::command::Rejection;
 
 /// Reasons why a request failed. The error texts are Consul's, because clients match them.
@@ -42,7 +42,7 @@ pub enum RpcError {
     /// been applied.
     #[error("rpc error making call: {0}")]
     Broken(String),
-    /// The peer uses an unknown version of the protocol, or sent invalid bytes.
+    /// A message was damaged, cut off or too large, or its receiver does not know its operation or version.
     #[error("rpc error making call: {0}")]
     Protocol(String),
     /// The server is shutting down or leaving the cluster.
@@ -75,13 +75,8 @@ impl RpcError {
         matches!(self.classify(), ErrorCause::MissingNamespace | ErrorCause::WithoutNamespaces)
     }
 
-    /// Whether this is the error [`RpcError::remote_outage`].
-    pub fn is_remote_outage(&self) -> bool {
-        self.classify() == ErrorCause::RemoteOutage
-    }
-
     /// Translates a server's error for a login. Servers report too many wrong passwords as
-    /// [`Rejection::TooManyOpen`], because older agents know no other limit that is not retried.
+    /// [`Rejection::TooManyOpen`].
     #[must_use]
     pub fn for_login(self) -> Self {
         match self {
@@ -100,24 +95,10 @@ impl RpcError {
         self.classify() == ErrorCause::LeaderLimited
     }
 
-    /// Whether the error says nothing about the request itself: no server could be reached, or the
-    /// servers cannot process requests now.
-    pub fn is_temporary(&self) -> bool {
-        self.may_retry()
-            || self.is_limited()
-            || matches!(self, Self::NoServers | Self::NoPathToDatacenter)
-    }
-
     /// Whether the request was rejected because of too many requests. It had no effect, and should
     /// not be sent again at once.
     pub fn is_limited(&self) -> bool {
-        matches!(
-            self.classify(),
-            ErrorCause::Overloaded
-                | ErrorCause::AgentLimited
-                | ErrorCause::LeaderLimited
-                | ErrorCause::PasswordsLimited
-        )
+        matches!(self.kind(), FailureKind::Limited | FailureKind::Overloaded)
     }
 
     /// Whether the token is unknown, or may not do what was asked (status 403).
@@ -129,14 +110,8 @@ impl RpcError {
     /// Writes carry a [`RetryV1`](crate::command::RetryV1), so a write that is sent twice is
     /// applied only once.
     pub fn may_retry(&self) -> bool {
-        matches!(
-            self,
-            RpcError::NoLeader
-                | RpcError::NotReady
-                | RpcError::Busy
-                | RpcError::Broken(_)
-                | RpcError::Leaving
-        ) || self.is_leader_limited()
+        use FailureKind::{Broken, NoLeader, NotReady, Overloaded};
+        matches!(self.kind(), NoLeader | NotReady | Overloaded | Broken)
     }
 
     /// Whether the server that handled the request runs a release that does not know the operation.
@@ -144,28 +119,5 @@ impl RpcError {
     /// instead.
     pub fn is_foreign(&self) -> bool {
         matches!(self, RpcError::Protocol(_))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rate_limits_are_recognised_by_their_texts() {
-        let other = || RpcError::Rejected(Rejection::Other("invalid".into()));
-        // Columns: the error, whether a limit caused it, and whether servers and agents send the
-        // request again.
-        for (error, limited, retried) in [
-            (RpcError::Busy, true, true),
-            (RpcError::leader_limited(), true, true),
-            // The client that sent the request to the agent decides whether to try again.
-            (RpcError::agent_limited(), true, false),
-            (RpcError::Rejected(Rejection::TooManyOpen), true, false),
-            (RpcError::NoLeader, false, true),
-            (other(), false, false),
-        ] {
-            assert_eq!((error.is_limited(), error.may_retry()), (limited, retried), "{error:?}");
-        }
     }
 }

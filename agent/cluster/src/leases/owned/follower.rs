@@ -18,7 +18,6 @@ use super::OwnedInstances;
 use crate::leases::ClientScope;
 use crate::leases::writer::WriteOutcome;
 use crate::problems::SERVER_REQUESTS;
-use crate::view::is_outage;
 
 /// Maximum number of tokens whose registrations are followed. The copies of further ones are only
 /// compared after an outage.
@@ -101,7 +100,7 @@ async fn run(
         problem.set(result.as_ref().err());
         match result {
             Ok(()) => {}
-            Err(error) if is_outage(&error) => sleep(RETRY_PAUSE).await,
+            Err(error) if error.kind().is_outage() => sleep(RETRY_PAUSE).await,
             // The token or the namespace is gone, or the servers were replaced by older ones.
             Err(error) => {
                 sleep(RETRY_PAUSE).await;

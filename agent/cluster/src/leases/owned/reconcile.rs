@@ -27,7 +27,6 @@ use super::table::{EntryKey, OwnedTable};
 use crate::leases::ClientScope;
 use crate::leases::writer::WriteOutcome;
 use crate::problems::SERVER_REQUESTS;
-use crate::view::is_outage;
 
 /// Maximum number of registrations in one round.
 const ROUND_MAX: usize = 256;
@@ -81,7 +80,7 @@ pub(super) async fn run(owned: Arc<OwnedInstances>) {
             continue;
         }
         let answers = join_all(answers).await;
-        let is_retried = |error: &&RpcError| is_outage(error) || error.is_disk_full();
+        let is_retried = |error: &&RpcError| error.kind().is_outage() || error.is_disk_full();
         problem.set(answers.iter().find_map(|answer| answer.as_ref().err().filter(is_retried)));
         if answers.iter().any(|answer| answer.as_ref().is_err_and(RpcError::is_disk_full)) {
             owned.contact.on_alarm();
@@ -172,7 +171,7 @@ fn state(
         let mut results = writes.await.into_iter();
         let change = results.next().ok_or_else(RpcError::unexpected_reply)??;
         // The instances matter more than their overrides, so only an outage fails the other statements.
-        match results.filter_map(Result::err).find(is_outage) {
+        match results.filter_map(Result::err).find(|error| error.kind().is_outage()) {
             Some(error) => Err(error),
             // The reply does not say whether there was nothing to remove, or a later registration.
             None if !change.is_found && remaining.await.is_ok_and(|rows| !rows.is_empty()) => {
@@ -224,7 +223,7 @@ fn report_silence(
     let writing = owned.writer.write(scope, None, statement);
     Box::pin(async move {
         match writing.await {
-            Err(error) if is_outage(&error) => Err(error),
+            Err(error) if error.kind().is_outage() => Err(error),
             Ok(_) | Err(_) => Ok(CatalogAnswer::SilenceNoted),
         }
     })
@@ -322,7 +321,7 @@ fn finish(
             entry.need = Some(CatalogNeed::Confirmation);
             true
         }
-        Err(error) if is_outage(&error) || error.is_disk_full() => true,
+        Err(error) if error.kind().is_outage() || error.is_disk_full() => true,
         Err(error) => {
             if entry.is_unwritten() {
                 tracing::warn!(service = %key.0.1, %error,

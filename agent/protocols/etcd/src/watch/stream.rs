@@ -9,7 +9,6 @@ use std::time::Duration;
 use adapter::grpc::GrpcCode;
 use bytes::Bytes;
 use cluster::feed::{ChangeSubscription, FeedClient};
-use cluster::view::is_unanswered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use model::backend::BoxFuture;
 use model::history::TopicV1;
@@ -174,7 +173,7 @@ impl WatchStream {
                 feed.consistency =
                     if member.has_leader() { Consistency::Default } else { Consistency::Stale };
                 match feed.subscribe(Some(&range), after).await {
-                    Err(error) if is_unanswered(&error) => {}
+                    Err(error) if error.kind().is_unanswered() => {}
                     result => return FinishedRequest::Create(request, Box::new(result)),
                 }
                 sleep(CREATE_PAUSE).await;

@@ -12,7 +12,7 @@ use adapter::{AdapterContext, Sender};
 use cluster::acl::Caller;
 use cluster::feed::{ChangeSubscription, FeedUpdate};
 use cluster::problems::SERVER_REQUESTS;
-use cluster::view::{ViewAnswer, ViewQuery, is_outage};
+use cluster::view::{ViewAnswer, ViewQuery};
 use model::acl::{AclRead, AclReply, Resource};
 use model::catalog::blocked_gossip::is_blocked;
 use model::history::{RowChange, TopicV1};
@@ -105,7 +105,7 @@ impl CatalogFollower {
         loop {
             match self.follow(&mut permissions, patience_end).await {
                 Ok(()) => {}
-                Err(error) if !is_outage(&error) => return error,
+                Err(error) if !error.kind().is_outage() => return error,
                 Err(error) => {
                     SERVER_REQUESTS.fail("Eureka", &error);
                     tracing::debug!(%error, "cannot load the instances for Eureka; retrying");
@@ -153,7 +153,9 @@ impl CatalogFollower {
         };
         let mut changes = match subscribed {
             Ok(changes) => changes,
-            Err(error) if !is_outage(&error) => return self.load(Consistency::Default).await,
+            Err(error) if !error.kind().is_outage() => {
+                return self.load(Consistency::Default).await;
+            }
             Err(error) if self.has_catalog() => return Err(error),
             Err(_) => return self.load(Consistency::Stale).await,
         };
@@ -230,7 +232,7 @@ impl CatalogFollower {
         let request = self.request(Op::AclRead(AclRead::Identity));
         let request = Request { namespace: model::DEFAULT_NAMESPACE.into(), ..request };
         let reply = match self.context.send(request).await {
-            Err(error) if is_outage(&error) => return Ok(()),
+            Err(error) if error.kind().is_outage() => return Ok(()),
             reply => reply?,
         };
         if let Body::Acl(reply) = reply.body
@@ -312,7 +314,7 @@ impl CatalogFollower {
             let reply = loop {
                 let read = InstanceRead::Selected(keys.to_vec());
                 match self.context.send(self.request(read.into())).await {
-                    Err(error) if is_outage(&error) => {
+                    Err(error) if error.kind().is_outage() => {
                         // Requests must not wait for the end of the outage.
                         SERVER_REQUESTS.fail("Eureka", &error);
                         self.copy.on_handled(self.copy.take_written(pending));

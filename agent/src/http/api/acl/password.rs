@@ -27,16 +27,14 @@ async fn log_in(call: Call) -> Result<ApiResponse, ApiError> {
     let options = Options { consistency: Consistency::Stale, ..without_token(&call)? };
     let read = AclRead::Login { login: Box::new(login.clone()), accepts_secret: false };
     match ask_for_token(&call, &options, Op::AclRead(read), &login).await {
-        Err(ApiError::Rpc(error))
-            if error.is_temporary() && !error.is_limited() && call.dc()?.is_empty() =>
-        {
+        Err(ApiError::Rpc(error)) if error.kind().is_unanswered() && call.dc()?.is_empty() => {
             log_in_without_servers(&call, &login).await?.ok_or(ApiError::Rpc(error))
         }
         Err(ApiError::Rpc(error)) if error.classify() == ErrorCause::LoginRefused => {
             call.context.authorizer.note_login(&login, None);
             Err(error.into())
         }
-        answer => answer.map_err(|error| error.or_needs_upgrade("users")),
+        answer => answer,
     }
 }
 
@@ -76,7 +74,7 @@ async fn change(call: Call) -> Result<ApiResponse, ApiError> {
     if answer.is_ok() {
         call.context.authorizer.note_login(&old, None);
     }
-    answer.map_err(|error| error.or_needs_upgrade("changes of one's own password"))
+    answer
 }
 
 /// Responds with the token that the servers return, and remembers that `login` yields it.

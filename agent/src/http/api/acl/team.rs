@@ -58,8 +58,7 @@ fn namespace(call: &Call) -> Result<Name, ApiError> {
 }
 
 fn members(reply: Result<AclReply, ApiError>) -> Result<ApiResponse, ApiError> {
-    let reply = reply.map_err(|error| error.or_needs_upgrade("teams"))?;
-    let AclReply::Members(members) = reply else { return Err(unexpected_reply()) };
+    let AclReply::Members(members) = reply? else { return Err(unexpected_reply()) };
     Ok(ApiResponse::json(Json::build(|json| {
         json.array(&members, |json, member| {
             json.object(|fields| {

@@ -27,17 +27,17 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 async fn list(call: Call) -> Result<ApiResponse, ApiError> {
-    listing(&call, AclRead::Users).await.map_err(needs_upgrade)
+    listing(&call, AclRead::Users).await
 }
 
 async fn read_one(call: Call) -> Result<ApiResponse, ApiError> {
     let name = call.named(NO_NAME)?;
-    found(&call, AclRead::User { name }, MISSING).await.map_err(needs_upgrade)
+    found(&call, AclRead::User { name }, MISSING).await
 }
 
 async fn create(call: Call) -> Result<ApiResponse, ApiError> {
     let user = body(&call, UNDECODED, decode::user)?;
-    written(&call, AclWrite::UserCreate(user)).await.map_err(needs_upgrade)
+    written(&call, AclWrite::UserCreate(user)).await
 }
 
 async fn update(call: Call) -> Result<ApiResponse, ApiError> {
@@ -51,26 +51,19 @@ async fn update(call: Call) -> Result<ApiResponse, ApiError> {
     };
     if let Some(roles) = parameter(&call, "if-roles", "ids with commas between them", &ids)? {
         let write = Op::AclWrite(Box::new(AclWrite::UserUpdateIf { input: user.clone(), roles }));
-        match call.send(&call.write_options()?, write).await.map(|reply| reply.body) {
-            Ok(Body::Acl(reply)) => return only_object(&reply),
-            Ok(Body::Bool(false)) => {
+        return match call.send(&call.write_options()?, write).await?.body {
+            Body::Acl(reply) => only_object(&reply),
+            Body::Bool(false) => {
                 let changed = ApiResponse::text("The user has changed: read it again");
-                return Ok(changed.status(StatusCode::CONFLICT));
+                Ok(changed.status(StatusCode::CONFLICT))
             }
-            Ok(_) => return Err(unexpected_reply()),
-            // Older servers have no teams, whose owners change roles.
-            Err(ApiError::Rpc(error)) if error.is_foreign() => {}
-            Err(error) => return Err(error),
-        }
+            _ => Err(unexpected_reply()),
+        };
     }
-    written(&call, AclWrite::UserUpdate(user)).await.map_err(needs_upgrade)
+    written(&call, AclWrite::UserUpdate(user)).await
 }
 
 async fn remove(call: Call) -> Result<ApiResponse, ApiError> {
     let what = AclWrite::UserDelete { name: call.named(NO_NAME)? };
-    delete(&call, what, "Cannot find user to delete").await.map_err(needs_upgrade)
-}
-
-fn needs_upgrade(error: ApiError) -> ApiError {
-    error.or_needs_upgrade("users")
+    delete(&call, what, "Cannot find user to delete").await
 }

@@ -66,7 +66,7 @@ async fn confirm(call: &Call, op: Op) -> Result<(), ApiError> {
 
     let options = call.own_options()?;
     match tokio::time::timeout(CONFIRMATION_MAX, Box::pin(call.send(&options, op))).await {
-        Ok(Err(ApiError::Rpc(error @ RpcError::Rejected(_)))) if !error.is_temporary() => {
+        Ok(Err(ApiError::Rpc(error @ RpcError::Rejected(_)))) if !error.kind().is_temporary() => {
             Err(error.into())
         }
         _ => Ok(()),

@@ -186,7 +186,7 @@ async fn agent_problems(call: &Call, options: &Options) -> Option<Result<AgentPr
     Some(match answer {
         Ok(Ok(DiagnosisReply::AgentProblems(problems))) => Ok(problems),
         Ok(Ok(_)) => Err(RpcError::unexpected_reply().to_string()),
-        Ok(Err(error)) => Err(error.or_needs_upgrade("this list").to_string()),
+        Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("the leader has not answered in time".to_owned()),
     })
 }
@@ -379,7 +379,7 @@ async fn examine(
         namesakes: match namesakes {
             Ok(DiagnosisReply::Namesakes(all)) => Ok(all),
             Ok(_) => Err(RpcError::unexpected_reply().to_string()),
-            Err(error) => Err(error.or_needs_upgrade("this search").to_string()),
+            Err(error) => Err(error.to_string()),
         },
     };
     match mesh {

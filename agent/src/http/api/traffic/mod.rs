@@ -26,7 +26,6 @@ use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
 const NO_SERVICE: &str = "Missing service name";
-const FEATURE: &str = "traffic rules";
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
@@ -45,7 +44,7 @@ pub(crate) fn routes() -> Vec<Route> {
 async fn read(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, service) = (call.options()?, call.rest_text());
     let op = if service.is_empty() { TrafficOp::List } else { TrafficOp::Read((*service).into()) };
-    let reply = call.ask(&options, op.into()).await.map_err(|it| it.or_needs_upgrade(FEATURE))?;
+    let reply = call.ask(&options, op.into()).await?;
     let rows: Vec<Arc<TrafficRulesV1>> = reply.body.try_into()?;
     let mut documents = rows.iter().map(|row| document::to_json(row));
     let answer = if service.is_empty() {
@@ -69,8 +68,7 @@ async fn write(call: Call) -> Result<ApiResponse, ApiError> {
             .map_err(|error| ApiError::BadRequest(format!("Invalid traffic rules: {error}")))?;
         TrafficCommandV1::Put(rules, cas)
     };
-    let reply = call.send(&options, TrafficOp::Write(command).into()).await;
-    let reply = reply.map_err(|error| error.or_needs_upgrade(FEATURE))?;
+    let reply = call.send(&options, TrafficOp::Write(command).into()).await?;
     Ok(ApiResponse::bool(reply.body.try_into()?))
 }
 
