@@ -21,6 +21,7 @@
 //! | [`watch`] | registry of blocking reads; the cost of a write depends on the reads it wakes |
 //! | [`snapshot`] | writes the state as sorted blocks and reads it back |
 //! | [`stage`] | receives a restore in pieces before it replaces the state |
+//! | `versions` | the state versions at which the effect of a command has changed |
 //! | `invariant` | checks that the state is consistent ([`State::verify`]) |
 //!
 //! To lose no wake-up, a reader must register, then load the state, then wait. The writer must
@@ -48,6 +49,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod txn;
+mod versions;
 pub mod watch;
 
 pub use apply::{ChangeVerdict, StatementVerdict, apply};

@@ -6,9 +6,6 @@
 use model::AclId;
 use sha2::{Digest as _, Sha256};
 
-/// Lowest state version at which approvals count people, and not tokens.
-pub(crate) const STATE_VERSION: u32 = 12;
-
 /// Returns the accessor id for a new token. `person` must be a text that the person cannot choose.
 pub fn accessor_of_person(random: AclId, person: &str) -> AclId {
     let mut bytes = random.0;

@@ -9,11 +9,12 @@ use std::sync::Arc;
 
 use model::command::{NamespaceCommandV1, NamespaceSettingsV1, Outcome, Rejection};
 use model::namespace::NAMESPACES_MAX;
-use model::row::{DeletedNamespaceV1, NamespaceLimitsV1, NamespaceV1, NodeCopyV1};
+use model::row::{DeletedNamespaceV1, NamespaceLimitsV1, NamespaceV1};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 
 use crate::change::{Change, Changes, Row, Table};
 use crate::state::{Space, State};
+use crate::versions;
 
 pub(super) fn apply(
     state: &mut State,
@@ -66,7 +67,7 @@ pub(super) fn apply(
 /// Drops the tables of a namespace, and records that for the agents which have services in it.
 fn delete(state: &mut State, name: &Name, index: LogIndex) {
     let Some(space) = state.spaces.remove(name) else { return };
-    if state.version < NodeCopyV1::STATE_VERSION {
+    if state.version < versions::NODE_COPIES {
         return;
     }
     for node in space.node_copies.keys() {

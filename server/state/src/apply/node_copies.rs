@@ -16,6 +16,7 @@ use crate::change::{Change, Changes, Row};
 use crate::fold::{fold, fold_str};
 use crate::intern::Interner;
 use crate::state::{Space, State};
+use crate::versions;
 
 /// An agent's node in `default`, with the checks of the node itself.
 pub(super) struct OriginalNode {
@@ -40,7 +41,7 @@ pub(super) fn needed_copy(
 ) -> Result<Option<OriginalNode>, Rejection> {
     let (name, agent) = match &envelope.command {
         _ if &*envelope.namespace == DEFAULT_NAMESPACE => return Ok(None),
-        _ if state.version < NodeCopyV1::STATE_VERSION => return Ok(None),
+        _ if state.version < versions::NODE_COPIES => return Ok(None),
         Command::SessionCreateV1(session) => (&session.node, None),
         Command::NodeWriteV1(request) => match &request.write {
             CatalogWriteV1::Register(register) => (&register.node.name, Some(request.id)),

@@ -17,6 +17,7 @@ use self::piece_loader::{LENGTH_BYTES, PieceLoader};
 use crate::apply::{end_restored_sessions, keep_live_nodes, restore_node_copies};
 use crate::state::{Space, State};
 use crate::table::DroppedChanges;
+use crate::versions;
 
 /// Maximum size of a restore in bytes. No server could hold a larger state.
 pub const STAGE_BYTES_MAX: u64 = 16 << 30;
@@ -148,7 +149,7 @@ impl State {
         stage.push(chunk.bytes.clone()).map_err(refused)?;
         stage.last_ms = now_ms;
         // In older versions, the rows depend on the index of the last entry.
-        if self.version >= RestoreCommitV1::KEEPS_INDEXES {
+        if self.version >= versions::RESTORE_KEEPS_INDEXES {
             stage.load_ahead();
         }
         self.stage = Some(stage.into());
@@ -169,7 +170,7 @@ impl State {
         self.stage = None;
         stage.must_match(commit)?;
         // Later entries need higher indexes than all restored rows.
-        let (restored, index) = if self.version >= RestoreCommitV1::KEEPS_INDEXES {
+        let (restored, index) = if self.version >= versions::RESTORE_KEEPS_INDEXES {
             let restored = stage.take_loader().finish(&stage.pieces)?;
             self.continue_above(restored.applied)?;
             (restored, self.applied)
@@ -193,7 +194,7 @@ impl State {
             }
         }
         self.names = restored.names;
-        let keeps_live_nodes = self.version >= RestoreCommitV1::KEEPS_LIVE_NODES;
+        let keeps_live_nodes = self.version >= versions::RESTORE_KEEPS_LIVE_NODES;
         let mut names: Vec<_> = self.spaces.keys().cloned().collect();
         // `default` comes first, because the others copy its nodes.
         names.sort_by_key(|name| &**name != DEFAULT_NAMESPACE);
@@ -219,7 +220,7 @@ impl State {
                     );
                 }
                 space.restored(index, then_ms, now_ms);
-                if self.version >= DroppedChanges::STATE_VERSION {
+                if self.version >= versions::DROPPED_CHANGES {
                     space.set_dropped_changes(DroppedChanges::after_restore(
                         before, &archived, space,
                     ));

@@ -2,7 +2,7 @@
 //! deregistered in the catalog and at their agents. The tests in `restore.rs` cover the services of
 //! live nodes.
 
-use model::command::{Command, Outcome, RestoreCommitV1};
+use model::command::{Command, Outcome};
 use model::row::{SessionBehavior, Status};
 use proptest::prelude::*;
 
@@ -11,11 +11,12 @@ use super::leases::{content, end, gone, lid, plain, with_lease};
 use super::random::{Step, steps};
 use super::removed_services::{by_agent, everywhere, gone_at_agent};
 use super::restore::restore;
+use crate::versions;
 
 /// Returns a state whose version is high enough that a restore keeps live nodes.
 fn machine() -> Machine {
     let mut machine = Machine::at(10);
-    machine.run(Command::StateVersionV1(RestoreCommitV1::KEEPS_LIVE_NODES));
+    machine.run(Command::StateVersionV1(versions::RESTORE_KEEPS_LIVE_NODES));
     machine
 }
 

@@ -3,7 +3,7 @@
 use model::catalog::compare::same_node;
 use model::catalog::node_copy::{self, NamespacePresence, NodeCopies};
 use model::command::{Command, DeregisterV1, KvCommandV1, NamespaceCommandV1, Outcome};
-use model::row::{CheckV1, NodeCopyV1, NodeV1, Status};
+use model::row::{CheckV1, NodeV1, Status};
 use model::rpc::Op;
 use model::txn::{CatalogVerbV1, TxnOpV1};
 use proptest::prelude::*;
@@ -13,13 +13,14 @@ use super::namespaces::settings;
 use super::random::command;
 use super::removed_services::{by_agent, gone_at_agent};
 use super::restore::restore;
+use crate::versions;
 
 const SHOP: &str = "shop";
 
 /// A state in which the nodes n1 and n2 have agents.
 fn machine() -> Machine {
     let mut machine = Machine::with_namespaces(&[SHOP, "mail"]);
-    machine.run(Command::StateVersionV1(NodeCopyV1::STATE_VERSION));
+    machine.run(Command::StateVersionV1(versions::NODE_COPIES));
     for (name, id) in [("n1", 1), ("n2", 2)] {
         machine.register(
             node(name, id),

@@ -14,6 +14,7 @@ use super::acl_rows::{aid, token};
 use super::fixture::{Machine, authority, check, node, put, service, sid};
 use crate::snapshot::{SnapshotLoader, dump};
 use crate::stage::{STAGE_MS_MAX, frame};
+use crate::versions;
 
 const ID: NodeId = NodeId([7; 16]);
 
@@ -156,7 +157,7 @@ fn indexes_are_kept_and_continue_above_those_of_the_archive() {
     let mut from = archive();
     // The second archive is from a cluster that was itself restored.
     for _ in 0..2 {
-        let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES, 0);
+        let mut machine = with_version(versions::RESTORE_KEEPS_INDEXES, 0);
         assert_eq!(restore(&mut machine, &from), Outcome::Done);
         assert_eq!(
             (machine.row("kept"), machine.row("held")),
@@ -183,7 +184,7 @@ fn indexes_are_kept_and_continue_above_those_of_the_archive() {
 
 #[test]
 fn indexes_are_lowered_while_a_server_of_an_older_release_may_apply_the_log() {
-    let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES - 1, 0);
+    let mut machine = with_version(versions::RESTORE_KEEPS_INDEXES - 1, 0);
     assert_eq!(restore(&mut machine, &archive()), Outcome::Done);
     assert_eq!(machine.row("kept").expect("there").create_index.0, machine.index);
     assert_eq!(machine.state.index_offset(), 0);
@@ -191,7 +192,7 @@ fn indexes_are_lowered_while_a_server_of_an_older_release_may_apply_the_log() {
 
 #[test]
 fn an_archive_that_leaves_no_indexes_is_refused() {
-    let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES, 0);
+    let mut machine = with_version(versions::RESTORE_KEEPS_INDEXES, 0);
     let outcome = restore(&mut machine, &with_version(1, u64::MAX - 1));
     assert_eq!(rejected(outcome), "the index of the archive or the source is too high");
     assert_eq!(machine.state.applied().0, machine.index);
@@ -342,7 +343,7 @@ fn reloaded(machine: &Machine) -> Machine {
 fn pieces_are_loaded_as_they_arrive_and_a_restart_at_any_of_them_changes_nothing() {
     let pieces = pieces(&archive(), 50);
     let run = |restart_at: usize| {
-        let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES, 0);
+        let mut machine = with_version(versions::RESTORE_KEEPS_INDEXES, 0);
         for (count, piece) in (1..).zip(&pieces) {
             assert_eq!(machine.run(Command::RestoreChunkV1(piece.clone())), Outcome::Done);
             assert_eq!(machine.state.stage.as_ref().expect("staged").loaded_pieces(), count);
@@ -368,7 +369,7 @@ fn only_the_last_entry_reports_damaged_pieces() {
         ([&[255; 4], &whole[..]].concat(), "a block of 4294967295 bytes in the restore"),
         ([&[0; 4], &whole[..]].concat(), "block 0 of the snapshot is not readable"),
     ] {
-        let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES, 0);
+        let mut machine = with_version(versions::RESTORE_KEEPS_INDEXES, 0);
         let piece = RestoreChunkV1 { id: ID, offset: 0, bytes: bytes.into() };
         let commit = commit(std::slice::from_ref(&piece));
 

@@ -37,6 +37,7 @@ use self::release::NewRelease;
 use super::ApplyContext;
 use crate::change::Table;
 use crate::table::AppConfig;
+use crate::versions;
 
 /// Result of a step of a command.
 type EditResult<T = ()> = Result<T, AppRejectionV1>;
@@ -51,8 +52,8 @@ impl ApplyContext<'_> {
     ) -> Result<Outcome, Rejection> {
         // Cloning the tables is cheap, because a clone shares its data with the original.
         let before = self.space.clone();
-        let ends_old_approvals = version >= AppCommandV1::NAMESPACE_REVIEW_STATE_VERSION;
-        let counts_people = version >= crate::person::STATE_VERSION;
+        let ends_old_approvals = version >= versions::RELEASE_ENDS_APPROVALS;
+        let counts_people = version >= versions::APPROVALS_COUNT_PEOPLE;
         let editor = AppEditor::new(self, command, wall_ms);
         match (AppEditor { ends_old_approvals, counts_people, ..editor }).run() {
             Ok(outcome) => Ok(Outcome::AppConfig(Box::new(outcome))),

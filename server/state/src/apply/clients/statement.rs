@@ -15,6 +15,7 @@ use super::statement_plan::{accepted_ms, judge_statement, registrations};
 use crate::apply::ApplyContext;
 use crate::fold::fold;
 use crate::table::{RegistrationKey, registration_of};
+use crate::versions::SEPARATE_ENDED_LIMITS;
 
 /// Time for which the version of an ended lease stays, in milliseconds. An agent states such a
 /// registration late only while it still hears the client.
@@ -25,10 +26,6 @@ const ENDED_INSTANCE_MS: u64 = 7 * 86_400_000;
 
 /// Maximum number of versions without instances in a namespace. Those that would end first make room.
 const ENDED_MAX: usize = 32_768;
-
-/// State version from which [`ENDED_MAX`] holds for leases and for single instances separately. Under one
-/// limit, the versions that stay for a week leave no room for the others.
-const SEPARATE_LIMITS: u32 = 12;
 
 /// Maximum number of such versions that a command removes, in addition to one for each statement.
 const REMOVED_AT_ONCE: usize = 256;
@@ -164,7 +161,7 @@ impl ApplyContext<'_> {
             let versions = &self.space.clients.versions;
             let total: usize = versions.first_ended().map(|(count, _)| count).sum();
             let due = versions.first_ended().filter(|(of_kind, end)| {
-                let count = if version >= SEPARATE_LIMITS { *of_kind } else { total };
+                let count = if version >= SEPARATE_ENDED_LIMITS { *of_kind } else { total };
                 count > ENDED_MAX || end.until_ms <= self.now_ms
             });
             let Some(first) = due.map(|(_, end)| end).min() else { return };

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use model::command::Outcome;
 use model::history::TopicV1;
-use model::range::KeyImport;
 use model::row::{ClientKindV1, LeaseKeyV1, ZnodeSessionV1};
 use model::znode::{
     SessionErrorV1, SessionTicketV1, WriteOutcomeV1, ZnodeCommandV1, ZnodeOutcomeV1,
@@ -19,6 +18,7 @@ use crate::change::Table;
 use crate::intern::Interner;
 use crate::state::Space;
 use crate::table::disposable_from;
+use crate::versions;
 
 /// The id of a session is the index of its first log entry with this bit. ZooKeeper's tools take the
 /// top byte for the number of a server.
@@ -74,7 +74,7 @@ impl ApplyContext<'_> {
                 })
             }
             ZnodeCommandV1::Import(znodes) => Ok(ZnodeOutcomeV1::Imported(
-                self.import_znodes(znodes, version >= KeyImport::STATE_VERSION),
+                self.import_znodes(znodes, version >= versions::IMPORT_KEEPS_NUMBERS),
             )),
             ZnodeCommandV1::Bind(ticket, login) => self.session_of(*ticket).map(|session| {
                 self.space.znodes_mut().logins.insert(session.id, *login);

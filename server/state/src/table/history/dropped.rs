@@ -43,9 +43,6 @@ pub(crate) struct DroppedChangesV1 {
 }
 
 impl DroppedChanges {
-    /// State version from which the summary is kept.
-    pub(crate) const STATE_VERSION: u32 = 10;
-
     pub(super) fn new(since: LogIndex) -> Self {
         Self { since, ..Self::default() }
     }

@@ -25,6 +25,7 @@ pub(crate) use self::records::link_loaded_history;
 use crate::change::{Change, Table};
 use crate::hash::RunningHash;
 use crate::state::Space;
+use crate::versions;
 
 /// Age in milliseconds at which a change is removed after a compaction. Running streams have this
 /// time to read it.
@@ -227,7 +228,7 @@ impl TopicHistory {
             if !(must_go || (is_expired && removed < expired_max)) {
                 return;
             }
-            if self.row.topic == TopicV1::Kv && version >= DroppedChanges::STATE_VERSION {
+            if self.row.topic == TopicV1::Kv && version >= versions::DROPPED_CHANGES {
                 self.dropped.get_or_insert_with(|| DroppedChanges::new(self.row.oldest)).add(first);
             }
             self.row.oldest = first.index;

@@ -1,0 +1,25 @@
+//! The state versions at which the effect of an existing command has changed.
+//!
+//! A log keeps its entries across upgrades, and servers compare the hashes of their results. So an
+//! entry always has the effect of the version at which it was written, and these numbers never change.
+
+/// A restore keeps live nodes and catalog leases.
+pub(crate) const RESTORE_KEEPS_LIVE_NODES: u32 = 8;
+
+/// A restore keeps indexes that are higher than the cluster's own.
+pub(crate) const RESTORE_KEEPS_INDEXES: u32 = 10;
+/// The changes of keys that leave the history are summarized.
+pub(crate) const DROPPED_CHANGES: u32 = 10;
+/// Imported znodes keep their numbers.
+pub(crate) const IMPORT_KEEPS_NUMBERS: u32 = 10;
+
+/// A release ends the approvals of its file's draft.
+pub(crate) const RELEASE_ENDS_APPROVALS: u32 = 11;
+
+/// Approvals count people, and not tokens.
+pub(crate) const APPROVALS_COUNT_PEOPLE: u32 = 12;
+/// Other namespaces than `default` have copies of agents' nodes, and their deletion is recorded.
+pub(crate) const NODE_COPIES: u32 = 12;
+/// The limit for ended versions of registrations holds for leases and for single instances
+/// separately. Under one limit, the versions that stay for a week leave no room for the others.
+pub(crate) const SEPARATE_ENDED_LIMITS: u32 = 12;
