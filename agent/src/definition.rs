@@ -204,18 +204,6 @@ impl Probe {
     pub fn runs_program(&self) -> bool {
         matches!(self, Self::Command(_) | Self::Docker { .. })
     }
-
-    /// Returns whether the first releases can read the probe from disk.
-    pub(crate) fn is_in_first_releases(&self) -> bool {
-        matches!(
-            self,
-            Self::Ttl(_)
-                | Self::Tcp { .. }
-                | Self::Http { .. }
-                | Self::Command(_)
-                | Self::Maintenance
-        )
-    }
 }
 
 /// Which certificates of a server a check accepts.

@@ -48,8 +48,7 @@ impl Backend for TokenBackend {
                 let asked =
                     pool.call(address, Channel::Certificate, method::ASK, body.clone(), limit);
                 match asked.await.map(|bytes| decode_answer(&bytes)) {
-                    // Servers of release 0.1.0 refuse this request on this channel.
-                    Err(_) | Ok(Err(RpcError::PermissionDenied(_) | RpcError::Leaving)) => {}
+                    Err(_) | Ok(Err(RpcError::Leaving)) => {}
                     Ok(answer) => return answer,
                 }
             }

@@ -366,7 +366,7 @@ interface Subscriber {
   Rule: string;
   Since: string;
   /** Whether it has the content that it should have. */
-  State: 'current' | 'behind' | 'unknown';
+  State: 'current' | 'behind';
   /** Why a template has not installed its file. */
   Error?: string;
 }

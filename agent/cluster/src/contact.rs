@@ -314,8 +314,6 @@ async fn refuses_registrations(backend: &dyn Backend) -> Option<bool> {
     // The backend learns from the answer whether there is a leader.
     let status = Request { consistency, hold_ms, ..Request::new(Op::StatusLeader) };
     backend.ask(status).await.ok()?;
-    match timeout(PROBE_TIME, recheck(backend, RecheckRequest::default())).await.ok()? {
-        Ok(reply) => Some(reply.refuses_registrations),
-        Err(error) => error.is_foreign().then_some(false),
-    }
+    let reply = timeout(PROBE_TIME, recheck(backend, RecheckRequest::default())).await.ok()?;
+    Some(reply.ok()?.refuses_registrations)
 }

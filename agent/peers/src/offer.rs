@@ -87,20 +87,15 @@ pub(crate) struct StatementBody {
 impl RemovedInstance {
     /// The time of [`RemovedInstance::silent`].
     pub(crate) const SILENT_MS: u64 = 0;
-    /// The time of [`RemovedInstance::unconfirmed`]. Older releases take it for a removal that the
-    /// instance's offer has overtaken.
+    /// The time of [`RemovedInstance::unconfirmed`].
     pub(crate) const UNCONFIRMED_MS: u64 = 1;
-    /// The time of [`RemovedInstance::away`], and the last one that stands for no removal.
+    /// The last time that stands for no removal. Agents of release 0.5.0 send it along with
+    /// [`RemovedInstance::unconfirmed`].
     pub(crate) const AWAY_MS: u64 = 2;
 
     /// Whether a client has removed the instance. Otherwise, this only says how well it is heard.
     pub(crate) fn is_removal(&self) -> bool {
         self.removed_ms > Self::AWAY_MS
-    }
-
-    /// Goes along with [`RemovedInstance::unconfirmed`]. Readers of release 0.4.0 need both.
-    pub fn away(instance: &CatalogInstance) -> Self {
-        Self { removed_ms: Self::AWAY_MS, ..Self::silent(instance) }
     }
 
     /// Says of an offered instance that this agent expects no heartbeats just now, so that it may have

@@ -180,7 +180,7 @@ fn reject_self_connection(stream: TcpStream, address: SocketAddr) -> io::Result<
 }
 
 /// Splits `host:port` as Go does, where an IPv6 address must be in brackets. Also accepts an IPv6
-/// address without brackets, because earlier releases did so.
+/// address without brackets, which stored checks may have.
 pub(super) fn split(address: &str) -> Result<(&str, u16), String> {
     let (host, port) = address
         .rsplit_once(':')

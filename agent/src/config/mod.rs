@@ -255,8 +255,7 @@ pub struct WanPool {
     /// How long failed members are remembered before they are removed.
     pub reconnect_timeout: Duration,
     /// Whether the server refuses to start if it cannot bind the port of the WAN pool. False if no
-    /// setting asks for the pool. Earlier releases did not open this port, so after an upgrade
-    /// another program may be using it.
+    /// setting asks for the pool. Another program may then be using the port.
     pub required: bool,
 }
 

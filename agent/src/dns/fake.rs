@@ -34,8 +34,6 @@ pub(super) struct Catalog {
     pub(super) instances: Vec<Instance>,
     /// Error that every read returns.
     pub(super) down: Option<RpcError>,
-    /// True if the servers are of an older release, which has no index of addresses.
-    pub(super) older: bool,
     /// Prepared queries by name. Each value contains the service that the query finds, the TTL, and
     /// the datacenter that answers.
     pub(super) queries: BTreeMap<&'static str, [&'static str; 3]>,
@@ -144,9 +142,6 @@ impl Catalog {
                 let proxy = format!("{service}-proxy");
                 let of_name = |i: &&Instance| i.service.name.eq_ignore_ascii_case(&proxy);
                 Body::Instances(self.instances.iter().filter(of_name).cloned().collect())
-            }
-            Op::AddressOwner { .. } if self.older => {
-                return Err(RpcError::Protocol("an operation of another release".to_owned()));
             }
             Op::AddressOwner { address } => Body::AddressOwner(self.owner_of(*address)),
             Op::AllInstances { .. } => Body::Instances(self.instances.clone().into()),

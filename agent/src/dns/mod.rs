@@ -11,11 +11,9 @@
 //!
 //! - `cache` stores responses until their rows change, so that a repeated query reads no rows.
 //! - `responder` answers packets from the cache or the view.
-//! - `address_index` finds the owners of addresses if the servers cannot.
 //! - `recursor` asks other servers about names outside our domains.
 //! - `transport` has the sockets.
 
-mod address_index;
 mod answer;
 mod cache;
 #[cfg(any(test, fuzzing))]
@@ -46,7 +44,6 @@ use crate::file_shares::OpenFileLimits;
 
 use self::message::query::Rcode;
 use self::message::record::DnsResponse;
-use address_index::AddressIndex;
 use cache::ResponseCache;
 use recursor::Recursors;
 use responder::DnsResponder;
@@ -145,25 +142,16 @@ pub fn start(
         // last settings.
         made.closed().await;
     });
-    let (addresses, cache) = (AddressIndex::new(), Arc::new(ResponseCache::new()));
+    let cache = Arc::new(ResponseCache::new());
     tasks.spawn_until_stop("dns-cache", Arc::clone(&cache).sweep());
     let files = OpenFileLimits::of_process();
     let recursors = Recursors::new(rng.clone(), files.recursors);
     let responder = || {
         let rng = Rng::from_seed(rng.u64());
         let (view, cache) = (Arc::clone(&view), Arc::clone(&cache));
-        let addresses = Arc::clone(&addresses);
         let recursors = Arc::clone(&recursors);
         let catalog = (view, Arc::clone(&traffic));
-        DnsResponder::new(
-            catalog,
-            followed.clone(),
-            clock.clone(),
-            rng,
-            cache,
-            addresses,
-            recursors,
-        )
+        DnsResponder::new(catalog, followed.clone(), clock.clone(), rng, cache, recursors)
     };
     let (udp, tcp, encrypted) = listeners.into_parts();
     encrypted::start(encrypted, source, responder(), tasks).map_err(StartError::Thread)?;

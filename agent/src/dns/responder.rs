@@ -18,7 +18,6 @@ use rt::{Clock, Rng};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::timeout;
 
-use super::address_index::AddressIndex;
 use super::answer::order::FastRng;
 use super::answer::resolver::resolve;
 use super::answer::row_cache::{HostLookup, RowCache};
@@ -55,7 +54,6 @@ pub(super) struct DnsResponder {
     clock: Clock,
     rng: Rng,
     cache: Arc<ResponseCache>,
-    addresses: Arc<AddressIndex>,
     recursors: Arc<Recursors>,
     stale: metrics::Counter,
     timers: Timers,
@@ -109,12 +107,11 @@ impl DnsResponder {
         clock: Clock,
         rng: Rng,
         cache: Arc<ResponseCache>,
-        addresses: Arc<AddressIndex>,
         recursors: Arc<Recursors>,
     ) -> Self {
         let stale = metrics::counter!("dns.stale_queries");
         let timers = Timers::new(&settings.borrow().node_name);
-        Self { view, traffic, settings, clock, rng, cache, addresses, recursors, stale, timers }
+        Self { view, traffic, settings, clock, rng, cache, recursors, stale, timers }
     }
 
     /// Returns the permit that [`DnsResponder::forward`] needs, or `None` if too many queries wait for
@@ -349,8 +346,7 @@ impl DnsResponder {
         }
     }
 
-    /// Reads rows. If the servers run an older release, which has no index of addresses, uses our
-    /// own index.
+    /// Reads rows. During an outage, the names of all services are not awaited beyond the deadline.
     async fn ask(
         &self,
         question: ViewQuery,
@@ -364,16 +360,7 @@ impl DnsResponder {
             let asking = timeout(left, self.ask_servers(question, max_stale, deadline));
             return Box::pin(asking).await.unwrap_or(Err(ViewError::Outage));
         }
-        let Op::AddressOwner { address } = question.op else {
-            return self.ask_servers(question, max_stale, deadline).await;
-        };
-        match self.ask_servers(question.clone(), max_stale, deadline).await {
-            Err(ViewError::Rpc(error)) if error.is_foreign() => {
-                let asked = self.addresses.ask(&self.view, &self.clock, &question, address);
-                asked.await.map(|answer| (None, answer))
-            }
-            result => result,
-        }
+        self.ask_servers(question, max_stale, deadline).await
     }
 
     /// Reads rows through the view, which is the agent's cache. Rows older than `max_stale` are

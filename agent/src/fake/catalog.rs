@@ -20,8 +20,6 @@ pub(crate) struct Catalog {
     pub(crate) writes: Vec<Op>,
     /// Errors that the servers return for the registration of services, by the id of the service.
     pub(crate) refuse: BTreeMap<Name, RpcError>,
-    /// Makes the servers behave like the previous release, which does not know [`Op::AgentWrites`].
-    pub(crate) old: bool,
     /// Makes every read fail.
     pub(crate) unreadable: bool,
 }
@@ -83,9 +81,6 @@ impl CatalogServers {
                     .map(|node| (node, catalog.services.values().cloned().collect())),
             )),
             Op::HealthNode { .. } => Ok(Body::Checks(catalog.checks.values().cloned().collect())),
-            Op::AgentWrites { .. } if catalog.old => {
-                Err(RpcError::Protocol("unknown operation".into()))
-            }
             Op::AgentWrites { id, ops } => {
                 drop(catalog);
                 let each = |op| {
@@ -97,10 +92,6 @@ impl CatalogServers {
                     self.answer(op)
                 };
                 Ok(Body::Batch(ops.into_iter().map(each).collect()))
-            }
-            Op::Batch(ops) => {
-                drop(catalog);
-                Ok(Body::Batch(ops.into_iter().map(|op| self.answer(op)).collect()))
             }
             op => {
                 catalog.writes.push(op.clone());

@@ -423,8 +423,7 @@ pub(crate) fn decode_failed(error: InputError) -> ApiError {
     ApiError::BadRequest(format!("Request decode failed: {error}"))
 }
 
-/// Returns the error for a reply that does not fit the operation. A server of another version may
-/// send such a reply.
+/// Returns the error for a reply that does not fit the operation.
 pub(crate) fn unexpected_reply() -> ApiError {
     ApiError::Rpc(RpcError::unexpected_reply())
 }

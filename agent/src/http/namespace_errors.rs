@@ -8,7 +8,7 @@ use http::StatusCode;
 use model::Name;
 use model::backend::BoxFuture;
 use model::command::Rejection;
-use model::rpc::{Consistency, ErrorCause, Op, Request, RpcError};
+use model::rpc::{Consistency, Op, Request, RpcError};
 use model::text::duration::quote;
 
 use super::call::Call;
@@ -51,10 +51,6 @@ pub(super) fn replaced(
         }
 
         let is_unused = match &error {
-            // This agent has found a route for the namespace, so the server is older.
-            ApiError::Rpc(cause) if cause.classify() == ErrorCause::OnlyInDefault => {
-                return Err(ApiError::Internal(format!("{cause}, until you upgrade all servers")));
-            }
             ApiError::Rpc(cause) => cause.is_without_namespaces(),
             ApiError::OnlyInDefault => has_no_namespaces(&context, &namespace).await,
             _ => false,

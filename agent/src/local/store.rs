@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use model::row::Status;
 use model::{DEFAULT_NAMESPACE, Name};
-use redb::{Database, ReadableDatabase, Table, TableDefinition};
+use redb::{Database, ReadableDatabase, TableDefinition};
 use rt::disk;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
@@ -34,11 +34,8 @@ use crate::problems;
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const MAGIC: &[u8] = b"muster local";
-/// Latest version of the file format. A file gets this version as soon as it contains a kind of
-/// check that the first releases do not know.
+/// Version of the file format. Files of version 1 are read in the same way.
 const VERSION: u32 = 2;
-/// Version that the first releases can read.
-const FIRST_VERSION: u32 = 1;
 /// Size of redb's cache. Small, because definitions are read only once, at start.
 const CACHE_BYTES: usize = 1 << 20;
 /// Disk space that is kept allocated beyond the end of the file, so that services can still register
@@ -419,28 +416,10 @@ fn reserve_space(path: &Path) {
 /// Writes all of these changes in one transaction.
 fn put(database: &Database, changes: &PendingEdits) -> Result<(), redb::Error> {
     let write = database.begin_write()?;
-    let is_new = |edit: Option<&RowEdit>| match edit {
-        Some(RowEdit::PutCheck(definition)) => !definition.probe.is_in_first_releases(),
-        _ => false,
-    };
-    if changes.rows(DEFAULT_NAMESPACE).any(|(_, _, edit)| is_new(edit)) {
-        put_version(&mut write.open_table(META)?, VERSION)?;
-    }
-
     for namespace in changes.namespaces() {
         tables::write_changes(&write, namespace, changes)?;
     }
     write.commit()?;
-    Ok(())
-}
-
-/// Writes the version of the file, and the name of this release.
-fn put_version(
-    meta: &mut Table<'_, &'static str, &'static [u8]>,
-    version: u32,
-) -> Result<(), redb::Error> {
-    meta.insert("version", version.to_le_bytes().as_slice())?;
-    meta.insert("release", model::MUSTER_VERSION.as_bytes())?;
     Ok(())
 }
 
@@ -459,7 +438,8 @@ fn create(path: &Path) -> Result<(), redb::Error> {
     {
         let mut meta = write.open_table(META)?;
         meta.insert("magic", MAGIC)?;
-        put_version(&mut meta, FIRST_VERSION)?;
+        meta.insert("version", VERSION.to_le_bytes().as_slice())?;
+        meta.insert("release", model::MUSTER_VERSION.as_bytes())?;
         write.open_table(SERVICES)?;
         write.open_table(CHECKS)?;
         write.open_table(STATUSES)?;

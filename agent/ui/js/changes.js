@@ -1,7 +1,7 @@
 /**
  * The change stream of a page. It tells all watches of keys or of the catalog when to read again, over
  * one connection. While it is not open, they use a blocking query and poll (`watch.js`): the history may
- * be forbidden, the servers may be too old, or none may answer.
+ * be forbidden, or no server may answer.
  */
 
 import { ApiError, lines } from './api.js';

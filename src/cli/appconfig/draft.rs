@@ -141,8 +141,6 @@ pub(super) fn propose_deletion(api: &AppConfigApi, file: &FileName) -> CommandRe
             format!("{file} has a draft; to drop it: {}", api.advice("draft drop", file)).into()
         );
     }
-    // An older agent would save an empty draft. It does not have this list.
-    api::body(api.call(Method::GET, ("approvals", ""), &[("app", &file.app)], None)?)?;
     change(api, Method::PUT, file, &[("delete", ""), ("cas", "0")], None)?;
     out::lines([format!("Proposed to delete {file}"), approval::next_step(api, file)]);
     Ok(())

@@ -50,11 +50,9 @@ pub(super) const COMMAND: Command = Command {
 #[serde(rename_all = "lowercase")]
 pub(super) enum ClientState {
     Current,
-    Behind,
-    /// An agent or server of release 0.4.0 or older is involved.
     #[default]
     #[serde(other)]
-    Unknown,
+    Behind,
 }
 
 /// An entry of the list.
@@ -90,12 +88,9 @@ impl Subscriber {
     /// Names the client, and says what it has.
     pub(super) fn shortfall(&self) -> String {
         let error = if self.error.is_empty() { String::new() } else { format!(": {}", self.error) };
-        match (self.state, self.release) {
-            (ClientState::Unknown, _) => {
-                format!("{self} cannot be checked until its agent and the servers are upgraded")
-            }
-            (_, 0) => format!("{self} has no known release{error}"),
-            (_, release) => format!("{self} has release {release}{error}"),
+        match self.release {
+            0 => format!("{self} has no known release{error}"),
+            release => format!("{self} has release {release}{error}"),
         }
     }
 }
@@ -240,7 +235,7 @@ struct ClientCounts {
 
 #[cfg(test)]
 mod tests {
-    use super::ClientState::{Behind, Current, Unknown};
+    use super::ClientState::{Behind, Current};
     use super::*;
 
     fn list(clients: &[(&str, ClientState)], is_complete: bool) -> Subscribers {
@@ -260,7 +255,6 @@ mod tests {
             (vec![list(&all, true)], ""),
             (vec![list(&all, false)], "incomplete"),
             (vec![list(&[("a", Behind), all[1], all[2]], true)], "has release 1"),
-            (vec![list(&[("a", Unknown), all[1], all[2]], true)], "upgraded"),
             (vec![list(&all[1..], true)], "vanished"),
             (vec![list(&all[..2], true), list(&all[..2], true)], "vanished"),
             (vec![list(&all[..1], false), list(&all[1..], true)], ""),

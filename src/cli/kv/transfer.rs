@@ -113,8 +113,7 @@ impl ExportedKey {
         let KvEntry { key, key_base64, flags, value, .. } = entry;
         if key.contains(NOT_TEXT) && key_base64.is_none() {
             return Err(Failure::Message(format!(
-                "cannot export the key {key}: this agent cannot return keys that are not UTF-8; \
-                 upgrade it"
+                "cannot export the key {key}: this agent cannot return keys that are not UTF-8"
             )));
         }
         let (value, key_base64) = (value.unwrap_or_default(), key_base64.unwrap_or_default());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use reqwest::{Method, StatusCode};
 use tokio::time::sleep;
 
-use super::super::client::{ApiClient, ApiRequest, ApiResponse, parse};
+use super::super::client::{ApiClient, ApiRequest, ApiResponse};
 use super::super::kv::queue::{self, LockQueue};
 use super::super::kv::{KvEntry, path};
 use super::REQUEST_MAX;
@@ -64,8 +64,7 @@ impl KvClient<'_> {
         read: ReadOptions,
     ) -> Result<Option<u64>, String> {
         let answer = self.get(&queue::path(key), &[("session", session)], read).await?;
-        let found: LockQueue =
-            parse(answer.found()?.ok_or("the agent runs a release without it")?)?;
+        let found: LockQueue = answer.json()?;
         Ok((!found.waiters.is_empty()).then_some(answer.index))
     }
 

@@ -118,15 +118,7 @@ impl<'a> LeasedService<'a> {
         let body = Some(self.body.clone());
         let answer =
             agent.request(Method::PUT, path).query(&query).body(body).within(REQUEST_MAX).await?;
-        match (answer.status, &*answer.body) {
-            (StatusCode::OK, b"true" | b"true\n") => Err(format!(
-                "the agent runs an older release without leases, and has registered {} for good; \
-                 upgrade the agent, and deregister the service",
-                self.name
-            )),
-            (StatusCode::OK, body) => parse(body),
-            _ => Err(answer.error().into()),
-        }
+        parse(&answer.accepted()?.body)
     }
 
     /// Creates a lease. Returns `None` if a signal stops the command meanwhile.

@@ -144,7 +144,6 @@ fn ip(text: &str) -> Result<IpAddr, String> {
 /// Fails if two listeners have the same address and port. Called before any listener is opened.
 ///
 /// Removes the WAN pool if another listener uses the pool's port and no setting asks for the pool.
-/// Earlier releases did not open that port, so it may be in use for another purpose.
 pub(super) fn check_collisions(
     tree: &SettingsTree,
     agent: &mut agent::Config,

@@ -144,15 +144,8 @@ impl FileSubscribers {
             }
 
             let token = Name::clone(&tokens.current().for_agent().0);
-            let send = |op: AppOp| {
-                backend.ask(Request { token: Name::clone(&token), ..Request::new(op.into()) })
-            };
-            let sent = match send(AppOp::ReportDeliveries(report)).await {
-                Err(error) if error.is_foreign() => {
-                    send(AppOp::Report(self.current().into())).await
-                }
-                sent => sent,
-            };
+            let request = Request { token, ..Request::new(AppOp::ReportDeliveries(report).into()) };
+            let sent = backend.ask(request).await;
             problems::SUBSCRIBERS.note("", &sent);
             if let Err(error) = sent {
                 tracing::debug!(%error, "cannot report the subscribers of configuration files");

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::TryFutureExt as _;
 use model::LogIndex;
 use model::history::{ChangeBatch, ChangesRead, HistoryCommandV1, HistoryOp};
 use model::range::{KEY_BYTES_MAX, KeyRangeV1, RangeEndV1, RangeRejectionV1};
@@ -105,17 +104,12 @@ impl FeedClient {
 
     /// Turns the history on, and returns the index from which it is.
     async fn enable(&self, needs_past: bool) -> Result<LogIndex, RpcError> {
-        let send = |op: HistoryOp| {
-            let asking = self.feed.backend.ask(self.request(Request::new(op.into())));
-            asking.map_ok(|reply| reply.meta.index)
+        let op = match needs_past {
+            true => HistoryOp::Write(HistoryCommandV1::Enable(self.scope.topic)),
+            false => HistoryOp::EnableRecent(self.scope.topic),
         };
-        if !needs_past {
-            match send(HistoryOp::EnableRecent(self.scope.topic)).await {
-                Err(error) if error.is_foreign() => {}
-                result => return result,
-            }
-        }
-        send(HistoryOp::Write(HistoryCommandV1::Enable(self.scope.topic))).await
+        let reply = self.feed.backend.ask(self.request(Request::new(op.into()))).await?;
+        Ok(reply.meta.index)
     }
 
     /// Returns the current revision of the topic, with a linearizable read. The token must be able

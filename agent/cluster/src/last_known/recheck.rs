@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::acl::{RECHECK_ITEMS_MAX, RecheckRequest, TokenVerdict};
+use model::acl::{RECHECK_ITEMS_MAX, RecheckRequest};
 use model::rpc::RpcError;
 use model::{LogIndex, Name};
 use rt::Tasks;
@@ -87,30 +87,20 @@ impl Rechecker {
         // A namespace is listed only after a token that can see it, so read them in this order.
         let namespaces = rt::lock(namespaces).keys().take(RECHECK_ITEMS_MAX).cloned().collect();
         let known = RecheckRequest { namespaces, tokens: self.tokens.with(|it| it.fingerprints()) };
-        let (verdicts, creations) = match link::recheck(&**backend, known.clone()).await {
-            Ok(reply) => {
-                if reply.refuses_registrations {
-                    // No answer may come from the catalog alone until the outage is confirmed.
-                    self.last_known.contact.on_catalog_doubted();
-                    self.last_known.contact.on_alarm();
-                }
-                if self.is_other_cluster(reply.cluster_id) {
-                    return Ok(RESTORE_LOOK);
-                }
-                (reply.tokens, reply.namespaces)
-            }
-            Err(error) if error.is_foreign() => {
-                // Older servers do not say which cluster they are.
-                self.change_origin(|origin, _| *origin = OriginCluster::default());
-                self.last_known.contact.on_cluster(false);
-                (vec![TokenVerdict::Undecided; known.tokens.len()], Vec::new())
-            }
-            Err(error) => return Err(error),
-        };
-        for (name, created) in known.namespaces.iter().zip(creations) {
+        let reply = link::recheck(&**backend, known.clone()).await?;
+        if reply.refuses_registrations {
+            // No answer may come from the catalog alone until the outage is confirmed.
+            self.last_known.contact.on_catalog_doubted();
+            self.last_known.contact.on_alarm();
+        }
+        if self.is_other_cluster(reply.cluster_id) {
+            return Ok(RESTORE_LOOK);
+        }
+
+        for (name, created) in known.namespaces.iter().zip(reply.namespaces) {
             self.on_namespace(name, created);
         }
-        for (token, verdict) in known.tokens.iter().zip(verdicts) {
+        for (token, verdict) in known.tokens.iter().zip(reply.tokens) {
             authorizer.on_verdict(token.secret_hash, verdict).await;
         }
         if *acl {

@@ -94,10 +94,7 @@ impl LastKnown {
         }
         let was_replaced = self.authorizer.known.with(|it| it.origin.is_replaced());
         // The regular check would notice the old cluster, or its restore, too late for this answer.
-        let cluster_id = match link::recheck(&*self.backend, RecheckRequest::default()).await {
-            Err(error) if error.is_foreign() => return Ok(None),
-            reply => reply?.cluster_id,
-        };
+        let cluster_id = link::recheck(&*self.backend, RecheckRequest::default()).await?.cluster_id;
         let is_same = self.authorizer.known.with(|it| it.origin.cluster_id == cluster_id);
         if is_same && was_replaced {
             // The restore may have come before or after this answer, so the caller must ask again.

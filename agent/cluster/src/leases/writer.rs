@@ -9,7 +9,7 @@ use std::task::Poll;
 use model::backend::BoxFuture;
 use model::command::Rejection;
 use model::instance::{CatalogRegistration, InstanceChangeV1, InstanceOp, InstanceStatementV1};
-use model::rpc::{Body, Reply, Request, RpcError};
+use model::rpc::{Body, Reply, RpcError};
 use model::{LogIndex, wire};
 use tokio::sync::oneshot;
 
@@ -39,7 +39,7 @@ pub struct InstanceWriter {
 pub(super) struct WriteOutcome {
     /// Whether its object exists, and the catalog has no later change of it.
     pub(super) is_found: bool,
-    /// For a statement with an owner and a lease, unless the servers are too old for owners.
+    /// For a statement with an owner and a lease.
     pub(super) registration: Option<CatalogRegistration>,
     /// An index up to which `registration` has all changes.
     pub(super) index: LogIndex,
@@ -150,51 +150,14 @@ impl InstanceWriter {
         clients: Vec<Option<IpAddr>>,
     ) -> Result<Vec<WriteResult>, RpcError> {
         let copies = statements.iter().copied().cloned().collect();
-        let op = InstanceOp::State(scope.kind, copies, clients.clone());
+        let op = InstanceOp::State(scope.kind, copies, clients);
         // An age grows while the request looks for a leader, so such a request is made again instead.
         let is_late = statements.iter().all(|statement| statement.age_ms.is_some());
         let mut request = scope.request(op.into());
         if is_late {
             request.hold_ms = request.hold_ms.min(LATE_HOLD_MS);
         }
-        match self.keeper.backend.ask(request).await {
-            Err(error) if error.is_foreign() => {
-                Box::pin(self.send_changes(scope, statements, &clients, error)).await
-            }
-            reply => outcomes(reply?, statements.len()),
-        }
-    }
-
-    /// Sends the changes among the statements to servers of release 0.3.0 or older. The others fail with
-    /// `refusal`.
-    async fn send_changes(
-        &self,
-        scope: &ClientScope,
-        statements: &[&InstanceStatementV1],
-        clients: &[Option<IpAddr>],
-        refusal: RpcError,
-    ) -> Result<Vec<WriteResult>, RpcError> {
-        let with_clients = statements.iter().zip(clients);
-        let (changes, clients): (Vec<_>, Vec<_>) =
-            with_clients.filter_map(|(it, client)| Some((it.change()?.clone(), *client))).unzip();
-        let (backend, kind, count) = (&self.keeper.backend, Some(scope.kind), changes.len());
-        let mut results = Vec::new().into_iter();
-        if let Some(first) = clients.first().copied() {
-            let shared = first.filter(|_| clients.iter().all(|client| *client == first));
-            let op = InstanceOp::WriteFor(kind, changes.clone(), clients);
-            let reply = match backend.ask(scope.request(op.into())).await {
-                Err(error) if error.is_foreign() => {
-                    let request = scope.request(InstanceOp::Write(kind, changes).into());
-                    backend.ask(Request { client: shared, ..request }).await
-                }
-                reply => reply,
-            };
-            results = outcomes(reply?, count)?.into_iter();
-        }
-        let result = |statement: &InstanceStatementV1| {
-            statement.change().and_then(|_| results.next()).unwrap_or_else(|| Err(refusal.clone()))
-        };
-        Ok(statements.iter().copied().map(result).collect())
+        outcomes(self.keeper.backend.ask(request).await?, statements.len())
     }
 }
 

@@ -30,9 +30,6 @@ const FIRST_WAIT: Duration = Duration::from_secs(1);
 /// Pause after a failed read.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// Pause after a read that the servers do not know, because they run an older release.
-const UPGRADE_PAUSE: Duration = Duration::from_secs(20);
-
 /// How many times [`IDLE_MAX`] a feed with rules stays without use: a day, which is the longest
 /// period of a limit. Otherwise rare calls would find no rules, and would never be counted.
 const IDLE_ROUNDS_WITH_RULES: u32 = 288;
@@ -220,11 +217,11 @@ impl RuleFeeds {
             let Err(error) = self.publish_answers(scope, rules).await;
             if error.is_denied() || error.is_missing_namespace() {
                 self.publish(scope, &[], rules);
-            } else if !error.is_foreign() {
+            } else {
                 SERVER_REQUESTS.fail("traffic rules", &error);
             }
             end_first_wait(rules);
-            sleep(if error.is_foreign() { UPGRADE_PAUSE } else { RETRY_PAUSE }).await;
+            sleep(RETRY_PAUSE).await;
         }
     }
 

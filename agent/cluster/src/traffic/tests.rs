@@ -161,24 +161,6 @@ async fn one_read_serves_all_services_and_ends_when_it_is_idle() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_servers_are_asked_seldom_and_their_upgrade_is_noticed() {
-    let servers = TestServers::new();
-    servers.change(|state| state.error = Some(RpcError::Protocol("unknown operation".into())));
-    let (agent, web) = (servers.agent(1), Name::from("Web"));
-    let mut watch = agent.watch(&scope(), &web).await;
-    for _ in 0..50 {
-        assert!(agent.watch_now(&scope(), &web).is_some_and(|it| it.routing().is_none()));
-        sleep(Duration::from_secs(1)).await;
-    }
-    assert!(watch.is_current());
-    assert_eq!(servers.fake.request_count(), 3);
-    servers.change(|state| state.error = None);
-    servers.put_rules(&json!({"Nearby": {}}));
-    watch.changed().await;
-    assert!(watch.routing().is_some());
-}
-
-#[tokio::test(start_paused = true)]
 async fn rules_outlast_an_outage_but_not_their_token() {
     let servers = TestServers::new();
     servers.put_rules(&json!({"Nearby": {}}));

@@ -1,7 +1,7 @@
 //! The entries of the view, and their shared state.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use model::Name;
@@ -39,8 +39,6 @@ pub(super) struct EntryTable {
     pub(super) merge_budget: Mutex<MergeBudget>,
     /// A time, and the prepared queries whose definitions were read since, with token and namespace.
     pub(super) definitions: Mutex<(u64, BTreeSet<[Name; 3]>)>,
-    /// The time before which the servers are not asked for bound prefixes, because they are too old.
-    pub(super) bindings_retry_ms: AtomicU64,
     /// Limits the prepared queries that still run although their clients have an answer.
     pub(super) late_queries: Arc<Semaphore>,
     entries: Mutex<Entries>,
@@ -87,7 +85,6 @@ impl EntryTable {
             overlays: AtomicUsize::new(0),
             merge_budget: Mutex::default(),
             definitions: Mutex::default(),
-            bindings_retry_ms: AtomicU64::new(0),
             late_queries: Arc::new(Semaphore::new(LATE_QUERIES_MAX)),
             entries: Mutex::default(),
             memory: MemoryGauge::new("followed_reads"),

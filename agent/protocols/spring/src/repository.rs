@@ -1,7 +1,6 @@
 //! Reads the files and contents that a request needs.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use adapter::{AdapterContext, ErrorKind, Sender};
@@ -105,8 +104,6 @@ pub(crate) struct Repository {
     refused: Mutex<BTreeSet<Name>>,
     /// Whether the servers are asked for the files that a token may not read.
     finds_withheld: bool,
-    /// Whether they did not know that request the last time, so that no answer is kept for an outage.
-    has_old_servers: AtomicBool,
     directives: Mutex<BoundedCache<ContentKey, Arc<FileDirectives>>>,
     pub(crate) parsing: Arc<Semaphore>,
 }
@@ -119,7 +116,6 @@ impl Repository {
         Self {
             finds_withheld: finds_withheld && context.agent.acl_enabled,
             context,
-            has_old_servers: AtomicBool::new(false),
             refused: Mutex::default(),
             directives: Mutex::new(BoundedCache::new("spring_directives", MemoryShare(8))),
             parsing: Arc::new(Semaphore::new(PARSING_MAX)),
@@ -248,7 +244,7 @@ impl Repository {
         AppLayout::parse(&content).map_err(|why| SpringError::broken(format!("{}: {why}", file.id)))
     }
 
-    /// Returns `None` if the app lacks the tag, or if the servers are too old to tell.
+    /// Returns `None` if the app lacks the tag.
     async fn withheld(
         &self,
         sender: &Sender,
@@ -261,19 +257,7 @@ impl Repository {
             FileSet::Variant(variant) => Some(format!("+{variant}").into()),
         };
         let read = AppRead::Withheld { app: app.into(), tag };
-        let answer = match self.context.read(sender, read.into()).await {
-            Err(error) if error.is_foreign() => {
-                self.has_old_servers.store(true, Ordering::Relaxed);
-                return Ok(None);
-            }
-            Err(error)
-                if error.kind().is_outage() && self.has_old_servers.load(Ordering::Relaxed) =>
-            {
-                return Ok(None);
-            }
-            answer => answer?,
-        };
-        self.has_old_servers.store(false, Ordering::Relaxed);
+        let answer = self.context.read(sender, read.into()).await?;
         if let Body::AppConfig(reply) = &answer.reply.body
             && let AppReply::Withheld(hashes) = &**reply
         {

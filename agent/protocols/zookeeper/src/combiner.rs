@@ -2,8 +2,7 @@
 //! the work of forwarding their writes to the leader.
 //!
 //! No write waits for a timer or for another request. If a combined request is refused, for example
-//! by a rate limit or by a leader of an older release, its connections send their writes again
-//! separately.
+//! by a rate limit, its connections send their writes again separately.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -129,9 +128,7 @@ impl WriteCombiner {
             }
             Ok(_) => RpcError::unexpected_reply(),
             // The audit log must name each client whose token is refused.
-            Err(error) if error.is_foreign() || error.is_limited() || error.is_denied() => {
-                self.separate(&error)
-            }
+            Err(error) if error.is_limited() || error.is_denied() => self.separate(&error),
             Err(error) => error,
         };
         vec![Err(error); count]
@@ -261,7 +258,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn writes_are_sent_separately_for_a_while_after_a_refusal() {
         for (error, again) in [
-            (Some(RpcError::Protocol("unknown operation".to_owned())), vec![FAILING, 3]),
             (Some(RpcError::agent_limited()), vec![FAILING, 3]),
             (Some(RpcError::AclNotFound), vec![FAILING, 3]),
             (None, vec![FAILING]),

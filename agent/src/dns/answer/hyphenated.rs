@@ -22,7 +22,6 @@ pub(super) fn instances(
     if connect || !label.contains('-') || exact.all().next().is_some() {
         return Ok(exact);
     }
-    // Servers of the first release do not know this read.
     let Ok(answer) = resolver.rows(InstanceRead::ServiceNames.into(), scope) else {
         return Ok(exact);
     };

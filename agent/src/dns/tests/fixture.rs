@@ -13,7 +13,7 @@ use model::backend::Backend;
 use model::catalog::protection::HealthyThreshold;
 use model::id::LogIndex;
 use model::row::Status;
-use model::rpc::{Consistency, Op, Request, RpcResult};
+use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcResult};
 use rt::{Clock, Rng, Tasks};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
@@ -31,7 +31,7 @@ pub(super) const LIMIT: Duration = Duration::from_secs(20);
 /// Fake servers that hold a catalog. Blocking reads return when the catalog is replaced.
 pub(super) struct Servers {
     pub(super) fake: FakeServers,
-    /// Answers the reads of traffic rules, as servers of an older release do.
+    /// Answers the reads of traffic rules, of which there are none.
     pub(super) rules: FakeServers,
     state: Arc<State>,
 }
@@ -63,7 +63,16 @@ impl Servers {
             }
         };
         let fake = FakeServers::delayed(delay, move |request| answering.answer(request));
-        let rules = FakeServers::new(|_| Err(model::rpc::RpcError::Protocol("unknown".into())));
+        let rules = FakeServers::new(|_| {
+            let meta = Meta {
+                index: LogIndex(1),
+                known_leader: true,
+                last_contact_ms: 0,
+                consistency: Consistency::Stale,
+                filtered: false,
+            };
+            Ok(Reply { meta, body: Body::TrafficRules(Vec::new()) })
+        });
         Self { fake, rules, state }
     }
 

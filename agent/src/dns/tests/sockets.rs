@@ -145,40 +145,18 @@ async fn a_reverse_lookup_asks_once_and_follows_changes() {
     until_answers(address, &asked, 1).await;
 }
 
-/// Servers of an older release have no index of addresses. Any client can cause a read of the whole
-/// catalog, so one read must be enough for many queries.
 #[tokio::test]
-async fn older_servers_send_the_whole_catalog_once_for_many_reverse_lookups() {
-    let catalog = web(1).service("db", 5432).at("10.9.9.9").node("six", "2001:db8::6");
-    let older = Catalog { older: true, ..catalog };
-    let DnsFixture { servers, settings, address, .. } = fixture(Servers::new(older));
-    let mut askers = tokio::task::JoinSet::new();
-    for i in 0..50 {
-        let asked = question(&format!("{i}.8.8.8.in-addr.arpa"), RecordType::PTR);
-        askers.spawn(async move { udp(address, &asked).await });
-    }
-    while let Some(answer) = askers.join_next().await {
-        let answer = answer.expect("answered");
-        assert_eq!(answer.metadata.response_code, ResponseCode::NXDomain);
-    }
-    let six = "6.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.b.d.0.1.0.0.2.ip6.arpa";
-    for (name, target) in [
-        ("3.2.1.10.in-addr.arpa", "foo.node.dc1.consul."),
-        ("9.9.9.10.in-addr.arpa", "db.service.dc1.consul."),
-        (six, "six.node.dc1.consul."),
-    ] {
-        let answer = udp(address, &question(name, RecordType::PTR)).await;
-        assert_eq!(lines(&answer.answers), [format!("{name}. 0 PTR {target}")]);
-    }
-    assert_eq!(servers.whole(), 1);
-    // If there are recursors, the agent asks them only about addresses that are not in the catalog.
+async fn recursors_are_asked_only_about_addresses_that_are_not_in_the_catalog() {
+    let catalog = web(1).service("db", 5432).at("10.9.9.9");
+    let DnsFixture { settings, address, .. } = fixture(Servers::new(catalog));
     let recursor = Recursor::start(|asked, _| Some(found(asked, &["192.0.2.1"]))).await;
     let recursors = vec![recursor.address];
     settings.send_replace(Arc::new(DnsSettings { recursors, ..DnsSettings::default() }));
+
     until_answers(address, &question("9.8.8.8.in-addr.arpa", RecordType::PTR), 1).await;
     let known = udp(address, &question("9.9.9.10.in-addr.arpa", RecordType::PTR)).await;
-    assert_eq!(known.answers[0].record_type(), RecordType::PTR);
-    assert_eq!((recursor.asked().len(), servers.whole()), (1, 1));
+    assert_eq!(lines(&known.answers), ["9.9.9.10.in-addr.arpa. 0 PTR db.service.dc1.consul."]);
+    assert_eq!(recursor.asked().len(), 1);
 }
 
 /// The response for a large service is built only once for all clients, and outside the receive

@@ -160,29 +160,10 @@ async fn other_namespaces(call: &Call, options: &Options, full: &FullNode) -> Op
     Some(copies.ok()?.ok()?.namespaces)
 }
 
-/// Asks for a summary of the catalog. Older servers send all rows for it.
-async fn summary(
-    call: &Call,
-    options: &Options,
-    scope: &SummaryScope,
-) -> Result<(Reply, CacheStatus), ApiError> {
-    match ask(call, options, Op::CatalogSummary(scope.clone())).await {
-        Err(ApiError::Rpc(error)) if error.is_foreign() => {
-            ask(call, options, Op::FullNodes { node: None }).await
-        }
-        answered => answered,
-    }
-}
-
-/// Returns the summary in the reply to [`summary`], or makes it from the selected instances of all nodes.
-fn summed_up(
-    body: Body,
-    scope: &SummaryScope,
-    is_selected: &dyn Fn(&Instance) -> bool,
-) -> Result<CatalogSummary, ApiError> {
+/// Returns the summary in a reply to [`Op::CatalogSummary`].
+fn summary_in(body: Body) -> Result<CatalogSummary, ApiError> {
     match body {
         Body::CatalogSummary(summary) => Ok(*summary),
-        Body::FullNodes(nodes) => Ok(CatalogSummary::of(&nodes, scope, is_selected)),
         _ => Err(unexpected_reply()),
     }
 }
@@ -194,15 +175,22 @@ async fn services(call: Call) -> Result<ApiResponse, ApiError> {
     // A filter applies to instances, and only agents evaluate filters.
     let (reply, source) = match filter.is_some() || elsewhere {
         true => ask(&call, &options, Op::FullNodes { node: None }).await?,
-        false => summary(&call, &options, &SummaryScope::Services).await?,
+        false => ask(&call, &options, Op::CatalogSummary(SummaryScope::Services)).await?,
     };
     let dc = shown_dc(&call, &options);
     let encode = |body| {
         let is_selected = |row: &Instance| {
             !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&HealthRecord(row, dc)))
         };
+        let summary = match body {
+            Body::FullNodes(nodes) => {
+                CatalogSummary::of(&nodes, &SummaryScope::Services, &is_selected)
+            }
+            body => summary_in(body)?,
+        };
+
         let mut json = Json::default().in_namespace(&call.namespace);
-        ui::services(&mut json, &summed_up(body, &SummaryScope::Services, &is_selected)?, dc);
+        ui::services(&mut json, &summary, dc);
         Ok(ApiResponse::json(json.into_bytes()))
     };
     Ok(source.add_headers(call.encoded(reply.body, encode).await?.meta(&reply.meta)))
@@ -211,10 +199,10 @@ async fn services(call: Call) -> Result<ApiResponse, ApiError> {
 /// Answers with what the start page of our web UI shows. Consul has no such endpoint.
 async fn health_summary(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
-    let (reply, source) = summary(&call, &options, &SummaryScope::Health).await?;
+    let (reply, source) = ask(&call, &options, Op::CatalogSummary(SummaryScope::Health)).await?;
     let encode = |body| {
         let mut json = Json::default().in_namespace(&call.namespace);
-        ui::health_summary(&mut json, &summed_up(body, &SummaryScope::Health, &|_| true)?);
+        ui::health_summary(&mut json, &summary_in(body)?);
         Ok(ApiResponse::json(json.into_bytes()))
     };
     Ok(source.add_headers(call.encoded(reply.body, encode).await?.meta(&reply.meta)))
@@ -234,17 +222,10 @@ async fn topology(call: Call) -> Result<ApiResponse, ApiError> {
     }
     call.caller().await?.require(Resource::Service, Access::Read, Some(&service))?;
     let scope = SummaryScope::Neighbours(Name::clone(&service));
-    let (reply, source) = summary(&call, &options, &scope).await?;
+    let (reply, source) = ask(&call, &options, Op::CatalogSummary(scope)).await?;
     let dc = shown_dc(&call, &options);
-    let acl = &call.context.config.acl;
-    let (intentions, allowed) = match super::connect::all_intentions(&call, &options).await {
-        // Older servers apply no intentions.
-        Err(ApiError::Rpc(error)) if error.is_foreign() => {
-            (Arc::default(), !acl.enabled || acl.default_allow)
-        }
-        found => found?,
-    };
-    let summary = summed_up(reply.body, &scope, &|_| true)?;
+    let (intentions, allowed) = super::connect::all_intentions(&call, &options).await?;
+    let summary = summary_in(reply.body)?;
     let answer = ApiResponse::json(Json::build(|json| {
         ui::topology(json, &summary, (&service, dc), &intentions, allowed)
     }));

@@ -1,9 +1,8 @@
 //! Tests of `/v1/connect/ca/roots`.
 
-use std::sync::Arc;
-
 use model::LogIndex;
-use model::rpc::{Body, ConnectRoot, ConnectRoots, Consistency, Op, RpcError};
+use model::connect::{CaRoots, ConnectReply};
+use model::rpc::{ConnectRoot, ConnectRoots};
 
 use super::fixture::{open, reply};
 
@@ -29,26 +28,21 @@ fn roots() -> ConnectRoots {
 }
 
 #[tokio::test]
-async fn roots_of_older_servers_are_shown_as_json_and_as_pem_under_both_paths() {
-    let server = open(|request| match &request.op {
-        Op::ConnectRoots if request.consistency == Consistency::Stale => {
-            reply(Body::ConnectRoots(None))
-        }
-        Op::ConnectRoots => reply(Body::ConnectRoots(Some(Arc::new(roots())))),
-        _ => Err(RpcError::Protocol("unknown operation".into())),
+async fn roots_are_shown_as_json_and_as_pem_under_both_paths() {
+    let server = open(|_| {
+        let roots = CaRoots { trusted: roots(), chain: Vec::new(), signing_root: "c7:bd".into() };
+        reply(ConnectReply::Roots(roots).into())
     })
     .await;
     let json = r#"{"ActiveRootID":"c7:bd","TrustDomain":"11111111-2222-3333-4444-555555555555.consul","Roots":[{"ID":"c7:bd","Name":"Consul CA Primary Cert","SerialNumber":1,"SigningKeyID":"2d:09","ExternalTrustDomain":"11111111-2222-3333-4444-555555555555","NotBefore":"2025-02-20T10:00:00Z","NotAfter":"2035-02-18T10:00:00Z","RootCert":"-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n","IntermediateCerts":null,"Active":true,"PrivateKeyType":"ec","PrivateKeyBits":256,"CreateIndex":4,"ModifyIndex":9}]}"#;
     let pem = &*roots().roots[0].cert_pem;
     let wrong = "The 'pem' query parameter must be a boolean value";
-    let none = "CA has not finished initializing";
     for path in ["/v1/connect/ca/roots", "/v1/agent/connect/ca/roots"] {
         for (query, status, text) in [
             ("", 200, json),
             ("?pem=false", 200, json),
             ("?pem=true", 200, pem),
             ("?pem=maybe", 400, wrong),
-            ("?stale", 500, none),
         ] {
             let answer = server.get(&format!("{path}{query}")).await;
             assert_eq!((answer.status, answer.text()), (status, text.to_owned()), "{path}{query}");

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use model::SessionId;
 use model::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
+use model::catalog::summary::CatalogSummary;
+use model::connect::{ConnectReply, DefaultIntentionPolicy};
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
 use model::rpc::{Body, Consistency, LockHolders, LockedKey, Op, Request, RpcError, RpcResult};
 use serde_json::{Value, json};
@@ -42,8 +44,12 @@ fn script(request: &Request) -> RpcResult {
         Op::LockedKeys { .. } => reply(Body::LockedKeys(vec![])),
         Op::Services { .. } => reply(Body::Services(vec![])),
         Op::ServiceNodes { .. } => reply(Body::Instances([].into())),
-        Op::Connect(_) | Op::CatalogSummary(_) => {
-            Err(RpcError::Protocol("unknown operation".into()))
+        Op::CatalogSummary(scope) => {
+            let nodes = [full_node("n1", "web"), full_node("n2", "db")];
+            reply(Body::CatalogSummary(Box::new(CatalogSummary::of(&nodes, scope, &|_| true))))
+        }
+        Op::Connect(_) => {
+            reply(ConnectReply::Intentions([].into(), DefaultIntentionPolicy::Open).into())
         }
         op => panic!("{op:?}"),
     }

@@ -736,16 +736,6 @@ async fn replaced_node_does_not_write_to_the_catalog() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn servers_of_the_previous_release_get_the_old_operation() {
-    let servers = CatalogServers::new(true);
-    servers.catalog().old = true;
-    let fixture = LocalFixture::with(&fake::config(), servers).await.expect("it starts");
-    fixture.service(&json!({"Name": "web", "Check": {"TTL": "1h"}})).await;
-    assert!(fixture.servers.catalog().services.contains_key("web"));
-    fixture.stop().await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn changes_without_servers_are_pushed_after_a_restart() {
     let folder = tempfile::tempdir().expect("a folder");
     let config = Config { data_dir: Some(folder.path().to_owned()), ..fake::config() };

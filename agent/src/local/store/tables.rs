@@ -23,7 +23,7 @@ pub(super) const CONTAINERS: TableDefinition<&str, &[u8]> = TableDefinition::new
 /// Named after the TTL checks, whose statuses were the first in this table.
 pub(super) const STATUSES: TableDefinition<&str, &[u8]> = TableDefinition::new("ttl");
 
-/// Returns the name of a table for a namespace. Earlier releases ignore all but those of `default`.
+/// Returns the name of a table for a namespace.
 fn name_in(namespace: &str, table: Records<'_>) -> String {
     match namespace {
         DEFAULT_NAMESPACE => table.name().to_owned(),

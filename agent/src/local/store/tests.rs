@@ -2,7 +2,6 @@ use cluster::record::{decode, encode};
 use futures_util::FutureExt as _;
 
 use super::*;
-use crate::definition::parse_api_check;
 
 async fn opened(path: &Path) -> Result<StoreContents, StoreError> {
     open(path.to_owned())
@@ -47,25 +46,6 @@ async fn another_programs_file_and_a_later_version_are_refused() {
     set("magic", b"other");
     let text = opened(&path).await.expect_err("foreign").to_string();
     assert!(text.contains("another program's file"), "{text}");
-}
-
-/// Without a higher version, the first releases would report a file with a new kind of check as
-/// damaged, and ask the operator to move the file away.
-#[tokio::test]
-async fn new_kinds_of_checks_raise_the_version() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("local.redb");
-    for (field, version) in [("TCP", 1), ("UDP", 2), ("TCP", 2)] {
-        let (store, _) = open(path.clone()).await.expect("opens");
-        let check = serde_json::json!({"Name": "c", field: "127.0.0.1:1", "Interval": "1s"});
-        let check = parse_api_check(check.to_string().as_bytes()).expect("valid");
-        store.write(changes([RowEdit::PutCheck(Arc::new(check))])).expect("written");
-        drop(store);
-        let database = Database::open(&path).expect("opens");
-        let meta = database.begin_read().expect("begins").open_table(META).expect("there");
-        let found = meta.get("version").expect("readable").expect("there");
-        assert_eq!(found.value(), u32::to_le_bytes(version), "{field}");
-    }
 }
 
 #[tokio::test]

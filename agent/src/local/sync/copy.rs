@@ -4,7 +4,6 @@ use model::Name;
 use model::backend::Backend;
 use model::catalog::node_copy::{NamespacePresence, NodeCopies};
 use model::command::Rejection;
-use model::row::NodeCopyV1;
 use model::rpc::{Op, Request, RpcError};
 
 use super::diff::CatalogCopy;
@@ -31,11 +30,6 @@ impl LocalRegistry {
         let found = match self.read_copies(backend).await {
             // The services have their own tokens, so they can still be written.
             Err(error) if error.is_denied() => NodeCopies::default(),
-            Err(error) if error.is_foreign() => {
-                let kind = "a service of an agent in a namespace";
-                let version = NodeCopyV1::STATE_VERSION;
-                return Err(RpcError::needs_upgrade(kind, version, "so upgrade all servers"));
-            }
             found => found?,
         };
 

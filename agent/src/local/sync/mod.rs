@@ -413,13 +413,7 @@ impl CatalogSyncer {
     async fn write(&self, pushes: &[CatalogPush]) -> Result<Vec<Result<(), RpcError>>, RpcError> {
         let token = pushes.first().map_or("", |push| push.token.as_str());
         let ops: Vec<Op> = pushes.iter().map(|push| push.op.clone()).collect();
-        let writes = Op::AgentWrites { id: self.node_id, ops: ops.clone() };
-        let answer = match self.ask(writes, token).await {
-            // A server of the previous release does not know `AgentWrites`, so send a plain batch.
-            Err(error) if error.is_foreign() => self.ask(Op::Batch(ops), token).await,
-            answer => answer,
-        };
-        match answer? {
+        match self.ask(Op::AgentWrites { id: self.node_id, ops }, token).await? {
             Body::Batch(results) if results.len() == pushes.len() => {
                 Ok(results.into_iter().map(|result| result.map(|_| ())).collect())
             }

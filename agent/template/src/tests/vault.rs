@@ -59,7 +59,7 @@ fn numbers_are_strings_that_json_has_without_quotes() {
         ("eq .port `5432`", "true"),
         ("toJSON .f", "2500000.5"),
         ("toYAML .port", "5432"),
-        // Go has no such uses, but earlier releases of Muster had.
+        // Go has no such uses, but templates for Muster may.
         ("printf `%05d %v %v` .port (add 1 .port) (eq .port 5432)", "05432 5433 true"),
     ] {
         let (rendering, _) =

@@ -79,7 +79,7 @@ export default function locks(page) {
       error !== undefined && !isOffline && failure(error),
       answer?.isFiltered && notice(say.someKeys),
       answer?.data.Truncated && notice(say.tooMany(answer.data.Locks.length)),
-      // Servers of older releases do not know the locks. The sessions are still shown.
+      // If the locks cannot be read, the sessions are still shown.
       error !== undefined && !answer && isLocks ? filters : list(state.overview, nodeProblems(), isKnown, filters),
     ];
   }

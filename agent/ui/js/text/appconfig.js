@@ -201,8 +201,6 @@ export const say = texts({
   since: { en: 'Since', zh: '起始时间' },
   outdated: { en: 'out of date', zh: '未更新' },
   behind: { en: 'Behind', zh: '未更新' },
-  unconfirmed: { en: 'unconfirmed', zh: '未确认' },
-  unconfirmedText: { en: 'Its agent or the leader is too old to report what was delivered.', zh: '其 Agent 或 Leader 版本过旧，无法上报实际送达的版本。' },
   noKnownRelease: { en: 'No known release', zh: '版本未知' },
   delivered: (/** @type {number} */ count, /** @type {number} */ all) => ({
     en: `Clients with their release: ${count} of ${all}`,

@@ -308,13 +308,12 @@ impl Rollout {
         signs
     }
 
-    /// Returns the clients that the rule selects, as far as their agents report deliveries.
+    /// Returns the clients that the rule selects.
     fn reached_clients<'a>(
         &'a self,
         view: &'a ClusterView,
     ) -> impl Iterator<Item = &'a Subscriber> {
-        let known = view.subscribers.clients.iter().filter(|it| it.state != ClientState::Unknown);
-        known.filter(|client| match &self.reach {
+        view.subscribers.clients.iter().filter(|client| match &self.reach {
             Reach::All => true,
             Reach::Addresses(chosen) => host_address(client).is_some_and(|it| chosen.contains(&it)),
         })
@@ -383,7 +382,7 @@ impl Rollout {
             .filter(|it| !has_release(it))
             .map(Subscriber::shortfall)
             .collect();
-        // With a leader of an older release, no client is known to lack anything.
+        // If all clients have vanished, none lacks the release, but none has it either.
         let is_delivered = lacking.is_empty() && self.reached_clients(view).next().is_some();
 
         self.progress.is_delivered = is_delivered;

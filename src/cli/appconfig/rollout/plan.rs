@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::options::RolloutOptions;
 use crate::appconfig::display::count;
-use crate::appconfig::subscribers::{ClientState, Subscriber, Subscribers};
+use crate::appconfig::subscribers::{Subscriber, Subscribers};
 
 /// Number of items that a message names before it counts the rest.
 const NAMED_MAX: usize = 10;
@@ -87,11 +87,10 @@ impl Host<'_> {
         self.instances.iter().copied().filter(|instance| instance.critical_check.is_none())
     }
 
-    /// Whether a rollout would notice both that the release has arrived here, and that it does harm.
+    /// Whether a rollout would notice that the release does harm here.
     fn can_be_judged(&self, options: &RolloutOptions) -> bool {
         let is_watched = |instance: &Instance| options.probe.is_some() || instance.has_real_check;
-        self.clients.iter().all(|client| client.state != ClientState::Unknown)
-            && (options.check.is_some() || self.healthy_instances().any(is_watched))
+        options.check.is_some() || self.healthy_instances().any(is_watched)
     }
 }
 
@@ -183,11 +182,7 @@ fn check_file_and_clients(view: &ClusterView) -> Result<(), String> {
 }
 
 fn why_no_canary(view: &ClusterView) -> &'static str {
-    let is_old = |host: &Host<'_>| host.clients.iter().any(|it| it.state == ClientState::Unknown);
-    let hosts = view.hosts();
-    if hosts.values().all(is_old) {
-        "the agents of the clients, or the servers, are too old to report what was delivered; upgrade them"
-    } else if hosts.values().all(|host| host.healthy_instances().next().is_none()) {
+    if view.hosts().values().all(|host| host.healthy_instances().next().is_none()) {
         "all instances of the service are critical already"
     } else {
         "nothing can judge this rollout: the instances have no check that an agent runs, and heartbeats \
@@ -210,8 +205,8 @@ fn warnings(options: &RolloutOptions, view: &ClusterView) -> Vec<String> {
     let mut warnings = Vec::new();
     if !late.is_empty() {
         warnings.push(format!(
-            "the last step also reaches {} that cannot be judged, because of a loopback address, an old \
-             agent or the lack of a checked instance: {}",
+            "the last step also reaches {} that cannot be judged, because of a loopback address or the \
+             lack of a checked instance: {}",
             count(late.len(), "client"),
             some_of(late)
         ));

@@ -328,22 +328,12 @@ fn even_the_last_step_is_taken_back_without_a_publication_that_would_need_approv
 }
 
 #[test]
-fn clients_of_old_agents_are_reached_last_and_not_awaited() {
-    fn add_old_clients(world: &mut World) {
-        world.view.subscribers.clients[1].state = ClientState::Unknown;
-        let local = Subscriber { state: ClientState::Unknown, ..client([127, 0, 0, 1].into()) };
-        world.view.subscribers.clients.push(local);
-    }
-    check(&[(add_old_clients, "11: h1+h3, 22: all clients, 33: promote", "Promoted", "")]);
-}
-
-#[test]
 fn a_plan_is_refused_unless_there_are_clients_and_a_judge() {
     type Change = fn(&mut RolloutOptions, &mut ClusterView);
     fn each_client(view: &mut ClusterView, change: fn(&mut Subscriber)) {
         view.subscribers.clients.iter_mut().for_each(change);
     }
-    let rows: [(Change, &str); 14] = [
+    let rows: [(Change, &str); 13] = [
         (|_, _| {}, "[{10.0.0.1}, {10.0.0.1, 10.0.0.2}]"),
         (|o, _| o.steps = vec![StepSize::Percent(10), StepSize::Percent(20)], "[{10.0.0.1}]"),
         (|o, _| o.steps = vec![StepSize::Addresses(9)], "[{10.0.0.1, 10.0.0.2, 10.0.0.3}]"),
@@ -352,7 +342,6 @@ fn a_plan_is_refused_unless_there_are_clients_and_a_judge() {
         (|_, v| v.rules.push(("r1".into(), 5)), "grey rule r1"),
         (|_, v| v.subscribers.clients.truncate(1), "two or more addresses"),
         (|_, v| each_client(v, |it| it.address = it.address.replace("10.", "127.")), "loopback"),
-        (|_, v| each_client(v, |it| it.state = ClientState::Unknown), "too old"),
         (|_, v| v.subscribers.clients[2].error = "nginx -t".into(), "fails already"),
         (|_, v| v.instances = vec![instance(7)], "Spring Cloud Config"),
         (|o, _| o.probe = None, "nothing can judge"),

@@ -122,12 +122,8 @@ fn batch_entry(id: &AppFileIdV1, file: &Value) -> Value {
     // Nacos reports `text` if no type was chosen, and then the name says more.
     let format = AppFormatV1::parse(text(file, "type")).filter(|it| *it != AppFormatV1::Text);
     let description = file["desc"].as_str().filter(|it| (1..=TEXT_BYTES_MAX).contains(&it.len()));
-    let mut entry = json!({"App": &*id.app, "Name": &*id.name, "Content": file["content"],
+    json!({"App": &*id.app, "Name": &*id.name, "Content": file["content"],
         "Format": format.map(AppFormatV1::as_str), "Description": description,
-        "Secret": has_cipher_prefix(&id.name).then_some(true)});
-    // Agents of release 0.2.0 refuse this field even if it is null.
-    if let Some(attributes) = ::nacos::file_attributes(file) {
-        entry["AdapterData"] = attributes.into();
-    }
-    entry
+        "Secret": has_cipher_prefix(&id.name).then_some(true),
+        "AdapterData": ::nacos::file_attributes(file)})
 }

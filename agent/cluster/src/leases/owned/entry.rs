@@ -436,7 +436,6 @@ impl OwnedRegistration {
         match self.liveness {
             ClientLiveness::Away => {
                 offer.removed.extend(self.rows.iter().map(RemovedInstance::unconfirmed));
-                offer.removed.extend(self.rows.iter().map(RemovedInstance::away));
                 offer.instances.extend_from_slice(&self.rows);
             }
             ClientLiveness::Silent => {

@@ -101,7 +101,7 @@ async fn run(
         match result {
             Ok(()) => {}
             Err(error) if error.kind().is_outage() => sleep(RETRY_PAUSE).await,
-            // The token or the namespace is gone, or the servers were replaced by older ones.
+            // The token or the namespace is gone.
             Err(error) => {
                 sleep(RETRY_PAUSE).await;
                 tracing::debug!(%error, "cannot follow the instances of a token");

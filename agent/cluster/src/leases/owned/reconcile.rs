@@ -34,8 +34,9 @@ const ROUND_MAX: usize = 256;
 /// Pause after a round that has failed, or whose instances another connection has already taken.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 
-/// Pauses between two comparisons while the servers are too old to report changes to owners.
-const OLD_SERVERS_PAUSE: Backoff = Backoff::from_millis(500, 15_000);
+/// Pauses between two comparisons if the catalog cannot store the name of this node as an owner. It then
+/// reports no changes to this agent.
+const UNOWNED_PAUSE: Backoff = Backoff::from_millis(500, 15_000);
 
 /// A registration for which a request was sent.
 struct SentRequest {
@@ -50,7 +51,7 @@ enum CatalogAnswer {
     Written(WriteOutcome),
     /// The removal of a single instance is older than the registration that the catalog has.
     Outdated,
-    /// The registration, from a server that knows no owners.
+    /// The registration, for an agent that cannot be an owner.
     Unowned(CatalogRegistration),
     /// The rows under the keys of a connection's instances.
     Selected(Vec<CatalogInstance>),
@@ -61,8 +62,8 @@ type Answering = BoxFuture<'static, Result<CatalogAnswer, RpcError>>;
 
 /// Runs until the agent stops.
 pub(super) async fn run(owned: Arc<OwnedInstances>) {
-    // The registrations that old servers could not give an owner. They are compared again later.
-    let (mut unowned, mut pause) = (BTreeSet::new(), OLD_SERVERS_PAUSE.first);
+    // The registrations that lack this agent as an owner. They are compared again later.
+    let (mut unowned, mut pause) = (BTreeSet::new(), UNOWNED_PAUSE.first);
     let mut problem = SERVER_REQUESTS.handle();
     loop {
         owned.contact.until(|status| status.link.leader_known && !status.phase.is_outage()).await;
@@ -70,10 +71,10 @@ pub(super) async fn run(owned: Arc<OwnedInstances>) {
             owned.change(|table| begin(&owned, table)).into_iter().unzip();
         if requests.is_empty() {
             if unowned.is_empty() {
-                pause = OLD_SERVERS_PAUSE.first;
+                pause = UNOWNED_PAUSE.first;
                 owned.work.notified().await;
             } else if timeout(pause, owned.work.notified()).await.is_err() {
-                pause = OLD_SERVERS_PAUSE.after(pause);
+                pause = UNOWNED_PAUSE.after(pause);
                 let again = std::mem::take(&mut unowned).into_iter();
                 owned.change(|table| table.due.extend(again.map(|key| (CatalogNeed::Owner, key))));
             }
@@ -182,29 +183,24 @@ fn state(
     })
 }
 
-/// Says that this agent hears the client of a lease. With older servers, only reads the lease.
+/// Says that this agent hears the client of a lease. If it cannot be an owner, only reads the lease.
 fn hear(
     owned: &Arc<OwnedInstances>,
     scope: &ClientScope,
     service: Name,
     lease: LeaseKeyV1,
 ) -> Answering {
-    let writing = owned.owner.clone().map(|owner| {
-        let (content, owner) = (StatementContentV1::Heard(lease.id), Some(owner));
-        let statement =
-            InstanceStatementV1 { service: Name::clone(&service), content, owner, age_ms: None };
-        owned.writer.write(scope, None, statement)
-    });
-    let (owned, scope) = (Arc::clone(owned), scope.clone());
-    Box::pin(async move {
-        if let Some(writing) = writing {
-            match writing.await {
-                Err(error) if error.is_foreign() => {}
-                result => return result.map(CatalogAnswer::Written),
-            }
-        }
-        read_lease(&owned, &scope, service, lease).await.map(CatalogAnswer::Unowned)
-    })
+    let Some(owner) = owned.owner.clone() else {
+        let (owned, scope) = (Arc::clone(owned), scope.clone());
+        return Box::pin(async move {
+            read_lease(&owned, &scope, service, lease).await.map(CatalogAnswer::Unowned)
+        });
+    };
+
+    let content = StatementContentV1::Heard(lease.id);
+    let statement = InstanceStatementV1 { service, content, owner: Some(owner), age_ms: None };
+    let writing = owned.writer.write(scope, None, statement);
+    Box::pin(async move { writing.await.map(CatalogAnswer::Written) })
 }
 
 /// Says that this agent no longer hears the client of a lease. The lease expires anyway, so a refusal

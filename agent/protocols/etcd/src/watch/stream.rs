@@ -204,8 +204,8 @@ impl WatchStream {
                     self.notify_timer = Some(Box::pin(sleep(NOTIFY_INTERVAL)));
                 }
             }
-            // Clients open the stream again, until the servers have been upgraded.
-            Err(error) if error.is_foreign() => return Err(error.into()),
+            // This says nothing about the watcher. Clients open the stream again.
+            Err(error @ RpcError::Protocol(_)) => return Err(error.into()),
             Err(error) => match first_available(&error) {
                 // Clients expect a compacted watcher to be created first.
                 Some(first) => {

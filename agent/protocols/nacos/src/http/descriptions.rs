@@ -28,11 +28,6 @@ impl HttpApi {
                 releases.iter().take_while(|it| it.info.kind != AppReleaseKindV1::Delete).last();
             item["createTime"] = oldest.unwrap_or(&view.current).info.time_ms.into();
         }
-        // Release 0.4.0 gave administrators the fields for clients.
-        if call.version == ApiVersion::V3Admin {
-            item["contentType"] = item["type"].clone();
-            item["beta"] = false.into();
-        }
         Ok(HttpAnswer::Value(item))
     }
 

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use adapter::{HeartbeatResult, Sender};
 use model::acl::Access;
-use model::instance::CatalogInstance;
 
 use super::instance::{HeartbeatTimes, InstanceAddress};
 use super::{NamingService, lease_scope};
@@ -25,18 +24,7 @@ impl NamingService {
     ) -> NacosResult<Option<u64>> {
         let (name, id) = (&service.catalog, endpoint.lease_id(service));
         self.access.require_service(sender, Access::Write, name).await?;
-        let mut renewed = self.renew_lease(sender, name, id).await?;
-        let old_id = renewed.is_none().then(|| endpoint.caseless_lease_id(service));
-        // The instance may have registered at an agent of release 0.2.0.
-        if let Some(old_id) = old_id.filter(|old_id| *old_id != id) {
-            let reply = Box::pin(self.service(sender, name)).await;
-            let is_old = |it: &CatalogInstance| {
-                it.details.as_ref().is_some_and(|it| it.lease == Some(old_id))
-            };
-            if reply.is_ok_and(|reply| reply.instances.iter().any(is_old)) {
-                renewed = Box::pin(self.renew_lease(sender, name, old_id)).await?;
-            }
-        }
+        let renewed = self.renew_lease(sender, name, id).await?;
         if renewed.is_some() {
             let cluster = &self.access.context.agent.cluster;
             cluster.admit_heartbeat(sender.address, &lease_scope(sender), name, id)?;

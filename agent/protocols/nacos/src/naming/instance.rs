@@ -55,18 +55,13 @@ impl InstanceAddress {
         let name = &service.catalog;
         match name.chars().any(char::is_uppercase) {
             true => lease_id(name, &format!("{}:{} {name}", self.ip, self.port)),
-            false => self.caseless_lease_id(service),
+            false => lease_id(name, &format!("{}:{}", self.ip, self.port)),
         }
-    }
-
-    /// Returns the id that agents of release 0.2.0 give this lease.
-    pub(crate) fn caseless_lease_id(&self, service: &ServiceName) -> u64 {
-        lease_id(&service.catalog, &format!("{}:{}", self.ip, self.port))
     }
 
     /// Whether a lease is from [`with_heartbeats`], and so not that of a connection.
     pub(crate) fn has_heartbeat_lease(&self, service: &ServiceName, id: u64) -> bool {
-        [self.lease_id(service) | 1, self.caseless_lease_id(service) | 1].contains(&(id | 1))
+        self.lease_id(service) | 1 == id | 1
     }
 
     pub(crate) fn is_of(&self, instance: &CatalogInstance) -> bool {

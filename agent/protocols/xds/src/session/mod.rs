@@ -267,7 +267,7 @@ impl Session {
             Some((name, resource))
         };
         let lists = self.endpoints.take_outdated().into_iter().filter_map(list).collect();
-        self.endpoints.send_changes(lists)
+        self.endpoints.send_lacking(lists)
     }
 
     /// Envoy has its listener in its bootstrap file, so a wildcard finds none.
@@ -300,7 +300,7 @@ impl Session {
                 self.routes.outdate(ALL_ROUTES);
             }
         }
-        self.routes.send_changes(tables).or_else(|| self.next_clusters())
+        self.routes.send_lacking(tables).or_else(|| self.next_clusters())
     }
 
     /// Returns the routes with this name that the client can use now, if the service is known.

@@ -160,7 +160,7 @@ impl Subscription {
     }
 
     /// Returns a response with those of the resources that the client lacks, if it lacks any.
-    pub(super) fn send_changes(
+    pub(super) fn send_lacking(
         &mut self,
         mut resources: Vec<(Name, Resource)>,
     ) -> Option<DiscoveryResponse> {

@@ -57,8 +57,8 @@ fn may_lack_copy(registry: &LocalRegistry) -> bool {
     !registry.is_default() && (registry.is_empty() || registry.last_sync_error().is_some())
 }
 
-/// Sends an operation without effect. Fails if the servers lack the namespace, are too old to support the
-/// operation there, or have a node there that is in the way of this agent's.
+/// Sends an operation without effect. Fails if the servers lack the namespace, or have a node there
+/// that is in the way of this agent's.
 async fn confirm(call: &Call, op: Op) -> Result<(), ApiError> {
     if !call.context.view.contact().has_leader() {
         return Ok(());

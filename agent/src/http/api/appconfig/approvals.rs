@@ -19,7 +19,7 @@ pub(super) async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let (changes, meta) = request::read::<Vec<ProposedChange>>(&call, read).await?;
     let mut outdated = BTreeSet::new();
     if !changes.is_empty()
-        && let Some(AppReply::Proposals(found)) =
+        && let AppReply::Proposals(found) =
             read_at_once(&call, call.options()?, AppRead::OutdatedProposals { app, name }).await?
     {
         outdated.extend(found.into_iter().map(|change| change.file));
@@ -42,9 +42,8 @@ pub(super) async fn vote(call: Call, approves: bool) -> Result<ApiResponse, ApiE
 /// Returns the number of approvals that an app needs.
 pub(super) async fn required(call: &Call, options: Options, app: Name) -> Result<u32, ApiError> {
     match read_at_once(call, options, AppRead::RequiredApprovals { app }).await? {
-        Some(AppReply::RequiredApprovals(count)) => Ok(count),
-        Some(_) => Err(unexpected_reply()),
-        None => Ok(0),
+        AppReply::RequiredApprovals(count) => Ok(count),
+        _ => Err(unexpected_reply()),
     }
 }
 
@@ -56,10 +55,9 @@ pub(super) async fn history(
 ) -> Result<Vec<u8>, ApiError> {
     let numbers = releases.iter().map(|release| release.info.number).collect();
     let read = AppRead::ReleaseReviews { file, numbers };
-    let mut reviews = match read_at_once(call, call.options()?, read).await? {
-        Some(AppReply::ReleaseReviews(reviews)) => reviews,
-        Some(_) => return Err(unexpected_reply()),
-        None => Vec::new(),
+    let AppReply::ReleaseReviews(mut reviews) = read_at_once(call, call.options()?, read).await?
+    else {
+        return Err(unexpected_reply());
     };
     reviews.resize(releases.len(), None);
     let entries: Vec<_> = releases.into_iter().zip(reviews).collect();
@@ -71,17 +69,10 @@ pub(super) async fn history(
     }))
 }
 
-/// Sends a read that does not block. Returns `None` if the servers are too old to have approvals.
-async fn read_at_once(
-    call: &Call,
-    options: Options,
-    read: AppRead,
-) -> Result<Option<AppReply>, ApiError> {
+/// Sends a read that does not block.
+async fn read_at_once(call: &Call, options: Options, read: AppRead) -> Result<AppReply, ApiError> {
     let options = Options { min_index: LogIndex::ZERO, ..options };
-    match call.ask_servers(&options, read.into()).await {
-        Err(error) if error.is_foreign() => Ok(None),
-        reply => Ok(Some(reply?.body.try_into()?)),
-    }
+    Ok(call.ask_servers(&options, read.into()).await?.body.try_into()?)
 }
 
 pub(super) fn release_review(fields: &mut ObjectWriter<'_>, review: &ReleaseReviewV1) {

@@ -6,7 +6,7 @@ use http::header::{HeaderName, HeaderValue};
 use model::Name;
 use model::appconfig::{
     AppOp, AppRead, AppRejectionV1, AppReply, AppSummary, DataKeySummary, DeliveryList,
-    FileSummary, SubscriberList, TagSummary,
+    FileSummary, TagSummary,
 };
 use model::row::{AppFileIdV1, AppPolicyV1};
 use model::text::duration::quote;
@@ -173,14 +173,7 @@ pub(super) async fn tag(call: Call) -> Result<ApiResponse, ApiError> {
 pub(super) async fn subscribers(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let file = request::file(&call)?;
-    let asked = call.ask_for::<DeliveryList>(&options, AppOp::Deliveries(file.clone()).into());
-    let list = match asked.await {
-        Err(ApiError::Rpc(error)) if error.is_foreign() => {
-            let op = AppOp::Subscribers(file).into();
-            call.ask_for::<SubscriberList>(&options, op).await?.body.into()
-        }
-        reply => reply?.body,
-    };
+    let list = call.ask_for::<DeliveryList>(&options, AppOp::Deliveries(file).into()).await?.body;
 
     let is_complete = HeaderValue::from_static(if list.complete { "true" } else { "false" });
     let response = ApiResponse::json(encode::list(&list.clients, encode::subscriber));

@@ -325,7 +325,7 @@ pub(super) async fn set_policy(call: Call) -> Result<ApiResponse, ApiError> {
     let app = request::app_or_all(&call)?;
     let body: PolicyBody = body::decode(&call).await?;
     let options = call.write_options()?;
-    // A client may send back the policy that it has read, also while servers are too old for approvals.
+    // A client may send back the policy that it has read. That needs no change of the approvals.
     let wanted = match body.approvals {
         Some(0) if approvals::required(&call, options, Name::clone(&app)).await? == 0 => None,
         wanted => wanted,

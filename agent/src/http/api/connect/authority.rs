@@ -2,8 +2,8 @@
 
 use model::acl::{Access, Resource};
 use model::api::{self, input::ObjectReader};
-use model::connect::{CaConfig, ConnectOp, ConnectReply};
-use model::rpc::{Body, Consistency, Meta, Op};
+use model::connect::{CaConfig, CaRoots, ConnectOp, ConnectReply};
+use model::rpc::{Consistency, Meta, Op};
 use model::text::duration::quote;
 use model::text::strconv::parse_bool;
 use serde_json::json;
@@ -11,7 +11,6 @@ use serde_json::json;
 use crate::http::call::{Call, decode_failed, unexpected_reply};
 use crate::http::context::RoutePermission;
 use crate::http::error::ApiError;
-use crate::http::reads::cached::CacheStatus;
 use crate::http::request::options::{self, Options};
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
@@ -40,24 +39,15 @@ async fn roots(call: Call, is_cached: bool) -> Result<ApiResponse, ApiError> {
         })?,
     };
     let op = Op::from(ConnectOp::Roots);
-    let asked = match is_cached && options.consistency != Consistency::Consistent {
-        true => call.ask_always_cached(&options, op).await,
-        false => call.ask_cached(&options, op).await,
+    let (reply, status) = match is_cached && options.consistency != Consistency::Consistent {
+        true => call.ask_always_cached(&options, op).await?,
+        false => call.ask_cached(&options, op).await?,
     };
-    let (reply, status) = match asked {
-        Err(ApiError::Rpc(error)) if error.is_foreign() => {
-            (call.ask(&options, Op::ConnectRoots).await?, CacheStatus::Servers)
-        }
-        asked => asked?,
+    let Some(ConnectReply::Roots(CaRoots { trusted: roots, chain, .. })) = reply.body.connect()
+    else {
+        return Err(unexpected_reply());
     };
-    let (roots, chain) = match (&reply.body, reply.body.connect()) {
-        (_, Some(ConnectReply::Roots(roots))) => (&roots.trusted, &roots.chain[..]),
-        (Body::ConnectRoots(Some(roots)), _) => (&**roots, &[][..]),
-        (Body::ConnectRoots(None), _) => {
-            return Err(ApiError::Internal("CA has not finished initializing".into()));
-        }
-        _ => return Err(unexpected_reply()),
-    };
+
     let answer = match pem {
         true => ApiResponse::custom(
             api::connect::pem(roots, chain),

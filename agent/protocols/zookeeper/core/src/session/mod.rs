@@ -177,13 +177,6 @@ impl Session {
                 self.paused_until = Some(now + BUSY_PAUSE);
                 Ok(())
             }
-            (Err(error), Phase::Open(..))
-                if error.is_foreign() && !self.pipeline.has_old_server =>
-            {
-                self.pipeline.has_old_server = true;
-                self.pipeline.on_refusal();
-                Ok(())
-            }
             (Err(error), _) => Err(CloseReason::Unavailable(error)),
             (Ok((index, reply)), Phase::Opening(request, Some(sent))) => {
                 let (request, sent) = (std::mem::take(request), *sent);

@@ -44,8 +44,6 @@ pub(super) struct Pipeline {
     outcomes: VecDeque<(LogIndex, Outcome)>,
     caller: ZnodeCallerV1,
     next_write: u64,
-    /// Whether a server has not known an operation. The connection then uses only those of release 0.2.0.
-    pub(super) has_old_server: bool,
     /// The highest revision that a server has reported to this connection.
     pub(super) seen: LogIndex,
     /// `None` until the first watch, so that other connections do not need the changes.
@@ -245,7 +243,7 @@ impl Pipeline {
             work if self.watches.is_none() && translate::watch(work).is_some() => {
                 Some(DriverAction::JoinTable)
             }
-            RequestPart::Part(_) if !self.has_old_server => {
+            RequestPart::Part(_) => {
                 let entries = self.queue.entries().iter().take(STEPS_MAX);
                 let parts: Vec<_> = entries.map_while(|it| translate::part(&it.work)).collect();
                 self.in_flight = parts.len();
@@ -258,7 +256,7 @@ impl Pipeline {
     fn begin_reads(&mut self, session: SessionTicketV1) -> Option<DriverAction> {
         let (mut reads, mut bytes) = (Vec::new(), 0);
         for entry in self.queue.entries().iter().take(BATCH_MAX) {
-            let Some(read) = translate::read(&entry.work, session.id, self.has_old_server) else {
+            let Some(read) = translate::read(&entry.work, session.id) else {
                 break;
             };
             bytes += entry.bytes;
@@ -291,11 +289,8 @@ impl Pipeline {
         for entry in self.queue.entries().iter().take(BATCH_MAX) {
             let Some(steps) = translate::steps(&entry.work, &self.caller) else {
                 bytes += entry.bytes;
-                let may_join = !writes.is_empty()
-                    && !self.has_old_server
-                    && matches!(entry.work, RequestPart::Request(_));
-                let Some(read) =
-                    translate::read(&entry.work, session.id, false).filter(|_| may_join)
+                let may_join = !writes.is_empty() && matches!(entry.work, RequestPart::Request(_));
+                let Some(read) = translate::read(&entry.work, session.id).filter(|_| may_join)
                 else {
                     break;
                 };

@@ -16,7 +16,7 @@ use crate::watch::WatchKind;
 pub(super) type ReadResult = Result<ZnodeAnswer, ZnodeErrorV1>;
 
 /// Returns the read that `work` needs, if it is one.
-pub(super) fn read(work: &RequestPart, session: u64, has_old_server: bool) -> Option<ZnodeRead> {
+pub(super) fn read(work: &RequestPart, session: u64) -> Option<ZnodeRead> {
     let request = match work {
         RequestPart::Request(request) | RequestPart::Part(request) => request,
         RequestPart::Rewatch(
@@ -24,15 +24,13 @@ pub(super) fn read(work: &RequestPart, session: u64, has_old_server: bool) -> Op
             | FormerWatchKind::Other(WatchKind::Data | WatchKind::Children),
             path,
             _,
-        ) if !has_old_server => return Some(ZnodeRead::Stat(Name::clone(path))),
+        ) => return Some(ZnodeRead::Stat(Name::clone(path))),
         RequestPart::Rewatch(_, path, _) => return Some(ZnodeRead::Exists(Name::clone(path))),
         RequestPart::BeginParts | RequestPart::EndParts | RequestPart::Answer(_) => return None,
     };
     Some(match request {
-        Request::Exists { path, .. } if !has_old_server => ZnodeRead::Stat(Name::clone(path)),
-        Request::Exists { path, .. } | Request::AddWatch { path, .. } => {
-            ZnodeRead::Exists(Name::clone(path))
-        }
+        Request::Exists { path, .. } => ZnodeRead::Stat(Name::clone(path)),
+        Request::AddWatch { path, .. } => ZnodeRead::Exists(Name::clone(path)),
         Request::GetData { path, .. } => ZnodeRead::Data(Name::clone(path)),
         Request::GetChildren { path, .. } => ZnodeRead::Children(Name::clone(path)),
         Request::GetAcl { path } => ZnodeRead::Acl(Name::clone(path)),

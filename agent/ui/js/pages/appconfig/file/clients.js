@@ -44,7 +44,6 @@ export function fileClients({ page, subscribers }) {
       Release > 0 ? say.release(Release) : State === 'current' ? say.noFile : say.noKnownRelease, ' ',
       Rule && h('span.tag.maintenance', say.rule(Rule)),
       State === 'behind' && h('span.tag.warning', say.outdated),
-      State === 'unknown' && h('span.tag', { title: say.unconfirmedText }, say.unconfirmed),
       refusal && [' ', h('small', { title: refusal }, refusal)],
     ];
   }

@@ -158,27 +158,29 @@ fn a_connection_with_many_requests_is_not_read_any_further() {
 }
 
 #[test]
-fn a_multi_read_is_one_read_unless_the_server_is_too_old() {
+fn a_multi_read_is_one_read() {
     let mut it = Fixture::open();
     let part = Request::GetData { path: "/a".into(), watch: false };
     it.send(&[Request::MultiRead(vec![part; 1_500])]);
     assert_eq!(it.reads().reads, [ZnodeRead::Together(vec![("/a".into(), false); 1_500])]);
-    it.session.on_reply(Err(RpcError::Protocol("unknown".into())), it.now);
-    for count in [1_024, 476] {
-        assert_eq!(it.reads().reads, vec![ZnodeRead::Data("/a".into()); count]);
-        it.answer(10, &vec![0; count]);
-    }
-    assert_eq!(it.received(), "1@10");
-    it.send(&[exists("/a", false)]);
-    assert_eq!(it.reads().reads, [ZnodeRead::Exists("/a".into())]);
 }
 
 #[test]
-fn reads_between_writes_share_their_operation_unless_the_server_is_too_old() {
+fn reads_between_writes_share_their_operation() {
     let mut it = Fixture::open();
     it.send(&[delete("/a"), exists("/a", false), delete("/b"), exists("/b", false)]);
     let ZnodeOp::Mixed(batch, reads) = it.op() else { panic!("not mixed") };
     assert_eq!((batch.writes.len(), reads), (2, vec![vec![ZnodeRead::Stat("/a".into())]]));
-    it.session.on_reply(Err(RpcError::Protocol("unknown".into())), it.now);
-    assert!(matches!(it.op(), ZnodeOp::Write(batch) if batch.writes.len() == 1));
+}
+
+/// The error may also mean a broken stream, so the connection must not go on with other operations.
+#[test]
+fn an_error_of_the_protocol_closes_the_connection() {
+    let mut it = Fixture::open();
+    it.send(&[exists("/a", false)]);
+    assert_eq!(it.reads().reads, [ZnodeRead::Stat("/a".into())]);
+
+    let error = RpcError::Protocol("the stream ended without a response".into());
+    it.session.on_reply(Err(error.clone()), it.now);
+    assert_eq!(it.session.end, Some(CloseReason::Unavailable(error)));
 }
