@@ -65,3 +65,9 @@ pub use checks::InstanceProbes;
 pub use config::Config;
 pub use file_shares::OpenFileLimits;
 pub use run::{Agent, AgentDependencies, StartError, start};
+
+/// Returns the agent's files in the data directory whose contents hold only in its datacenter.
+pub fn datacenter_files() -> impl Iterator<Item = &'static str> {
+    let own = [leaves::CERTIFICATES_FILE, peer_driver::BACKUPS_FILE, peer_driver::GRANTS_FILE];
+    cluster::DATACENTER_FILES.into_iter().chain(own)
+}

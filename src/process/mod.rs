@@ -1,6 +1,7 @@
 //! The running process: starts the node, handles signals and control requests, and stops the node.
 
 mod announce;
+mod datacenter;
 mod expiry;
 mod metrics;
 pub(super) mod notify;
@@ -102,6 +103,10 @@ async fn start(
     manager: Arc<ServiceManager>,
     node_tasks: &NodeTasks,
 ) -> Result<RunningProcess, String> {
+    if let Some(dir) = &settings.agent.data_dir {
+        rt::block_in_place(|| datacenter::enter(dir, &settings.agent.datacenter))?;
+    }
+
     let (clock, tasks) = (Clock::system(), &node_tasks.agent);
     let live = LiveSettings::of(&settings);
     let metrics = self::metrics::install(&clock)?;

@@ -27,6 +27,7 @@ mod leave;
 mod lock_queue;
 mod logins;
 mod migrating;
+mod moving;
 mod namespaces;
 mod operator;
 mod outage;

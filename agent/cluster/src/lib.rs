@@ -62,3 +62,12 @@ pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, AnswerLimits, ClusterSettings, LastKnownSettings};
 pub use waiter_limit::{STREAMS_MAX, Waiter, WaiterLimit, WaiterPermit};
+
+/// The files of this crate in the data directory whose contents hold only in the agent's datacenter.
+pub const DATACENTER_FILES: [&str; 5] = [
+    last_known::FILE,
+    last_known::PERMISSIONS_FILE,
+    merge::CORRECTIONS_FILE,
+    leases::INSTANCES_FILE,
+    leases::LEASES_FILE,
+];

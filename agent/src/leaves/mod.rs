@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::store::FILE as CERTIFICATES_FILE;
 use self::store::LeafStore;
 use crate::problems;
 

@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use super::{IssuedLeaf, LEAVES_MAX, LeafKey};
 
 /// Name of the file in the data directory. It has one record: [`SavedLeaves`].
-pub(super) const FILE: &str = "last-known-certificates";
+pub(crate) const FILE: &str = "last-known-certificates";
 
 /// The leaves by their service and the hash of their token.
 type SavedLeaves = BTreeMap<(Name, [u8; 32]), SavedLeaf>;

@@ -24,7 +24,7 @@ use super::PeerDependencies;
 use super::grants::may_ask;
 
 /// Name of the file in the data directory. Its record has the [`Backups`].
-pub(super) const FILE: &str = "peer-backups";
+pub(crate) const FILE: &str = "peer-backups";
 
 /// Maximum size of all backups, in bytes. Further ones are ignored.
 const BYTES_MAX: usize = 12 << 20;

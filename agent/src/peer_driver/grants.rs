@@ -21,7 +21,7 @@ use super::grant_store::{GrantSigner, GrantStore, StoredGrants, TokenScope};
 use crate::problems;
 
 /// Name of the file in the data directory.
-pub(super) const FILE: &str = "peer-grants";
+pub(crate) const FILE: &str = "peer-grants";
 
 /// Maximum number of requests that are sent together. After the failure of a server, its clients can
 /// bring a thousand tokens.

@@ -27,6 +27,8 @@ use rt::{Clock, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 
 use self::backups::BackupKeeper;
+pub(crate) use self::backups::FILE as BACKUPS_FILE;
+pub(crate) use self::grants::FILE as GRANTS_FILE;
 use crate::config::Config;
 use crate::registries::LocalRegistries;
 

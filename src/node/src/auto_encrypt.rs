@@ -22,7 +22,7 @@ use tls::RpcTlsSource;
 use tokio::time::sleep;
 
 /// Name of the file in the data directory.
-const FILE: &str = "auto-encrypt.json";
+pub const FILE: &str = "auto-encrypt.json";
 /// Time limit for the response of one server.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// Pauses between attempts to get a certificate.

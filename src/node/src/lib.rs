@@ -21,7 +21,7 @@ mod tasks;
 
 use model::{CONSUL_VERSION, MUSTER_VERSION};
 
-pub use self::auto_encrypt::CertificateNames;
+pub use self::auto_encrypt::{CertificateNames, FILE as CERTIFICATE_FILE};
 pub use self::node::{LEAVE_MAX, Node, NodeConfig, ProcessServices};
 pub use self::tasks::{NodeTasks, STOP_MAX};
 

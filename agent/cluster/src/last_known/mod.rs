@@ -65,6 +65,7 @@ use self::file::AnswerFile;
 use self::lost_rows::RecreatedRows;
 use self::premature::{is_premature, is_premature_result};
 pub use self::read_key::ReadKey;
+pub(crate) use self::recheck::FILE as PERMISSIONS_FILE;
 pub use self::recheck::start_rechecks;
 pub(crate) use self::row_names::names_hash;
 use self::share::AnswerBudget;

@@ -19,7 +19,7 @@ use crate::settings::ClusterSettings;
 use crate::{link, record};
 
 /// Name of the file with the permissions, in the data directory.
-pub(super) const FILE: &str = "last-known-permissions";
+pub(crate) const FILE: &str = "last-known-permissions";
 
 /// Shortest time between two checks.
 const PAUSE_MIN: Duration = Duration::from_secs(1);

@@ -33,6 +33,7 @@ use model::rpc::{ClientProtocol, Op, Request};
 pub use self::backup::BackupChange;
 pub use self::keeper::{HeldLease, LeaseKeeper, RenewalAnswer};
 pub use self::owned::OpenConnection;
+pub(crate) use self::owned::{INSTANCES_FILE, LEASES_FILE};
 pub use self::registrar::{ConnectionEnd, HeartbeatAnswer, InstanceRegistrar};
 pub use self::writer::InstanceWriter;
 

@@ -20,7 +20,7 @@ use crate::contact::Contact;
 use crate::record;
 
 /// Name of the file in the data directory. Its record has a time and the [`SubjectCorrections`].
-pub(super) const FILE: &str = "last-known-corrections";
+pub(crate) const FILE: &str = "last-known-corrections";
 
 /// Time that an agent needs after its start to notice an outage and to hear its peers.
 const RESUME_TIME: Duration = Duration::from_secs(6);

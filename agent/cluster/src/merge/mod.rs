@@ -38,6 +38,7 @@ pub use peers::DiscoveryMode;
 pub(crate) use self::answer_reader::AnswerReader;
 use self::asked_services::AskedServices;
 use self::correction_store::CorrectionStore;
+pub(crate) use self::correction_store::FILE as CORRECTIONS_FILE;
 pub(crate) use self::query::{QueryRerun, definition_for, keep_listed};
 pub(crate) use self::rows::{MergedBody, is_empty, is_mergeable};
 use crate::acl::{AclError, Authorizer, Caller};

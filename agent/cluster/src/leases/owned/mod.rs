@@ -43,6 +43,7 @@ use tokio::time::{Instant, sleep, timeout};
 pub(super) use self::changes::{ClientChange, entry_key};
 pub use self::connection::OpenConnection;
 use self::follower::ChangeFollowers;
+pub(crate) use self::saved::{FILE as INSTANCES_FILE, SECOND_FILE as LEASES_FILE};
 use self::saved::{SavedChange, SavedInstances};
 use self::table::TICK;
 pub(super) use self::table::{EntryKey, HeartbeatEffect, OwnedTable};

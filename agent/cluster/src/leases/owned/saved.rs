@@ -16,8 +16,8 @@ use super::table::{BYTES_MAX, OwnedTable, ServiceKey};
 use crate::leases::{ChangeTarget, ClientScope};
 
 /// Names of the files in the data directory.
-pub(super) const FILE: &str = "provisional-instances";
-pub(super) const SECOND_FILE: &str = "provisional-leases";
+pub(crate) const FILE: &str = "provisional-instances";
+pub(crate) const SECOND_FILE: &str = "provisional-leases";
 
 /// Maximum size of a file, in bytes. A change is smaller than its registration, but also has the token.
 pub(super) const FILE_BYTES_MAX: usize = 2 * BYTES_MAX;
