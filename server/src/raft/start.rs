@@ -221,7 +221,12 @@ impl StartContext {
             }
             None => core.await,
         };
-        core.map_err(failed)
+        let core = core.map_err(failed)?;
+
+        // The metrics lack the stored configuration until the core's task has run. A server that saw no other
+        // servers there would not wait for their leader, and would answer from its old data.
+        core.with_raft_state(|_| ()).await.map_err(failed)?;
+        Ok(core)
     }
 
     /// Creates the handler for requests from other servers, and starts the tasks that belong to it.

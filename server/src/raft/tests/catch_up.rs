@@ -43,6 +43,19 @@ async fn a_restarted_server_is_ready_when_it_has_what_it_missed() {
     assert_eq!(first_read(&back, "k300").await.as_deref(), Some("v"));
 }
 
+/// The search for a leader asks the servers of the configuration. Without any, it lets the server answer at once.
+#[tokio::test(start_paused = true)]
+async fn a_restarted_server_knows_the_other_servers_as_soon_as_it_has_started() {
+    let hub = Hub::default();
+    let mut servers = cluster(&hub, 3).await;
+    let stopped = servers.remove(leader(&servers).await);
+    let (number, address) = (stopped.id.0[0], stopped.address);
+    let directory = stopped.crash().await;
+
+    let back = Server::start_at(&hub, number, address, directory).await;
+    assert_eq!(back.raft.configuration().1.len(), 3);
+}
+
 /// A leader may lose leadership just before the other servers fail. It must then continue to answer
 /// `stale` reads, even if it has received none before.
 #[tokio::test(start_paused = true)]
