@@ -16,7 +16,7 @@ use tokio::net::TcpSocket;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::fleet::SharedState;
-use super::requests::{registration_at, setup, subscription};
+use super::requests::{registration_at, service_name, setup, subscription};
 
 /// Pause before a request is repeated. Before a new connection, it grows with each failure.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -49,6 +49,7 @@ struct InstanceList {
 /// Closes its socket when it is dropped.
 struct ServerConnection<'a> {
     nacos: NacosConnection,
+    server: SocketAddr,
     fleet: &'a SharedState,
 }
 
@@ -82,7 +83,7 @@ impl Application {
             tokio::select! {
                 biased;
                 _ = breaks.changed() => {}
-                () = self.read_pushes(stream, &fleet) => {}
+                () = self.read_pushes(stream, &connection) => {}
                 _ = self.keep_registered(&connection) => {}
             }
         }
@@ -102,7 +103,7 @@ impl Application {
         let stream = connecting.await.map_err(|cause| cause.to_string())?;
         let client = GrpcClient::over(stream).await?.with("grpc-accept-encoding", "gzip");
         let nacos = NacosConnection { client, headers: Default::default() };
-        let connection = ServerConnection { nacos, fleet };
+        let connection = ServerConnection { nacos, server, fleet };
 
         connection.nacos.ok("ServerCheckRequest", &json!({})).await?;
         let stream = connection.nacos.set_up(&setup()).await?;
@@ -110,9 +111,9 @@ impl Application {
     }
 
     /// Returns when the stream ends.
-    async fn read_pushes(&self, mut stream: NacosStream, fleet: &SharedState) {
+    async fn read_pushes(&self, mut stream: NacosStream, connection: &ServerConnection<'_>) {
         while let Ok(push) = stream.next_text().await {
-            self.on_list(&push, fleet);
+            self.on_list(&push, connection);
         }
     }
 
@@ -134,7 +135,7 @@ impl Application {
             let request = subscription(*service);
             let list =
                 self.send_until_confirmed(connection, "SubscribeServiceRequest", &request).await?;
-            self.on_list(&list, fleet);
+            self.on_list(&list, connection);
         }
 
         let _served = ServedGuard::new(fleet);
@@ -171,7 +172,8 @@ impl Application {
     }
 
     /// Takes the list of a message, unless a push with a later one has overtaken it.
-    fn on_list(&self, message: &str, fleet: &SharedState) {
+    fn on_list(&self, message: &str, connection: &ServerConnection<'_>) {
+        let ServerConnection { server, fleet, .. } = connection;
         let Some((service, list)) = InstanceList::find(message) else { return };
         let mut lists = self.lists.lock().unwrap_or_else(PoisonError::into_inner);
         if lists.get(&service).is_some_and(|old| old.time_ms > list.time_ms) {
@@ -186,6 +188,20 @@ impl Application {
 
         let smallest = &mut seen.events.smallest_list;
         *smallest = Some(smallest.map_or(list.healthy, |smallest| smallest.min(list.healthy)));
+
+        if is_short(list) && seen.events.first_short_list.is_none() {
+            let addresses = fleet.plan.addresses(service);
+            let absent =
+                Vec::from_iter(addresses.filter(|it| !message.contains(&format!("\"{it}\""))));
+            seen.events.first_short_list = Some(format!(
+                "at {} ms of Unix time, {server} sent {} healthy instances of {} to application {}; \
+                 absent: {absent:?}",
+                list.time_ms,
+                list.healthy,
+                service_name(service),
+                self.number
+            ));
+        }
     }
 }
 

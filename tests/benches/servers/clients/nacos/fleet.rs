@@ -68,6 +68,8 @@ pub(super) struct FleetObservations {
 pub(crate) struct FleetEvents {
     /// The lowest number of healthy instances in a list that a subscriber got.
     pub(crate) smallest_list: Option<u64>,
+    /// Describes the first list that lacked an instance.
+    pub(crate) first_short_list: Option<String>,
     /// Number of connections that were set up.
     pub(crate) connections: u64,
     /// Number of requests that were refused, or not answered in time.
@@ -101,19 +103,26 @@ impl FleetPlan {
         self.instances / self.service_size
     }
 
+    /// Returns the addresses of the instances of a service.
+    pub(crate) fn addresses(&self, service: u64) -> impl Iterator<Item = Ipv4Addr> + use<> {
+        (service * self.service_size..(service + 1) * self.service_size).map(address_of)
+    }
+
     fn application(&self, number: u64, port: u16) -> Application {
         let end = self.first_instance + self.instances;
         let instances = (self.first_instance + number..end).step_by(self.connections as usize);
-        let instances = instances.map(|instance| {
-            let ip = Ipv4Addr::from_bits(ADDRESS_BASE.to_bits() + 1 + instance as u32);
-            (instance / self.service_size, SocketAddr::from((ip, port)))
-        });
+        let instances = instances
+            .map(|instance| (instance / self.service_size, (address_of(instance), port).into()));
 
         let first_service = self.first_instance / self.service_size;
         let subscriptions = (0..self.subscriptions.min(self.services()))
             .map(|nth| first_service + (number * self.subscriptions + nth) % self.services());
         Application::new(number, instances.collect(), subscriptions.collect())
     }
+}
+
+fn address_of(instance: u64) -> Ipv4Addr {
+    Ipv4Addr::from_bits(ADDRESS_BASE.to_bits() + 1 + instance as u32)
 }
 
 impl SharedState {

@@ -5,9 +5,11 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `evidence` | explains an answer of DNS that lacks instances |
 //! | `observers` | the clients of DNS, and the holder of a lock |
 //! | `report` | the figures of each event |
 
+mod evidence;
 mod observers;
 mod report;
 
@@ -78,6 +80,7 @@ pub(crate) async fn run(program: &Program, size: AvalancheSize, dir: &Path) -> R
     for event in Event::ALL {
         let report = avalanche.play(event).await?;
         println!("{report}");
+        report.evidence().for_each(|evidence| eprintln!("{evidence}"));
         faults.extend(report.faults());
     }
     avalanche.cluster.stop();
@@ -139,7 +142,8 @@ impl Avalanche {
         if matches!(event, Event::Start) {
             // The lists were still growing.
             fleet.smallest_list = None;
-            self.observers.follow_dns(&self.cluster, self.fleet.plan().services());
+            fleet.first_short_list = None;
+            self.observers.follow_dns(&self.cluster, self.fleet.plan());
         }
         Ok(EventReport {
             name: event.name(),

@@ -10,9 +10,11 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::SERVICE_SIZE;
+use super::evidence::EvidenceCollector;
 use crate::clients::client::asked;
 use crate::clients::http::Http;
-use crate::clients::nacos::service_name;
+use crate::clients::nacos::{FleetPlan, service_name};
 use crate::load::until_ready;
 use crate::measurements::appconfig::connect;
 use crate::measurements::dns;
@@ -51,6 +53,8 @@ struct ObserverState {
 pub(super) struct Observations {
     /// The lowest number of addresses in an answer of DNS.
     pub(super) smallest_list: Option<u64>,
+    /// Describes the first answer of DNS that lacked an instance.
+    pub(super) first_short_list: Option<String>,
     pub(super) slowest_renewal: Duration,
     /// The error of the first renewal that has failed while there was a leader.
     pub(super) failed_renewal: Option<String>,
@@ -74,9 +78,12 @@ impl Observers {
     }
 
     /// Lets each server be asked for one service after the other, from now on.
-    pub(super) fn follow_dns(&mut self, cluster: &Cluster, services: u64) {
-        for server in cluster.running().map(|n| cluster.dns_address(n)) {
-            self.tasks.spawn(Arc::clone(&self.shared).keep_resolving(server, services));
+    pub(super) fn follow_dns(&mut self, cluster: &Cluster, plan: &FleetPlan) {
+        let evidence = Arc::new(EvidenceCollector::new(cluster, plan.clone()));
+        for n in cluster.running() {
+            let server = (n, cluster.dns_address(n));
+            let shared = Arc::clone(&self.shared);
+            self.tasks.spawn(shared.keep_resolving(server, plan.services(), Arc::clone(&evidence)));
         }
     }
 
@@ -119,15 +126,30 @@ impl SharedState {
         }
     }
 
-    async fn keep_resolving(self: Arc<Self>, server: SocketAddr, services: u64) {
+    /// Records the number of addresses in an answer. Returns whether it is the first that lacks any.
+    fn on_dns_answer(&self, count: u64) -> bool {
+        let smallest = &mut self.state().seen.smallest_list;
+        let before = smallest.unwrap_or(u64::MAX);
+        *smallest = Some(before.min(count));
+        count < SERVICE_SIZE && before >= SERVICE_SIZE
+    }
+
+    async fn keep_resolving(
+        self: Arc<Self>,
+        (n, server): (usize, SocketAddr),
+        services: u64,
+        evidence: Arc<EvidenceCollector>,
+    ) {
         let mut socket = None;
         for service in (0..services).cycle() {
             sleep(QUERY_PAUSE).await;
             let resolving = count_addresses(&mut socket, server, service);
             match timeout(QUERY_TIME, resolving).await {
-                Ok(Ok(Some(count))) => {
-                    let smallest = &mut self.state().seen.smallest_list;
-                    *smallest = Some(smallest.map_or(count, |smallest| smallest.min(count)));
+                Ok(Ok(Some((count, response)))) => {
+                    if self.on_dns_answer(count) {
+                        let explained = evidence.explain(n, service, &response).await;
+                        self.state().seen.first_short_list = Some(explained);
+                    }
                 }
                 // After an error, a resolver asks another server.
                 Ok(Ok(None)) => {}
@@ -137,12 +159,12 @@ impl SharedState {
     }
 }
 
-/// Returns the number of a service's addresses, or `None` if the server answers with an error.
+/// Returns the number of a service's addresses with the response, or `None` if the server answers with an error.
 async fn count_addresses(
     socket: &mut Option<TcpStream>,
     server: SocketAddr,
     service: u64,
-) -> io::Result<Option<u64>> {
+) -> io::Result<Option<(u64, Vec<u8>)>> {
     let socket = match socket {
         Some(socket) => socket,
         None => socket.insert(TcpStream::connect(server).await?),
@@ -153,5 +175,5 @@ async fn count_addresses(
         return Err(io::ErrorKind::InvalidData.into());
     };
     let is_answer = matches!(flags & 0x0f, NO_ERROR | NAME_ERROR);
-    Ok(is_answer.then(|| u16::from_be_bytes([high, low]).into()))
+    Ok(is_answer.then(|| (u16::from_be_bytes([high, low]).into(), response)))
 }

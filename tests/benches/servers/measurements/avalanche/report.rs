@@ -36,6 +36,11 @@ impl EventReport {
         short_lists.chain(renewal).map(|fault| format!("{}: {fault}", self.name)).collect()
     }
 
+    /// Describes the first lists that lacked instances.
+    pub(super) fn evidence(&self) -> impl Iterator<Item = &String> {
+        self.fleet.first_short_list.iter().chain(&self.seen.first_short_list)
+    }
+
     fn of_servers(&self, figure: impl Fn(&ProcessUsage) -> String) -> String {
         let figures = self.servers.iter().map(|usage| usage.as_ref().map_or("-".into(), &figure));
         figures.collect::<Vec<_>>().join(", ")
