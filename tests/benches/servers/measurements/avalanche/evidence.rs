@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::join_all;
 use serde_json::Value;
@@ -35,7 +35,12 @@ impl EvidenceCollector {
 
     /// Describes the DNS response that the server with this number has just sent for a service.
     pub(super) async fn explain(&self, server: usize, service: u64, response: &[u8]) -> String {
-        let now_ms = rt::Clock::system().wall_ms();
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the time is compared with the servers' logs"
+        )]
+        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+
         // The data of an A record is its length and the address (RFC 1035 §3.2.1).
         let is_listed = |address: &Ipv4Addr| {
             response.windows(6).any(|data| data[..2] == [0, 4] && data[2..] == address.octets())
