@@ -30,7 +30,7 @@ const VERIFIERS: usize = 8;
 /// Requests of further members are ignored, and these members ask again.
 const ASKERS_MAX: usize = 16;
 
-/// The last byte of a question that was passed on. Older releases ignore it.
+/// The last byte of a question that was passed on.
 const PASSED_ON: u8 = 1;
 
 /// The result of checking a member, as reported to the members that asked for it.

@@ -223,21 +223,20 @@ impl Gossip {
         let members = match asked.unwrap_or_else(|_| Err(NO_REPLY.to_owned())) {
             Ok(replies) => match replies.into_iter().next() {
                 Some(reply) => reply.members,
-                None => Err("its release is too old for requests of other datacenters".to_owned()),
+                None => Err("its reply is empty".to_owned()),
             },
             Err(why) => Err(why),
         };
         KeyringDatacenter { name: Name::clone(name), members }
     }
 
-    /// Sends a request to these servers in turn, until one of them replies. Returns an empty list
-    /// if all these servers run releases that are too old for such requests.
+    /// Sends a request to these servers in turn, until one of them replies.
     pub(crate) async fn ask_first(
         &self,
         servers: &[Arc<Member>],
         change: Option<&KeyringChange>,
     ) -> Result<Vec<KeyringDatacenter>, String> {
-        let (mut too_old, mut last) = (false, None);
+        let mut last = None;
         for server in servers {
             let (done, reply) = oneshot::channel();
             let (to, change) = (Arc::clone(server), change.cloned());
@@ -248,16 +247,11 @@ impl Gossip {
                 Ok(Some((&RELAY_REPLY, reply))) => {
                     return relay::decode_reply(reply).map_err(|error| error.to_string());
                 }
-                // This server's release is too old. During an upgrade, another server may have a
-                // newer one.
-                Ok(_) => too_old = true,
+                Ok(_) => last = Some(format!("{}: it has refused the request", server.name)),
                 Err(why) => last = Some(format!("{}: {why}", server.name)),
             }
         }
-        match last {
-            None if too_old => Ok(Vec::new()),
-            last => Err(last.unwrap_or_else(|| "no server can be reached".to_owned())),
-        }
+        Err(last.unwrap_or_else(|| "no server can be reached".to_owned()))
     }
 }
 

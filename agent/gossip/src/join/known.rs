@@ -14,8 +14,8 @@ use crate::wire::identity::Id;
 pub(crate) struct KnownPeers {
     /// Their gossip addresses.
     pub(crate) members: Vec<SocketAddr>,
-    /// The id of the node at each address. Releases up to 0.4.0 saved none, so any node may answer at
-    /// their addresses.
+    /// The id of the node at each address. Files of releases up to 0.4.0 have none, so any node may
+    /// answer at their addresses.
     #[serde(default)]
     pub(crate) ids: BTreeMap<SocketAddr, NodeId>,
 }

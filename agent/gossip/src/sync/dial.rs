@@ -105,7 +105,7 @@ impl TableSync {
     ) -> u64 {
         let buckets = BucketHashes::of(ctx.table.summaries(), ctx.rng.u64() as u32);
         // Send only our own entry and the other node's. If our entry about the other node says that
-        // it is gone, the other node refutes this. Use the format that every release reads.
+        // it is gone, the other node refutes this.
         let told = [Some(ctx.config.node_id), node];
         let entries = merge::entries(ctx, |node| told.contains(&Some(*node)));
         let state = FullState { ltime: ctx.lamport.now(), entries }.encode();
@@ -233,20 +233,10 @@ impl TableSync {
             };
         }
         let hello = Hello::decode(frame::WELCOME, welcome).map_err(|_| not_gossip())?;
-        // Releases up to 0.4.0 also answer a hello that is meant for another node.
-        if pending.node.is_some_and(|node| node != hello.id.node) {
-            return Ok(AnsweringNode::Stranger(hello.id.node));
-        }
-
         let state = state.ok_or_else(not_gossip)?;
         admit(ctx, &hello).map_err(refused)?;
-        if state.first() == Some(&frame::SHARE) {
-            let share = MemberTablePart::decode(state).map_err(|_| not_gossip())?;
-            self.on_share(ctx, pending, hello.id.node, share);
-        } else {
-            let state = FullState::decode(state).map_err(|_| not_gossip())?;
-            merge::merge(ctx, state.ltime, state.entries);
-        }
+        let share = MemberTablePart::decode(state).map_err(|_| not_gossip())?;
+        self.on_share(ctx, pending, hello.id.node, share);
         if pending.purpose == SyncReason::Join {
             self.joined = Some(hello.id.node);
             ctx.schedule(SECOND_AFTER, TimerAction::SecondSync);
@@ -299,7 +289,7 @@ pub(crate) fn hello(ctx: &CoreContext, buckets: BucketHashes) -> Hello {
         datacenter: ctx.config.scope().to_owned(),
         id: ctx.own(),
         name: ctx.config.node_name.clone(),
-        buckets: Some(buckets),
+        buckets,
         expected: None,
     }
 }
@@ -326,21 +316,11 @@ pub(crate) fn on_state(
 
 /// Returns the two frames of the response to the node that sent this hello.
 pub(crate) fn response(ctx: &mut CoreContext, to: &Hello) -> (Vec<u8>, Vec<u8>) {
-    let (ltime, removal) = (ctx.lamport.now(), merge::removal(ctx, &to.id));
-    let state = match &to.buckets {
-        Some(buckets) => {
-            let buckets = buckets.differing(ctx.table.summaries());
-            let mut entries = merge::entries(ctx, |node| buckets.holds(node));
-            entries.extend(removal);
-            MemberTablePart { ltime, buckets, entries }.encode()
-        }
-        // A node of release 0.1.0 sends no hashes of its table.
-        None => {
-            let mut entries = merge::entries(ctx, |_| true);
-            entries.extend(removal);
-            FullState { ltime, entries }.encode()
-        }
-    };
+    let buckets = to.buckets.differing(ctx.table.summaries());
+    let mut entries = merge::entries(ctx, |node| buckets.holds(node));
+    entries.extend(merge::removal(ctx, &to.id));
+
+    let state = MemberTablePart { ltime: ctx.lamport.now(), buckets, entries }.encode();
     (hello(ctx, BucketHashes::NONE).encode(frame::WELCOME), state)
 }
 

@@ -9,7 +9,7 @@ use crate::context::DriverAction;
 use crate::handle::AnsweringNode;
 use crate::sync::dial;
 use crate::wire::buckets::BucketHashes;
-use crate::wire::exchange::{FullState, Hello, HelloRefusal, RefusalKind, frame};
+use crate::wire::exchange::{HelloRefusal, RefusalKind, frame};
 use crate::wire::identity::Id;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -157,35 +157,6 @@ fn a_difference_of_one_member_transfers_little_data() {
 }
 
 #[test]
-fn a_node_of_the_first_release_is_understood_and_answered_in_its_own_way() {
-    let mut sim = Sim::joined(27, 5);
-    let index = sim.add();
-    let (hello, state) = sim.with(index, |core, now| {
-        let hello = Hello {
-            label: String::new(),
-            datacenter: "dc1".to_owned(),
-            id: core.own(),
-            name: core.context.config.node_name.clone(),
-            buckets: None,
-            expected: None,
-        };
-        let entries = core.entries(now);
-        (hello.encode(frame::HELLO), FullState { ltime: 0, entries }.encode())
-    });
-    let (_, answer) = sim
-        .with(0, |core, now| {
-            assert_eq!(core.on_hello(now, &hello), Ok(()));
-            core.on_state(now, &hello, &state)
-        })
-        .expect("merged");
-    let answer = FullState::decode(&answer).expect("the old form");
-    assert_eq!(answer.entries.len(), 6);
-    // The node of the old release also understands the answer that it gets.
-    sim.with(index, |core, now| core.merge(now, answer.ltime, answer.entries));
-    sim.run_until(SECOND * 3, "all know all", Sim::all_know_all);
-}
-
-#[test]
 fn a_node_can_set_how_long_it_is_remembered() {
     let mut sim = Sim::joined(28, 3);
     sim.with(2, |core, _| core.set_remembered(Some(SECOND * 60)));
@@ -268,23 +239,4 @@ fn a_stranger_at_the_address_of_a_failed_member_is_not_merged() {
     let token = sim.contact_node(0, config(3).advertise, node_id(3));
     sim.run(SECOND);
     assert_eq!(sim.nodes[0].joins[&token], Ok(AnsweringNode::Stranger(node_id(stranger))));
-}
-
-#[test]
-fn the_welcome_of_a_stranger_that_ignores_the_expected_id_is_not_merged() {
-    let mut sim = Sim::joined(32, 2);
-    let stranger = sim.add();
-    let (welcome, state) = sim.with(stranger, |core, _| {
-        let hello = dial::hello(&core.context, BucketHashes::NONE);
-        dial::response(&mut core.context, &Hello { buckets: None, ..hello })
-    });
-
-    let token = sim.with(0, |core, now| {
-        let token = core.join(now, config(1).advertise, Some(node_id(1)));
-        core.on_dialed(now, token, Ok((welcome, Some(state))));
-        token
-    });
-    sim.run(SECOND);
-    assert_eq!(sim.nodes[0].joins[&token], Ok(AnsweringNode::Stranger(node_id(stranger))));
-    assert_eq!(sim.state(0, stranger), None);
 }

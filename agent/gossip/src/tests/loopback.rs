@@ -424,25 +424,25 @@ async fn reply_once(listener: &TcpListener, reply: &[u8]) {
 }
 
 #[tokio::test]
-async fn keyring_requests_skip_servers_of_older_releases() {
+async fn keyring_requests_skip_servers_that_refuse_them() {
     let node = start(config(95, "a", None)).await;
-    let (old, old_server) = listen("old").await;
-    let (new, new_server) = listen("new").await;
-    // A member with an older release considers the request a malformed hello, and refuses it.
+    let (first, first_server) = listen("first").await;
+    let (second, second_server) = listen("second").await;
     let refusal = HelloRefusal::new(RefusalKind::Version, "malformed".to_owned()).encode();
     let known = vec![KeyringDatacenter { name: "dc2".into(), members: Ok(Vec::new()) }];
     let known_reply = reply(&known);
-    let servers = [old_server, new_server];
+    let servers = [first_server, second_server];
     let asked = async {
         let asked = node.gossip.ask_first(&servers, None);
-        tokio::join!(asked, reply_once(&old, &refusal), reply_once(&new, &known_reply)).0
+        tokio::join!(asked, reply_once(&first, &refusal), reply_once(&second, &known_reply)).0
     };
     assert_eq!(tokio::time::timeout(LIMIT, asked).await, Ok(Ok(known)));
     let asked = async {
         let asked = node.gossip.ask_first(&servers[..1], None);
-        tokio::join!(asked, reply_once(&old, &refusal)).0
+        tokio::join!(asked, reply_once(&first, &refusal)).0
     };
-    assert_eq!(tokio::time::timeout(LIMIT, asked).await, Ok(Ok(Vec::new())), "none is newer");
+    let refused = Err("first: it has refused the request".to_owned());
+    assert_eq!(tokio::time::timeout(LIMIT, asked).await, Ok(refused));
 }
 
 #[tokio::test]

@@ -44,11 +44,10 @@ pub(crate) struct Hello {
     pub(crate) id: Id,
     pub(crate) name: String,
     /// One hash for each bucket (group of members) of the node's table. The other side compares
-    /// them with its own, to find the buckets that differ. `None` for a node of release 0.1.0,
-    /// which sends and expects a complete [`FullState`].
-    pub(crate) buckets: Option<BucketHashes>,
-    /// The node for which the hello is meant. Any other one refuses it. `None` in a welcome, in a
-    /// hello to a join address, and from releases up to 0.4.0.
+    /// them with its own, to find the buckets that differ.
+    pub(crate) buckets: BucketHashes,
+    /// The node for which the hello is meant. Any other one refuses it. `None` in a welcome, and in a
+    /// hello to a join address.
     pub(crate) expected: Option<NodeId>,
 }
 
@@ -64,11 +63,8 @@ impl Hello {
         for text in [&self.label, &self.datacenter, &self.name] {
             put_block(&mut out, text.as_bytes());
         }
-        // Earlier releases ignore everything from here on.
-        if let Some(buckets) = &self.buckets {
-            buckets.put(&mut out);
-            out.extend(self.expected.iter().flat_map(|node| node.0));
-        }
+        self.buckets.put(&mut out);
+        out.extend(self.expected.iter().flat_map(|node| node.0));
         out
     }
 
@@ -86,7 +82,7 @@ impl Hello {
         let id = reader.id()?;
         let mut text = || reader.text(TEXT_MAX).map(str::to_owned);
         let (label, datacenter, name) = (text()?, text()?, text()?);
-        let buckets = if reader.is_empty() { None } else { Some(BucketHashes::take(&mut reader)?) };
+        let buckets = BucketHashes::take(&mut reader)?;
         let expected = if reader.is_empty() { None } else { Some(reader.node()?) };
         Ok(Self { id, label, datacenter, name, buckets, expected })
     }
@@ -282,7 +278,7 @@ pub(super) fn take_entries(
     if reader.is_empty() { Ok(entries) } else { Err(Malformed) }
 }
 
-/// A complete member table in the format of release 0.1.0. Newer releases answer with a
+/// The entries with which a node begins an exchange, each with its whole record. The answer is a
 /// [`crate::wire::share::MemberTablePart`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FullState {
