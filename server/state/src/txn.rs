@@ -37,6 +37,11 @@ impl TxnResults {
         Self { results: Vec::with_capacity(capacity), ..Self::default() }
     }
 
+    /// Returns how many more bytes the transaction may read; `None` if it has read too many.
+    pub(crate) fn bytes_left(&self) -> Option<usize> {
+        READ_BYTES_MAX.checked_sub(self.bytes)
+    }
+
     pub(crate) fn add(
         &mut self,
         op_index: usize,
@@ -70,7 +75,9 @@ pub(crate) fn read(space: &Space, ops: &[TxnOp]) -> TxnOutcomeV1 {
     let mut results = TxnResults::default();
     for (index, op) in ops.iter().enumerate() {
         let found = match op {
-            TxnOp::Do(op) => read_one(space, op).unwrap_or_else(|| Ok(Vec::new())),
+            TxnOp::Do(op) => {
+                read_one(space, op, results.bytes_left()).unwrap_or_else(|| Ok(Vec::new()))
+            }
             TxnOp::Wrong(_, what) => Err(what.to_string()),
         };
         results.add(index, found);
@@ -79,9 +86,12 @@ pub(crate) fn read(space: &Space, ops: &[TxnOp]) -> TxnOutcomeV1 {
 }
 
 /// Runs one operation if it is a read; returns `None` if it writes.
-pub(crate) fn read_one(space: &Space, op: &TxnOpV1) -> Option<OpResult> {
+///
+/// `bytes_left` is [`TxnResults::bytes_left`]. The transaction fails beyond it, so the results end with
+/// the first key that does not fit. Errors are the same as without a limit, because the outcome lists them.
+pub(crate) fn read_one(space: &Space, op: &TxnOpV1, bytes_left: Option<usize>) -> Option<OpResult> {
     match op {
-        TxnOpV1::Kv(op) => kv(space, op),
+        TxnOpV1::Kv(op) => kv(space, op, bytes_left),
         TxnOpV1::Node(CatalogVerbV1::Get, wanted) => Some(match node(space, wanted) {
             Some(row) => Ok(vec![TxnResultV1::Node(Arc::clone(row))]),
             None => Err(format!("node {} doesn't exist", quote(&wanted.name))),
@@ -126,7 +136,22 @@ fn bare(row: &KvRow) -> TxnResultV1 {
     TxnResultV1::Kv(Arc::new(row.unpack_bare()))
 }
 
-fn kv(space: &Space, op: &KvTxnV1) -> Option<OpResult> {
+/// Returns rows with their values, up to the first one that exceeds `bytes_left`.
+fn within<'a>(
+    mut rows: impl Iterator<Item = &'a KvRow>,
+    mut bytes_left: Option<usize>,
+) -> Vec<TxnResultV1> {
+    let mut results = Vec::new();
+    while let Some(left) = bytes_left
+        && let Some(row) = rows.next()
+    {
+        bytes_left = left.checked_sub(row.key().len() + row.value().len());
+        results.push(TxnResultV1::Kv(row.unpack_shared()));
+    }
+    results
+}
+
+fn kv(space: &Space, op: &KvTxnV1, bytes_left: Option<usize>) -> Option<OpResult> {
     if op.verb.is_write() {
         return None;
     }
@@ -134,14 +159,11 @@ fn kv(space: &Space, op: &KvTxnV1) -> Option<OpResult> {
     let key = || quoted(&op.key);
     Some(match (op.verb, row) {
         (KvVerbV1::Get | KvVerbV1::GetOrEmpty, Some(row)) => {
-            Ok(vec![TxnResultV1::Kv(row.unpack_shared())])
+            Ok(within(std::iter::once(row), bytes_left))
         }
         (KvVerbV1::Get, None) => Err(format!("key {} doesn't exist", key())),
         (KvVerbV1::GetOrEmpty, None) => Ok(vec![echo(op)]),
-        (KvVerbV1::GetTree, _) => {
-            let rows = space.kv.under(&op.key).map(KvRow::unpack_shared);
-            Ok(rows.map(TxnResultV1::Kv).collect())
-        }
+        (KvVerbV1::GetTree, _) => Ok(within(space.kv.under(&op.key), bytes_left)),
         (KvVerbV1::CheckIndex, None) => {
             Err(format!("failed to check index, key {} doesn't exist", key()))
         }

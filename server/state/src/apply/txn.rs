@@ -33,7 +33,7 @@ impl ApplyContext<'_> {
         self.changes.reserve(ops.len());
         // Continue after an error, so that the client gets all errors at once.
         for (index, op) in ops.iter().enumerate() {
-            match read_one(self.space, op) {
+            match read_one(self.space, op, results.bytes_left()) {
                 Some(found) => results.add(index, found),
                 None => results.add(index, self.operate(op)),
             }

@@ -246,3 +246,28 @@ fn a_transaction_without_writes_is_a_read() {
     let body = machine.ask(&Op::Txn(vec![TxnOp::Do(kv(KvVerbV1::Get, "b"))])).body;
     assert!(matches!(body, Body::Txn(Err(errors)) if errors[0].what == "key \"b\" doesn't exist"));
 }
+
+#[test]
+fn reads_stop_at_the_limit_and_report_the_same_errors() {
+    let mut machine = Machine::default();
+    for number in 0..20 {
+        machine.set(&format!("big/{number}"), &"x".repeat(1 << 20));
+    }
+    let tree = kv(KvVerbV1::GetTree, "big/");
+
+    let rows_read = |op: &TxnOpV1, bytes_left| {
+        let found = crate::txn::read_one(machine.state.space("default"), op, bytes_left);
+        found.expect("a read").expect("no error").len()
+    };
+    assert_eq!(rows_read(&tree, Some(8 << 20)), 8);
+    assert_eq!(rows_read(&tree, Some(0)), 1);
+    assert_eq!(rows_read(&tree, None), 0);
+    assert_eq!(rows_read(&kv(KvVerbV1::Get, "big/1"), None), 0);
+
+    let later = [kv(KvVerbV1::Get, "missing"), kv(KvVerbV1::Get, "big/1"), set("b", "")];
+    let ops = [[set("a", ""), tree.clone(), tree].as_slice(), &later].concat();
+    let too_much = "transaction reads more than 8388608 bytes";
+    let missing = "key \"missing\" doesn't exist";
+    let wanted = [(1, too_much), (2, too_much), (3, missing), (4, too_much), (5, too_much)];
+    assert_eq!(machine.refused(&ops), wanted.map(|(index, text)| (index, text.to_owned())));
+}
