@@ -63,6 +63,7 @@
 //! | `recovery` | `peers.json`: recovers a cluster that has lost its majority |
 //! | `replica_check` | compares the replicas' states; a server that differs stops |
 //! | `restore` | creates and restores snapshot archives |
+//! | `upload_pace` | gives up the upload of an archive that hangs or trickles |
 //! | `reset` | moves a damaged log aside so that the server can rejoin as a new one |
 
 mod consensus;

@@ -4,3 +4,4 @@ pub(super) mod recovery;
 pub(super) mod replica_check;
 pub(super) mod reset;
 pub(super) mod restore;
+mod upload_pace;

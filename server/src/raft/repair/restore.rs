@@ -25,6 +25,7 @@ use state::snapshot::SnapshotLoader;
 use state::stage::{STAGE_BYTES_MAX, frame};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
+use super::upload_pace::UploadPace;
 use crate::consensus::Proposal;
 use crate::raft::membership::rejected;
 use crate::raft::replication::inbound::off;
@@ -123,8 +124,8 @@ impl Node {
             .await?
             .map_err(|cause| RpcError::Broken(format!("cannot store the archive: {cause}")))?;
         let (mut bytes, mut unchecked) = (0_u64, Some(Vec::new()));
-        while let Some(part) = archive.next().await {
-            let part = part?;
+        let mut pace = UploadPace::new();
+        while let Some(part) = pace.next(&mut archive, &self.inbound.clock).await? {
             if let Some(beginning) = &mut unchecked {
                 beginning.extend(part.iter().take(archive::BEGINNING_BYTES - beginning.len()));
             }

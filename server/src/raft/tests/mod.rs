@@ -14,3 +14,4 @@ mod readmission;
 mod recovery;
 mod resume;
 mod sockets;
+mod uploads;
