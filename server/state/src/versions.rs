@@ -23,3 +23,10 @@ pub(crate) const NODE_COPIES: u32 = 12;
 /// The limit for ended versions of registrations holds for leases and for single instances
 /// separately. Under one limit, the versions that stay for a week leave no room for the others.
 pub(crate) const SEPARATE_ENDED_LIMITS: u32 = 12;
+
+/// A restore ends the sessions whose locks it changes, and keeps lock-delays.
+pub(crate) const RESTORE_SETTLES_LOCKS: u32 = 13;
+/// A restore marks the nodes that only its snapshot has, and does not keep marked nodes.
+pub(crate) const RESTORE_MARKS_NODES: u32 = 13;
+/// A secondary datacenter notes the origin of its copies among its config entries.
+pub(crate) const COPY_ORIGINS: u32 = 13;

@@ -276,7 +276,7 @@ impl History {
 
     /// Adds the archives to the histories of all objects: each saved archive as a read, and each
     /// restore as a write. The values are those that the objects had at the archive's index,
-    /// according to the log.
+    /// according to the log. A restore may end sessions, so its locks are those after its own entry.
     fn with_archives(
         &self,
         registers: &mut BTreeMap<Bytes, Vec<Stamped<RegisterOp>>>,
@@ -288,7 +288,9 @@ impl History {
             let tables = invariants.restores.tables(index);
             tables.ok_or_else(|| format!("an archive is of index {index}, which no server applied"))
         };
-        let mut add = |called, returned, index: LogIndex, restores: bool| {
+        let mut add = |called, returned, index: LogIndex, restored_at: Option<LogIndex>| {
+            let restores = restored_at.is_some();
+            let with_locks = tables(restored_at.unwrap_or(index))?;
             let tables = tables(index)?;
             for key in (0..REGISTERS).map(register_key) {
                 let found = tables.value(&key).and_then(|row| parse(&row.value));
@@ -298,9 +300,9 @@ impl History {
                 registers.entry(key).or_default().push((event, None));
             }
             for key in (0..LOCKS).map(lock_key) {
-                let holder = tables.value(&key).and_then(|row| row.session);
+                let holder = with_locks.value(&key).and_then(|row| row.session);
                 let op = match restores {
-                    true => LockOp::Restore { holder, live: live(tables) },
+                    true => LockOp::Restore { holder, live: live(with_locks) },
                     false => LockOp::Look { holder },
                 };
                 locks.entry(key).or_default().push((Event { called, returned, op }, None));
@@ -312,7 +314,7 @@ impl History {
             Ok::<(), String>(())
         };
         for (called, returned, index) in &self.saves {
-            add(*called, Some(*returned), *index, false)?;
+            add(*called, Some(*returned), *index, None)?;
         }
         let mut happened = invariants.restores.happened().clone();
         for restore in &self.restores {
@@ -320,7 +322,7 @@ impl History {
             if happened.remove(&index) != Some(restore.archive) {
                 return Err(format!("an acknowledged restore is in no log: {restore:?}"));
             }
-            add(restore.called, Some(returned), restore.archive, true)?;
+            add(restore.called, Some(returned), restore.archive, Some(index))?;
         }
         for (index, archive) in happened {
             let lost =
@@ -331,7 +333,7 @@ impl History {
                      this restore, or it was refused"
                 ));
             };
-            add(restore.called, None, archive, true)?;
+            add(restore.called, None, archive, Some(index))?;
         }
         Ok(())
     }

@@ -83,7 +83,7 @@ pub(super) fn hash(state: &State, hash: &mut RunningHash) {
     if let Some(row) = &state.connect {
         hash.bytes(&wire::encode(WireKind::SnapshotBlock, &**row));
     }
-    // Clusters that do not use ACLs have the same hash as in releases without ACLs.
+    // The index counts only once it is set, because the hashes of stored logs were made that way.
     if state.acl_bootstrap > LogIndex::ZERO {
         hash.number(state.acl_bootstrap.0);
     }

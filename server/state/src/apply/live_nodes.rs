@@ -3,6 +3,10 @@
 //! The catalog is newer than the snapshot. If the restore replaced the services of a live node,
 //! healthy services that were registered after the snapshot would disappear until the node's agent
 //! has registered them again. The same is true for services whose programs renew a catalog lease.
+//!
+//! A node that only the snapshot has may be dead, or belong to another cluster. It keeps its status, but
+//! its `serfHealth` gets the output [`UNCONFIRMED`]. The leader writes the usual output as soon as gossip
+//! reports the node as alive. Until then, another restore does not keep the node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,29 +18,78 @@ use super::ApplyContext;
 use crate::fold::fold;
 use crate::state::Space;
 use crate::table::LeasedRow;
+use crate::versions;
+
+/// Output of `serfHealth` that marks a node. Restores compare it, so it never changes.
+const UNCONFIRMED: &str = "Restored from a snapshot; gossip has not confirmed the agent yet";
+
+/// Decides for which nodes of a namespace the status of `serfHealth` comes from gossip.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct NodeTrust {
+    has_marks: bool,
+    is_default: bool,
+}
+
+impl NodeTrust {
+    /// `is_default` says whether the namespace is `default`.
+    pub(super) fn new(version: u32, is_default: bool) -> Self {
+        Self { has_marks: version >= versions::RESTORE_MARKS_NODES, is_default }
+    }
+
+    /// Whether gossip has given this node its status. Outside `default`, it knows only the copies.
+    pub(super) fn is_confirmed(self, space: &Space, node: &Name) -> bool {
+        let is_member = || self.is_default || space.node_copies.contains_key(node);
+        let is_marked = || health(space, node).is_some_and(|check| &*check.output == UNCONFIRMED);
+        !self.has_marks || is_member() && !is_marked()
+    }
+}
+
+fn health<'a>(space: &'a Space, node: &Name) -> Option<&'a Arc<CheckV1>> {
+    space.checks.get(node, &fold(&SERF_HEALTH.into()))
+}
 
 impl ApplyContext<'_> {
     /// Copies rows into the restored tables: the live nodes with their services, checks and
     /// coordinates, and the catalog leases with everything that belongs to them. `before` contains
     /// the tables before the restore. The copied rows replace what the snapshot has about the same
     /// nodes and leases.
-    pub(super) fn keep_live_nodes(&mut self, before: &Space) {
+    pub(super) fn keep_live_nodes(&mut self, before: &Space, trust: NodeTrust) {
         self.keep_removed_services(before);
-        let health = fold(&SERF_HEALTH.into());
         for (key, node) in before.nodes.iter() {
-            match before.checks.get(key, &health) {
+            match health(before, key) {
                 Some(check) if check.status == Status::Critical => {
                     self.keep_failure(key, node, check);
                 }
-                Some(_) => self.keep_node(before, key, node),
-                // The node has no agent, so keep what the snapshot contains about it.
-                None => {}
+                Some(_) if trust.is_confirmed(before, key) => self.keep_node(before, key, node),
+                // The node has no known agent, so keep what the snapshot contains about it.
+                _ => {}
             }
         }
         let leases = || before.leases.iter().filter(|lease| lease.ttl_ms > 0);
         leases().for_each(|lease| self.keep_leased_services(before, lease));
         // A check can belong to a service that has another lease, so copy all services first.
         leases().for_each(|lease| self.keep_leased_checks(before, lease));
+    }
+
+    /// Marks the nodes that look alive in the restored tables, but were not kept from `before`.
+    pub(super) fn mark_unconfirmed_nodes(&mut self, before: Option<&Space>, trust: NodeTrust) {
+        let is_live = |check: &&Arc<CheckV1>| check.status != Status::Critical;
+        let was_kept = |node: &Name| {
+            before.is_some_and(|before| {
+                health(before, node).filter(is_live).is_some() && trust.is_confirmed(before, node)
+            })
+        };
+        let restored = self.space.nodes.iter().filter(|(node, _)| !was_kept(node));
+        let checks = restored.filter_map(|(node, _)| health(self.space, node).filter(is_live));
+        let checks: Vec<_> = checks.map(|check| CheckV1::clone(check)).collect();
+
+        for check in checks {
+            self.put_check(CheckV1 {
+                output: UNCONFIRMED.into(),
+                modify_index: self.index,
+                ..check
+            });
+        }
     }
 
     /// Keeps the list of services that were deregistered everywhere and that their agents have not

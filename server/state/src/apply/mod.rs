@@ -24,6 +24,8 @@ mod prepared_query;
 mod range_txn;
 mod register;
 mod removed_service;
+mod restore;
+mod restored_locks;
 mod session;
 mod traffic;
 mod txn;
@@ -38,8 +40,7 @@ use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name};
 
 pub use self::clients::{ChangeVerdict, StatementVerdict};
 pub(crate) use self::clients::{judge, judge_statement};
-pub(crate) use self::node_copies::restore_node_copies;
-pub(crate) use self::znodes::end_restored_sessions;
+pub(crate) use self::restore::RestoreEntry;
 use crate::change::{Change, Changes, RaisedIndexes, Row, Table};
 use crate::hash::{RunningHash, encoded_content};
 use crate::intern::Interner;
@@ -191,26 +192,6 @@ fn in_namespace(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (O
         state.spaces.insert(namespace, Arc::new(space));
     }
     done
-}
-
-/// Copies the live nodes and the catalog leases of a namespace into its restored tables (see
-/// `live_nodes`). `now_ms` is the cluster time of the restored tables.
-pub(crate) fn keep_live_nodes(
-    restored: &mut Space,
-    before: &Space,
-    names: &Interner,
-    index: LogIndex,
-    now_ms: u64,
-    envelope: &EnvelopeV1,
-) {
-    // All blocking reads wake after a restore, so the caller does not need the list of changes.
-    let mut work = ApplyContext::new(restored, names, Name::default(), index, now_ms);
-    work.keep_live_nodes(before);
-    work.keep_leased_instances(before);
-    work.end_empty_leases();
-    work.remove_vacated();
-    // Sessions may have ended, and deleted their keys.
-    work.release_bound_keys(envelope);
 }
 
 fn silent(done: Result<(), Rejection>) -> (Outcome, Changes) {

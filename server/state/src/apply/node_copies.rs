@@ -9,12 +9,12 @@ use std::sync::Arc;
 use model::catalog::node_copy::{self, is_copied_check};
 use model::command::{CatalogWriteV1, Command, EnvelopeV1, Outcome, RegisterV1, Rejection};
 use model::row::{CheckV1, NodeCopyV1, NodeV1, SERF_HEALTH, Status};
-use model::{DEFAULT_NAMESPACE, LogIndex, Name};
+use model::{DEFAULT_NAMESPACE, Name};
 
+use super::live_nodes::NodeTrust;
 use super::{ApplyContext, silent};
 use crate::change::{Change, Changes, Row};
 use crate::fold::{fold, fold_str};
-use crate::intern::Interner;
 use crate::state::{Space, State};
 use crate::versions;
 
@@ -244,7 +244,8 @@ impl ApplyContext<'_> {
 
     /// Makes the copies in restored tables equal to their originals in the restored `default`. `before`
     /// has the tables of this namespace before the restore, if it existed.
-    fn restore_copies(&mut self, default: &Space, before: Option<&Space>) {
+    pub(super) fn restore_copies(&mut self, default: &Space, before: Option<&Space>, version: u32) {
+        let trust = NodeTrust::new(version, true);
         let nodes: Vec<Name> = self.space.node_copies.keys().cloned().collect();
         for node in nodes {
             let Some(original) = OriginalNode::find(default, &node) else {
@@ -257,7 +258,9 @@ impl ApplyContext<'_> {
             let has_failed =
                 |it: &Arc<CheckV1>| &*it.id == SERF_HEALTH && it.status == Status::Critical;
             let had_nothing = before.is_some_and(|before| !before.node_copies.contains_key(&node));
-            if had_nothing && !original.checks.iter().any(has_failed) {
+            let is_live =
+                trust.is_confirmed(default, &node) && !original.checks.iter().any(has_failed);
+            if had_nothing && is_live {
                 let ids: Vec<Name> =
                     self.space.services.on_node(&node).map(|it| fold(&it.id)).collect();
                 ids.iter().for_each(|id| self.remove_service(&node, id));
@@ -265,20 +268,4 @@ impl ApplyContext<'_> {
         }
         self.remove_unused_copies();
     }
-}
-
-/// Runs [`ApplyContext::restore_copies`]. `now_ms` is the cluster time of the restored tables.
-pub(crate) fn restore_node_copies(
-    restored: &mut Space,
-    default: &Space,
-    before: Option<&Space>,
-    names: &Interner,
-    index: LogIndex,
-    now_ms: u64,
-    envelope: &EnvelopeV1,
-) {
-    let mut work = ApplyContext::new(restored, names, Name::default(), index, now_ms);
-    work.restore_copies(default, before);
-    // Sessions may have ended, and deleted their keys.
-    work.release_bound_keys(envelope);
 }

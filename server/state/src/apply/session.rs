@@ -49,8 +49,7 @@ impl ApplyContext<'_> {
         self.leave_all_queues(id);
 
         let keys: Vec<Bytes> = self.space.kv.held_by(id).cloned().collect();
-        // Round up, so that a short delay does not become zero.
-        let delay_ms = session.lock_delay_ns.div_ceil(1_000_000).min(LOCK_DELAY_MS_MAX);
+        let delay_ms = lock_delay_ms(&session);
         for key in &keys {
             match session.behavior {
                 SessionBehavior::Release => self.release_key(key),
@@ -76,4 +75,10 @@ impl ApplyContext<'_> {
         let ids: Vec<SessionId> = self.space.sessions.on_node(node).map(|row| row.id).collect();
         ids.into_iter().for_each(|id| self.end_session(id));
     }
+}
+
+/// Returns the time in milliseconds for which the keys of a session cannot be locked after its end.
+pub(super) fn lock_delay_ms(session: &SessionV1) -> u64 {
+    // Round up, so that a short delay does not become zero.
+    session.lock_delay_ns.div_ceil(1_000_000).min(LOCK_DELAY_MS_MAX)
 }

@@ -74,9 +74,8 @@ fn space(
     let connects = space.indexes.connects().clone().into_iter().map(|(name, it)| (name, it.index));
     let nodes = space.indexes.nodes().clone().into_iter();
     let floor = Some(space.indexes.floor).filter(|floor| *floor > LogIndex::ZERO);
-    // Write an item for the index of a newer table only if the table is in use. A release that does
-    // not know the item rejects the whole snapshot, so older releases can still load the snapshots
-    // of clusters that do not use the table. The index of an unused table is not above `floor`.
+    // The format has an item for the index of a later table only if the table is in use. The index
+    // of an unused table is not above `floor`.
     let later = Table::ALL.into_iter().filter(|table| !FIRST.contains(table));
     let indexed = later.clone().map(|table| (table, space.indexes.table(table)));
     let indexed = indexed.filter(|(_, index)| *index > space.indexes.floor);

@@ -7,16 +7,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use imbl::Vector;
+use model::LogIndex;
 use model::command::{
     EnvelopeV1, RESTORE_CHUNK_BYTES_MAX, Rejection, RestoreChunkV1, RestoreCommitV1, RestoreId,
 };
-use model::{DEFAULT_NAMESPACE, LogIndex};
 use sha2::{Digest as _, Sha256};
 
 use self::piece_loader::{LENGTH_BYTES, PieceLoader};
-use crate::apply::{end_restored_sessions, keep_live_nodes, restore_node_copies};
-use crate::state::{Space, State};
-use crate::table::DroppedChanges;
+use crate::apply::RestoreEntry;
+use crate::state::State;
 use crate::versions;
 
 /// Maximum size of a restore in bytes. No server could hold a larger state.
@@ -148,7 +147,7 @@ impl State {
         }
         stage.push(chunk.bytes.clone()).map_err(refused)?;
         stage.last_ms = now_ms;
-        // In older versions, the rows depend on the index of the last entry.
+        // Below this version, the rows depend on the index of the last entry.
         if self.version >= versions::RESTORE_KEEPS_INDEXES {
             stage.load_ahead();
         }
@@ -156,8 +155,8 @@ impl State {
         Ok(())
     }
 
-    /// Replaces the tables by the restored ones, but keeps the catalog entries that belong to live
-    /// nodes or to catalog leases. The received pieces are dropped even if this fails.
+    /// Replaces the tables by the restored ones, except for what [`RestoreEntry::merge`] keeps.
+    /// The received pieces are dropped even if this fails.
     pub(crate) fn restore(
         &mut self,
         commit: &RestoreCommitV1,
@@ -170,63 +169,24 @@ impl State {
         self.stage = None;
         stage.must_match(commit)?;
         // Later entries need higher indexes than all restored rows.
-        let (restored, index) = if self.version >= versions::RESTORE_KEEPS_INDEXES {
+        let (mut restored, index) = if self.version >= versions::RESTORE_KEEPS_INDEXES {
             let restored = stage.take_loader().finish(&stage.pieces)?;
             self.continue_above(restored.applied)?;
             (restored, self.applied)
         } else {
             (PieceLoader::capped(index).finish(&stage.pieces)?, index)
         };
-        let (then_ms, now_ms) = (restored.cluster_time_ms, self.cluster_time_ms);
-        let before = std::mem::take(&mut self.spaces);
+        let entry = RestoreEntry {
+            envelope,
+            index,
+            version: self.version,
+            then_ms: restored.cluster_time_ms,
+            now_ms: self.cluster_time_ms,
+        };
+        entry.merge(&mut restored, self);
+
         self.spaces = restored.spaces;
-        for (name, space) in &before {
-            // A namespace that the restored state lacks is deleted. It stays, without its other
-            // rows, if it has services with leases or of agents. `default` always stays, so that its
-            // blocking reads also see a higher index.
-            let is_default = &**name == DEFAULT_NAMESPACE;
-            let has_leases = space.leases.iter().any(|lease| lease.ttl_ms > 0);
-            let has_agents = space.node_copies.keys().any(|node| space.has_registrations_on(node));
-            if is_default || has_leases || has_agents || space.clients.leases.has_instances() {
-                let namespace = space.namespace.clone().filter(|_| !is_default);
-                let empty = || Space { namespace, ..Space::default() }.into();
-                self.spaces.entry(name.clone()).or_insert_with(empty);
-            }
-        }
         self.names = restored.names;
-        let keeps_live_nodes = self.version >= versions::RESTORE_KEEPS_LIVE_NODES;
-        let mut names: Vec<_> = self.spaces.keys().cloned().collect();
-        // `default` comes first, because the others copy its nodes.
-        names.sort_by_key(|name| &**name != DEFAULT_NAMESPACE);
-        for name in names {
-            let default = self.spaces.get(DEFAULT_NAMESPACE).cloned().unwrap_or_default();
-            if let Some(space) = self.spaces.get_mut(&name) {
-                let space = Arc::make_mut(space);
-                let archived = space.clone();
-                end_restored_sessions(space, &self.names, index, then_ms);
-                if let Some(before) = before.get(&name).filter(|_| keeps_live_nodes) {
-                    keep_live_nodes(space, before, &self.names, index, then_ms, envelope);
-                }
-                let before = before.get(&name).map(|before| &**before);
-                if !space.node_copies.is_empty() {
-                    restore_node_copies(
-                        space,
-                        &default,
-                        before,
-                        &self.names,
-                        index,
-                        then_ms,
-                        envelope,
-                    );
-                }
-                space.restored(index, then_ms, now_ms);
-                if self.version >= versions::DROPPED_CHANGES {
-                    space.set_dropped_changes(DroppedChanges::after_restore(
-                        before, &archived, space,
-                    ));
-                }
-            }
-        }
         self.copies_by_node = self.index_node_copies();
         self.epoch = self.epoch.saturating_add(1);
         self.version = self.version.max(restored.version);

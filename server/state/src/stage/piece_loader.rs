@@ -20,7 +20,7 @@ pub(super) struct PieceLoader {
     pub(super) count: usize,
     /// The beginning of the next block, with its size field.
     unfinished: Vec<u8>,
-    /// The first error. Only the last entry of the restore reports it, as in all releases.
+    /// The first error. Only the last entry of the restore reports it.
     failure: Option<Rejection>,
 }
 

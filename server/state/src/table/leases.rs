@@ -1,9 +1,7 @@
 //! Catalog leases. They can be looked up by id, by node, and by the services and checks that belong
 //! to them.
 //!
-//! Leases are not stored as sessions with a new behavior, because agents of earlier releases read
-//! the list of sessions and could not decode them. Unlike a session, a lease depends on no checks
-//! and locks no keys.
+//! Unlike a session, a lease depends on no checks and locks no keys.
 
 use std::sync::Arc;
 

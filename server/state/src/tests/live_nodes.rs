@@ -2,12 +2,14 @@
 //! deregistered in the catalog and at their agents. The tests in `restore.rs` cover the services of
 //! live nodes.
 
-use model::command::{Command, Outcome};
+use model::catalog::serf_health;
+use model::command::{Command, NamespaceCommandV1, Outcome};
 use model::row::{SessionBehavior, Status};
 use proptest::prelude::*;
 
 use super::fixture::{Machine, NS, check, node, service, sid};
 use super::leases::{content, end, gone, lid, plain, with_lease};
+use super::namespaces::settings;
 use super::random::{Step, steps};
 use super::removed_services::{by_agent, everywhere, gone_at_agent};
 use super::restore::restore;
@@ -151,13 +153,72 @@ fn a_service_that_was_deregistered_everywhere_does_not_return() {
     }
 }
 
+/// Returns a cluster with one live agent, which has a service in `default` and in a namespace. All
+/// four have the same name.
+fn cluster(version: u32, name: &str, id: u8) -> Machine {
+    let mut machine = Machine::at(10);
+    machine.run(Command::StateVersionV1(version));
+    assert!(machine.namespace(NamespaceCommandV1::Create(settings(name))));
+    confirm(&mut machine, name, id);
+    for namespace in [NS, name] {
+        assert_eq!(machine.apply_in(namespace, by_agent(name, id, name)), Outcome::Done);
+    }
+    machine
+}
+
+/// Registers a node as the leader does for a live member.
+fn confirm(machine: &mut Machine, name: &str, id: u8) {
+    let health = serf_health::check(&name.into(), Status::Passing);
+    assert_eq!(machine.register(node(name, id), vec![], vec![health]), Outcome::Done);
+}
+
+#[test]
+fn undoing_a_wrong_restore_keeps_only_the_nodes_that_gossip_has_confirmed() {
+    let marks = versions::RESTORE_MARKS_NODES;
+    // Columns: the state version, whether gossip confirms the wrong snapshot's node, and whether it stays.
+    for (version, is_confirmed, stays) in
+        [(marks, false, false), (marks, true, true), (marks - 1, false, true)]
+    {
+        let mut machine = cluster(version, "prod", 1);
+        let right = machine.clone();
+        assert_eq!(restore(&mut machine, &cluster(version, "test", 2)), Outcome::Done);
+        for namespace in [NS, "test"] {
+            let health = machine.state.check(namespace, "test", "serfHealth").expect("restored");
+            assert_eq!(health.status, Status::Passing, "the node has its time of grace");
+        }
+        if is_confirmed {
+            confirm(&mut machine, "test", 2);
+        }
+
+        assert_eq!(restore(&mut machine, &right), Outcome::Done);
+        let has = |namespace, name| machine.state.service(namespace, name, name).is_some();
+        assert!(has(NS, "prod") && has("prod", "prod"));
+        let wrong = [has(NS, "test"), has("test", "test"), machine.state.has_namespace("test")];
+        assert_eq!(wrong, [stays; 3], "state version {version}");
+        let health = machine.state.check(NS, "prod", "serfHealth").expect("kept");
+        assert_eq!(&*health.output, "Agent alive and reachable");
+    }
+}
+
+#[test]
+fn a_node_of_the_snapshot_keeps_its_services_in_a_namespace_that_exists_already() {
+    let mut machine = cluster(versions::RESTORE_MARKS_NODES, "new", 1);
+    assert!(machine.namespace(NamespaceCommandV1::Create(settings("old"))));
+    let snapshot = cluster(versions::RESTORE_MARKS_NODES, "old", 2);
+    assert_eq!(restore(&mut machine, &snapshot), Outcome::Done);
+    assert!(machine.state.service("old", "old", "old").is_some());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     /// `Machine` checks the invariants after each command, and therefore also after the restore.
     #[test]
-    fn invariants_hold_after_a_restore(first in steps(1..40), then in steps(1..40)) {
+    fn invariants_hold_after_a_restore(first in steps(1..40), then in steps(1..40), is_new: bool) {
         let mut machine = machine();
+        if is_new {
+            machine.run(Command::StateVersionV1(versions::RESTORE_MARKS_NODES));
+        }
         let run = |machine: &mut Machine, steps: Vec<Step>| {
             for (command, retry, pause) in steps {
                 machine.now_ms += pause;

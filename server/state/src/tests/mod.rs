@@ -30,6 +30,7 @@ mod random;
 mod ranges;
 mod removed_services;
 mod restore;
+mod restored_locks;
 mod sessions;
 mod snapshots;
 mod statements;

@@ -183,7 +183,7 @@ fn indexes_are_kept_and_continue_above_those_of_the_archive() {
 }
 
 #[test]
-fn indexes_are_lowered_while_a_server_of_an_older_release_may_apply_the_log() {
+fn indexes_are_lowered_by_entries_of_a_lower_state_version() {
     let mut machine = with_version(versions::RESTORE_KEEPS_INDEXES - 1, 0);
     assert_eq!(restore(&mut machine, &archive()), Outcome::Done);
     assert_eq!(machine.row("kept").expect("there").create_index.0, machine.index);

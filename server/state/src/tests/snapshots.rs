@@ -129,7 +129,7 @@ fn the_first_release_of_the_format_is_still_read() {
     let state = load(std::slice::from_ref(&block)).expect("version 1 is readable");
     state.verify().expect("consistent");
     assert_eq!(state.hash(), full().state.hash());
-    // This state does not use the tables that were added later, so its snapshot has the same bytes
-    // as before. Releases that do not know these tables can therefore read it.
+    // This state does not use the tables that were added later, so its snapshot has the
+    // recorded bytes.
     assert_eq!(dump(&full().state).collect::<Vec<_>>(), [block]);
 }

@@ -112,7 +112,7 @@ fn removal_is_remembered_for_a_week() {
 #[test]
 fn many_removals_do_not_displace_the_end_of_a_lease() {
     let removal = |job: u32| InstanceStatementV1::new("web".into(), remove(&job.to_string()));
-    // Servers must agree with the older releases in their cluster.
+    // Entries of state version 11 keep their effect.
     for (version, ids) in [(11, "leased"), (12, "")] {
         let mut machine = Machine::default();
         machine.state.version = version;
@@ -129,7 +129,7 @@ fn many_removals_do_not_displace_the_end_of_a_lease() {
 }
 
 #[test]
-fn instance_of_an_older_release_is_ordered_by_its_latest_change() {
+fn instance_without_a_version_is_ordered_by_its_latest_change() {
     let mut machine = Machine { now_ms: 100_000, ..Machine::default() };
     machine.change(NACOS, add("a", 0));
     assert_eq!(machine.state_at(110, Some(11), remove("a")), ChangeVerdict::Outdated);

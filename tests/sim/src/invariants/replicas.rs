@@ -11,7 +11,7 @@ use state::{Changes, State};
 use std::sync::Arc;
 
 use super::locks::Locks;
-use super::restores::Restores;
+use super::restores::{Restores, Tables};
 use super::{Ledger, Sight};
 
 /// Interval at which states are verified. The reference copy is verified once in this many log
@@ -51,6 +51,10 @@ impl Reference {
                     self.locks.see(envelope, changes)?;
                 } else {
                     self.locks.restored();
+                    // A restore lists no changes, but releases the locks of the sessions that it ends.
+                    for row in Tables::of(&self.state).keys {
+                        self.versions.insert((row.key.clone(), row.modify_index), row);
+                    }
                 }
                 for change in done.iter().flat_map(|(_, changes)| changes) {
                     if let Some(state::Row::Kv(row)) = &change.after {

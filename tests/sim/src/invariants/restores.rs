@@ -1,5 +1,5 @@
 //! Checks that a restore brings back exactly the state at the archive's index, except for the nodes
-//! of live agents, which stay as they are.
+//! of live agents, which stay as they are, and for the sessions whose locks it would change, which end.
 //!
 //! A restore consists of several log entries. Nothing may change before the last of them is
 //! applied. If the last entry never comes, nothing may change at all.
@@ -8,26 +8,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::LogIndex;
 use model::command::{Command, RestoreId};
 use model::row::{KvV1, NodeV1, SERF_HEALTH, SessionV1, Status};
 use model::rpc::{Body, Op};
+use model::{LogIndex, SessionId};
 use state::State;
 use state::snapshot::SnapshotLoader;
 
 /// Size of the length field before each block of a restore, in bytes.
 const LENGTH_BYTES: usize = 4;
+/// State version from which a restore ends the sessions whose locks it would change.
+const SETTLES_LOCKS: u32 = 13;
 
 /// The tables of the replicated state that the simulated clients write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Tables {
-    keys: Vec<Arc<KvV1>>,
+    pub(super) keys: Vec<Arc<KvV1>>,
     pub(crate) sessions: Vec<Arc<SessionV1>>,
     nodes: Vec<Arc<NodeV1>>,
 }
 
 impl Tables {
-    fn of(state: &State) -> Self {
+    pub(super) fn of(state: &State) -> Self {
         let read = |op| state::query(state, "default", &op).map(|found| found.body);
         let keys = match read(Op::KvList { prefix: Bytes::new() }) {
             Some(Body::KvEntries(keys)) => keys,
@@ -56,6 +58,40 @@ impl Tables {
         let nodes: BTreeMap<_, _> =
             self.nodes.iter().chain(live).map(|node| (&node.name, Arc::clone(node))).collect();
         Self { nodes: nodes.into_values().collect(), ..self.clone() }
+    }
+
+    /// Returns these tables without the sessions that a restore ends, and without their locks. `before`
+    /// and `after` are the tables around the restore.
+    fn with_settled_locks(&self, before: &Self, after: &Self) -> Self {
+        let must_end = |id: SessionId| {
+            let locks = self.locks_of(id);
+            if before.has_session(id) {
+                return locks != before.locks_of(id);
+            }
+            let is_taken = |key: &&Bytes| before.value(key).is_some_and(|it| it.session.is_some());
+            // A running lock-delay ends the session too, but the tables do not show delays.
+            locks.iter().any(is_taken) || !locks.is_empty() && !after.has_session(id)
+        };
+        let unlocked = |row: &Arc<KvV1>| match (row.session, after.value(&row.key)) {
+            (Some(id), Some(&KvV1 { version, modify_index, .. })) if must_end(id) => {
+                Arc::new(KvV1 { session: None, version, modify_index, ..KvV1::clone(row) })
+            }
+            _ => Arc::clone(row),
+        };
+
+        Self {
+            keys: self.keys.iter().map(unlocked).collect(),
+            sessions: self.sessions.iter().filter(|it| !must_end(it.id)).cloned().collect(),
+            nodes: self.nodes.clone(),
+        }
+    }
+
+    fn has_session(&self, id: SessionId) -> bool {
+        self.sessions.iter().any(|session| session.id == id)
+    }
+
+    fn locks_of(&self, id: SessionId) -> Vec<&Bytes> {
+        self.keys.iter().filter(|row| row.session == Some(id)).map(|row| &row.key).collect()
     }
 
     pub(crate) fn value(&self, key: &Bytes) -> Option<&KvV1> {
@@ -122,9 +158,13 @@ impl Restores {
                 let tables = kept
                     .get(&archive)
                     .ok_or_else(|| format!("an archive of index {archive} was restored"))?;
-                Some(
-                    before.map_or_else(|| tables.clone(), |old| tables.with_live_nodes(old, state)),
-                )
+                Some(match before {
+                    Some(old) if state.version() >= SETTLES_LOCKS => {
+                        tables.with_live_nodes(old, state).with_settled_locks(old, &now)
+                    }
+                    Some(old) => tables.with_live_nodes(old, state),
+                    None => tables.clone(),
+                })
             }
             _ if swapped => {
                 return Err(format!("entry {index} replaced all tables, but is no restore"));

@@ -26,7 +26,7 @@ const SESSION_ID_BIT: u64 = 1 << 56;
 
 /// Ends all sessions in restored tables. Their clients may still run, and would not notice that the
 /// restore has deleted or brought back their ephemeral znodes.
-pub(crate) fn end_restored_sessions(
+pub(super) fn end_restored_sessions(
     restored: &mut Space,
     names: &Interner,
     index: LogIndex,

@@ -84,7 +84,7 @@ impl TableRecord for Arc<HistoryTopicV1> {
         std::mem::replace(&mut history.row, *self) != TopicHistory::new(self.topic).row
     }
 
-    /// Leaves out the topics that were never used, so that older releases can read the snapshot.
+    /// Leaves out the topics that were never used, as the format of snapshots demands.
     fn rows(space: &Space) -> Rows {
         let rows = TopicV1::ALL.map(|topic| space.history.topic(topic).row).into_iter();
         let used = rows.filter(|row| *row != TopicHistory::new(row.topic).row);

@@ -50,7 +50,7 @@ impl TableRecord for ZnodeRow {
         space.znodes_mut().put(row).is_some_and(|before| !built_in_rows().contains(&before))
     }
 
-    /// Leaves out the built-in znodes that are unchanged, so that older releases can read the snapshot.
+    /// Leaves out the built-in znodes that are unchanged, as the format of snapshots demands.
     fn rows(space: &Space) -> Rows {
         let built_in = built_in_rows();
         let rows = space.znodes.rows.clone().into_iter().map(|ByKey(row)| row);
