@@ -144,6 +144,9 @@ pub struct SnapshotSchedule {
     pub path: PathBuf,
 }
 
+/// Consul's error text for operations that need the certificate authority when it is disabled.
+pub(crate) const NO_CONNECT: &str = "Connect must be enabled in order to use this endpoint";
+
 /// Settings of the certificate authority that the first leader creates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectCaSettings {

@@ -131,7 +131,7 @@ fn config_entries_are_those_of_the_primary_datacenter() {
         std::fs::create_dir(folder).expect("a directory");
     }
     let primary = r#"-hcl=primary_datacenter = "dc1""#;
-    let near = server(&first, &one, 1, 1, "dc1", &[primary]);
+    let mut near = server(&first, &one, 1, 1, "dc1", &[primary]);
     near.wait_for_leader();
     let join = format!("-retry-join-wan={}", one.ip(1));
     let far = server(&second, &two, 1, 1, "dc2", &[primary, &join]);
@@ -163,4 +163,31 @@ fn config_entries_are_those_of_the_primary_datacenter() {
     let deleted = far.http("DELETE", "/v1/config/service-defaults/web", "");
     assert_eq!((deleted.status, &*deleted.text()), (200, "{}"));
     copied(&[]);
+
+    // The primary datacenter starts empty. The copy stays until a snapshot is restored there.
+    write("http");
+    copied(&["http"]);
+    near.kill();
+    std::fs::remove_dir_all(first.join("s1")).expect("wiped");
+    near.start();
+    near.wait_for_leader();
+    near.put("/v1/config", json!({"Kind": "service-defaults", "Name": "new"}).to_string());
+    let names = || {
+        let all = far.json("/v1/config/").as_array().cloned().unwrap_or_default();
+        all.iter().map(|entry| entry["Name"].clone()).collect::<Vec<_>>()
+    };
+    eventually("the secondary datacenter holds its copies", || {
+        http(&near.address(), "PUT", &format!("/v1/agent/join/{}?wan=1", far.ip), b"")?;
+        // A forwarded write starts a round of the replication.
+        http(&far.address(), "DELETE", "/v1/config/service-defaults/none", b"")?;
+        let log = std::fs::read_to_string(&far.log).expect("a log");
+        if log.contains("has started without its data") { Ok(()) } else { Err(far.tail()) }
+    });
+    assert_eq!(names(), ["web"]);
+
+    let archive = near.get("/v1/snapshot").body;
+    assert_eq!(near.http("PUT", "/v1/snapshot", archive).status, 200);
+    eventually("the restored entries are copied", || {
+        if names() == ["new"] { Ok(()) } else { Err(far.tail()) }
+    });
 }

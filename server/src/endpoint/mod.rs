@@ -56,7 +56,6 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::admission::{AdmittedRequest, RequestAdmission, RequestClass};
-use self::family::certificate::NO_CONNECT;
 use self::family::diagnosis::RecentFacts;
 use self::meters::RequestMetrics;
 use self::read::rounds::ConfirmationRounds;
@@ -69,7 +68,7 @@ use self::table::{OpRule, RetryPolicy, rule};
 use self::write::traffic::GlobalBuckets;
 use crate::acl::{OidcLogins, PasswordChecker, TokenResolver, rejected};
 use crate::client_limits::RequestKind;
-use crate::config::Config;
+use crate::config::{Config, NO_CONNECT};
 use crate::consensus::{Consensus, Leadership};
 use crate::datacenters::Datacenters;
 use crate::delays::RecentDelays;

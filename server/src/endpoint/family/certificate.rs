@@ -12,6 +12,7 @@ use model::rpc::{AgentCertificate, Body, CertificateRequest, Request, RpcError, 
 use rt::Rate;
 
 use crate::acl::primary_datacenter;
+use crate::config::NO_CONNECT;
 use crate::endpoint::route::TimeLimits;
 use crate::endpoint::table::OpRule;
 use crate::endpoint::write::WriteScope;
@@ -19,9 +20,6 @@ use crate::endpoint::{Caller, Endpoint, WriteResult, rejected};
 
 /// Consul's error text if `auto_encrypt.allow_tls` is off.
 const NOT_ALLOWED: &str = "AutoEncrypt.AllowTLS must be enabled in order to use this endpoint";
-/// Consul's error text for operations that need the certificate authority when it is disabled.
-pub(in crate::endpoint) const NO_CONNECT: &str =
-    "Connect must be enabled in order to use this endpoint";
 
 impl Endpoint {
     /// Issues a certificate to an agent. The caller must have checked the permission for the node.

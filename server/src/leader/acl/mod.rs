@@ -21,8 +21,7 @@ use crate::acl::{empty_token, primary_datacenter};
 
 /// Pause before another attempt to create the built-in objects.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// Pause after an error that will persist for a while, for example because a server still runs an
-/// older release.
+/// Pause after a rejection, which will persist for a while.
 const REJECTION_PAUSE: Duration = Duration::from_secs(10);
 /// Interval at which expired tokens are deleted. They are invalid from the moment they expire.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);

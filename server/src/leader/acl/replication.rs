@@ -6,9 +6,11 @@
 //! are neither copied nor changed.
 //!
 //! This module notices changes in the primary datacenter with blocking reads. `changes` computes
-//! the commands that make our tables equal to the tables of the primary datacenter.
+//! the commands that make our tables equal to the tables of the primary datacenter. `origin` stops
+//! all tasks that copy from a primary datacenter that has started empty.
 
 mod changes;
+pub(crate) mod origin;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +28,7 @@ use model::{LogIndex, Name};
 use rt::{Backoff, Retry};
 
 use self::changes::{ReplicatedObject, changes, replicated_tokens, surplus};
+use self::origin::CopyOrigin;
 use crate::acl::{HIDDEN, primary_datacenter, rejected};
 use crate::config::Config;
 use crate::leader::LeaderContext;
@@ -238,9 +241,6 @@ impl Replication<'_> {
                 // round has already copied newer objects, or the primary datacenter has restored an
                 // archive. Reading the objects again is right in both cases.
                 self.copy(kind, Some(list).filter(|list| list.index > known)).await?;
-            } else if kind == ObjectKind::Tokens {
-                // An upgrade may have made users possible since the last change of the tokens.
-                self.copy_users().await?;
             }
             let now_ms = self.context.clock.wall_ms();
             self.context.duties.replication.update(|status| status.success_ms = now_ms);
@@ -275,14 +275,18 @@ impl Replication<'_> {
     /// The linked objects are read last and stored first. So a new token never lacks a policy that
     /// it has in the primary datacenter.
     async fn copy(&self, kind: ObjectKind, mut changed: Option<List>) -> Result<(), RpcError> {
+        let origin = CopyOrigin::read(self.context, &self.primary).await?;
         let mut lists = Vec::new();
         for kind in kind.with_links() {
             let list = match changed.take() {
                 Some(list) => list,
                 None => List::new(self.read(*kind, LogIndex::ZERO).await)?,
             };
+            let (plural, deletes) = self.compare(&list.rows);
+            origin.admit(self.context, plural, list.index, deletes).await?;
             lists.push((*kind, list));
         }
+
         for (kind, list) in lists.into_iter().rev() {
             if kind == ObjectKind::Tokens {
                 self.copy_users().await?;
@@ -304,17 +308,9 @@ impl Replication<'_> {
     /// read of their own. They are read after the tokens and stored before them, so that an old
     /// password never leads to a new secret.
     async fn copy_users(&self) -> Result<(), RpcError> {
-        if self.context.consensus.state().version() < AclCommandV1::USERS_STATE_VERSION {
-            return Ok(());
-        }
         let op = Op::AclRead(AclRead::Users);
         let answer = self.context.ask_primary(&self.primary, op, LogIndex::ZERO, Duration::ZERO);
-        let body = match answer.await {
-            // A primary datacenter with an older release has no users.
-            Err(error) if error.is_foreign() => return Ok(()),
-            answer => answer?.body,
-        };
-        let AclReply::Users(theirs, _) = body.try_into()? else {
+        let AclReply::Users(theirs, _) = answer.await?.body.try_into()? else {
             return Err(RpcError::unexpected_reply());
         };
         let theirs: Vec<_> = theirs.into_iter().map(|row| row.user).collect();
@@ -332,6 +328,23 @@ impl Replication<'_> {
             self.context.propose("acl-replication", Command::AclV1(command)).await?;
         }
         Ok(())
+    }
+
+    /// Returns the name of these objects, and whether we have any that the primary datacenter lacks.
+    fn compare(&self, rows: &Rows) -> (&'static str, bool) {
+        fn of<T: ReplicatedObject>(ours: &[Arc<T>], theirs: &[Arc<T>]) -> (&'static str, bool) {
+            (T::PLURAL, surplus(ours, theirs).next().is_some())
+        }
+
+        let ours = self.context.consensus.state().acl();
+        match rows {
+            Rows::Policies(theirs) => of(&ours.policies(), theirs),
+            Rows::Roles(theirs) => of(&ours.roles(), theirs),
+            Rows::Tokens(theirs) => {
+                let global: Vec<_> = ours.tokens().into_iter().filter(|row| !row.local).collect();
+                of(&global, theirs)
+            }
+        }
     }
 
     /// Returns the commands that make our objects equal to those of the primary datacenter.

@@ -9,15 +9,18 @@ use std::time::Duration;
 use model::command::{Command, ConfigEntryCommandV1, ConfigEntryKeyV1};
 use model::config_entry::ConfigEntryRead;
 use model::row::ConfigEntryV1;
-use model::rpc::{Op, RpcError, RpcResult};
+use model::rpc::{Op, Reply, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::Retry;
 
 use crate::acl::{primary_datacenter, rejected};
+use crate::leader::acl::replication::origin::CopyOrigin;
 use crate::leader::acl::replication::{PAUSE_MIN, RETRY, log_deletions};
 use crate::leader::{LeaderContext, NAMESPACE};
 use crate::problems;
 
+/// Name of the entries in the log, and in the stored note of their origin.
+const PLURAL: &str = "config entries";
 /// Maximum wait of a blocking read.
 const WAIT: Duration = Duration::from_secs(60);
 /// Minimum time between two reads, unless a forwarded write waits for one. Changes in quick
@@ -38,14 +41,8 @@ pub(crate) async fn run(context: LeaderContext) {
     loop {
         let Err(error) = follow(&context, &primary, &mut retry).await;
         let pause = retry.fail(&error) + context.rng.jitter(PAUSE_MIN);
-        if error.is_foreign() {
-            tracing::info!(%primary, %error, retry_in = ?pause,
-                "cannot copy config entries: the servers of the primary datacenter may run an \
-                 older release; retrying");
-        } else {
-            tracing::warn!(%primary, %error, retry_in = ?pause,
-                "cannot copy config entries from the primary datacenter; retrying");
-        }
+        tracing::warn!(%primary, %error, retry_in = ?pause,
+            "cannot copy config entries from the primary datacenter; retrying");
         let paused = context.clock.sleep_until(context.clock.now() + pause);
         context.duties.config_rounds.unless_requested(paused).await;
     }
@@ -62,13 +59,8 @@ async fn follow(
     let (mut changed, mut is_first) = (None, true);
     loop {
         let copied = match changed {
-            Some(answer) => store(context, answer, false).await?,
-            None => {
-                let round = async {
-                    store(context, read(context, primary, LogIndex::ZERO).await, is_first).await
-                };
-                rounds.serve(round).await?
-            }
+            Some(answer) => store(context, primary, Some(answer?), false).await?,
+            None => rounds.serve(store(context, primary, None, is_first)).await?,
         };
         retry.succeed();
         is_first = false;
@@ -86,24 +78,37 @@ async fn read(context: &LeaderContext, primary: &Name, after: LogIndex) -> RpcRe
     context.ask_primary(primary, Op::ConfigEntryRead(ConfigEntryRead::All), after, WAIT).await
 }
 
-/// Makes our entries equal to those in an answer of the primary datacenter. Returns its index.
-/// `is_first` says whether this is the first round since the start or an error.
+/// Makes our entries equal to those of the primary datacenter, and returns their index. `changed` has
+/// them if they were already read. `is_first` says whether this is the first round since the start or
+/// an error.
 async fn store(
     context: &LeaderContext,
-    answer: RpcResult,
+    primary: &Name,
+    changed: Option<Reply>,
     is_first: bool,
 ) -> Result<LogIndex, RpcError> {
-    let reply = answer?;
+    let origin = CopyOrigin::read(context, primary).await?;
+    let reply = match changed {
+        Some(reply) => reply,
+        None => read(context, primary, LogIndex::ZERO).await?,
+    };
     // A filtered list is incomplete. Using it would delete the missing entries in this datacenter.
     if reply.meta.filtered {
         return Err(rejected("the replication token may not read all config entries"));
     }
     let theirs: Vec<Arc<ConfigEntryV1>> = reply.body.try_into()?;
     let ours = context.consensus.state().config_entries(NAMESPACE);
-    for command in changes(&ours, &theirs) {
+    let commands = changes(&ours, &theirs);
+
+    let deletes = commands.iter().any(|command| {
+        matches!(command, ConfigEntryCommandV1::Copy { deleted, .. } if !deleted.is_empty())
+    });
+    origin.admit(context, PLURAL, reply.meta.index, deletes).await?;
+
+    for command in commands {
         if let ConfigEntryCommandV1::Copy { deleted, .. } = &command {
             let names = deleted.iter().map(|key| format!("{}/{}", key.kind, key.name));
-            log_deletions("config entries", names.collect(), is_first);
+            log_deletions(PLURAL, names.collect(), is_first);
         }
         let command = Command::ConfigEntryV1(command);
         context.propose("config-replication", command).await?;

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::backend::BoxFuture;
-use model::command::ConfigEntryCommandV1;
+use model::command::{Command, ConfigEntryCommandV1, STATE_VERSION};
 use model::config_entry::ConfigEntry;
 use model::row::ConfigEntryV1;
-use model::rpc::{Body, Consistency, Meta, Reply, Request, RpcError, RpcResult};
+use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::{Clock, Rng, Tasks};
 use serde_json::{Value, json};
@@ -19,6 +19,7 @@ use crate::config::Config;
 use crate::consensus::Consensus as _;
 use crate::datacenters::Datacenters;
 use crate::endpoint::fake::{self, FakeConsensus, FakeMembership};
+use crate::leader::acl::replication::origin::fake_roots;
 use crate::leader::{LeaderContext, LeaderState};
 use crate::watched::ValueSender;
 
@@ -37,6 +38,10 @@ struct Data {
     index: u64,
     rows: Vec<ConfigEntryV1>,
     filtered: bool,
+    /// Number of its root certificate.
+    root: u8,
+    is_restored: bool,
+    lacks_connect: bool,
 }
 
 #[derive(Clone, Default)]
@@ -59,6 +64,14 @@ impl Datacenters for Primary {
         assert_eq!(&**dc, "dc1");
         let primary = self.clone();
         Box::pin(async move {
+            if request.op == Op::ConnectRoots {
+                let data = rt::lock(&primary.0);
+                if data.lacks_connect {
+                    return Err(crate::acl::rejected(crate::config::NO_CONNECT));
+                }
+                let (index, body) = fake_roots(data.root, data.is_restored);
+                return Ok(Reply { meta: Meta::new(index, Consistency::Default), body });
+            }
             let end = Instant::now() + Duration::from_millis(request.wait_ms);
             while rt::lock(&primary.0).index == request.min_index.0 && Instant::now() < end {
                 sleep(Duration::from_millis(100)).await;
@@ -126,6 +139,65 @@ async fn a_secondary_datacenter_has_the_entries_of_the_primary() {
     assert_eq!(stored(&consensus), []);
 }
 
+/// Returns the leader of a secondary datacenter that has copied the entries `a` and `b`.
+async fn secondary(primary: &Primary) -> (LeaderContext, Arc<FakeConsensus>) {
+    primary.change(|data| data.rows = vec![protocol("a", "http"), protocol("b", "tcp")]);
+    let mut config = Config { datacenter: "dc2".to_owned(), ..fake::config() };
+    config.acl.primary_datacenter = "dc1".to_owned();
+    let (context, consensus) = context(config, primary);
+    context.propose("test", Command::StateVersionV1(STATE_VERSION)).await.expect("raised");
+    lead(&context).await;
+    assert_eq!(stored(&consensus).len(), 2);
+    (context, consensus)
+}
+
+/// Runs the replication as a new leader does, which knows only what is stored.
+async fn lead(context: &LeaderContext) {
+    let _ = tokio::time::timeout(Duration::from_secs(100), replication::run(context.clone())).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_deleted_until_a_primary_that_has_started_empty_is_restored() {
+    let primary = Primary::default();
+    let (context, consensus) = secondary(&primary).await;
+    let copies = stored(&consensus);
+
+    // The new cluster is empty at first. Then it gets an entry, for example from its settings.
+    primary.change(|data| *data = Data { index: 1, root: 1, ..Data::default() });
+    lead(&context).await;
+    primary.change(|data| (data.index, data.rows) = (500, vec![protocol("c", "tcp")]));
+    lead(&context).await;
+    assert_eq!(stored(&consensus), copies);
+
+    primary.change(|data| data.is_restored = true);
+    lead(&context).await;
+    assert_eq!(stored(&consensus), [protocol("c", "tcp")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_primary_that_has_all_entries_again_can_delete_them() {
+    let primary = Primary::default();
+    let (context, consensus) = secondary(&primary).await;
+    primary.change(|data| data.root = 1);
+    lead(&context).await;
+
+    primary.change(|data| data.rows.clear());
+    lead(&context).await;
+    assert_eq!(stored(&consensus), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_without_roots_deletes_nothing_before_its_first_write() {
+    let primary = Primary::default();
+    primary.change(|data| data.lacks_connect = true);
+    let (context, consensus) = secondary(&primary).await;
+    for (index, left) in [(1, 2), (30, 0)] {
+        primary.change(|data| (data.index, data.rows) = (index, Vec::new()));
+        lead(&context).await;
+        assert_eq!(stored(&consensus).len(), left);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_requested_round_begins_at_once() {
     let primary = Primary::default();
@@ -151,7 +223,7 @@ async fn configured_entries_are_created_once() {
     config.config_entries = settings.entry_source();
     let (context, consensus) = context(config, &Primary::default());
     let old = ConfigEntryCommandV1::Put(Box::new(protocol("b", "tcp")), None);
-    let old = model::command::Command::ConfigEntryV1(old);
+    let old = Command::ConfigEntryV1(old);
     context.propose("test", old).await.expect("stored");
     let tasks = Tasks::new();
     tasks.spawn_until_stop("bootstrap", bootstrap::run(context));

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use crate::acl::rejected;
 use crate::config::ConnectCaSettings;
+use crate::leader::acl::replication::origin::CopyOrigin;
 use crate::leader::acl::replication::{PAUSE_MIN, RETRY};
 use crate::leader::{LeaderContext, ReplicationRounds};
 use crate::problems;
@@ -84,6 +85,12 @@ async fn copy(
     };
     let stored = context.consensus.state().service_ca_or_first(&connect.config.settings);
     let stored = stored.ok_or(RpcError::NotReady)?;
+    // Only the roots of this datacenter have their key.
+    if stored.active_root().is_some_and(|root| root.key_pem.0.is_empty()) {
+        let origin = CopyOrigin::new(primary, Some(&roots.trusted), reply.meta.index);
+        origin.require_known("roots", |id| stored.roots.iter().any(|own| own.root.id == *id))?;
+    }
+
     let mut authority = ServiceCaV1::clone(&stored);
     authority.copy_roots(roots);
     let now_ms = context.clock.wall_ms();

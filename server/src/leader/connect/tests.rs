@@ -77,16 +77,20 @@ impl Datacenters for PrimaryDatacenter {
     fn ask(&self, _dc: &Name, request: Request) -> BoxFuture<'static, RpcResult> {
         let (authority, now_ms) = (authority_of(&self.0), self.0.clock.wall_ms());
         let Op::Connect(op) = &request.op else { panic!("{:?}", request.op) };
-        let reply = match &**op {
-            ConnectOp::SignIntermediate { csr, .. } => ConnectReply::Certificate(
-                tls::authority::sign_intermediate(&authority, csr, now_ms).expect("signed"),
-            ),
-            _ => ConnectReply::Roots(authority.public()),
+        let (index, body) = match &**op {
+            ConnectOp::SignIntermediate { csr, .. } => {
+                let signed = tls::authority::sign_intermediate(&authority, csr, now_ms);
+                (LogIndex(1), ConnectReply::Certificate(signed.expect("signed")).into())
+            }
+            _ => {
+                let roots = state::query(&self.0.consensus.state(), NAMESPACE, &request.op);
+                roots.map(|found| (found.index, found.body)).expect("a read")
+            }
         };
-        let meta = Meta::new(LogIndex(1), Consistency::Default);
+        let meta = Meta::new(index, Consistency::Default);
         Box::pin(async move {
             sleep(Duration::from_millis(request.wait_ms)).await;
-            Ok(Reply { meta, body: reply.into() })
+            Ok(Reply { meta, body })
         })
     }
 }
@@ -111,4 +115,28 @@ async fn a_secondary_datacenter_renews_its_intermediate_before_it_ends() {
     wall_ms.store(first.renewal_ms, Ordering::Relaxed);
     sleep(LOOK_MAX).await;
     assert!(intermediate().renewal_ms > first.renewal_ms);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_secondary_datacenter_keeps_the_roots_while_the_primary_one_is_a_new_cluster() {
+    let (wall_ms, tasks) = (wall_clock(), Tasks::new());
+    let follow = |context: &LeaderContext, tasks: &Tasks| {
+        let context = context.clone();
+        let copying = async move { secondary::run(&context, &settings(), &"primary".into()).await };
+        tasks.spawn_until_stop("authority", copying);
+    };
+    let lost = PrimaryDatacenter(leader(&wall_ms, fake::no_datacenters()).await);
+    let secondary = leader(&wall_ms, Arc::new(lost)).await;
+    follow(&secondary, &tasks);
+    assert_eq!(secondary.duties.authority.catch_up(PROPOSE_MAX).await, None);
+    tasks.stop_and_wait(PROPOSE_MAX).await;
+    let copied = authority_of(&secondary);
+
+    let new = PrimaryDatacenter(leader(&wall_ms, fake::no_datacenters()).await);
+    let secondary = LeaderContext { datacenters: Arc::new(new), ..secondary };
+    let tasks = Tasks::new();
+    follow(&secondary, &tasks);
+    let error = secondary.duties.authority.catch_up(PROPOSE_MAX).await.expect("held");
+    assert!(error.to_string().contains("has started without its data"), "{error}");
+    assert_eq!(authority_of(&secondary), copied);
 }

@@ -12,6 +12,15 @@ use super::QueryResult;
 use crate::change::Table;
 use crate::fold::fold_str;
 use crate::state::{Space, State};
+use crate::versions;
+
+/// Kind of the rows in which a secondary datacenter notes where its copies come from. They are no
+/// config entries: clients cannot name this kind, and lists leave it out.
+const COPY_ORIGIN: &str = "copy-origin";
+
+fn all(space: &Space) -> Vec<Arc<ConfigEntryV1>> {
+    space.config_entries.iter().filter(|row| &*row.kind != COPY_ORIGIN).cloned().collect()
+}
 
 pub(super) fn read(space: &Space, read: &ConfigEntryRead) -> QueryResult {
     let entries = &space.config_entries;
@@ -20,7 +29,7 @@ pub(super) fn read(space: &Space, read: &ConfigEntryRead) -> QueryResult {
             entries.get(kind, name).cloned().into_iter().collect()
         }
         ConfigEntryRead::Kind(kind) => entries.of_kind(kind).cloned().collect(),
-        ConfigEntryRead::All => entries.iter().cloned().collect(),
+        ConfigEntryRead::All => all(space),
         ConfigEntryRead::Chain(service) => {
             chain_entries(service, &|kind, name| entries.get(&kind.word().into(), name).cloned())
         }
@@ -60,6 +69,12 @@ impl State {
 
     /// Returns all config entries, ordered by kind and name.
     pub fn config_entries(&self, namespace: &str) -> Vec<Arc<ConfigEntryV1>> {
-        self.space(namespace).config_entries.iter().cloned().collect()
+        all(self.space(namespace))
+    }
+
+    /// Returns the kind of the rows that note the origin of copies from the primary datacenter. `None`
+    /// while some servers would take these rows for config entries.
+    pub fn copy_origin_kind(&self) -> Option<Name> {
+        (self.version >= versions::COPY_ORIGINS).then(|| COPY_ORIGIN.into())
     }
 }

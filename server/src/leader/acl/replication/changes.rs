@@ -18,7 +18,7 @@ const DELETED_MAX: usize = 4_096;
 
 /// An object that is copied.
 pub(super) trait ReplicatedObject {
-    /// Name of this kind of objects in the log.
+    /// Name of this kind of objects in the log, and in the stored note of their origin.
     const PLURAL: &str;
     /// Creates the key that deletes the object with an id.
     const KEY: fn(AclId) -> AclKeyV1;
@@ -145,7 +145,7 @@ pub(super) fn surplus<'a, T: ReplicatedObject>(
     theirs: &[Arc<T>],
 ) -> impl Iterator<Item = &'a Arc<T>> {
     let wanted: BTreeSet<AclId> = theirs.iter().map(|row| row.id()).collect();
-    // Keep built-in objects, even if the primary datacenter runs an older release without them.
+    // Keep built-in objects. A new primary datacenter creates them only after its first election.
     let is_builtin = |id: AclId| id.to_string().starts_with(RESERVED_PREFIX);
     ours.iter().filter(move |row| !wanted.contains(&row.id()) && !is_builtin(row.id()))
 }

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use model::AclId;
 use model::acl::AclNames;
-use model::command::{AclPutModeV1, AclRowV1, Outcome};
+use model::command::{AclPutModeV1, AclRowV1, Outcome, STATE_VERSION};
 use model::row::{NodeIdentityV1, SecretV1};
 use model::rpc::{Body, Consistency, Meta, Reply, Request};
 use rt::{Clock, Rng, Tasks};
@@ -30,6 +30,9 @@ struct Data {
     /// Whether the replication token lacks `acl:write`, so that it does not see the secrets.
     hides: bool,
     is_down: bool,
+    /// Number of its root certificate.
+    root: u8,
+    is_restored: bool,
     asked: u32,
 }
 
@@ -48,6 +51,10 @@ impl Primary {
         if data.is_down {
             return Err(RpcError::NoPathToDatacenter);
         }
+        if *op == Op::ConnectRoots {
+            let (index, body) = origin::fake_roots(data.root, data.is_restored);
+            return Ok(Reply { meta: Meta::new(index, Consistency::Default), body });
+        }
         if data.hides {
             for token in &mut data.tokens {
                 Arc::make_mut(token).secret = SecretV1(HIDDEN.into());
@@ -57,6 +64,7 @@ impl Primary {
             Op::AclRead(AclRead::Policies) => AclReply::Policies(data.policies),
             Op::AclRead(AclRead::Roles { .. }) => AclReply::Roles(data.roles, AclNames::default()),
             Op::AclRead(AclRead::Tokens(_)) => AclReply::Tokens(data.tokens, AclNames::default()),
+            Op::AclRead(AclRead::Users) => AclReply::Users(Vec::new(), AclNames::default()),
             op => panic!("unexpected {op:?}"),
         };
         let meta = Meta::new(LogIndex(data.index), Consistency::Default);
@@ -118,6 +126,7 @@ impl Stage {
             clock: Clock::with_wall(Arc::new(NOW_MS.into())),
             rng: Rng::from_seed(1),
         };
+        context.propose("test", Command::StateVersionV1(STATE_VERSION)).await.expect("raised");
         self.tasks.spawn_until_stop("replication", run(context));
         sleep(Duration::from_secs(5)).await;
     }
@@ -261,6 +270,26 @@ async fn objects_are_copied_again_after_the_primary_datacenter_restores_an_archi
     sleep(Duration::from_secs(5)).await;
     assert_eq!(stage.policies(), owned(&[("old", 5)]));
     assert_eq!(stage.status().policies_index, 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_deleted_until_a_primary_that_has_started_empty_is_restored() {
+    let stage = Stage::new(filled());
+    stage.start().await;
+    stage.primary.change(|data| {
+        let tokens = vec![Arc::new(token(7, "first"))];
+        *data = Data { index: 7, root: 1, tokens, ..Data::default() };
+    });
+    sleep(Duration::from_secs(300)).await;
+    assert_eq!(stage.secrets(), ["one", "two"]);
+    assert_eq!((stage.policies().len(), stage.consensus.state().acl().roles().len()), (3, 1));
+    let error = stage.status().error;
+    assert!(error.contains("Restore a snapshot in dc1"), "{error}");
+
+    stage.primary.change(|data| data.is_restored = true);
+    sleep(PAUSE_MAX + Duration::from_secs(5)).await;
+    assert_eq!(stage.secrets(), ["first"]);
+    assert_eq!(stage.policies(), []);
 }
 
 #[tokio::test(start_paused = true)]
