@@ -57,6 +57,8 @@ pub(crate) enum DriverAction {
     /// Send an empty datagram to `to` from a separate, connected socket. If the system reports that
     /// the port is closed, call `Core::on_refused`. Otherwise do nothing.
     Knock { node: NodeId, to: SocketAddr },
+    /// Connect to `to`, and close the connection. If that succeeds, call `Core::on_listening`.
+    StreamKnock { node: NodeId, to: SocketAddr },
     /// Connect to `to`, send `frame`, read one frame and pass it to `Core::on_pong`. If no response
     /// arrives, do nothing.
     StreamPing { node: NodeId, to: SocketAddr, frame: Vec<u8> },
@@ -89,6 +91,8 @@ pub(crate) enum CoreRequest {
     /// Check this member, which may have failed. In a large pool, only some of the nodes carry out
     /// the check.
     ProbeNow(NodeId),
+    /// This member has answered a ping over TCP.
+    AnsweredStream(NodeId),
     /// End the check of this member. The member is down, has started again, or was removed.
     StopCheck(NodeId),
     /// The SWIM library sent or received a packet for a probe.

@@ -32,6 +32,7 @@ use crate::sync::{TableSync, merge, reconnect};
 use crate::timers::TimerAction;
 use crate::timing::Timing;
 use crate::wire::envelope::{self, DecodedDatagram, ExtensionKind, way};
+use crate::wire::exchange::{HelloRefusal, RefusalKind};
 use crate::wire::identity::MemberSlot;
 use crate::wire::{Malformed, dropped};
 
@@ -86,9 +87,11 @@ impl Core {
                 CoreRequest::MemberUp(node) => {
                     self.lifecycle.on_member_up(ctx, &node);
                     self.events.on_member_up(ctx);
+                    self.sync.own_id.on_member_up();
                 }
                 CoreRequest::Check(node) => self.failure.start_check(ctx, &node),
                 CoreRequest::ProbeNow(node) => self.failure.probe_now(ctx, &node),
+                CoreRequest::AnsweredStream(node) => self.lifecycle.claims.holders.on_pong(&node),
                 CoreRequest::StopCheck(node) => drop(self.failure.checks.remove(&node)),
                 CoreRequest::ProbeNote(note) => self.failure.on_probe_note(ctx, note),
                 CoreRequest::Schedule(timer, after) => self.failure.schedule(ctx, timer, after),
@@ -279,6 +282,10 @@ impl Core {
             TimerAction::Nack(origin, number) => self.failure.on_nack_due(ctx, &origin, number),
             TimerAction::Reconnect => self.sync.on_reconnect_due(ctx),
             TimerAction::SecondSync => self.sync.on_second_sync_due(ctx),
+            TimerAction::JoinDecision => self.sync.on_join_decision_due(ctx),
+            TimerAction::IdVerdict => {
+                self.sync.own_id.on_verdict_due(ctx, self.failure.is_deaf(ctx, ctx.now));
+            }
             TimerAction::Sweep => reap::sweep(ctx),
             TimerAction::Persist => self.lifecycle.saved.on_due(ctx),
             TimerAction::Leave => self.lifecycle.on_leave_due(ctx),
@@ -309,6 +316,11 @@ impl Core {
     /// Checks the hello of a node that contacts us. On error, returns the encoded refusal, which
     /// the caller must send to that node.
     pub(crate) fn on_hello(&mut self, now: Duration, bytes: &[u8]) -> Result<(), Vec<u8>> {
+        // With the other node's entries, this one would gossip as if it had been admitted.
+        if self.sync.own_id.is_refused(now) {
+            let text = "the contacted node waits until its id is free".to_owned();
+            return Err(HelloRefusal::new(RefusalKind::Busy, text).encode());
+        }
         self.at(now, |core| core.lifecycle.on_hello(&mut core.context, bytes))
     }
 
@@ -350,6 +362,11 @@ impl Core {
             return;
         }
         self.at(now, |core| core.failure.on_refused(&mut core.context, node));
+    }
+
+    /// Handles the report that the member's port has accepted a connection.
+    pub(crate) fn on_listening(&mut self, node: &NodeId) {
+        self.lifecycle.claims.holders.on_listening(node);
     }
 
     /// Handles a ping over TCP. Returns the frame with the answer, or `None` if the ping is not

@@ -40,12 +40,13 @@ pub static DATAGRAMS: ProblemKind = ProblemKind::new(
     "It learns late of failures and events. Open the port 8301 for UDP, in both directions.",
 );
 
-/// The subject is the address of the other node. A node that has only moved is accepted within seconds,
-/// and a copy stops trying after a minute.
+/// The subject is the address of the refused node, or empty if that is this one. A node that has only
+/// moved is accepted within seconds, and any other stops trying after a minute.
 pub static DUPLICATE_MEMBER: ProblemKind = ProblemKind::new(
     "duplicate-member",
-    "admit a node with the name or the id of a live member",
-    "That machine is probably a copy. Give it its own node_name and an empty data directory.",
+    "tell apart two nodes that claim the same name or id",
+    "Find out which machine is the original, and keep its data directory. Stop the other one, and \
+     start it with its own node_name and another data_dir.",
 )
 .if_repeated()
 .lapsing(300);

@@ -65,8 +65,16 @@ pub async fn start(
         return Err(GossipError::Advertise { address, flag });
     }
     let peers_path = config.data_dir.as_deref().map(|dir| config.pool.peers_path(dir));
-    let StartState { generation, known, manual_entries, former, coordinate, unwritten } =
-        begin_run(&config, peers_path.as_ref(), &clock).await?;
+    let StartState {
+        generation,
+        known,
+        manual_entries,
+        former,
+        coordinate,
+        unwritten,
+        last_address,
+        may_have_moved,
+    } = begin_run(&config, peers_path.as_ref(), &clock).await?;
     let path = peers_path.as_ref().filter(|_| config.pool == PoolKind::Lan);
     let former =
         FormerMembers { members: former, path: path.map(|path| path.with_extension("join")) };
@@ -95,6 +103,8 @@ pub async fn start(
         peers_path,
         coordinate,
         unwritten,
+        last_address,
+        may_have_moved,
         clock,
         stop: tasks.token(),
     };
@@ -170,6 +180,10 @@ async fn drive(
     core.context.rtts.begin_at(parts.coordinate);
     core.lifecycle.saved.unwritten.clone_from(&parts.unwritten);
     core.lifecycle.saved.manual_entries = parts.link.manual_entries();
+    core.lifecycle.saved.address = parts.last_address;
+    if parts.may_have_moved {
+        core.sync.own_id.ask_first(parts.last_address);
+    }
     match Driver::new(core, parts, epoch) {
         Ok(driver) => driver.run(ready).await,
         Err(error) => tracing::error!(%error, "gossip cannot start: its sockets cannot be used"),
@@ -195,6 +209,10 @@ struct StartState {
     coordinate: Option<CoordinateV1>,
     /// Peers that could not be written because the disk was full. They are written later.
     unwritten: Option<KnownPeers>,
+    /// See [`PeersFile::address`].
+    last_address: Option<SocketAddr>,
+    /// See [`PeersFile::may_have_moved`].
+    may_have_moved: bool,
 }
 
 /// Chooses the generation of this run, and writes it to disk before it is used. If the disk is
@@ -213,8 +231,10 @@ async fn begin_run(
     let generation = clock.wall_ms().max(last.generation.saturating_add(UNWRITTEN_MAX));
     let former = last.left.then(|| last.known.clone());
     let coordinate = last.coordinate;
+    let last_address = last.address;
+    let may_have_moved = last.may_have_moved(config.advertise);
     let kept = if last.left && !config.rejoin_after_leave { PeersFile::default() } else { last };
-    let this = PeersFile { generation, left: false, coordinate, ..kept };
+    let this = PeersFile { generation, left: false, address: last_address, coordinate, ..kept };
     let PeersFile { known, manual_entries, .. } = this.clone();
 
     let (place, name) = (path.clone(), path.clone());
@@ -233,7 +253,16 @@ async fn begin_run(
         }
         Err(error) => return Err(error),
     };
-    Ok(StartState { generation, known, manual_entries, former, coordinate, unwritten })
+    Ok(StartState {
+        generation,
+        known,
+        manual_entries,
+        former,
+        coordinate,
+        unwritten,
+        last_address,
+        may_have_moved,
+    })
 }
 
 /// Returns the gossip keys with which this node starts. Reads the keyring file on a blocking

@@ -29,6 +29,10 @@ pub(crate) enum TimerAction {
     Reconnect,
     /// Compare this node's member table with that of a second member after a join.
     SecondSync,
+    /// Join through the members that have accepted this node's questions, since none has refused.
+    JoinDecision,
+    /// Decide whether another process has taken this node's id.
+    IdVerdict,
     /// Remove expired members from the table.
     Sweep,
     /// Write the file of known peers.

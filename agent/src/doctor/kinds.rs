@@ -408,7 +408,7 @@ pub(super) static JOIN_FAILING: FindingKind = problem(
     ("join-failing", Failure, "agent"),
     "This agent cannot join the cluster: {error}",
     "Check retry_join, the gossip key, and the port 8301 for UDP and TCP. A cloned machine needs \
-     its own node_name and an empty data directory.",
+     its own node_name and another data_dir.",
 );
 
 // Findings about one service.

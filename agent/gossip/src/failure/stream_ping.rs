@@ -24,7 +24,7 @@ const COMPARE_EVERY: Duration = Duration::from_secs(30);
 
 /// Sends a ping to this member over TCP. The ping consists of the cluster's label, a hash that
 /// identifies the receiver, and the question "are you alive?" in the same format as in a datagram.
-pub(super) fn ping(ctx: &mut CoreContext, to: &Id, suspected: Option<Incarnation>) {
+pub(crate) fn ping(ctx: &mut CoreContext, to: &Id, suspected: Option<Incarnation>) {
     let mut frame = vec![frame::PING, VERSION];
     frame.put_slice(&ctx.label.0);
     frame.put_u64(addressee(to));
@@ -71,6 +71,7 @@ impl FailureDetector {
             Ok((ours, reader.u16()?))
         };
         let Ok((true, incarnation)) = read() else { return };
+        ctx.requests.push_back(CoreRequest::AnsweredStream(*node));
         metrics::counter!("memberlist.degraded.stream").increment(1);
         let silent = self.checks.contains_key(node);
         if silent && self.compared.is_none_or(|at| ctx.now >= at + COMPARE_EVERY) {

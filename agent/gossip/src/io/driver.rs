@@ -86,6 +86,10 @@ pub(crate) struct DriverParts {
     /// The peers that the previous run knew, if writing them to disk failed when this run started.
     /// They must still be written.
     pub(crate) unwritten: Option<KnownPeers>,
+    /// See [`PeersFile::address`].
+    pub(crate) last_address: Option<SocketAddr>,
+    /// See [`PeersFile::may_have_moved`].
+    pub(crate) may_have_moved: bool,
     /// This node's network coordinate in its previous run.
     pub(crate) coordinate: Option<CoordinateV1>,
     pub(crate) clock: Clock,
@@ -382,6 +386,7 @@ impl Driver {
         let now = self.now();
         match stepped {
             IoStepResult::Refused(node) => self.core.on_refused(now, &node),
+            IoStepResult::Listening(node) => self.core.on_listening(&node),
             IoStepResult::Pong { node, pong } => self.core.on_pong(now, &node, &pong),
             IoStepResult::Hello { stream, from, hello } => self.on_hello(stream, from, hello),
             IoStepResult::State { stream, from, hello, state } => {
@@ -517,6 +522,9 @@ impl Driver {
                 }
                 DriverAction::Knock { node, to } => {
                     self.reach(|core| reach::knock(node, core.context.config.bind.ip(), to));
+                }
+                DriverAction::StreamKnock { node, to } => {
+                    self.reach(|core| reach::stream_knock(node, handshake_params(core).source, to));
                 }
                 DriverAction::StreamPing { node, to, frame } => self.reach(|core| {
                     let limit = core.context.config.timing.probe_period;

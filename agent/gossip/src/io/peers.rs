@@ -2,6 +2,7 @@
 
 use std::fs::{self};
 use std::io::{self};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use model::row::CoordinateV1;
@@ -27,6 +28,10 @@ pub(crate) struct PeersFile {
     pub(crate) generation: u64,
     /// Whether the last run left the cluster on purpose.
     pub(crate) left: bool,
+    /// The address at which this node last had other members. A run that was never admitted leaves it as
+    /// it is.
+    #[serde(default)]
+    pub(crate) address: Option<SocketAddr>,
     /// The members that were alive.
     #[serde(flatten)]
     pub(crate) known: KnownPeers,
@@ -37,6 +42,13 @@ pub(crate) struct PeersFile {
     /// coordinate again.
     #[serde(default)]
     pub(crate) coordinate: Option<CoordinateV1>,
+}
+
+impl PeersFile {
+    /// Whether this node may have been a member at another address than this one.
+    pub(crate) fn may_have_moved(&self, to: SocketAddr) -> bool {
+        self.address.map_or(!self.known.is_empty(), |address| address != to)
+    }
 }
 
 /// Reads the file of known peers. A missing or damaged file counts as empty, and a damaged one
@@ -95,18 +107,28 @@ mod tests {
             version: VERSION,
             generation: 7,
             left: true,
+            address: Some(id(2, 1).addr),
             known: KnownPeers::from_iter([id(1, 1)]),
             manual_entries: vec!["servers.example".to_owned()],
             coordinate: Some(CoordinateV1::default()),
         };
         store(&path, &peers).expect("written");
         assert_eq!(load(&path).expect("read"), peers);
-        // Write a file in the format of earlier releases.
+        let elsewhere = "10.9.9.9:8301".parse().expect("an address");
+        assert!(peers.may_have_moved(elsewhere) && !peers.may_have_moved(id(2, 1).addr));
+        // The format of releases up to 0.4.0 lacks all later fields.
         fs::write(&path, br#"{"version":1,"generation":7,"left":true,"members":["10.0.0.1:1"]}"#)
             .expect("written");
         let known = KnownPeers { members: peers.known.members, ..KnownPeers::default() };
-        let old = PeersFile { known, manual_entries: Vec::new(), coordinate: None, ..peers };
+        let old = PeersFile {
+            address: None,
+            known,
+            manual_entries: Vec::new(),
+            coordinate: None,
+            ..peers
+        };
         assert_eq!(load(&path).expect("read"), old);
+        assert!(old.may_have_moved(id(2, 1).addr));
         fs::write(&path, b"{").expect("written");
         assert_eq!(load(&path).expect("damaged is empty"), PeersFile::default());
         fs::write(&path, br#"{"version":9,"generation":7,"left":false,"members":[]}"#)

@@ -12,8 +12,8 @@ use crate::failure::stream_ping::PING_MAX;
 use crate::io::channel::{HandshakeParams, PeerStream};
 use crate::io::stream::{IoStepFuture, IoStepResult};
 
-/// How long to wait for the refusal that a closed port sends. The refusal arrives within one
-/// round-trip time.
+/// How long to wait for the system of a member to refuse a datagram or accept a connection. That takes
+/// one round-trip time.
 const KNOCK_TIME: Duration = Duration::from_millis(500);
 
 /// Tests whether a member's port is closed, by sending an empty datagram. The datagram needs a
@@ -42,6 +42,16 @@ async fn knocked(source: IpAddr, to: SocketAddr) -> io::Result<()> {
     socket.connect(to).await?;
     socket.send(&[]).await?;
     rt::os::answer_or_refusal(socket.recv(&mut [0; 1]).await)
+}
+
+/// Tests whether a member's port accepts connections.
+pub(crate) fn stream_knock(node: NodeId, source: IpAddr, to: SocketAddr) -> IoStepFuture {
+    Box::pin(async move {
+        match timeout(KNOCK_TIME, rt::net::connect_from(source, to)).await {
+            Ok(Ok(_)) => IoStepResult::Listening(node),
+            _ => IoStepResult::Done,
+        }
+    })
 }
 
 /// Sends a ping to a member over TCP, and reads the answer.

@@ -43,6 +43,8 @@ pub(crate) enum IoStepResult {
     Persisted(Result<(), String>),
     /// This member's port refused a datagram from this node.
     Refused(NodeId),
+    /// This member's port has accepted a connection from this node.
+    Listening(NodeId),
     /// A member has answered a ping that this node sent over TCP.
     Pong { node: NodeId, pong: Vec<u8> },
     /// A member has sent a message of another protocol.

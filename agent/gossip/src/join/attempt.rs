@@ -120,7 +120,12 @@ impl AttemptResult {
                  this cluster, run `muster join` with its address"
                     .to_owned(),
             ),
-            Err(MembershipError::IdTaken(text)) => (JoinFailureKind::IdTaken, text),
+            Err(MembershipError::IdTaken(text)) => {
+                // The addresses of the two processes follow the colon.
+                let cause = text.split_once(": ").map_or(&*text, |(cause, _)| cause).to_owned();
+                let text = format!("cannot join {address}: {text}");
+                return Self::failure(JoinFailureKind::IdTaken, text, cause);
+            }
             Err(MembershipError::Taken(text)) => (JoinFailureKind::NameTaken, text),
             Err(error) => (JoinFailureKind::Unanswered, error.to_string()),
         };

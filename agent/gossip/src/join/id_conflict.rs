@@ -1,8 +1,10 @@
 //! Decides when a node whose id is in use stops joining (no I/O).
 //!
 //! Such a node usually runs on a copy of another node's data directory. If it went on trying, it would
-//! take the original's place at the original's next restart. A node that has only moved to another
-//! address is refused for seconds, until the members have noticed that its old address is silent.
+//! take the original's place at the original's next restart. It can also be an original whose place was taken
+//! while it hung, so the texts blame neither.
+//!
+//! A node that has only moved to another address is refused for seconds, until the members have noticed that its old address is silent.
 
 use std::time::Duration;
 
@@ -13,8 +15,8 @@ const REFUSED_MAX: Duration = Duration::from_secs(60);
 
 /// What the log and `muster doctor` say about a node that has stopped joining.
 pub(super) const EXPLANATION: &str = "a live member has had this agent's node id for a minute, so this \
-    agent has stopped joining until it is restarted. Its data directory is probably a copy: stop this \
-    agent, and give it its own node name and a new data directory";
+    agent has stopped joining until it is restarted. One of the two probably runs on a copy of the \
+    other's data directory: find out which, and start that one with its own node_name and another data_dir";
 
 /// Follows the refusals of this node's id.
 #[derive(Debug, Default)]

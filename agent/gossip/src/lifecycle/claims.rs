@@ -1,27 +1,20 @@
 //! Decides which nodes may join the pool: only nodes of the same cluster, and only if no other live
 //! node has the same name or id.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::NodeId;
-
-use crate::context::{CoreContext, CoreRequest};
+use crate::context::CoreContext;
 use crate::lifecycle::MemberLifecycle;
+use crate::lifecycle::holders::HolderQuestions;
 use crate::members::entry::MemberEntry;
 use crate::problems;
 use crate::wire::dropped;
 use crate::wire::exchange::{Hello, HelloError, HelloRefusal, RefusalKind, frame};
 use crate::wire::identity::Id;
 
-/// If a node wants to join with the id of a live node, the live node is checked. If the live node
-/// sends nothing for this long, the joining node may use the id.
-const SILENCE: Duration = Duration::from_millis(700);
-/// How long this node remembers that it has checked whether the holder of a name or id is alive.
-/// After that, a new conflict leads to a new check.
-const ASKED_FOR: Duration = Duration::from_secs(10);
-/// Maximum number of checked nodes that this node remembers.
-const ASKED_MAX: usize = 256;
+/// Smallest difference of two generations that shows which process has started later. A generation is
+/// the time of a start in milliseconds, but a new identity raises it a little above any other.
+const STARTS_APART: u64 = 1_000;
 /// Minimum time between two attempts to take this node's id back from another process that uses the
 /// same id. Each attempt logs an error.
 const CONTEST_EVERY: Duration = Duration::from_secs(60);
@@ -29,9 +22,7 @@ const CONTEST_EVERY: Duration = Duration::from_secs(60);
 /// Remembers conflicts in which a node wants a name or id that a live node already has.
 #[derive(Debug, Default)]
 pub(crate) struct NameConflicts {
-    /// Nodes whose name or id a joining node wants, and when this node checked whether they are
-    /// alive.
-    asked: BTreeMap<NodeId, Duration>,
+    pub(crate) holders: HolderQuestions,
     /// When this node last took its id back from another process.
     contested: Option<Duration>,
 }
@@ -103,7 +94,7 @@ impl MemberLifecycle {
     }
 
     /// Refuses a joining node if a live node at another address has the same id. If the live node
-    /// has announced its restart or turns out to be silent, the joining node is accepted: it may be
+    /// has announced its restart or turns out to be gone, the joining node is accepted: it may be
     /// the same node at a new address.
     fn check_id(&mut self, ctx: &mut CoreContext, hello: &Hello) -> Result<(), HelloRefusal> {
         let node = hello.id.node;
@@ -114,13 +105,16 @@ impl MemberLifecycle {
         // If the joining node has the same address as the live node, it is the same node after a
         // restart, because only one process can use an address.
         let same = node != ctx.config.node_id && (holder.id().addr == hello.id.addr || is_expected);
-        if same || self.claims.is_silent(ctx, &node) {
+        if same || self.claims.holders.is_gone(ctx, &node) {
             return Ok(());
         }
         let name = holder.name().map_or("?", |name| name);
-        // Consul's error text.
-        let text = format!("Member '{name}' has conflicting node ID '{node}' with this agent's ID");
-        self.claims.ask_holder(ctx, &node);
+        // Up to the colon, this is Consul's error text.
+        let text = format!(
+            "Member '{name}' has conflicting node ID '{node}' with this agent's ID: {}",
+            describe_claims(holder.id(), hello.id)
+        );
+        self.claims.holders.ask(ctx, &node);
         Err(HelloRefusal::new(RefusalKind::ConflictingId, text))
     }
 
@@ -134,7 +128,7 @@ impl MemberLifecycle {
         }
         // The node that has the name may have failed, although no member has noticed it yet. Check
         // it now, so that the next attempt to join succeeds.
-        self.claims.ask_holder(ctx, &holder.node);
+        self.claims.holders.ask(ctx, &holder.node);
         // If the joining node has the same address as the node that has the name, it is the same
         // machine with a new data directory, because only one process can use an address.
         if holder.addr == hello.id.addr && holder.node != ctx.config.node_id {
@@ -169,22 +163,15 @@ impl MemberLifecycle {
     }
 }
 
-impl NameConflicts {
-    /// Starts a check of `holder`, the node whose name or id a joining node wants.
-    fn ask_holder(&mut self, ctx: &mut CoreContext, holder: &NodeId) {
-        self.asked.retain(|_, at| ctx.now < *at + ASKED_FOR);
-        if self.asked.len() < ASKED_MAX && !self.asked.contains_key(holder) {
-            self.asked.insert(*holder, ctx.now);
-            ctx.requests.push_back(CoreRequest::ProbeNow(*holder));
-        }
+/// Describes two processes with the same id. Nothing shows which of them is the original.
+fn describe_claims(holder: Id, joining: Id) -> String {
+    let both = format!("two processes claim it, at {} and at {}", holder.addr, joining.addr);
+    if holder.generation.abs_diff(joining.generation) < STARTS_APART {
+        return both;
     }
 
-    /// Returns whether `holder` was checked and has sent nothing since.
-    fn is_silent(&self, ctx: &CoreContext, holder: &NodeId) -> bool {
-        let asked = self.asked.get(holder).filter(|at| ctx.now < **at + ASKED_FOR);
-        let heard = ctx.table.other(holder).map(|entry| entry.peer.heard);
-        asked.zip(heard).is_some_and(|(at, heard)| heard <= *at && ctx.now >= *at + SILENCE)
-    }
+    let later = if holder.generation > joining.generation { holder } else { joining };
+    format!("{both}; the one at {} has started later, by their clocks", later.addr)
 }
 
 /// Lists a refusal for a name or an id as a problem, because the refused node cannot report it. Only

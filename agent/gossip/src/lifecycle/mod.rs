@@ -3,12 +3,14 @@
 //! | file | purpose |
 //! |---|---|
 //! | `claims` | which nodes may join: conflicts over names and ids |
+//! | `holders` | whether the holder of a wanted name or id is alive |
 //! | `refute` | refutations and new identities of this node, when others consider it down |
 //! | `leaving` | our own leave, and the leave intents of other members |
 //! | `reap` | the removal of members that are gone |
 //! | `saving` | what the next start needs to find the cluster |
 
 mod claims;
+mod holders;
 mod leaving;
 pub(crate) mod reap;
 pub(crate) mod refute;
@@ -27,7 +29,7 @@ use crate::context::CoreContext;
 /// The part of the core that decides who is a member, this node included.
 #[derive(Debug, Default)]
 pub(crate) struct MemberLifecycle {
-    claims: NameConflicts,
+    pub(crate) claims: NameConflicts,
     /// The progress of this node's own leave.
     leaving: Option<LeaveProgress>,
     pub(crate) saved: SavedPeers,
@@ -50,6 +52,7 @@ impl MemberLifecycle {
     /// Records that a member is up. It was unknown or down before.
     pub(crate) fn on_member_up(&mut self, ctx: &mut CoreContext, node: &NodeId) {
         self.votes.remove(node);
+        self.saved.address = Some(ctx.own().addr);
         self.saved.save_soon(ctx);
         leaving::repeat_forced_leave(ctx, node);
     }

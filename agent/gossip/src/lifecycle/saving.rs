@@ -1,5 +1,6 @@
 //! Saves the file of known peers, with which the next start finds the cluster.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::context::{CoreContext, DriverAction};
@@ -24,6 +25,8 @@ pub(crate) struct SavedPeers {
     pub(crate) unwritten: Option<KnownPeers>,
     /// See [`PeersFile::manual_entries`].
     pub(crate) manual_entries: Vec<String>,
+    /// See [`PeersFile::address`].
+    pub(crate) address: Option<SocketAddr>,
     next: Duration,
 }
 
@@ -80,8 +83,9 @@ impl SavedPeers {
         // write the file.
         let coordinate = last.and_then(|last| last.coordinate);
         let manual_entries = self.manual_entries.clone();
+        let address = self.address;
         let mut peers =
-            PeersFile { version: 0, generation, left, known, manual_entries, coordinate };
+            PeersFile { version: 0, generation, left, address, known, manual_entries, coordinate };
         if last != Some(&peers) {
             peers.coordinate = Some(*ctx.rtts.coordinate());
             self.last = Some(peers.clone());

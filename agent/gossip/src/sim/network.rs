@@ -89,6 +89,7 @@ impl Sim {
                     Departure::Request { token, to, hello, state }
                 }
                 DriverAction::Knock { node, to } => Departure::Knock { node, to },
+                DriverAction::StreamKnock { node, to } => Departure::StreamKnock { node, to },
                 DriverAction::StreamPing { to, frame, .. } => Departure::StreamPing { to, frame },
                 DriverAction::Joined { token, result } => {
                     self.nodes[index].joins.insert(token, result);
@@ -154,6 +155,7 @@ impl Sim {
                 self.request(from, spent, token, to, hello, state);
             }
             Departure::Knock { node, to } => self.knock(from, spent, node, to),
+            Departure::StreamKnock { node, to } => self.knock_by_stream(from, spent, node, to),
             Departure::StreamPing { to, frame } => self.ping_by_stream(from, spent, to, frame),
         }
     }
@@ -190,6 +192,18 @@ impl Sim {
         if (gone || filtered) && !self.loses(from, to) {
             let latency = spent + self.latency(from, to) * 2;
             self.later(latency, from, Delivery::Refused(node));
+        }
+    }
+
+    /// Opens a connection and closes it. The host accepts it even for a frozen process.
+    fn knock_by_stream(&mut self, from: usize, spent: Duration, node: NodeId, to: SocketAddr) {
+        let listening = |index: &usize| self.nodes[*index].up && self.nodes[*index].addr == to;
+        if let Some(to) = self.index_of(to).filter(listening)
+            && self.streams_pass(from, to)
+            && !self.loses(from, to)
+        {
+            let latency = spent + self.latency(from, to) * 2;
+            self.later(latency, from, Delivery::Listening(node));
         }
     }
 
@@ -300,6 +314,7 @@ impl Sim {
                 }
             }
             Delivery::Refused(member) => node.core.on_refused(now, &member),
+            Delivery::Listening(member) => node.core.on_listening(&member),
             Delivery::StreamPing { from, frame } => {
                 let (id, pong) = (node.core.own().node, node.core.on_stream_ping(now, &frame));
                 if let Some(pong) = pong

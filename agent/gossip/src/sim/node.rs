@@ -42,6 +42,8 @@ pub(super) enum Delivery {
     },
     /// The host of this member refused a datagram, because the member's port is closed.
     Refused(NodeId),
+    /// The host of this member accepted a connection.
+    Listening(NodeId),
     StreamPing {
         from: usize,
         frame: Vec<u8>,
@@ -69,6 +71,7 @@ pub(super) enum Departure {
     Datagram { to: SocketAddr, bytes: Vec<u8> },
     Request { token: u64, to: SocketAddr, hello: Vec<u8>, state: Vec<u8> },
     Knock { node: NodeId, to: SocketAddr },
+    StreamKnock { node: NodeId, to: SocketAddr },
     StreamPing { to: SocketAddr, frame: Vec<u8> },
 }
 

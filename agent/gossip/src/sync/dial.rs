@@ -11,6 +11,7 @@ use model::{Name, NodeId};
 use crate::context::{CoreContext, CoreRequest, DriverAction};
 use crate::handle::AnsweringNode;
 use crate::planted::{Bug, planted};
+use crate::sync::own_id::JoinTarget;
 use crate::sync::{TableSync, merge};
 use crate::timers::TimerAction;
 use crate::wire::buckets::BucketHashes;
@@ -39,6 +40,8 @@ const SECOND_AFTER: Duration = Duration::from_millis(1_500);
 pub(crate) enum SyncReason {
     /// An attempt to join. The caller gets the result.
     Join,
+    /// Asks whether this node may join with its id. Neither side merges anything.
+    Question,
     /// The other member's digest of the live members differs from this node's digest.
     Sync,
     /// The member was marked as failed, but may be alive.
@@ -70,15 +73,62 @@ impl TableSync {
         to: SocketAddr,
         expected: Option<NodeId>,
     ) -> u64 {
-        if ctx.leaving || self.pending.len() >= DIALS_MAX {
-            self.last_token += 1;
-            let token = self.last_token;
+        let token = self.next_token();
+        if ctx.leaving || self.pending.len() + self.own_id.waiting() >= DIALS_MAX {
             let why = "this node is leaving, or contacts too many nodes at once".to_owned();
             let result = Err(MembershipError::Join(why));
             ctx.effects.push_back(DriverAction::Joined { token, result });
-            return token;
+        } else if self.own_id.must_ask() {
+            self.ask(ctx, token, (to, expected));
+        } else {
+            self.compare_with(ctx, token, to, SyncReason::Join, expected);
         }
-        self.compare_with(ctx, to, SyncReason::Join, expected)
+        token
+    }
+
+    fn next_token(&mut self) -> u64 {
+        self.last_token += 1;
+        self.last_token
+    }
+
+    /// Asks a node whether this one may join with its id.
+    fn ask(&mut self, ctx: &mut CoreContext, token: u64, (to, node): JoinTarget) {
+        let state = FullState { ltime: ctx.lamport.now(), entries: Vec::new() }.encode();
+        let pending = PendingExchange { purpose: SyncReason::Question, to, node };
+        self.open_dial(ctx, token, pending, BucketHashes::NONE, state);
+    }
+
+    fn on_question_answered(
+        &mut self,
+        ctx: &mut CoreContext,
+        token: u64,
+        target: JoinTarget,
+        result: Result<AnsweringNode, MembershipError>,
+    ) {
+        match &result {
+            Ok(AnsweringNode::Member(_)) => {
+                // No caller waits for the tokens of these questions.
+                for witness in self.own_id.on_accepted(ctx, token, target) {
+                    let token = self.next_token();
+                    self.ask(ctx, token, witness);
+                }
+                return;
+            }
+            Err(MembershipError::IdTaken(_)) => {
+                for token in self.own_id.on_refused(ctx.now, target) {
+                    ctx.effects.push_back(DriverAction::Joined { token, result: result.clone() });
+                }
+            }
+            _ => {}
+        }
+        ctx.effects.push_back(DriverAction::Joined { token, result });
+    }
+
+    /// Joins through the members that have accepted a question, now that none has refused one in time.
+    pub(crate) fn on_join_decision_due(&mut self, ctx: &mut CoreContext) {
+        for (token, (to, node)) in self.own_id.on_decision_due(ctx.now) {
+            self.compare_with(ctx, token, to, SyncReason::Join, node);
+        }
     }
 
     /// Starts an exchange with a member.
@@ -91,7 +141,8 @@ impl TableSync {
         if self.pending.len() >= DIALS_MAX {
             return dropped("too many exchanges");
         }
-        self.compare_with(ctx, to, purpose, Some(*node));
+        let token = self.next_token();
+        self.compare_with(ctx, token, to, purpose, Some(*node));
     }
 
     /// Starts an exchange in which both sides compare their tables, and asks for all entries that
@@ -99,33 +150,32 @@ impl TableSync {
     fn compare_with(
         &mut self,
         ctx: &mut CoreContext,
+        token: u64,
         to: SocketAddr,
         purpose: SyncReason,
         node: Option<NodeId>,
-    ) -> u64 {
+    ) {
         let buckets = BucketHashes::of(ctx.table.summaries(), ctx.rng.u64() as u32);
         // Send only our own entry and the other node's. If our entry about the other node says that
         // it is gone, the other node refutes this.
         let told = [Some(ctx.config.node_id), node];
         let entries = merge::entries(ctx, |node| told.contains(&Some(*node)));
         let state = FullState { ltime: ctx.lamport.now(), entries }.encode();
-        self.open_dial(ctx, PendingExchange { purpose, to, node }, buckets, state)
+        self.open_dial(ctx, token, PendingExchange { purpose, to, node }, buckets, state);
     }
 
     fn open_dial(
         &mut self,
         ctx: &mut CoreContext,
+        token: u64,
         pending: PendingExchange,
         buckets: BucketHashes,
         state: Vec<u8>,
-    ) -> u64 {
-        self.last_token += 1;
-        let token = self.last_token;
+    ) {
         self.pending.insert(token, pending);
         let hello = Hello { expected: pending.node, ..hello(ctx, buckets) }.encode(frame::HELLO);
         metrics::counter!("memberlist.tcp.connect").increment(1);
         ctx.effects.push_back(DriverAction::Dial { token, to: pending.to, hello, state });
-        token
     }
 
     /// Compares this node's digest with the digest of a member that answered a probe.
@@ -201,8 +251,14 @@ impl TableSync {
         if pending.purpose == SyncReason::Reconnect && (is_unanswered || is_stranger) {
             self.on_reconnect_unanswered(ctx);
         }
+        if let Err(MembershipError::IdTaken(text)) = &result {
+            self.own_id.on_objection(ctx, text);
+        }
 
         match pending.purpose {
+            SyncReason::Question => {
+                self.on_question_answered(ctx, token, (pending.to, pending.node), result);
+            }
             SyncReason::Join => ctx.effects.push_back(DriverAction::Joined { token, result }),
             SyncReason::Sync | SyncReason::Reconnect | SyncReason::Push => {
                 if let Err(error) = &result {
@@ -233,6 +289,10 @@ impl TableSync {
             };
         }
         let hello = Hello::decode(frame::WELCOME, welcome).map_err(|_| not_gossip())?;
+        if pending.purpose == SyncReason::Question {
+            return Ok(AnsweringNode::Member(Name::from(hello.name)));
+        }
+
         let state = state.ok_or_else(not_gossip)?;
         admit(ctx, &hello).map_err(refused)?;
         let share = MemberTablePart::decode(state).map_err(|_| not_gossip())?;
@@ -278,7 +338,8 @@ impl TableSync {
         let buckets = BucketHashes::NONE.differing(ctx.table.summaries());
         let state = MemberTablePart { ltime: ctx.lamport.now(), buckets, entries }.encode();
         let pending = PendingExchange { purpose: SyncReason::Push, to, node: Some(node) };
-        self.open_dial(ctx, pending, BucketHashes::NONE, state);
+        let token = self.next_token();
+        self.open_dial(ctx, token, pending, BucketHashes::NONE, state);
     }
 }
 

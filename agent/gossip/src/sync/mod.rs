@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `dial` | exchanges over streams: whom we contact and why, and what both sides send |
 //! | `merge` | merging another node's table into ours |
+//! | `own_id` | the questions of a node that has moved, and the loss of its id |
 //! | `reconnect` | attempts to reach failed members |
 
 pub(crate) mod dial;
 pub(crate) mod merge;
+mod own_id;
 pub(crate) mod reconnect;
 
 use std::collections::BTreeMap;
@@ -16,6 +18,7 @@ use std::time::Duration;
 use model::NodeId;
 
 use self::dial::PendingExchange;
+use self::own_id::OwnIdClaim;
 
 /// The part of the core that exchanges member tables.
 #[derive(Debug, Default)]
@@ -23,6 +26,7 @@ pub(crate) struct TableSync {
     /// The exchanges that this node started and that are still open, by token.
     pending: BTreeMap<u64, PendingExchange>,
     last_token: u64,
+    pub(crate) own_id: OwnIdClaim,
     /// Earliest time of the next exchange that settles differences between member tables.
     next_sync: Duration,
     /// Number of consecutive digests from other members that differed from ours.

@@ -152,6 +152,8 @@ fn parts() -> DriverParts {
         link: Arc::new(SharedState::default()),
         peers_path: None,
         unwritten: None,
+        last_address: None,
+        may_have_moved: false,
         coordinate: None,
         clock: Clock::system(),
         stop,

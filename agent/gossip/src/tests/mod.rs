@@ -4,6 +4,7 @@
 mod behaviour;
 mod channel;
 mod coordinates;
+mod copies;
 mod detection;
 mod events;
 mod faults;

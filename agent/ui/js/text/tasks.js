@@ -26,7 +26,7 @@ export const CHINESE_TASKS = {
   'directory': ['访问认证方法的 LDAP 目录', '该目录的用户无法登录。请检查目录服务，以及认证方法中的 URLs、CACert、BindDN 和 BindPassword。'],
   'dns-recursors': ['连接任何上游 DNS 服务器', '外部域名会得到 SERVFAIL。请启动上游 DNS 服务器，或修正 recursors 设置并重新加载。'],
   'dns-token': ['应答 DNS，因为其令牌不存在', '请重新创建 acl.tokens.dns；由 init 创建的集群可运行 `muster init -finish`。'],
-  'duplicate-member': ['接纳名称或 ID 与存活成员相同的节点', '该机器很可能是克隆的。请为其设置独立的 node_name 和空的数据目录。'],
+  'duplicate-member': ['区分声称拥有相同名称或 ID 的两个节点', '请确认哪台机器是原始机器，并保留其数据目录。停止另一台，为其设置独立的 node_name 和另一个 data_dir 后再启动。'],
   'file-reserve': ['再打开大量文件', '请调高服务的 LimitNOFILE 并重启。'],
   'first-contact': ['连接应与其组成集群的 Server', '请在所有 Server 之间开放 RPC 端口（通常为 8300）。'],
   'gossip-udp': ['通过 UDP 使用 Gossip', '它会较晚得知故障和事件。请为 UDP 双向开放 8301 端口。'],
