@@ -30,7 +30,7 @@ pub(super) const COMMANDS: [Command; 5] = [
         summary: "Gives a team its namespace, its roles, and its first user as owner.
 The roles are NAME-owner, NAME-publisher, NAME-editor, NAME-reader and NAME-app, each with a policy
 of the same name. The policy NAME-home makes the namespace the home of an account. The command creates
-only what is missing, and changes no password. It gives the roles of an earlier release their current
+only what is missing, and changes no password. It gives outdated roles their current
 permissions, and names the accounts that are left over from an earlier team.
 
     muster team create shop -user=ann",
@@ -160,8 +160,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     for (path, object) in missing {
         create_object(&agent, path, &object)?;
     }
-    let edition = supported_edition(&agent, &name)?;
-    roles.iter().try_for_each(|role| role.complete(&agent, &name, edition))?;
+    roles.iter().try_for_each(|role| role.complete(&agent, &name))?;
 
     let home = HomePolicy { namespace: &name };
     let has_home = complete_home(&agent, home)?;
@@ -235,24 +234,10 @@ fn complete_home(agent: &BlockingClient, home: HomePolicy<'_>) -> Result<bool, F
         return Ok(is_teams);
     }
 
-    // An agent that does not know this request would not refuse the mark either.
-    let objection = if agent.run(agent.ask_for_namespace())?.is_none() {
-        "this agent runs a release that ignores home = true".to_owned()
-    } else {
-        let description = format!("Makes {} the home of an account", home.namespace);
-        let policy = json!({"Name": name, "Description": description, "Rules": home.rules()});
-        match create_object(agent, POLICY.one, &policy) {
-            Ok(()) => return Ok(true),
-            Err(error) if error.is_outage() => return Err(error.into()),
-            Err(error) => error.into(),
-        }
-    };
-
-    out::error(format!(
-        "The policy {name} is left out: {objection}. Repeat this command once all agents of all \
-         datacenters are upgraded."
-    ));
-    Ok(false)
+    let description = format!("Makes {} the home of an account", home.namespace);
+    let policy = json!({"Name": name, "Description": description, "Rules": home.rules()});
+    create_object(agent, POLICY.one, &policy)?;
+    Ok(true)
 }
 
 fn is_empty(list: &Value) -> bool {
@@ -264,22 +249,6 @@ fn create_object(agent: &BlockingClient, path: &str, object: &Value) -> ApiResul
     let kind = path.rsplit('/').next().unwrap_or_default();
     out::line(format!("Created {kind} {}", text(object, "Name")));
     Ok(())
-}
-
-/// Returns the newest rules that all servers recognise. They come with sessions in namespaces, so this
-/// function ends a session that cannot exist, which any token may do through any agent.
-fn supported_edition(agent: &BlockingClient, namespace: &str) -> Result<TeamEdition, Failure> {
-    let answer = agent.call(Method::PUT, "/v1/session/destroy/none", &[("ns", namespace)], None)?;
-    let Err(error) = answer.accepted() else { return Ok(TeamEdition::Second) };
-    if error.is_outage() {
-        return Err(error.into());
-    }
-
-    out::error(format!(
-        "The team cannot use locks, prepared queries and checks of agents yet: {error}. Repeat this \
-         command once all servers and this agent are upgraded."
-    ));
-    Ok(TeamEdition::First)
 }
 
 /// What exists of one role of a team.
@@ -321,15 +290,10 @@ impl StoredRole {
         }
     }
 
-    /// Creates what is missing, and updates a policy that is older than `edition`.
-    fn complete(
-        &self,
-        agent: &BlockingClient,
-        namespace: &str,
-        edition: TeamEdition,
-    ) -> CommandResult {
+    /// Creates what is missing, and updates a policy with the first rules.
+    fn complete(&self, agent: &BlockingClient, namespace: &str) -> CommandResult {
         let name = self.role.name(namespace);
-        let rules = self.role.rules(namespace, edition);
+        let rules = self.role.rules(namespace, TeamEdition::Second);
         let description = format!("For the {}s of the team {namespace}", self.role.word());
 
         match &self.policy {
@@ -337,7 +301,7 @@ impl StoredRole {
                 let policy = json!({"Name": name, "Description": description, "Rules": rules});
                 create_object(agent, POLICY.one, &policy)?;
             }
-            Some((old, TeamEdition::First)) if edition == TeamEdition::Second => {
+            Some((old, TeamEdition::First)) => {
                 let policy =
                     json!({"Name": old["Name"], "Description": old["Description"], "Rules": rules});
                 let path = client::path(POLICY.one, text(old, "ID"));

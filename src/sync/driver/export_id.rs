@@ -26,7 +26,7 @@ impl ExportId {
         Self { home: home.clone(), title: title.to_owned(), remembered: Cell::default() }
     }
 
-    /// Returns the id that the key has. Release 0.3.0 has chosen it at random.
+    /// Returns the id that the key has. A stored id can differ from the derived one.
     pub(super) async fn stored(&self) -> ApiResult<Option<u32>> {
         let read = request(&self.home, Method::GET, &key_path(&self.title, "id"));
         read.query(&[("raw", "")]).await?.optional()

@@ -51,8 +51,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if syncs.iter().any(is_failure) { Err(Failure::Code(2)) } else { Ok(()) }
 }
 
-/// Returns the syncs whose status is in one namespace. Those of release 0.3.0 have only an instance, and
-/// so have all others for a token that may not read their records.
+/// Returns the syncs whose status is in one namespace. For a token that may not read their records,
+/// the instances alone describe them.
 async fn read(home: &ApiClient, mut instances: Vec<StatusInstance>) -> ApiResult<Vec<SyncStatus>> {
     let records = match StatusRecord::read_all(home).await {
         Err(error) if error.is_refusal(StatusCode::FORBIDDEN) => Vec::new(),

@@ -1,6 +1,6 @@
-//! What holds the lock of a team's sync. The roles and the syncs of release 0.4.0 have no sessions in a
-//! namespace. So the process registers an instance with a catalog lease in the team's namespace, and
-//! the lock is a key that names that instance.
+//! What holds the lock of a team's sync. A team's roles may lack the permission for sessions. So the
+//! process registers an instance with a catalog lease in the team's namespace, and the lock is a key
+//! that names that instance.
 
 use std::cell::Cell;
 

@@ -6,7 +6,6 @@
 //! | `item` | values in rules, from HCL or JSON |
 //! | `authority` | combines policies and decides what they allow |
 //! | `home` | chooses the namespace for a token's requests that name none |
-//! | `mark_support` | finds the agents that are too old for the mark `home = true` |
 //! | `layer`, `shared` | parsed policies, which tokens share |
 //! | `table` | finds the rule for a name |
 //! | `builtin` | policies and templates that every cluster has |
@@ -25,7 +24,6 @@ mod grant;
 mod home;
 mod item;
 mod layer;
-mod mark_support;
 mod recheck;
 mod request;
 mod rules;
@@ -47,7 +45,6 @@ pub use builtin::{
 pub use down_policy::DownPolicy;
 pub use grant::{GrantReply, GrantRequest, GrantTerms, NamePattern, PublicKey, SignedGrant};
 pub use home::TokenHome;
-pub use mark_support::objection_to_marks;
 pub use recheck::{
     RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint, TokenVerdict, secret_hash,
 };

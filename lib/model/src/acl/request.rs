@@ -68,14 +68,12 @@ pub enum AclRead {
     Login { login: Box<PasswordLogin>, accepts_secret: bool },
     /// Returns the token that has made a signature, for the agent of this node. Needs `node:write`.
     SigningToken { node: Name, signed: Box<SignedText> },
-    /// Certifies which services the token of the request may register. There is no fallback for older
-    /// servers.
+    /// Certifies which services the token of the request may register.
     Grants(Box<GrantRequest>),
-    /// Checks what an agent keeps for an outage. With older servers, it asks for the `Identity` of each
-    /// token whose secret it has.
+    /// Checks what an agent keeps for an outage.
     Recheck(Box<RecheckRequest>),
     /// Fails if an instance with this name would take over a name of a service that the token may
-    /// not write. The reply is an empty list of tokens. With older servers, agents skip this check.
+    /// not write. The reply is an empty list of tokens.
     MayRegister { service: Name },
     /// Lists the members of the team that has this namespace. Its owners need no `acl:read`.
     Members { namespace: Name },
@@ -334,7 +332,7 @@ pub struct AclIdentity {
     /// Accessor id of the token.
     pub accessor: AclId,
     /// Policies of the token, including those made for identities and templates. Those that are not
-    /// valid in this datacenter have no rules, and servers up to 0.4.0 leave them out.
+    /// valid in this datacenter have no rules.
     pub policies: Vec<Arc<AclPolicyV1>>,
     /// Whether everything without a rule is allowed (`default_policy`).
     pub default_allow: bool,

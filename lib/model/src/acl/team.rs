@@ -28,10 +28,10 @@ pub enum TeamRole {
 /// A set of rules for the roles of a team.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TeamEdition {
-    /// The rules of release 0.4.0.
+    /// Rules without sessions and prepared queries, which stored policies can have. They are recognised,
+    /// but never created.
     First,
-    /// Adds sessions and prepared queries, and lets all roles read the catalog. Servers recognise these
-    /// rules from state version 12.
+    /// Adds sessions and prepared queries, and lets all roles read the catalog.
     Second,
 }
 

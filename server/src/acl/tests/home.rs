@@ -2,11 +2,9 @@
 
 use model::Name;
 use model::acl::{
-    AclLink, AclPolicyInput, AclRead, AclRoleInput, AclTokenInput, AclUserInput, HomePolicy,
-    ParsedPolicyCache, TeamEdition, TeamRole, TokenHome,
+    AclPolicyInput, AclRead, HomePolicy, ParsedPolicyCache, TeamEdition, TeamRole, TokenHome,
 };
-use model::gossip::members::MemberState;
-use model::row::{AclBindingRuleV1, AclRoleV1, AclUserV1, NameMap};
+use model::row::{AclRoleV1, AclUserV1};
 use proptest::prelude::*;
 
 use super::*;
@@ -16,10 +14,6 @@ const MARK: &str = r#"namespace "shop" { home = true }"#;
 
 fn new_policy(name: &str, rules: &str) -> AclPolicyInput {
     AclPolicyInput { name: name.into(), rules: rules.into(), ..AclPolicyInput::default() }
-}
-
-fn links(name: &str) -> Vec<AclLink> {
-    vec![AclLink { id: Name::default(), name: name.into() }]
 }
 
 fn role(number: u8, name: &str, policy: AclId) -> AclRowV1 {
@@ -34,98 +28,6 @@ fn role(number: u8, name: &str, policy: AclId) -> AclRowV1 {
         create_index: LogIndex::ZERO,
         modify_index: LogIndex::ZERO,
     }))
-}
-
-/// Creates `policy-1` with a mark, and the role `marked` and the token 1 with this policy.
-fn stage_with_mark() -> TestEndpoint {
-    let stage = stage();
-    grant(&stage, 1, "marked", MARK);
-    put(&stage, vec![role(2, "marked", id(1))]);
-    stage
-}
-
-fn set_member(stage: &TestEndpoint, state: MemberState, version: &str) {
-    let build = format!("1.21.4:{version}");
-    stage.gossip.set(vec![fake::member(7, state, false, &[("build", &build)])]);
-}
-
-#[tokio::test]
-async fn no_mark_is_added_while_a_member_would_ignore_it() {
-    let stage = stage_with_mark();
-    let token = || AclTokenInput { roles: links("marked"), ..AclTokenInput::default() };
-    let user = AclUserInput { name: "ann".into(), password: SecretV1("a".into()), token: token() };
-    let role = AclRoleInput { name: "r".into(), policies: links("policy-1"), ..Default::default() };
-    let additions = [
-        AclWrite::PolicyCreate(new_policy("new", MARK)),
-        AclWrite::RoleCreate(role),
-        AclWrite::TokenCreate(token()),
-        AclWrite::TokenClone { accessor: id(1).to_string().into(), description: "".into() },
-        AclWrite::UserCreate(user),
-    ];
-
-    set_member(&stage, MemberState::Failed, "0.4.0");
-    for addition in additions.clone() {
-        let error = write(&stage, addition).await.expect_err("refused").to_string();
-        assert!(error.contains("\"n7\" (failed) runs a release before 0.5.0"), "{error}");
-    }
-
-    let same_id = || Name::from(id(1).to_string());
-    let more_rules = format!("{MARK} operator = \"read\"");
-    for edit in [
-        AclWrite::PolicyCreate(new_policy("plain", "")),
-        AclWrite::PolicyUpdate(AclPolicyInput {
-            id: same_id(),
-            ..new_policy("policy-1", &more_rules)
-        }),
-        AclWrite::TokenUpdate(AclTokenInput { accessor: same_id(), ..token() }),
-    ] {
-        write(&stage, edit).await.expect("it adds no mark");
-    }
-
-    set_member(&stage, MemberState::Left, "0.4.0");
-    for addition in additions {
-        write(&stage, addition).await.expect("the member has left");
-    }
-}
-
-#[tokio::test]
-async fn members_of_the_wan_count_too() {
-    let stage = stage();
-    set_member(&stage, MemberState::Alive, "0.5.0");
-    stage.gossip.federate(vec![fake::member(8, MemberState::Alive, true, &[("build", "1:0.4.0")])]);
-
-    let refused = write(&stage, AclWrite::PolicyCreate(new_policy("new", MARK))).await;
-    assert!(refused.expect_err("refused").to_string().contains("\"n8\""));
-}
-
-#[tokio::test]
-async fn binding_rules_that_can_give_a_mark_count() {
-    let stage = stage_with_mark();
-    set_member(&stage, MemberState::Alive, "0.4.0");
-
-    for (kind, name, is_refused) in [
-        ("policy", "policy-1", true),
-        ("policy", "policy-${value.team}", true),
-        ("policy", "${value.team}-reader", false),
-        ("role", "${value.team}", true),
-        ("role", "policy-1", false),
-        ("service", "marked", false),
-    ] {
-        let row = AclRowV1::BindingRule(Box::new(AclBindingRuleV1 {
-            id: id(3),
-            description: Name::default(),
-            auth_method: "method".into(),
-            selector: Name::default(),
-            bind_type: kind.into(),
-            bind_name: name.into(),
-            bind_vars: NameMap::new(),
-            create_index: LogIndex::ZERO,
-            modify_index: LogIndex::ZERO,
-        }));
-        let tables = stage.consensus.state().acl();
-        let checked = crate::acl::check_new_marks(&[row], &tables, &*stage.gossip);
-        assert_eq!(checked.is_err(), is_refused, "{kind} {name}");
-    }
 }
 
 #[tokio::test]

@@ -9,14 +9,12 @@
 //! | `datacenter` | which datacenter owns an object |
 //! | `token`, `policy`, `role`, `method`, `user` | changes of one kind of object |
 //! | `links` | policies, roles and identities that tokens and roles have |
-//! | `home_mark` | refuses the mark `home = true` while older agents run |
 //! | `sizes` | limits on descriptions and other free texts |
 //! | `bootstrap` | the first token |
 //! | `login` | logging in and out |
 
 mod bootstrap;
 mod datacenter;
-mod home_mark;
 mod links;
 mod login;
 mod method;
@@ -36,7 +34,6 @@ use state::AclTables;
 
 pub(crate) use self::bootstrap::bootstrap;
 pub(crate) use self::datacenter::{OwningDatacenter, owner_of_write};
-pub(crate) use self::home_mark::check_new_marks;
 pub(crate) use self::login::{LoginKind, VerifiedLogin, log_in, log_out, method_of_login};
 pub(crate) use self::sizes::check_sizes;
 pub(crate) use self::token::empty_token;

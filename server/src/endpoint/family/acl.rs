@@ -318,11 +318,6 @@ impl Endpoint {
             AclWrite::Logout => acl::log_out(&context)?,
             write => acl::plan(write, &context)?,
         };
-        if let AclChange::Put(AclCommandV1::Put(rows, _), _) = &change
-            && !matches!(write, AclWrite::Login { .. } | AclWrite::OidcCallback(_))
-        {
-            acl::check_new_marks(rows, &self.parts.consensus.state().acl(), &*self.parts.gossip)?;
-        }
         match change {
             AclChange::Missing => Ok((applied, deleted(false))),
             AclChange::Delete(key) => {

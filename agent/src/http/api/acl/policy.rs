@@ -1,16 +1,11 @@
 //! Policies: `/v1/acl/policies` and `/v1/acl/policy`.
 
-use std::sync::Arc;
-
-use cluster::acl::Caller;
 use model::Name;
-use model::acl::{
-    Access, AclPolicyInput, AclRead, AclReply, AclWrite, PolicyRules, Resource, objection_to_marks,
-};
+use model::acl::{AclRead, AclWrite};
 use model::api::acl::decode;
 
-use super::{body, delete, found, listing, read, same_object, written};
-use crate::http::call::{Call, unexpected_reply};
+use super::{body, delete, found, listing, same_object, written};
+use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::request::path::unescape;
 use crate::http::response::ApiResponse;
@@ -57,54 +52,17 @@ async fn create(call: Call) -> Result<ApiResponse, ApiError> {
         let text = "Cannot specify the ID when creating a new policy";
         return Err(ApiError::BadRequest(text.to_owned()));
     }
-    check_new_marks(&call, &policy).await?;
     written(&call, AclWrite::PolicyCreate(policy)).await
 }
 
 async fn update(call: Call) -> Result<ApiResponse, ApiError> {
     let mut policy = body(&call, "Policy decoding failed", decode::policy)?;
     policy.id = same_object(&call, &policy.id, "Policy ID in URL and payload do not match")?;
-    check_new_marks(&call, &policy).await?;
     let write = match policy.id.is_empty() {
         true => AclWrite::PolicyCreate(policy),
         false => AclWrite::PolicyUpdate(policy),
     };
     written(&call, write).await
-}
-
-/// Fails if a policy gets the mark `home = true` while a member of this datacenter would ignore it. The
-/// leader of the primary datacenter checks this too, but it may be that member, or may not see it.
-async fn check_new_marks(call: &Call, policy: &AclPolicyInput) -> Result<(), ApiError> {
-    let Some(objection) = objection_to_marks(&*call.context.gossip) else { return Ok(()) };
-    // The servers report invalid rules and missing permissions.
-    let may_write = |caller: Arc<Caller>| caller.allows(Resource::Acl, Access::Write, "");
-    if !call.caller().await.is_ok_and(may_write) {
-        return Ok(());
-    }
-
-    let text = Name::clone(&policy.rules);
-    let new = call.computed(move || PolicyRules::parse(&text).unwrap_or_default()).await?;
-    if new.home_marks().is_empty() {
-        return Ok(());
-    }
-
-    let stored = stored_rules(call, &policy.id).await?;
-    match new.home_marks().is_subset(stored.home_marks()) {
-        true => Ok(()),
-        false => Err(ApiError::Internal(objection)),
-    }
-}
-
-/// Returns the rules of a policy. A new policy has an empty id, and no rules.
-async fn stored_rules(call: &Call, id: &Name) -> Result<PolicyRules, ApiError> {
-    if id.is_empty() {
-        return Ok(PolicyRules::default());
-    }
-
-    let (reply, _) = read(call, AclRead::Policy { id: Name::clone(id) }).await?;
-    let AclReply::Policies(mut rows) = reply else { return Err(unexpected_reply()) };
-    let parse = move || rows.pop().and_then(|row| PolicyRules::of_policy(&row).ok());
-    Ok(call.computed(parse).await?.unwrap_or_default())
 }
 
 async fn remove(call: Call) -> Result<ApiResponse, ApiError> {

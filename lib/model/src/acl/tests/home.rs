@@ -1,6 +1,5 @@
 //! Tests of the choice of a token's namespace.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use proptest::prelude::*;
@@ -139,40 +138,6 @@ fn any_rule() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Returns the names of the blocks `namespace` in these policies, and whether there is a `namespace_prefix`.
-fn blocks_of(identity: &AclIdentity) -> (BTreeSet<Name>, bool) {
-    let policies: Vec<_> = identity.policies.iter().map(|policy| rules(&policy.rules)).collect();
-    let blocks = || policies.iter().flat_map(PolicyRules::list).filter_map(|rule| rule.namespace);
-
-    let named = blocks().filter(|(_, is_prefix)| !is_prefix).map(|(name, _)| name.into());
-    (named.collect(), blocks().any(|(_, is_prefix)| is_prefix))
-}
-
-/// The namespace that release 0.4.0 chooses for HTTP requests, unless it is `default`.
-fn released_home(identity: &AclIdentity, authority: &Authority) -> Option<Name> {
-    let (named, has_prefixes) = blocks_of(identity);
-    let operates =
-        [Resource::Operator, Resource::Acl].iter().any(|it| authority.allows(*it, READ, b""));
-
-    let moves = named.len() == 1
-        && !has_prefixes
-        && !operates
-        && !authority.allows_reading_something()
-        && identity.policies.iter().all(|policy| policy.datacenters.is_empty());
-    named.into_iter().next().filter(|_| moves)
-}
-
-/// The namespace that release 0.4.0 chooses for the clients of an adapter.
-fn released_for_files(identity: &AclIdentity, authority: &Authority, port: &Name) -> Name {
-    let with_files: Vec<Name> =
-        blocks_of(identity).0.into_iter().filter(|it| has_files(authority, it)).collect();
-
-    match &with_files[..] {
-        [only] if !has_files(authority, port) => Name::clone(only),
-        _ => Name::clone(port),
-    }
-}
-
 fn has_files(authority: &Authority, namespace: &Name) -> bool {
     authority.in_namespace(namespace).allows_some(Resource::AppConfig, READ)
 }
@@ -181,7 +146,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn the_upgrade_moves_no_token_away_from_its_rights(
+    fn no_token_is_moved_away_from_its_rights(
         policies in prop::collection::vec(any_rule(), 0..6),
         default_allow in prop::bool::weighted(0.1),
         is_limited in prop::bool::weighted(0.1),
@@ -190,21 +155,16 @@ proptest! {
         if is_limited {
             limit_first_policy_to_a_datacenter(&mut identity);
         }
-        let (home, authority) = compile(identity.clone());
+        let (home, authority) = compile(identity);
 
-        match (released_home(&identity, &authority), home.chosen()) {
-            (Some(before), after) => prop_assert_eq!(Some(&before), after),
-            (None, Some(after)) => {
-                prop_assert!(!authority.allows_reading_something() && !is_limited);
-                prop_assert!(authority.in_namespace(after).allows_reading_something());
-            }
-            (None, None) => {}
+        if let Some(chosen) = home.chosen() {
+            prop_assert!(!authority.allows_reading_something() && !is_limited);
         }
 
         for port in ["default", "pay"].map(Name::from) {
-            let before = released_for_files(&identity, &authority, &port);
-            let after = home.for_files(&authority, &port);
-            prop_assert!(before == after || !has_files(&authority, &before), "{before} to {after}");
+            let chosen = home.for_files(&authority, &port);
+            prop_assert!(chosen == port || !has_files(&authority, &port), "{port} to {chosen}");
+            prop_assert!(chosen == port || has_files(&authority, &chosen), "{port} to {chosen}");
         }
     }
 }
