@@ -68,6 +68,10 @@ pub struct ServiceDefinition {
     /// The namespace that a file names; empty if it names none. Not part of the encoded form.
     #[serde(skip)]
     pub namespace: Name,
+    /// True if a client has registered this in `default` only because the home of its token was
+    /// unavailable. Not part of the encoded form: `local.redb` has a table for it.
+    #[serde(skip)]
+    pub awaits_home: bool,
 }
 
 /// A check of this node.
@@ -96,6 +100,10 @@ pub struct CheckDefinition {
     /// The namespace that a file names; empty if it names none. Not part of the encoded form.
     #[serde(skip)]
     pub namespace: Name,
+    /// True if a client has registered this in `default` only because the home of its token was
+    /// unavailable. Not part of the encoded form: `local.redb` has a table for it.
+    #[serde(skip)]
+    pub awaits_home: bool,
 }
 
 /// Returns the namespace of a definition in an agent's files, given the one that it names.

@@ -20,6 +20,7 @@
 //! | [`leaves`] | the certificates of services |
 //! | `containers` | registers the containers of this node |
 //! | `peer_driver` | connects the protocol between agents with gossip, and gets its grants |
+//! | `placement` | gives the registrations from an outage the namespace of their token |
 //! | [`registries`] | starts `local` and `checks` for each namespace in which this node has something |
 //! | `checks` | runs health checks |
 //! | [`local`] | services and checks of this node, and anti-entropy |
@@ -50,6 +51,7 @@ mod lan_pool;
 pub mod leaves;
 pub mod local;
 mod peer_driver;
+mod placement;
 mod problem_reports;
 pub mod problems;
 pub mod registries;

@@ -17,6 +17,7 @@ use model::rpc::RpcError;
 use model::{DEFAULT_NAMESPACE, Name};
 use peers::LocalOffer;
 use rt::{Clock, Rng, Tasks};
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::checks::{self, ProbeFiles};
@@ -38,6 +39,8 @@ pub struct LocalRegistries {
     files: ProbeFiles,
     /// Other namespaces have their own files, so that their checks never delay those of the node.
     files_of_others: ProbeFiles,
+    /// Notified after a registration that awaits the home of its token.
+    pub(crate) placement_wanted: Notify,
     tasks: Tasks,
 }
 
@@ -61,6 +64,7 @@ impl LocalRegistries {
             docker_host: config.docker_host.clone(),
             files: ProbeFiles::new(files),
             files_of_others: ProbeFiles::new(files / 2).divided_by(NAMESPACE_PART / 2),
+            placement_wanted: Notify::new(),
             tasks: tasks.clone(),
         });
 

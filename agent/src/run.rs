@@ -126,6 +126,7 @@ async fn start_agent(
     let containers = startup.start_containers(&local);
 
     let reads = startup.start_reads().await;
+    startup.start_placement(&local, &reads);
     let direct_dns = startup.start_dns(dns_sockets, &reads)?;
     let leaves = startup.start_leaves(&reads).await;
 

@@ -1,15 +1,19 @@
 //! Tests `team` and `acl user password`, through a client agent and in a secondary datacenter.
 
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 
 use model::acl::{TeamEdition, TeamRole};
 use serde_json::{Value, json};
 use support::appconfig::AppClient;
-use support::http::{Answer, http};
+use support::http::{Answer, http, request};
 use support::process::cli;
-use support::{Muster, Network, eventually};
+use support::{Muster, Network, PATIENCE, eventually};
 
 const ROOT: &str = "11111111-1111-1111-1111-111111111111";
+const BROKEN: &str =
+    "rpc error making call: the connection to 10.0.0.1:8300 broke before the answer arrived";
 
 /// Starts an agent with ACLs and the port for Nacos, and waits until it accepts all commands.
 fn start(dir: &Path, network: &Network, n: u8, args: &[&str]) -> Muster {
@@ -146,6 +150,52 @@ fn an_owner_gives_and_takes_rights_that_apply_at_the_port_for_nacos() {
     wait_for_audit(dir.path(), &["acl.member.grant", "\"ann\"", "user:BOB", "role:shop-editor"]);
     wait_for_audit(dir.path(), &["acl.member.grant", "denied"]);
     wait_for_audit(dir.path(), &["acl.member.revoke", "namespace:shop", "user:bob"]);
+}
+
+/// Passes one request on to an agent. For a session or a mark, it reports a broken connection instead.
+fn relay_or_break(mut stream: &TcpStream, agent: &str) {
+    let mut reader = BufReader::new(stream);
+    let lines = reader.by_ref().lines().map_while(Result::ok);
+    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut body = vec![0; length.unwrap_or(0)];
+    reader.read_exact(&mut body).expect("a body");
+
+    let words: Vec<&str> = head[0].split(' ').collect();
+    let breaks = words[1].starts_with("/v1/session/")
+        || String::from_utf8_lossy(&body).contains("home = true");
+    let (status, text) = if breaks {
+        (500, BROKEN.to_owned())
+    } else {
+        let token = [("X-Consul-Token", ROOT)];
+        let answer =
+            request(agent, words[0], words[1], &token, &body, PATIENCE).expect("passed on");
+        (answer.status, answer.text())
+    };
+
+    let head =
+        format!("HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: {}", text.len());
+    write!(stream, "{head}\r\n\r\n{text}").expect("sent");
+}
+
+#[test]
+fn a_broken_connection_fails_the_creation_and_leaves_no_outdated_roles() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let agent = start(dir.path(), &Network::new(), 1, &[]);
+    add_user(&agent, "ann", "");
+
+    let listener = TcpListener::bind((&*agent.ip, 0)).expect("a free port");
+    let relay = format!("-http-addr={}", listener.local_addr().expect("bound"));
+    let address = agent.address();
+    support::thread(move || {
+        listener.incoming().flatten().for_each(|it| relay_or_break(&it, &address))
+    });
+
+    let token = format!("-token={ROOT}");
+    let (code, _, error) = cli(&["team", "create", &relay, &token, "-user=ann", "shop"]);
+    assert!(code == 1 && error.contains(BROKEN), "{code} {error}");
+    let policy = agent.json(&format!("/v1/acl/policy/name/shop-app?token={ROOT}"));
+    assert_eq!(policy["Rules"], TeamRole::App.rules("shop", TeamEdition::Second));
 }
 
 #[test]

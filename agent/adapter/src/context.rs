@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use cluster::WaiterLimit;
-use cluster::acl::{AclError, LoginClient, LoginError};
+use cluster::acl::{AclError, HomeLookup, LoginClient, LoginError};
 use cluster::appconfig::{FileAnswer, FileClient};
 use cluster::feed::{FeedClient, FeedScope};
 use cluster::leases::{ClientScope, HeartbeatAnswer};
 use cluster::view::{ASK_HOLD, ViewAnswer, ViewQuery};
 use model::Name;
-use model::acl::{Access, Resource};
+use model::acl::{Access, Resource, UNKNOWN_SECRET};
 use model::appconfig::{AppClient, AppRead};
 use model::backend::BoxFuture;
 use model::client_lease::RenewalResult;
@@ -120,17 +120,24 @@ impl AdapterContext {
 
     /// With the setting [`TEAM_NAMESPACES`], moves a client that may read no file in the listener's
     /// namespace to that of its team. It is for protocols that cannot name a namespace.
-    pub async fn in_team_namespace(&self, sender: Sender) -> Sender {
+    ///
+    /// # Errors
+    /// The token cannot be checked now, and may belong to a team.
+    pub async fn in_team_namespace(&self, sender: Sender) -> Result<Sender, RpcError> {
         if !self.agent.acl_enabled || self.settings.bool(TEAM_NAMESPACES.name) != Some(true) {
-            return sender;
+            return Ok(sender);
         }
-        // The read that follows reports a bad token, or finds a last known answer.
-        let Ok(caller) = Box::pin(self.agent.cluster.authorizer.resolve(&sender.token)).await
-        else {
-            return sender;
-        };
-        let namespace = caller.home().for_files(caller.authority(), &sender.namespace);
-        Sender { namespace, ..sender }
+
+        let authorizer = &self.agent.cluster.authorizer;
+        match Box::pin(authorizer.home_for_files(&sender.token, &sender.namespace)).await {
+            HomeLookup::Known(home) => Ok(Sender { namespace: home.namespace().into(), ..sender }),
+            // The servers refuse and audit the read. The real secret could become valid meanwhile.
+            HomeLookup::InvalidToken => Ok(Sender { token: UNKNOWN_SECRET.into(), ..sender }),
+            HomeLookup::Unavailable(cause) if authorizer.may_serve_without_home(&cause) => {
+                Ok(sender)
+            }
+            HomeLookup::Unavailable(cause) => Err(cause),
+        }
     }
 
     /// Creates the request for an operation. Change its consistency or wait if necessary, and pass

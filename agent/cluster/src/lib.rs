@@ -64,7 +64,8 @@ pub use settings::{AclSettings, AnswerLimits, ClusterSettings, LastKnownSettings
 pub use waiter_limit::{STREAMS_MAX, Waiter, WaiterLimit, WaiterPermit};
 
 /// The files of this crate in the data directory whose contents hold only in the agent's datacenter.
-pub const DATACENTER_FILES: [&str; 5] = [
+pub const DATACENTER_FILES: [&str; 6] = [
+    acl::NAMESPACES_FILE,
     last_known::FILE,
     last_known::PERMISSIONS_FILE,
     merge::CORRECTIONS_FILE,

@@ -458,6 +458,7 @@ impl RawCheck {
             output_bytes_max: usize::try_from(self.output_max_size).unwrap_or(0),
             token: String::new(),
             namespace: Name::default(),
+            awaits_home: false,
             check: CheckV1 {
                 id,
                 name,

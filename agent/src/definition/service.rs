@@ -293,6 +293,7 @@ impl RawService {
             sidecar,
             is_sidecar,
             namespace: Name::default(),
+            awaits_home: false,
         })
     }
 

@@ -47,6 +47,8 @@ pub struct Call {
     /// send the request to this namespace; see [`Route::namespaced`](super::Route::namespaced).
     pub namespace: Name,
     pub(crate) namespace_use: NamespaceUse,
+    /// Why the home of the token is unavailable, if the request runs in `default` only for that reason.
+    pub(crate) home_failure: Option<Box<RpcError>>,
     /// Address of the client; `None` for a client of a Unix socket.
     pub client: Option<IpAddr>,
     /// Identifies the request in the logs of this agent and of the servers.
@@ -153,6 +155,9 @@ impl Call {
     /// Moves the request to the namespace that its body names, if it names one. Call this before
     /// the options are parsed.
     pub(crate) fn use_namespace_of(&mut self, body: &BodyValue<'_>) -> Result<(), InputError> {
+        let names_one = || api::namespace::of_body(body, "").is_ok_and(|it| !it.is_empty());
+        self.home_failure.take_if(|_| names_one());
+
         let named = api::namespace::of_body(body, &self.namespace)?;
         if named != &*self.namespace {
             self.namespace = named.to_ascii_lowercase().into();

@@ -359,6 +359,7 @@ impl HttpDispatcher {
             headers,
             namespace,
             namespace_use: route.namespace_use,
+            home_failure: None,
             client: self.client,
             trace_id: self.trace.fetch_add(1, Ordering::Relaxed),
             token,
@@ -419,7 +420,8 @@ impl HttpDispatcher {
         }
 
         let this = Arc::clone(self);
-        Box::pin(home_namespace::answer(call, waits, move |mut call| {
+        let effect = home_namespace::RequestEffect::of(served);
+        Box::pin(home_namespace::answer(call, effect, waits, move |mut call| {
             if call.watch.is_some() {
                 call.watch =
                     Some(this.watch_group(route, &call.namespace, &call.params, &call.rest));

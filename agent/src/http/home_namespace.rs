@@ -1,37 +1,46 @@
 //! Sends a request that names no namespace to the one that its token chooses
-//! ([`TokenHome`]).
+//! ([`TokenHome`](model::acl::TokenHome)).
 //!
 //! A token can have rights in `default` and still belong elsewhere. So the token is resolved before the
 //! request runs anywhere.
 
 use std::sync::Arc;
 
-use cluster::acl::{AclError, Caller, HomeWatch};
+use cluster::acl::{Caller, HomeLookup, HomeWatch};
 use http::{HeaderName, HeaderValue};
-use model::Name;
-use model::acl::{AclIdentity, AclRead, TokenHome, UNKNOWN_SECRET};
+use model::acl::{AclIdentity, AclRead, UNKNOWN_SECRET};
 use model::backend::BoxFuture;
 use model::rpc::{Op, RpcError};
 use model::text::duration::quote;
+use model::{DEFAULT_NAMESPACE, Name};
 
+use super::context::RoutePermission;
 use super::request::namespace::{self, NamespaceUse};
-use super::{ApiError, ApiResponse, Call};
+use super::{ApiError, ApiResponse, Call, Route};
 
 /// Response header that lists the namespaces of which the client should have named one.
 const CHOICES: HeaderName = HeaderName::from_static("x-muster-namespace-choices");
 
 type Answering = BoxFuture<'static, Result<ApiResponse, ApiError>>;
 
-/// What the agent has found out about the token of a request.
-enum TokenLookup {
-    /// The token is valid in this datacenter.
-    Here(Arc<TokenHome>),
-    /// This datacenter has no permissions for the token, so the agent cannot follow their changes.
-    Unwatched(Arc<TokenHome>),
-    /// The servers do not know the token.
-    Unknown,
-    /// No server responds, and the agent has never seen the token's permissions.
-    Unchecked,
+/// What a request does, as far as that matters while the home of its token is unavailable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RequestEffect {
+    Read,
+    /// It changes only this agent, such as its services.
+    LocalWrite,
+    ServerWrite,
+}
+
+impl RequestEffect {
+    pub(super) fn of(route: &Route) -> Self {
+        match route.permission {
+            _ if route.only_reads => Self::Read,
+            // The servers check all that they write, so a handler checks only what stays here.
+            RoutePermission::ByHandler => Self::LocalWrite,
+            _ => Self::ServerWrite,
+        }
+    }
 }
 
 /// Whether the token of a request may choose its namespace.
@@ -47,19 +56,36 @@ pub(super) fn may_move(call: &Call) -> bool {
 /// wait for a change.
 pub(super) async fn answer(
     mut call: Call,
+    effect: RequestEffect,
     waits: bool,
     handle: impl FnOnce(Call) -> Answering,
 ) -> Result<ApiResponse, ApiError> {
-    let (home, can_watch) = match look_up(&call).await? {
-        TokenLookup::Here(home) => (home, true),
-        TokenLookup::Unwatched(home) => (home, false),
-        TokenLookup::Unknown => {
+    let (lookup, can_watch) = match look_up(&call, effect).await {
+        // The agent cannot follow the changes of a token that only another datacenter has.
+        HomeLookup::InvalidToken => (Box::pin(look_up_remotely(&call)).await?, false),
+        lookup => (lookup, true),
+    };
+
+    let home = match lookup {
+        HomeLookup::Known(home) => home,
+        HomeLookup::InvalidToken => {
             // The handler chooses the refusal, and the servers audit it. The real secret could become
             // valid meanwhile, and would then act in `default`.
             call.token.secret = UNKNOWN_SECRET.into();
             return handle(call).await;
         }
-        TokenLookup::Unchecked => return Box::pin(answer_unchecked(call, handle)).await,
+        HomeLookup::Unavailable(cause) => {
+            let may_serve = can_watch && call.context.authorizer.may_serve_without_home(&cause);
+            if !may_serve || effect == RequestEffect::ServerWrite {
+                return Err(cause.into());
+            }
+
+            call.home_failure = Some(Box::new(cause));
+            return match effect {
+                RequestEffect::Read => Box::pin(read_without_home(call, waits, handle)).await,
+                _ => handle(call).await,
+            };
+        }
     };
 
     if let Some(namespace) = home.chosen() {
@@ -105,45 +131,53 @@ async fn moved(watch: &mut HomeWatch, namespace: &str) -> ApiError {
     ))
 }
 
-async fn look_up(call: &Call) -> Result<TokenLookup, ApiError> {
-    match call.context.authorizer.home(&call.token.secret).await {
-        Ok(Some(home)) => Ok(TokenLookup::Here(home)),
-        Ok(None) => Ok(TokenLookup::Unchecked),
-        Err(AclError::Rpc(error)) if error.is_denied() => Box::pin(look_up_remotely(call)).await,
-        Err(AclError::Rpc(error)) if error.kind().is_temporary() => Err(error.into()),
-        // The servers have no access control yet, or refuse all requests with this token.
-        Err(_) => Ok(TokenLookup::Unwatched(Arc::new(TokenHome::NONE))),
+async fn look_up(call: &Call, effect: RequestEffect) -> HomeLookup {
+    let authorizer = &call.context.authorizer;
+    // The handler reports an unknown datacenter.
+    let dc = call.dc().unwrap_or_default();
+    if effect != RequestEffect::ServerWrite {
+        return authorizer.home(&call.token.secret, &dc).await;
     }
+
+    // A write would wait this long for a leader anyway.
+    let deadline = call.arrived + call.context.config.rpc_hold_timeout;
+    Box::pin(authorizer.home_before(&call.token.secret, &dc, deadline)).await
 }
 
 /// Asks the datacenter that a request names about a token that ours does not know. It may be local there.
-async fn look_up_remotely(call: &Call) -> Result<TokenLookup, ApiError> {
+async fn look_up_remotely(call: &Call) -> Result<HomeLookup, ApiError> {
     let Some(options) = call.write_options().ok().filter(|options| !options.dc.is_empty()) else {
-        return Ok(TokenLookup::Unknown);
+        return Ok(HomeLookup::InvalidToken);
     };
 
     match call.send_for::<AclIdentity>(&options, Op::AclRead(AclRead::Identity)).await {
-        Ok(identity) => Ok(TokenLookup::Unwatched(Arc::clone(Caller::new(&identity)?.home()))),
-        Err(ApiError::Rpc(error)) if error.is_denied() => Ok(TokenLookup::Unknown),
+        Ok(identity) => Ok(match Caller::new(&identity)?.home() {
+            Some(home) => HomeLookup::Known(Arc::clone(home)),
+            None => HomeLookup::Unavailable(RpcError::remote_outage()),
+        }),
+        Err(ApiError::Rpc(error)) if error.is_denied() => Ok(HomeLookup::InvalidToken),
         Err(error) => Err(error),
     }
 }
 
-/// Answers in `default`, where `down_policy` decides. The servers may return meanwhile. If the token then
-/// belongs elsewhere, the client must not take the answer for that of its namespace.
-async fn answer_unchecked(
+/// Reads in `default`, where `down_policy` decides. The servers may return meanwhile. If the token then
+/// belongs elsewhere, the answer is withheld, so that the client does not take it for that of its namespace.
+async fn read_without_home(
     call: Call,
+    waits: bool,
     handle: impl FnOnce(Call) -> Answering,
 ) -> Result<ApiResponse, ApiError> {
     let authorizer = Arc::clone(&call.context.authorizer);
     let secret = call.token();
+    let dc = call.dc().unwrap_or_default();
 
-    let response = handle(call).await?;
-    match authorizer.home(&secret).await {
-        Ok(Some(home)) if home.namespace() != model::DEFAULT_NAMESPACE => {
-            Err(RpcError::NotReady.into())
-        }
-        _ => Ok(response),
+    let response = answer_here(call, waits, handle).await?;
+    match authorizer.home(&secret, &dc).await {
+        HomeLookup::Known(home) if home.namespace() == DEFAULT_NAMESPACE => Ok(response),
+        HomeLookup::Known(_) => Err(RpcError::NotReady.into()),
+        HomeLookup::InvalidToken => Err(RpcError::AclNotFound.into()),
+        HomeLookup::Unavailable(cause) if authorizer.may_serve_without_home(&cause) => Ok(response),
+        HomeLookup::Unavailable(cause) => Err(cause.into()),
     }
 }
 

@@ -89,6 +89,7 @@ impl LocalState {
             sidecar: None,
             is_sidecar: false,
             namespace: Name::default(),
+            awaits_home: false,
         })
     }
 

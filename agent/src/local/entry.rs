@@ -32,6 +32,8 @@ pub(crate) struct ServiceEntry {
     pub(crate) added: Instant,
     /// True if the servers have refused the last write of the service because of its token.
     pub(crate) is_denied: bool,
+    /// True while the service is withheld from the catalog, because its namespace is not certain.
+    pub(crate) awaits_home: bool,
 }
 
 /// A registered check.

@@ -15,6 +15,7 @@
 //! | `store` | `local.redb`: definitions and TTL states that survive a restart |
 //! | `maintenance` | maintenance mode that an operator changes through another agent |
 //! | `offer` | what this agent tells its peers while no server can be reached |
+//! | `unplaced` | registrations whose namespace is not certain yet |
 //! | `paused` | the guard that pauses anti-entropy |
 //! | `sync` | anti-entropy: copies services and checks to the catalog |
 //! | [`LocalRegistry`] | the interface that HTTP endpoints, checks and reload use |
@@ -35,6 +36,7 @@ mod state;
 pub(crate) mod status;
 mod store;
 mod sync;
+mod unplaced;
 
 pub use entry::DefinitionSource;
 pub use error::LocalError;
@@ -49,3 +51,4 @@ pub(crate) use load::{SyncWaiters, load};
 pub(crate) use merge::namespaces_in_files;
 pub(crate) use sync::CatalogSyncer;
 pub(crate) use sync::refused_checks::PASSES_WITHOUT_TOKEN;
+pub(crate) use unplaced::UnplacedRegistration;

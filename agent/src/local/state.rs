@@ -169,12 +169,14 @@ impl LocalState {
         let old = self.services.get(&id);
         let (was, added) = (old.map(|old| old.source), old.map_or(now, |old| old.added));
         let is_denied = old.is_some_and(|old| old.is_denied);
-        if !old.is_some_and(|old| old.row == row && old.token == definition.token) {
+        let is_same = |old: &ServiceEntry| old.row == row && old.token == definition.token;
+        if !old.is_some_and(|old| is_same(old) && !old.awaits_home) {
             let version = self.bump();
             self.unsynced.register(SyncTarget::service(&id), version);
         }
         let (token, is_sidecar) = (definition.token.clone(), definition.is_sidecar);
-        let entry = ServiceEntry { row, token, source, is_sidecar, added, is_denied };
+        let awaits_home = definition.awaits_home;
+        let entry = ServiceEntry { row, token, source, is_sidecar, added, is_denied, awaits_home };
         self.services.insert(Arc::clone(&id), entry);
         match (source, was) {
             (DefinitionSource::Api, _) => edits.push(RowEdit::PutService(Box::new(definition))),
@@ -526,9 +528,11 @@ impl LocalState {
         let critical_since = (row.status == Status::Critical).then_some(now);
         let waits = waits && critical_since.is_some();
         let row = Arc::new(row);
-        let same = old
-            .as_ref()
-            .is_some_and(|old| old.row == row && old.definition.token == definition.token);
+        let same = old.as_ref().is_some_and(|old| {
+            old.row == row
+                && old.definition.token == definition.token
+                && !old.definition.awaits_home
+        });
         let ttl = match definition.probe {
             Probe::Ttl(ttl) => Some(TtlCheck::new(ttl, now)),
             _ => None,

@@ -28,6 +28,7 @@ use crate::http::ApiContext;
 use crate::leaves::Leaves;
 use crate::local::LocalError;
 use crate::peer_driver::{self, PeerDependencies};
+use crate::placement;
 use crate::problem_reports::{ProblemReporter, SelfExamination};
 use crate::registries::LocalRegistries;
 use crate::templates::{self, TemplateDependencies, TemplateStatuses};
@@ -92,6 +93,13 @@ impl<'a> AgentStartup<'a> {
         Ok(local)
     }
 
+    /// Starts to look up the namespaces of the services and checks that clients register in an outage.
+    pub(super) fn start_placement(&self, local: &Arc<LocalRegistries>, reads: &ReadPath) {
+        let authorizer = Arc::clone(&reads.authorizer);
+        let placing = placement::run(Arc::clone(local), authorizer, self.contact.clone());
+        self.tasks.spawn_until_stop("placement", placing);
+    }
+
     pub(super) fn start_containers(&self, local: &Arc<LocalRegistries>) -> Containers {
         Containers::start(&self.config, local.of_default(), &self.outside.clock, self.tasks)
     }
@@ -102,6 +110,9 @@ impl<'a> AgentStartup<'a> {
         let settings = self.config.cluster();
 
         let authorizer = self.start_authorizer();
+        let plain = Arc::clone(&self.backends.plain);
+        authorizer.follow_namespaces(plain, self.config.data_dir.as_deref()).await;
+
         let peers = peer_driver::create(&self.config, &self.contact, clock, rng);
         let view = self.start_view(&authorizer);
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::acl::{AclError, Authorizer};
+use cluster::acl::{AclError, Authorizer, HomeLookup};
 use cluster::view::{ASK_HOLD, View, ViewError, ViewQuery, ViewSubscription};
 use model::acl::{Access, Resource};
 use model::appconfig::{AppClient, AppRead, AppReply, ContentBody, FileView};
@@ -146,18 +146,17 @@ impl ReadFollower {
         }
 
         loop {
-            let question = match self.authorizer.home(&self.token).await {
-                Ok(Some(home)) => match home.choices() {
+            let question = match self.authorizer.home(&self.token, &question.dc).await {
+                HomeLookup::Known(home) => match home.choices() {
                     Some(choices) => return ViewError::Rpc(needs_namespace(choices)),
                     None => moved_to(home.namespace()),
                 },
-                // An empty list from `default` would replace that of the token's namespace.
-                Ok(None) => return ViewError::Outage,
-                Err(AclError::Rpc(error)) if error.is_denied() || error.kind().is_temporary() => {
-                    return ViewError::Rpc(error);
+                HomeLookup::InvalidToken => return ViewError::Rpc(RpcError::AclNotFound),
+                // A file lasts: an empty list from `default` would replace that of the token's namespace.
+                HomeLookup::Unavailable(cause) if cause.kind().is_unreachable() => {
+                    return ViewError::Outage;
                 }
-                // The servers have no access control yet, or refuse all reads with this token.
-                Err(_) => moved_to(DEFAULT_NAMESPACE),
+                HomeLookup::Unavailable(cause) => return ViewError::Rpc(cause),
             };
 
             let mut watch = self.authorizer.watch_home(&self.token, &question.namespace);

@@ -13,6 +13,9 @@ use crate::console::out;
 /// Longest wait for the agent's answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 
+/// Part of each refusal of a token that does not exist.
+const UNKNOWN_TOKEN: &str = "ACL not found";
+
 #[derive(Deserialize)]
 struct RequestNamespace {
     #[serde(rename = "Namespace")]
@@ -21,7 +24,7 @@ struct RequestNamespace {
 
 impl ApiClient {
     /// Returns the namespace in which the requests run, in lower case: the one that they name, or else
-    /// that of their token. If the agent does not tell, this is `default`. Fails only during an outage.
+    /// that of their token. Fails if the agent cannot check the token now, or finds it invalid.
     pub async fn namespace(&self) -> ApiResult<String> {
         if let Some(named) = self.named_namespace() {
             return Ok(named.to_ascii_lowercase());
@@ -31,7 +34,7 @@ impl ApiClient {
         Ok(chosen.unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()))
     }
 
-    /// Like [`ApiClient::namespace`], for a text that must not fail. During an outage, it is `default`.
+    /// Like [`ApiClient::namespace`], for a text that must not fail. It then says `default`.
     pub(crate) async fn shown_namespace(&self) -> String {
         self.namespace().await.unwrap_or_else(|_| DEFAULT_NAMESPACE.to_owned())
     }
@@ -47,12 +50,18 @@ impl ApiClient {
         Ok(())
     }
 
-    /// Returns `None` if the agent runs release 0.4.0, has no access control, or refuses the token.
-    pub(crate) async fn ask_for_namespace(&self) -> ApiResult<Option<String>> {
+    /// Returns `None` if tokens choose no namespace there: the agent is Consul's, has no access control,
+    /// or blocks the endpoint.
+    async fn ask_for_namespace(&self) -> ApiResult<Option<String>> {
         let request = self.request(Method::GET, "/v1/internal/acl/namespace");
         let response = request.within(ANSWER_TIME_MAX).await?;
-        if response.status != StatusCode::OK && !response.is_unavailable() {
-            return Ok(None);
+
+        // The token may become valid later, with any home.
+        let is_invalid = || String::from_utf8_lossy(&response.body).contains(UNKNOWN_TOKEN);
+        match response.status {
+            StatusCode::NOT_FOUND | StatusCode::UNAUTHORIZED => return Ok(None),
+            StatusCode::FORBIDDEN if !is_invalid() => return Ok(None),
+            _ => {}
         }
         Ok(Some(response.json::<RequestNamespace>()?.name))
     }

@@ -160,7 +160,7 @@ fn namespace_of_token(given: &ParsedArgs) -> Result<Option<String>, String> {
     match agent.run(agent.namespace()) {
         Ok(namespace) => Ok((namespace != model::DEFAULT_NAMESPACE).then_some(namespace)),
         // With this flag, the command works where no agent runs.
-        Err(_) if given.get("xds-addr").is_some() => {
+        Err(client::ApiError::Unreachable(_)) if given.get("xds-addr").is_some() => {
             out::error("warning: no agent tells the token's namespace; a team needs -namespace");
             Ok(None)
         }

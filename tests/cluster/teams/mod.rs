@@ -5,6 +5,7 @@ mod commands;
 mod deletion;
 mod home_namespace;
 mod isolation;
+mod outages;
 mod shared_agent;
 mod sharing;
 
@@ -26,6 +27,7 @@ const AGENT_RULES: &str = r#"
     node "s1" { policy = "read" }
 "#;
 
+const HOME: &str = "/v1/internal/acl/namespace";
 const REGISTER: &str = "/v1/agent/service/register";
 
 /// The server `s1` and the client agent `c2`, with the teams `shop` and `pay`.

@@ -1,25 +1,29 @@
 //! Asks the servers what tokens may do. While no server responds, `acl.down_policy` decides.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use model::acl::{
-    Access, AclIdentity, AclRead, DownPolicy, PasswordLogin, Resource, SignedText, TokenHome,
-    TokenVerdict, UNKNOWN_SECRET, secret_hash,
+    Access, AclIdentity, AclRead, Authority, DownPolicy, PasswordLogin, Resource, SignedText,
+    TokenHome, TokenVerdict, UNKNOWN_SECRET, secret_hash,
 };
 use model::backend::Backend;
+use model::command::Rejection;
 use model::row::SecretV1;
-use model::rpc::{Consistency, Op, Request, RpcError};
+use model::rpc::{Consistency, FailureKind, Op, Request, RpcError};
 use model::{AclId, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
+use tokio::time::{Instant, timeout_at};
 
 use super::confirmation::ConfirmationWait;
-use super::homes::{HomeWatch, WatchedHomes};
+use super::homes::{HomeLookup, HomeWatch, WatchedHomes};
 use super::known::{ENTRIES_MAX, SECRET_BYTES_MAX};
 use super::login::{LoginClient, Logins};
 use super::login_archive::LoginArchive;
 use super::login_cache::CredentialId;
+use super::other_namespaces::{self, NamespaceFollower, OtherNamespaces};
 use super::resolution::{TokenPermissions, TokenResolution};
 use super::sealed::LoginName;
 use super::{AclError, Caller, LoginError, SecretHash, SharedTokens, TokenStore, WriterTokens};
@@ -60,6 +64,7 @@ pub struct Authorizer {
     confirmation: ConfirmationWait,
     writers: WriterTokens,
     homes: WatchedHomes,
+    namespaces: Arc<OtherNamespaces>,
 }
 
 impl Authorizer {
@@ -101,8 +106,30 @@ impl Authorizer {
             unlimited: Arc::new(Caller::unlimited()),
             writers: WriterTokens::default(),
             homes: WatchedHomes::default(),
+            namespaces: OtherNamespaces::new(config.acl.default_allow),
             recovery: Arc::new(Caller::recovery(&config.node_name)),
         })
+    }
+
+    /// Lets a client agent learn whether other namespaces than `default` exist, and remember that in its
+    /// data directory. `backend` must not count towards the limits for clients. Call this before the
+    /// agent answers requests.
+    pub async fn follow_namespaces(&self, backend: Arc<dyn Backend>, data_dir: Option<&Path>) {
+        if !self.settings.enabled || self.server {
+            return;
+        }
+        if let Some(folder) = data_dir {
+            self.namespaces.keep_in(folder.join(other_namespaces::FILE), &self.tasks).await;
+        }
+
+        let follower = NamespaceFollower {
+            namespaces: Arc::clone(&self.namespaces),
+            backend,
+            contact: self.contact.clone(),
+            tokens: Arc::clone(&self.tokens),
+            known: Arc::clone(&self.known),
+        };
+        self.tasks.spawn_until_stop("acl-namespaces", follower.run());
     }
 
     /// Returns the tokens of the agent itself.
@@ -313,11 +340,11 @@ impl Authorizer {
             return;
         }
         match self.identity(secret, Consistency::Default).await {
-            Ok(identity) => {
+            Ok(identity) if identity.is_checked() => {
                 self.known.with(|known| known.put(secret, &identity, self.clock.wall_ms()));
             }
             Err(RpcError::AclNotFound) => self.on_missing(secret),
-            Err(_) => {}
+            Ok(_) | Err(_) => {}
         }
     }
 
@@ -326,14 +353,14 @@ impl Authorizer {
         let (secret, now_ms) = (self.known.with(|known| known.secret(hash)), self.clock.wall_ms());
         match &verdict {
             TokenVerdict::Unchanged => self.known.with(|known| known.confirm(hash, None, now_ms)),
-            TokenVerdict::Changed(new) => {
+            TokenVerdict::Changed(new) if new.is_checked() => {
                 self.known.with(|known| known.confirm(hash, Some(new), now_ms));
             }
             TokenVerdict::Gone => {
                 self.known.with(|known| known.remove(hash));
                 self.logins.forget(hash);
             }
-            TokenVerdict::Undecided => {}
+            TokenVerdict::Changed(_) | TokenVerdict::Undecided => {}
         }
         if let Some(secret) = secret.filter(|_| verdict != TokenVerdict::Unchanged) {
             _ = self.ask(&secret).await;
@@ -360,7 +387,7 @@ impl Authorizer {
         self.resolution(secret).or_else(|| {
             let identity = self.known.with(|known| known.saved_identity(secret))?;
             let permissions = self.compiled(secret, identity).ok()?;
-            self.homes.publish(secret, permissions.caller.home().namespace());
+            self.homes.publish(secret, permissions.home.namespace());
             self.known.with(|known| known.restore(secret, permissions, self.clock.now()));
             self.resolution(secret)
         })
@@ -407,10 +434,61 @@ impl Authorizer {
         self.resolution(secret).is_some_and(|it| it.caller(self.clock.wall_ms()).is_err())
     }
 
-    /// Returns the namespace for a token's requests that name none. While servers can be reached, this
-    /// resolves the token. Without them, its last known permissions decide, whatever `down_policy` then
-    /// allows, and the result is `None` if there are none.
-    pub async fn home(self: &Arc<Self>, secret: &Name) -> Result<Option<Arc<TokenHome>>, AclError> {
+    /// Looks up the namespace for a token's requests that name none. `dc` is the datacenter of the request,
+    /// and empty for ours.
+    ///
+    /// If the token cannot be checked, its last known permissions decide, whatever `down_policy` then allows.
+    pub async fn home(self: &Arc<Self>, secret: &Name, dc: &Name) -> HomeLookup {
+        self.look_up_home(secret, dc, |home, _| Arc::clone(home)).await
+    }
+
+    /// Like [`Authorizer::home`], for a request that can wait for the end of an outage until `deadline`.
+    pub async fn home_before(
+        self: &Arc<Self>,
+        secret: &Name,
+        dc: &Name,
+        deadline: Instant,
+    ) -> HomeLookup {
+        let lookup = self.home(secret, dc).await;
+        let is_outage =
+            matches!(&lookup, HomeLookup::Unavailable(cause) if cause.kind().is_unreachable());
+        if !is_outage || timeout_at(deadline, self.contact.until_leader()).await.is_err() {
+            return lookup;
+        }
+        timeout_at(deadline, self.home(secret, dc)).await.unwrap_or(lookup)
+    }
+
+    /// Like [`Authorizer::home`], for a client of an adapter that only reads configuration files. `port` is
+    /// the namespace of the adapter's port; see [`TokenHome::for_files`].
+    pub async fn home_for_files(self: &Arc<Self>, secret: &Name, port: &Name) -> HomeLookup {
+        let choose = |home: &Arc<TokenHome>, authority: &Authority| {
+            Arc::new(TokenHome::Derived(home.for_files(authority, port)))
+        };
+        self.look_up_home(secret, &Name::default(), choose).await
+    }
+
+    /// Decides about a read, or a registration at this agent, whose home is unavailable because of `cause`.
+    ///
+    /// It fails if the agent knows of other namespaces. Otherwise it goes on as if it had no home, so that a
+    /// cluster without teams loses nothing in an outage.
+    pub fn may_serve_without_home(&self, cause: &RpcError) -> bool {
+        let kind = cause.kind();
+        let is_outage = kind.is_unreachable() || kind == FailureKind::RemoteUnreachable;
+        is_outage && !self.namespaces.are_known()
+    }
+
+    /// `choose` gets the home that a token's rules name, and its permissions in `default`.
+    async fn look_up_home(
+        self: &Arc<Self>,
+        secret: &Name,
+        dc: &Name,
+        choose: impl Fn(&Arc<TokenHome>, &Authority) -> Arc<TokenHome>,
+    ) -> HomeLookup {
+        let of_caller =
+            |caller: &Caller| Some(HomeLookup::Known(choose(caller.home()?, caller.authority())));
+        let without_rules =
+            || HomeLookup::Known(choose(&Arc::new(TokenHome::NONE), &Authority::new([], false)));
+
         let resolved = match self.resolution(secret) {
             // The token may have been created since.
             Some(TokenResolution::Missing) if self.contact.has_leader() => {
@@ -418,16 +496,47 @@ impl Authorizer {
             }
             _ => self.resolve(secret).await,
         };
-
-        let caller = match resolved {
-            Ok(caller) if caller.is_checked() => Some(caller),
-            Ok(_) => self.stored_caller(secret).transpose()?,
-            Err(AclError::Rpc(error)) if error.kind().is_unreachable() => {
-                self.stored_caller(secret).transpose()?
+        let cause = match resolved {
+            Ok(caller) => match of_caller(&caller) {
+                Some(known) => return known,
+                None if caller.lacks_primary() => RpcError::remote_outage(),
+                None => RpcError::NoServers,
+            },
+            Err(AclError::Rpc(error)) if error.is_denied() => return HomeLookup::InvalidToken,
+            // The servers have no access control yet.
+            Err(AclError::Rpc(error)) if error.kind() == FailureKind::Refused => {
+                return without_rules();
             }
-            Err(error) => return Err(error),
+            Err(AclError::Rpc(error)) => error,
+            Err(error) => {
+                let cause = RpcError::Rejected(Rejection::Other(error.to_string()));
+                return HomeLookup::Unavailable(cause);
+            }
         };
-        Ok(caller.map(|caller| Arc::clone(caller.home())))
+
+        let lacks_primary = cause.kind() == FailureKind::RemoteUnreachable;
+        match self.stored_caller(secret) {
+            Some(Ok(caller)) => of_caller(&caller).unwrap_or(HomeLookup::Unavailable(cause)),
+            Some(Err(_)) => HomeLookup::InvalidToken,
+            None if lacks_primary && Box::pin(self.has_only_default(secret, dc)).await => {
+                without_rules()
+            }
+            None => HomeLookup::Unavailable(cause),
+        }
+    }
+
+    /// Whether the leader says now that `default` is its only namespace. An earlier answer is not enough
+    /// for a write.
+    async fn has_only_default(&self, secret: &Name, dc: &Name) -> bool {
+        let request =
+            Request { dc: Name::clone(dc), hold_ms: HOLD_MS, ..OtherNamespaces::request(secret) };
+        let Ok(reply) = self.backend.ask(request).await else { return false };
+        let Some(exist) = self.namespaces.exist_in(&reply, secret) else { return false };
+
+        if dc.is_empty() {
+            self.namespaces.set(exist);
+        }
+        !exist
     }
 
     fn stored_caller(&self, secret: &Name) -> Option<ResolvedToken> {
@@ -438,14 +547,14 @@ impl Authorizer {
     /// not wait for [`Authorizer::home`]. Does not allocate.
     pub fn stays_in_default(&self, secret: &Name) -> bool {
         match self.known.with(|known| known.get(secret, self.clock.now())) {
-            Some((TokenResolution::Valid(it), true)) => **it.caller.home() == TokenHome::NONE,
+            Some((TokenResolution::Valid(it), true)) => *it.home == TokenHome::NONE,
             _ => false,
         }
     }
 
     /// Returns the namespace that a token has chosen last, without asking the servers. It may be outdated.
     pub fn last_home(&self, secret: &Name) -> Option<Name> {
-        self.resolution(secret)?.caller(self.clock.wall_ms()).ok()?.home().chosen().cloned()
+        self.resolution(secret)?.caller(self.clock.wall_ms()).ok()?.home()?.chosen().cloned()
     }
 
     /// Follows a token for which [`Authorizer::home`] has just returned `namespace`. One task checks the token
@@ -532,10 +641,11 @@ impl Authorizer {
             };
         }
         match answer {
+            Ok(identity) if !identity.is_checked() => self.without_primary(secret, &identity),
             Ok(identity) => {
                 let permissions = self.compiled(secret, identity)?;
                 // This comes first, so that a read in the new namespace never sees the old one as a move.
-                self.homes.publish(secret, permissions.caller.home().namespace());
+                self.homes.publish(secret, permissions.home.namespace());
                 let (now, now_ms) = (self.clock.now(), self.clock.wall_ms());
                 self.known.with(|known| {
                     known.put_compiled(secret, Arc::clone(&permissions), (now, now_ms))
@@ -586,7 +696,7 @@ impl Authorizer {
             TokenPermissions::compile(identity, &self.known.with(|known| known.rules()))?;
         self.writers.on_new_permissions(secret);
         let caller = &permissions.caller;
-        let home = Name::from(caller.home().namespace());
+        let home = Name::from(permissions.home.namespace());
         if caller.authority().in_namespace(&home).allows_some(Resource::Service, Access::Write) {
             self.writers.note(secret, &home);
         }
@@ -598,25 +708,34 @@ impl Authorizer {
     /// tokens, returns the error, so that the client tries again. The default policy, which applies
     /// in an outage, must not apply here, because any client can cause this error.
     fn while_undecided(&self, secret: &Name, error: RpcError) -> ResolvedToken {
-        let extends =
-            matches!(self.settings.down_policy, DownPolicy::ExtendCache | DownPolicy::AsyncCache);
-        let known = extends.then(|| self.last_known(secret));
-        match known.flatten() {
-            Some(state) => state.caller(self.clock.wall_ms()),
-            None => Err(error.into()),
+        self.extended(secret).unwrap_or_else(|| Err(error.into()))
+    }
+
+    /// Decides about a token about which a server could not ask the primary datacenter. `granted` is what
+    /// that server's `down_policy` allows. It says nothing about the token, so it is never stored.
+    fn without_primary(&self, secret: &Name, granted: &AclIdentity) -> ResolvedToken {
+        // A server has just looked into its own cache, which is more recent.
+        let known = if self.server { None } else { self.extended(secret) };
+        known.unwrap_or_else(|| Caller::new(granted).map(Arc::new))
+    }
+
+    /// Returns the last known answer about a token, if `down_policy` says to use it.
+    fn extended(&self, secret: &Name) -> Option<ResolvedToken> {
+        match self.settings.down_policy {
+            DownPolicy::Allow | DownPolicy::Deny => None,
+            DownPolicy::ExtendCache | DownPolicy::AsyncCache => {
+                Some(self.last_known(secret)?.caller(self.clock.wall_ms()))
+            }
         }
     }
 
     /// Decides about a token while no server responds.
     fn without_servers(&self, secret: &Name) -> ResolvedToken {
-        let known = match self.settings.down_policy {
-            DownPolicy::Allow => return Ok(Arc::new(Caller::unchecked(true))),
-            DownPolicy::Deny => return Ok(Arc::new(Caller::unchecked(false))),
-            DownPolicy::ExtendCache | DownPolicy::AsyncCache => self.last_known(secret),
+        let allows = match self.settings.down_policy {
+            DownPolicy::Allow => true,
+            DownPolicy::Deny => false,
+            DownPolicy::ExtendCache | DownPolicy::AsyncCache => self.settings.default_allow,
         };
-        match known {
-            Some(state) => state.caller(self.clock.wall_ms()),
-            None => Ok(Arc::new(Caller::unchecked(self.settings.default_allow))),
-        }
+        self.extended(secret).unwrap_or_else(|| Ok(Arc::new(Caller::unchecked(allows))))
     }
 }

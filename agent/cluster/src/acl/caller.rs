@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::acl::{
     ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, ParsedPolicyCache, PolicyRules, Resource,
-    TokenHome,
+    TokenHome, UNCHECKED_ACCESSOR,
 };
 use model::{AclId, DEFAULT_NAMESPACE, Name};
 use serde_json::json;
@@ -28,6 +28,8 @@ enum TokenName {
     Recovery,
     /// No server could be asked about the token, so `down_policy` decides.
     Unchecked,
+    /// A server could not ask the primary datacenter about the token, so its `down_policy` decides.
+    UncheckedByServer,
 }
 
 impl Caller {
@@ -72,6 +74,7 @@ impl Caller {
             rules.compile(identity).map_err(|error| AclError::Internal(error.to_string()))?;
         let token = match identity.accessor {
             ANONYMOUS_ACCESSOR => TokenName::Anonymous,
+            UNCHECKED_ACCESSOR => TokenName::UncheckedByServer,
             accessor => TokenName::Accessor(accessor),
         };
 
@@ -89,9 +92,9 @@ impl Caller {
         Arc::new(Self { authority, token: self.token, home: Arc::clone(&self.home) })
     }
 
-    /// Returns the namespace for the token's requests that name none.
-    pub fn home(&self) -> &Arc<TokenHome> {
-        &self.home
+    /// Returns the namespace for the token's requests that name none; `None` if the token is unchecked.
+    pub fn home(&self) -> Option<&Arc<TokenHome>> {
+        self.is_checked().then_some(&self.home)
     }
 
     /// Returns the accessor id of the token, if a server has named one.
@@ -101,7 +104,12 @@ impl Caller {
 
     /// Whether a server has said what the token may do.
     pub fn is_checked(&self) -> bool {
-        self.token != TokenName::Unchecked
+        !matches!(self.token, TokenName::Unchecked | TokenName::UncheckedByServer)
+    }
+
+    /// Whether a server has responded, but could not ask the primary datacenter about the token.
+    pub(super) fn lacks_primary(&self) -> bool {
+        self.token == TokenName::UncheckedByServer
     }
 
     /// Returns the permissions of the caller.
@@ -133,6 +141,7 @@ impl Caller {
         let text = match self.token {
             TokenName::Anonymous => denied(None),
             TokenName::Accessor(accessor) => denied(Some(accessor)),
+            TokenName::UncheckedByServer => denied(Some(UNCHECKED_ACCESSOR)),
             TokenName::Recovery => format!(
                 "the agent recovery token lacks permission '{resource_word}:{access_word}'{on}"
             ),

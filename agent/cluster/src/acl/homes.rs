@@ -1,10 +1,25 @@
-//! Tells waiting reads that their token has moved to another namespace.
+//! The result of the lookup of a token's namespace, and the notice that a token has moved to another one.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use model::Name;
+use model::acl::TokenHome;
+use model::rpc::RpcError;
 use tokio::sync::watch;
+
+/// What an agent knows about the namespace for a token's requests that name none.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HomeLookup {
+    /// The servers have said so, now or before an outage.
+    Known(Arc<TokenHome>),
+    /// The token does not exist in this datacenter.
+    InvalidToken,
+    /// The token could not be checked, for this reason. It may belong to any namespace, so nothing that
+    /// lasts may happen in its name: no write at the servers, no rendered file, no choice of a command.
+    /// For the rest, see [`Authorizer::may_serve_without_home`](super::Authorizer::may_serve_without_home).
+    Unavailable(RpcError),
+}
 
 /// The current namespaces of the tokens that have waiting reads, by their secrets.
 #[derive(Default)]

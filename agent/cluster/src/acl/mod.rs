@@ -7,7 +7,8 @@
 //! | `resolution` | the servers' answer about a token |
 //! | `known`, `shared` | the one store of these answers, for requests and for the file (no I/O); the handle that shares it |
 //! | `authorizer` | asks the servers about tokens, and applies `acl.down_policy` in an outage |
-//! | `homes` | tells waiting reads that their token has moved to another namespace |
+//! | `homes` | the result of the lookup of a token's namespace; tells waiting reads that their token has moved |
+//! | `other_namespaces` | finds out whether the servers have namespaces besides `default` |
 //! | `confirmation` | ends the wait for slow servers if the agent knows the token or the login |
 //! | `login` | turns passwords and signatures of clients into tokens |
 //! | `login_cache` | the passwords and signing keys that servers have accepted (no I/O) |
@@ -31,6 +32,7 @@ mod login;
 mod login_archive;
 mod login_cache;
 mod origin;
+mod other_namespaces;
 mod resolution;
 mod restore_guard;
 mod sealed;
@@ -43,10 +45,11 @@ mod writers;
 pub use authorizer::Authorizer;
 pub use caller::Caller;
 pub use error::{AclError, LoginError};
-pub use homes::HomeWatch;
+pub use homes::{HomeLookup, HomeWatch};
 pub(crate) use known::{SecretHash, TokenFile};
 pub use login::LoginClient;
 pub(crate) use origin::OriginCluster;
+pub(crate) use other_namespaces::FILE as NAMESPACES_FILE;
 pub use restore_guard::RestoreGuard;
 pub(crate) use shared::SharedTokens;
 pub use tokens::{TokenError, TokenKind, TokenStore};

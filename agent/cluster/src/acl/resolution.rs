@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::acl::{AclIdentity, ParsedPolicyCache};
+use model::acl::{AclIdentity, ParsedPolicyCache, TokenHome};
 use model::rpc::RpcError;
 
 use super::{AclError, Caller};
@@ -21,6 +21,7 @@ pub(super) enum TokenResolution {
 pub(super) struct TokenPermissions {
     pub(super) identity: AclIdentity,
     pub(super) caller: Arc<Caller>,
+    pub(super) home: Arc<TokenHome>,
 }
 
 impl TokenResolution {
@@ -36,12 +37,14 @@ impl TokenResolution {
 }
 
 impl TokenPermissions {
-    /// Compiles the policies, and shares them with the other users of `rules`.
+    /// Compiles the policies, and shares them with the other users of `rules`. Fails for an identity
+    /// that a server could not check, which must never be kept as the permissions of a token.
     pub(super) fn compile(
         mut identity: AclIdentity,
         rules: &ParsedPolicyCache,
     ) -> Result<Arc<Self>, AclError> {
         let caller = Arc::new(Caller::sharing(&mut identity, rules)?);
-        Ok(Arc::new(Self { identity, caller }))
+        let home = Arc::clone(caller.home().ok_or_else(RpcError::remote_outage)?);
+        Ok(Arc::new(Self { identity, caller, home }))
     }
 }

@@ -36,7 +36,7 @@ impl FromRequest<Arc<ApolloHandler>> for AuthenticatedRequest {
             Some(signature) => Some(Box::pin(signer(context, &request, signature)).await?),
             None => header.map(|header| request.bearer_token().unwrap_or(header).into()),
         };
-        let sender = context.in_team_namespace(context.sender(token, Some(request.client))).await;
+        let sender = context.in_team_namespace(context.sender(token, Some(request.client))).await?;
         Ok(Self { api: Arc::clone(api), query: request.query(), request, sender })
     }
 }

@@ -111,13 +111,12 @@ impl ConfigServer {
     pub(crate) async fn sender(&self, request: &HttpRequest) -> SpringResult<Sender> {
         let (context, address) = (&self.context, Some(request.client));
         if let Some((user, password)) = request.basic_auth() {
-            return Ok(context
-                .in_team_namespace(context.log_in(&user, &password, address).await?)
-                .await);
+            let sender = context.log_in(&user, &password, address).await?;
+            return Ok(context.in_team_namespace(sender).await?);
         }
         let own = config_token(request).filter(|_| request.header("authorization").is_none());
         let token = own.or(request.bearer_token()).filter(|_| context.agent.acl_enabled);
-        Ok(context.in_team_namespace(context.sender(token.map(Into::into), address)).await)
+        Ok(context.in_team_namespace(context.sender(token.map(Into::into), address)).await?)
     }
 
     async fn read(&self, request: &HttpRequest, query: ConfigQuery) -> SpringResult<HttpResponse> {

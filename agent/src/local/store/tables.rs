@@ -3,13 +3,13 @@
 use cluster::record::{decode, encode};
 use model::{DEFAULT_NAMESPACE, Name};
 use redb::{
-    ReadTransaction, ReadableTable, ReadableTableMetadata, TableDefinition, TableHandle,
+    ReadTransaction, ReadableTable, ReadableTableMetadata, Table, TableDefinition, TableHandle,
     WriteTransaction,
 };
 
 use super::changes::{PendingEdits, RowEdit, StoreTable};
 use super::{StoreContents, StoredNamespaces};
-use crate::definition::ServiceDefinition;
+use crate::definition::{CheckDefinition, ServiceDefinition};
 
 type Records<'a> = TableDefinition<'a, &'static str, &'static [u8]>;
 
@@ -17,6 +17,9 @@ pub(super) const SERVICES: TableDefinition<&str, &[u8]> = TableDefinition::new("
 /// Ids of the services that are removed with another service, because they are its sidecar. A file
 /// need not have this table.
 pub(super) const SIDECARS: TableDefinition<&str, ()> = TableDefinition::new("sidecars");
+/// The services and checks in `default` that await the home of their token, by the name of their table and
+/// their id. A file need not have this table.
+const UNPLACED: TableDefinition<(&str, &str), ()> = TableDefinition::new("unplaced");
 pub(super) const CHECKS: TableDefinition<&str, &[u8]> = TableDefinition::new("checks");
 /// Services of containers. A file need not have this table.
 pub(super) const CONTAINERS: TableDefinition<&str, &[u8]> = TableDefinition::new("containers");
@@ -54,15 +57,27 @@ fn read_namespace(read: &ReadTransaction, namespace: &str) -> Result<StoreConten
         Err(redb::TableError::TableDoesNotExist(_)) => None,
         opened => Some(opened.map_err(|cause| failed(cause.into()))?),
     };
+    let unplaced = match read.open_table(UNPLACED) {
+        _ if namespace != DEFAULT_NAMESPACE => None,
+        Err(redb::TableError::TableDoesNotExist(_)) => None,
+        opened => Some(opened.map_err(|cause| failed(cause.into()))?),
+    };
+    let awaits_home = |table: Records<'_>, id: &str| {
+        let row = unplaced.as_ref().map_or(Ok(None), |it| it.get((table.name(), id)));
+        row.map(|row| row.is_some()).map_err(|cause| failed(cause.into()))
+    };
+
     for (id, bytes) in table(SERVICES).map_err(failed)? {
         let service = decode(&bytes).map_err(|e| format!("service {id}: {e}"))?;
         let row = sidecars.as_ref().map_or(Ok(None), |table| table.get(id.as_str()));
         let is_sidecar = row.map_err(|cause| failed(cause.into()))?.is_some();
-        loaded.services.push(ServiceDefinition { is_sidecar, ..service });
+        let awaits_home = awaits_home(SERVICES, &id)?;
+        loaded.services.push(ServiceDefinition { is_sidecar, awaits_home, ..service });
     }
 
     for (id, bytes) in table(CHECKS).map_err(failed)? {
-        loaded.checks.push(decode(&bytes).map_err(|e| format!("check {id}: {e}"))?);
+        let check = decode(&bytes).map_err(|e| format!("check {id}: {e}"))?;
+        loaded.checks.push(CheckDefinition { awaits_home: awaits_home(CHECKS, &id)?, ..check });
     }
 
     let containers = match table(CONTAINERS) {
@@ -101,6 +116,7 @@ pub(super) fn write_changes(
     let mut statuses = open(STATUSES)?;
     let mut containers = open(CONTAINERS)?;
     let mut sidecars = write.open_table(SIDECARS)?;
+    let mut unplaced = write.open_table(UNPLACED)?;
     let is_default = namespace == DEFAULT_NAMESPACE;
 
     for (table, id, edit) in changes.rows(namespace) {
@@ -108,6 +124,9 @@ pub(super) fn write_changes(
             sidecars.insert(&**id, ())?;
         } else if table == StoreTable::Services && is_default {
             sidecars.remove(&**id)?;
+        }
+        if is_default {
+            mark_unplaced(&mut unplaced, table, id, edit)?;
         }
         let table = match table {
             StoreTable::Services => &mut services,
@@ -127,6 +146,28 @@ pub(super) fn write_changes(
             write.delete_table(Records::new(&name_in(namespace, definition)))?;
         }
     }
+    Ok(())
+}
+
+/// Keeps the table [`UNPLACED`] in line with a changed row of `default`.
+fn mark_unplaced(
+    unplaced: &mut Table<'_, (&'static str, &'static str), ()>,
+    table: StoreTable,
+    id: &str,
+    edit: Option<&RowEdit>,
+) -> Result<(), redb::Error> {
+    let definition = match table {
+        StoreTable::Services => SERVICES,
+        StoreTable::Checks => CHECKS,
+        StoreTable::Statuses | StoreTable::Containers => return Ok(()),
+    };
+    let key = (definition.name(), id);
+
+    match edit {
+        Some(RowEdit::PutService(service)) if service.awaits_home => unplaced.insert(key, ())?,
+        Some(RowEdit::PutCheck(check)) if check.awaits_home => unplaced.insert(key, ())?,
+        _ => unplaced.remove(key)?,
+    };
     Ok(())
 }
 

@@ -331,6 +331,7 @@ impl LocalState {
                 }
             };
             if let Some((id, service)) = service
+                && !service.awaits_home
                 && seen.insert(id)
                 // If the push of a service has failed, also skip the checks of the service. They
                 // cannot be registered without it.
@@ -348,9 +349,11 @@ impl LocalState {
 
     /// Adds the pending pushes of the service and of its checks.
     fn add_service_pushes(&self, batch: &mut Batch<'_>, id: &Name, service: &ServiceEntry) {
-        let own = self.checks_of(id).filter(|(check, _)| {
+        let own = self.checks_of(id).filter(|(check, entry)| {
             let target = SyncTarget::check(check);
-            self.unsynced.contains(&target) && !batch.skip.contains(&target)
+            self.unsynced.contains(&target)
+                && !batch.skip.contains(&target)
+                && !entry.definition.awaits_home
         });
         let token = self.registration_token(&service.token, service.source);
         let (with, alone): (Vec<_>, Vec<_>) =
@@ -384,7 +387,7 @@ impl LocalState {
         (id, check): (&Name, &CheckEntry),
     ) {
         let token = self.check_token(check);
-        if !batch.takes(token) {
+        if check.definition.awaits_home || !batch.takes(token) {
             return;
         }
         let services = service.map(|service| service.row.as_ref().clone()).into_iter().collect();

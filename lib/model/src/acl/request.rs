@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::builtin::UNCHECKED_ACCESSOR;
 use super::grant::{GrantReply, GrantRequest};
 use super::recheck::{RecheckReply, RecheckRequest};
 use super::team::{TeamMember, TeamRole};
@@ -340,6 +341,14 @@ pub struct AclIdentity {
     pub expires_ms: u64,
     /// Whether the token is valid only in this datacenter.
     pub local: bool,
+}
+
+impl AclIdentity {
+    /// Whether this describes the token. If a server cannot ask the primary datacenter, it instead
+    /// sends what its `down_policy` allows, which says nothing about the token.
+    pub fn is_checked(&self) -> bool {
+        self.accessor != UNCHECKED_ACCESSOR
+    }
 }
 
 /// State of the replication from the primary datacenter (Consul API docs, /v1/acl/replication).

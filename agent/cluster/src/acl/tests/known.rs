@@ -43,7 +43,7 @@ fn tokens_share_equal_policies_and_the_others_stay_only_in_the_file() {
     for (policies, kept) in [(1, 50..=50), (50, 5..=10)] {
         let mut known = loaded(TokenFile::default());
         for n in 0..50_u8 {
-            let large = identity(AclId([n % policies; 16]), &"#".repeat(100_000));
+            let large = identity(AclId([1 + n % policies; 16]), &"#".repeat(100_000));
             put(&mut known, &n.to_string(), large, 0);
         }
         let compiled: Vec<_> =

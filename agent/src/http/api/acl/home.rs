@@ -13,8 +13,13 @@ pub(super) fn routes() -> Vec<Route> {
     vec![route.needs(RoutePermission::ByHandler).namespaced()]
 }
 
-/// The dispatcher has chosen the namespace, as it does for every other request.
-async fn namespace(call: Call) -> Result<ApiResponse, ApiError> {
+/// The dispatcher has chosen the namespace, as it does for every other request. Commands keep the answer
+/// after an outage, so they get none that holds only during it.
+async fn namespace(mut call: Call) -> Result<ApiResponse, ApiError> {
+    if let Some(cause) = call.home_failure.take() {
+        return Err(ApiError::Rpc(*cause));
+    }
+
     call.check_namespace()?;
     call.caller().await?;
     Ok(ApiResponse::json(Json::build_object(|fields| fields.text("Namespace", &call.namespace))))

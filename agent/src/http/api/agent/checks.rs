@@ -59,9 +59,15 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
     let mut definition = parse_api_check(&call.bytes()?)?;
     permission::to_register_check(&local, &call, &definition.check).await?;
     definition.token = call.sent_token().to_owned();
+    let awaits_home = call.home_failure.is_some();
+    definition.awaits_home = awaits_home;
 
     let local = registry::open(&all, &call, local.check(&definition.check.id).is_none()).await?;
-    local.add_check(definition, DefinitionSource::Api).await?;
+    let added = local.add_check(definition, DefinitionSource::Api).await;
+    if awaits_home {
+        all.placement_wanted.notify_one();
+    }
+    added?;
     local.sync_now().await;
     Ok(ApiResponse::empty())
 }

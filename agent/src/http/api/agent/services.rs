@@ -97,6 +97,11 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
     for check in &mut definition.checks {
         check.token.clone_from(&definition.token);
     }
+    let awaits_home = call.home_failure.is_some();
+    definition.awaits_home = awaits_home;
+    if let Some(sidecar) = &mut definition.sidecar {
+        sidecar.awaits_home = awaits_home;
+    }
     // Permissions do not depend on the port that the sidecar will get.
     if let Some(sidecar) = definition.completed_sidecar(0) {
         if !sidecar.token.is_empty() {
@@ -115,7 +120,11 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
     let replace = call.params.has(name) && matches!(call.params.text(name).as_ref(), "" | "true");
     let adds = is_new || definition.checks.iter().any(|it| local.check(&it.check.id).is_none());
     let local = registry::open(&all, &call, adds).await?;
-    local.add_service(definition, DefinitionSource::Api, replace).await?;
+    let added = local.add_service(definition, DefinitionSource::Api, replace).await;
+    if awaits_home {
+        all.placement_wanted.notify_one();
+    }
+    added?;
     local.sync_now().await;
     Ok(ApiResponse::empty())
 }
