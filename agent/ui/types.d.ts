@@ -679,6 +679,18 @@ interface AclUser extends AclGrants {
 
 type UserDefinition = AclGrants & { Name: string; Description: string; Password: string };
 
+/** A change that is about to be made. Without `ID` it creates an account, and without `Object` it deletes. */
+interface AclEdit {
+  Kind: 'token' | 'user' | 'member' | 'role' | 'policy';
+  ID?: string;
+  Object?: object;
+}
+
+interface EditPreview {
+  Moves: { From: string; To: string; NeedsConfirmation: boolean; Tokens: Pick<AclToken, 'AccessorID' | 'Description'>[] }[];
+  HomePolicy: string;
+}
+
 interface TeamMember {
   User: string;
   Role: 'reader' | 'editor' | 'publisher' | 'owner';
@@ -946,6 +958,7 @@ interface Posts {
     body: PermissionQuestion & { Namespace?: string; Policies: string[]; DefaultAllow: boolean };
     answer: { Allow: boolean; Rule: string; Policy: number };
   };
+  '/v1/internal/acl/preview': { body: AclEdit[]; answer: EditPreview };
   '/v1/query': { body: QueryDefinition; answer: { ID: string } };
 }
 

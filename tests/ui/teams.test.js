@@ -76,6 +76,42 @@ testInEachLanguage('an administrator creates, changes and deletes a user', async
   await page.getByRole('row', { name: carl }).waitFor({ state: 'detached' });
 });
 
+testInEachLanguage('a new account of a team gets its mark, and moving one needs a confirmation', async (t, { language, locale, say }) => {
+  const [job, locks] = [`job-${language}`, `locks-${language}`];
+  await agent.put('/v1/acl/policy', { Name: locks, Rules: 'key_prefix "" { policy = "write" } session_prefix "" { policy = "write" }' });
+  const policiesOf = async (user) => ((await agent.get(`/v1/acl/user/${user}`)).Policies ?? []).map(({ Name }) => Name);
+  const page = await open(t, agent, '/ui/dc1/acls/users', { locale });
+  await page.getByRole('banner').getByRole('button', { name: say('Sign in') }).press('Enter');
+  await press(page, say('Use a token'));
+  await type(page, ROOT);
+  await closed(page);
+
+  await press(page, say('Create user'));
+  const form = page.getByRole('dialog').first();
+  await choose(form.getByRole('combobox').first(), say('Role'));
+  await retype(form.getByLabel(say('Name'), { exact: true }).last(), 'shop-app');
+  await form.getByLabel(say('Name'), { exact: true }).first().focus();
+  await type(page, job, '', 'first', 'first');
+  await closed(page);
+  assert.deepEqual(await policiesOf(job), ['shop-home']);
+
+  await agent.put(`/v1/acl/user/${job}`, { Description: MARKUP, Roles: [{ Name: 'shop-app' }] });
+  await page.getByRole('row', { name: job }).getByText(MARKUP).waitFor();
+  await act(page, say, job, 'Edit…');
+  await retype(form.getByLabel(say('Name'), { exact: true }), locks);
+  await press(page, say('Save'));
+  const question = page.getByRole('dialog', { name: say('Move tokens to another namespace?') });
+  await question.getByText(MARKUP).waitFor();
+  await question.getByRole('button', { name: say('Cancel') }).press('Enter');
+  await form.getByText(say('The tokens stay in their namespace.')).waitFor();
+  assert.deepEqual(await policiesOf(job), []);
+
+  await press(page, say('Save'));
+  await press(page, say('Move tokens'));
+  await form.waitFor({ state: 'detached' });
+  assert.deepEqual(await policiesOf(job), [locks]);
+});
+
 testInEachLanguage('an owner lands in her namespace, and chooses its members', async (t, { language, locale, say }) => {
   const bob = `bob-${language}`;
   await agent.put('/v1/acl/user', { Name: bob, Password: 'first' });

@@ -7,7 +7,7 @@ use model::text::shortened;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 
-use super::show::{Role, Token, User};
+use super::show::{Token, User};
 use crate::client::{self, ApiClient, ApiResult, BlockingClient};
 
 /// Maximum number of names in a warning.
@@ -55,17 +55,8 @@ impl<'a> AclReader<'a> {
         self.get("/v1/acl/tokens", filter)
     }
 
-    pub(super) fn user(&self, name: &str) -> ApiResult<User> {
-        self.get(&client::path("/v1/acl/user", name), &[])
-    }
-
     pub(super) fn users(&self) -> ApiResult<Vec<User>> {
         self.get("/v1/acl/users", &[])
-    }
-
-    /// Returns the roles that have the policy with this id.
-    pub(super) fn roles_with(&self, policy: &str) -> ApiResult<Vec<Role>> {
-        self.get("/v1/acl/roles", &[("policy", policy)])
     }
 
     /// Returns all accounts, first the users.

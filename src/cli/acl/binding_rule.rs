@@ -78,7 +78,7 @@ pub(super) const COMMANDS: [Command; 5] = [
             no_arguments(given)?;
             let agent = BlockingClient::new(given)?;
             let id = BINDING_RULE.whole_id(&agent, required(given, "id")?)?;
-            BINDING_RULE.delete(&agent, &id)
+            BINDING_RULE.delete(&agent, given, &id)
         },
     },
     Command {

@@ -2,16 +2,20 @@
 //! command.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use model::Name;
-use model::acl::{Access, AclDecision, Authority, PolicyRules, Resource, template};
+use model::acl::{
+    Access, AclDecision, AclIdentity, Authority, ParsedPolicyCache, PolicyRules, Resource,
+    TokenHome, template,
+};
+use model::row::AclPolicyV1;
 use model::text::duration::quote;
+use model::{AclId, LogIndex, Name};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::super::client::{BlockingClient, parse};
 use super::super::session::wants_json;
-use super::moves::home_of;
 use super::object::TOKEN;
 use super::show::{FieldLines, Permissions, Policy, Token};
 use super::{Command, CommandResult, FORMAT, Failure, out};
@@ -279,6 +283,32 @@ fn identities_of(permissions: &Permissions, policy: &Policy) -> Vec<String> {
         found.then(|| format!("templated policy \"{}\"", row.template_name))
     });
     services.chain(nodes).chain(templated).collect()
+}
+
+/// Returns the namespace of an expanded token, as agents choose it. `None` if its rules are not valid.
+fn home_of(token: &Token) -> Option<TokenHome> {
+    let mut identity = AclIdentity {
+        accessor: token.accessor.parse().ok()?,
+        policies: token.expanded_policies.iter().map(policy_row).collect(),
+        default_allow: token.default_policy == "allow",
+        expires_ms: 0,
+        local: false,
+    };
+
+    let authority = ParsedPolicyCache::default().compile(&mut identity).ok()?;
+    Some(TokenHome::of(&identity, &authority))
+}
+
+fn policy_row(policy: &Policy) -> Arc<AclPolicyV1> {
+    Arc::new(AclPolicyV1 {
+        id: policy.id.parse().unwrap_or(AclId([0; 16])),
+        name: policy.name.as_str().into(),
+        description: Name::default(),
+        rules: policy.rules.as_str().into(),
+        datacenters: policy.datacenters.iter().map(|name| name.as_str().into()).collect(),
+        create_index: LogIndex::ZERO,
+        modify_index: LogIndex::ZERO,
+    })
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 //! | `team` | gives a team its namespace and roles, and chooses its members |
 //! | `team_objects`, `team_deletion` | finds what belongs to a team; plans and carries out its removal |
 //! | `accounts` | reads and names all users and tokens |
-//! | `moves` | warns if an edit moves tokens to another namespace |
+//! | `moves` | asks and warns if an edit moves tokens to another namespace; gives new accounts their team's mark |
 //! | `password` | reads passwords from a file or the terminal |
 //! | `oidc` | waits for a browser in which the user logs in |
 //! | `explain` | says which rule gives or denies a token a permission |

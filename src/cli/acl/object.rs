@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::super::client::{self, BlockingClient, parse};
 use super::super::{CommandResult, Failure};
-use super::moves::{Edited, warn_of_moves};
+use super::moves::{self, EditPreview};
 use super::{body, required};
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
@@ -25,8 +25,8 @@ pub(super) struct ObjectKind {
     pub(super) all: &'static str,
     /// Field of an object that contains its id.
     id: &'static str,
-    /// Names an object by its id, if its changes can move tokens to another namespace.
-    edited: Option<fn(&str) -> Edited<'_>>,
+    /// Whether tokens get permissions through such objects, so that a deletion can move them.
+    is_linked: bool,
     /// Short name of an object that every cluster has, and its id.
     builtin: Option<(&'static str, &'static str)>,
 }
@@ -37,7 +37,7 @@ pub(super) static TOKEN: ObjectKind = ObjectKind {
     one: "/v1/acl/token",
     all: "/v1/acl/tokens",
     id: "AccessorID",
-    edited: Some(|id| Edited::Token(id)),
+    is_linked: false,
     builtin: Some(("anonymous", "00000000-0000-0000-0000-000000000002")),
 };
 pub(super) static USER: ObjectKind = ObjectKind {
@@ -46,7 +46,7 @@ pub(super) static USER: ObjectKind = ObjectKind {
     one: "/v1/acl/user",
     all: "/v1/acl/users",
     id: "Name",
-    edited: Some(|name| Edited::User(name)),
+    is_linked: false,
     builtin: None,
 };
 pub(super) static POLICY: ObjectKind = ObjectKind {
@@ -55,7 +55,7 @@ pub(super) static POLICY: ObjectKind = ObjectKind {
     one: "/v1/acl/policy",
     all: "/v1/acl/policies",
     id: "ID",
-    edited: Some(|id| Edited::Policy(id)),
+    is_linked: true,
     builtin: Some(("global-management", "00000000-0000-0000-0000-000000000001")),
 };
 pub(super) static ROLE: ObjectKind = ObjectKind {
@@ -64,7 +64,7 @@ pub(super) static ROLE: ObjectKind = ObjectKind {
     one: "/v1/acl/role",
     all: "/v1/acl/roles",
     id: "ID",
-    edited: Some(|id| Edited::Role(id)),
+    is_linked: true,
     builtin: None,
 };
 pub(super) static BINDING_RULE: ObjectKind = ObjectKind {
@@ -73,7 +73,7 @@ pub(super) static BINDING_RULE: ObjectKind = ObjectKind {
     one: "/v1/acl/binding-rule",
     all: "/v1/acl/binding-rules",
     id: "ID",
-    edited: None,
+    is_linked: false,
     builtin: None,
 };
 
@@ -142,21 +142,23 @@ impl ObjectKind {
         agent: &BlockingClient,
         object: Map<String, Value>,
     ) -> Result<Vec<u8>, Failure> {
-        let id = object.get(self.id).and_then(Value::as_str).unwrap_or_default().to_owned();
-        self.edit(agent, &id, || Ok(agent.put(&self.path(&id), &[], body(object))?))
+        Ok(agent.put(&self.path(self.id_of(&object)), &[], body(object))?)
     }
 
-    /// Carries out a change of the object with this id, and warns if it moves tokens.
-    pub(super) fn edit<T>(
+    /// Like [`ObjectKind::write`], for an object whose changes can move tokens to another namespace.
+    pub(super) fn write_confirmed(
         &self,
         agent: &BlockingClient,
-        id: &str,
-        change: impl FnOnce() -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
-        match self.edited {
-            Some(edited) => warn_of_moves(agent, edited(id), change),
-            None => change(),
-        }
+        given: &ParsedArgs,
+        object: Map<String, Value>,
+    ) -> Result<Vec<u8>, Failure> {
+        let edit = moves::edit(self.word, self.id_of(&object), object.clone().into());
+        let preview = EditPreview::confirmed(agent, given, edit)?;
+        self.write(agent, object).inspect(|_| preview.warn())
+    }
+
+    fn id_of<'a>(&self, object: &'a Map<String, Value>) -> &'a str {
+        object.get(self.id).and_then(Value::as_str).unwrap_or_default()
     }
 
     /// Deletes the object that `-id` or `-name` selects.
@@ -166,17 +168,28 @@ impl ObjectKind {
         given: &ParsedArgs,
     ) -> CommandResult {
         match given.get("id").filter(|id| !id.is_empty()) {
-            Some(id) => self.delete(agent, &self.whole_id(agent, id)?),
+            Some(id) => self.delete(agent, given, &self.whole_id(agent, id)?),
             None => {
                 let found: Value = parse(&self.chosen(agent, given)?)?;
-                self.delete(agent, found[self.id].as_str().unwrap_or_default())
+                self.delete(agent, given, found[self.id].as_str().unwrap_or_default())
             }
         }
     }
 
     /// Deletes the object with this id.
-    pub(super) fn delete(&self, agent: &BlockingClient, id: &str) -> CommandResult {
-        self.edit(agent, id, || Ok(agent.ok(Method::DELETE, &self.path(id), &[], None)?))?;
+    pub(super) fn delete(
+        &self,
+        agent: &BlockingClient,
+        given: &ParsedArgs,
+        id: &str,
+    ) -> CommandResult {
+        let preview = match self.is_linked {
+            true => EditPreview::confirmed(agent, given, moves::edit(self.word, id, Value::Null))?,
+            false => EditPreview::default(),
+        };
+
+        agent.ok(Method::DELETE, &self.path(id), &[], None)?;
+        preview.warn();
         out::line(format!("{} \"{id}\" deleted successfully", self.title));
         Ok(())
     }

@@ -4,6 +4,7 @@ use model::acl::PolicyRules;
 use serde_json::{Map, Value, json};
 
 use super::super::client::{BlockingClient, parse};
+use super::moves;
 use super::object::POLICY;
 use super::{
     Command, CommandResult, Failure, OUTPUT, OutputFormat, body, document_argument, no_arguments,
@@ -52,7 +53,7 @@ pub(super) const COMMANDS: [Command; 5] = [
         summary: "Changes a policy.
 Select the policy by -id, and give -name to rename it. Without -id, -name selects it.",
         arguments: "",
-        flags: || [&[ID, NAME, NO_MERGE], &CONTENT[..], &OUTPUT].concat(),
+        flags: || [&[ID, NAME, NO_MERGE, moves::YES], &CONTENT[..], &OUTPUT].concat(),
         client: true,
         run: update,
     },
@@ -60,7 +61,7 @@ Select the policy by -id, and give -name to rename it. Without -id, -name select
         name: "acl policy delete",
         summary: "Deletes a policy. Tokens and roles lose its permissions.",
         arguments: "",
-        flags: || vec![ID, NAME],
+        flags: || vec![ID, NAME, moves::YES],
         client: true,
         run: |given| {
             no_arguments(given)?;
@@ -125,5 +126,5 @@ fn update(given: &ParsedArgs) -> CommandResult {
     let agent = BlockingClient::new(given)?;
     let mut policy = POLICY.base(given, parse(&POLICY.chosen(&agent, given)?)?)?;
     set(&agent, &mut policy, given)?;
-    print_written(output, &POLICY.write(&agent, policy)?)
+    print_written(output, &POLICY.write_confirmed(&agent, given, policy)?)
 }

@@ -3,6 +3,7 @@
 use serde_json::Map;
 
 use super::super::client::{BlockingClient, parse};
+use super::moves;
 use super::object::ROLE;
 use super::permissions::{self, SHARED, TEMPLATES_OF_UPDATE};
 use super::{
@@ -50,7 +51,7 @@ pub(super) const COMMANDS: [Command; 5] = [
 Select the role by -id, and give -name to rename it. Without -id, -name selects it.",
         arguments: "",
         flags: || {
-            let own = [ID, NAME, DESCRIPTION, NO_MERGE];
+            let own = [ID, NAME, DESCRIPTION, NO_MERGE, moves::YES];
             [&own, &SHARED[..], &TEMPLATES_OF_UPDATE, &OUTPUT].concat()
         },
         client: true,
@@ -60,7 +61,7 @@ Select the role by -id, and give -name to rename it. Without -id, -name selects 
         name: "acl role delete",
         summary: "Deletes a role. Tokens lose its permissions.",
         arguments: "",
-        flags: || vec![ID, NAME],
+        flags: || vec![ID, NAME, moves::YES],
         client: true,
         run: |given| {
             no_arguments(given)?;
@@ -95,5 +96,5 @@ fn update(given: &ParsedArgs) -> CommandResult {
     permissions::replace(&mut role, permissions::replaced_templates(given)?);
     permissions::append(&mut role, permissions::from_flags(&agent, given, "")?);
     permissions::append(&mut role, permissions::from_flags(&agent, given, "append-")?);
-    output.print(&ROLE.write(&agent, role)?, show::role)
+    output.print(&ROLE.write_confirmed(&agent, given, role)?, show::role)
 }

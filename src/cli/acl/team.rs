@@ -6,6 +6,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::accounts::{Account, AclReader, short_list};
+use super::moves::{self, EditPreview};
 use super::object::{POLICY, ROLE, USER};
 use super::team_objects::{OtherDatacenters, TeamObjects, binding_rules};
 use super::{Command, CommandResult, Failure, password, required, team_deletion};
@@ -35,7 +36,7 @@ permissions, and names the accounts that are left over from an earlier team.
 
     muster team create shop -user=ann",
         arguments: "<name>",
-        flags: || vec![OWNER, password::FILE],
+        flags: || vec![OWNER, password::FILE, moves::YES],
         client: true,
         run: create,
     },
@@ -63,7 +64,11 @@ of this datacenter.
         arguments: "<name>",
         flags: || vec![FORMAT],
         client: true,
-        run: |given| send(given, &connect(given)?, Method::GET, &[], None).map(drop),
+        run: |given| {
+            let agent = connect(given)?;
+            let namespace = agent.run(agent.namespace_for(only(given, "NAME")?))?;
+            send(given, &agent, &namespace, Method::GET, &[], None).map(drop)
+        },
     },
     Command {
         name: "team grant",
@@ -72,7 +77,7 @@ The role replaces the one that the user had in this team. The team's owner needs
 
     muster team grant shop -user=bob -role=editor",
         arguments: "<name>",
-        flags: || vec![MEMBER, MEMBER_ROLE, FORMAT],
+        flags: || vec![MEMBER, MEMBER_ROLE, moves::YES, FORMAT],
         client: true,
         run: grant,
     },
@@ -99,13 +104,13 @@ fn connect(given: &ParsedArgs) -> Result<BlockingClient, Failure> {
 fn send(
     given: &ParsedArgs,
     agent: &BlockingClient,
+    namespace: &str,
     method: Method,
     query: &[(&str, &str)],
     body: Option<&Value>,
 ) -> Result<Vec<Value>, Failure> {
     let is_json = wants_json(given)?;
-    let id = only(given, "NAME")?;
-    let path = client::path(MEMBERS, &agent.run(agent.namespace_for(id))?);
+    let path = client::path(MEMBERS, namespace);
     let answer = agent.ok(method, &path, query, body.map(|body| body.to_string().into_bytes()))?;
     let members: Vec<Value> = parse(&answer)?;
     if is_json {
@@ -119,21 +124,32 @@ fn send(
 
 fn grant(given: &ParsedArgs) -> CommandResult {
     let user = required(given, "user")?;
-    let member = json!({"User": user, "Role": required(given, "role")?});
+    let role = required(given, "role")?;
     let agent = connect(given)?;
+    let namespace = agent.run(agent.namespace_for(only(given, "NAME")?))?;
 
-    USER.edit(&agent, user, || send(given, &agent, Method::PUT, &[], Some(&member))).map(drop)
+    let preview = EditPreview::confirmed(&agent, given, member_edit(&namespace, user, role))?;
+    send(given, &agent, &namespace, Method::PUT, &[], Some(&json!({"User": user, "Role": role})))?;
+    preview.warn();
+    Ok(())
+}
+
+/// Describes the change of a user's role in a team. `role` is empty if the user leaves it.
+fn member_edit(namespace: &str, user: &str, role: &str) -> Value {
+    moves::edit("member", user, json!({"Namespace": namespace, "Role": role}))
 }
 
 fn revoke(given: &ParsedArgs) -> CommandResult {
     let user = required(given, "user")?;
     let agent = connect(given)?;
+    let namespace = agent.run(agent.namespace_for(only(given, "NAME")?))?;
 
-    let request = || send(given, &agent, Method::DELETE, &[("user", user)], None);
-    let members = USER.edit(&agent, user, request)?;
+    let preview = EditPreview::for_warning(&agent, &[member_edit(&namespace, user, "")]);
+    let members = send(given, &agent, &namespace, Method::DELETE, &[("user", user)], None)?;
     if members.iter().any(|it| text(it, "User").to_lowercase() == user.to_lowercase()) {
         return Err(format!("{user} is still an owner: removing one needs acl:write").into());
     }
+    preview.warn();
     Ok(())
 }
 
@@ -162,14 +178,16 @@ fn create(given: &ParsedArgs) -> CommandResult {
     }
     roles.iter().try_for_each(|role| role.complete(&agent, &name))?;
 
-    let home = HomePolicy { namespace: &name };
-    let has_home = complete_home(&agent, home)?;
-    let home_flag = if has_home { format!(" -policy-name={}", home.name()) } else { String::new() };
+    complete_home(&agent, HomePolicy { namespace: &name })?;
 
-    let owner = json!({"User": user, "Role": TeamRole::Owner.word()}).to_string();
-    let add_owner =
-        || Ok(agent.put(&client::path(MEMBERS, &name), &[], Some(owner.into_bytes()))?);
-    if is_new { add_owner() } else { USER.edit(&agent, user, add_owner) }?;
+    let role = TeamRole::Owner.word();
+    let preview = match is_new {
+        true => EditPreview::default(),
+        false => EditPreview::confirmed(&agent, given, member_edit(&name, user, role))?,
+    };
+    let owner = json!({"User": user, "Role": role}).to_string();
+    agent.put(&client::path(MEMBERS, &name), &[], Some(owner.into_bytes()))?;
+    preview.warn();
 
     if !leftovers.is_empty() {
         out::error(format!(
@@ -184,7 +202,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
         "{user} owns the namespace {name}{password}.
 
 Next, create a login for the team's applications, and users for its people:
-  muster acl user create -name={app} -role-name={app}{home_flag}
+  muster acl user create -name={app} -role-name={app}
   muster acl user create -name=USER
 {user} then gives them roles, in the web UI under Namespaces, or with:
   muster login -user={user} -token-sink-file=token
@@ -220,9 +238,8 @@ fn leftovers(
     Ok(others.chain(binding_rules(&reader, namespace)).collect())
 }
 
-/// Creates the policy with the team's mark if it is missing. Returns whether the team has it then, and
-/// otherwise says why not.
-fn complete_home(agent: &BlockingClient, home: HomePolicy<'_>) -> Result<bool, Failure> {
+/// Creates the policy with the team's mark if it is missing. Warns if another policy has its name.
+fn complete_home(agent: &BlockingClient, home: HomePolicy<'_>) -> CommandResult {
     let name = home.name();
     if let Some(found) = find(agent, &format!("{}/name/{name}", POLICY.one))? {
         let is_teams = home.has_rules(text(&found, "Rules")) && is_empty(&found["Datacenters"]);
@@ -231,13 +248,12 @@ fn complete_home(agent: &BlockingClient, home: HomePolicy<'_>) -> Result<bool, F
                 "The policy {name} has other rules than the team's, and is left alone."
             ));
         }
-        return Ok(is_teams);
+        return Ok(());
     }
 
     let description = format!("Makes {} the home of an account", home.namespace);
     let policy = json!({"Name": name, "Description": description, "Rules": home.rules()});
-    create_object(agent, POLICY.one, &policy)?;
-    Ok(true)
+    Ok(create_object(agent, POLICY.one, &policy)?)
 }
 
 fn is_empty(list: &Value) -> bool {

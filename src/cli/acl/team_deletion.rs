@@ -1,14 +1,16 @@
 //! `team delete`: removes the namespace of a team, and what exists only for this team.
 
+use std::collections::BTreeSet;
+
 use model::DEFAULT_NAMESPACE;
 use model::acl::ANONYMOUS_ACCESSOR;
 use reqwest::Method;
 use serde_json::Value;
 
 use super::accounts::{Account, AclReader};
-use super::moves::MoveCheck;
+use super::moves::{self, EditPreview};
 use super::object::{POLICY, ROLE, TOKEN, USER};
-use super::show::{AclLink, Token};
+use super::show::AclLink;
 use super::team_objects::{OtherDatacenters, TeamObjects, binding_rules};
 use super::{CommandResult, Failure};
 use crate::client::{self, BlockingClient};
@@ -71,13 +73,13 @@ pub(super) fn delete(agent: &BlockingClient, given: &ParsedArgs, name: &str) -> 
         }
     }
 
-    let check = MoveCheck::new(AclReader::new(agent), facts.kept_tokens());
+    let preview = facts.preview(agent, &plan);
     for Removal { object, path } in &plan.removals {
         let deleted = agent.ok(Method::DELETE, path, &[], None);
         deleted.map_err(|error| format!("cannot delete the {object}: {error}"))?;
         out::line(format!("Deleted {object}"));
     }
-    check.warn();
+    preview.warn();
     Ok(())
 }
 
@@ -138,16 +140,29 @@ impl TeamFacts {
         self.objects.covers(&token.permissions) && token.accessor != ANONYMOUS_ACCESSOR.to_string()
     }
 
-    /// Returns the tokens that lose the team's permissions, but stay.
-    fn kept_tokens(&self) -> Vec<Token> {
-        let kept = self.accounts.iter().filter(|account| !self.is_only_of_team(account));
-        kept.map(|account| account.token.clone()).collect()
+    /// Returns the moves of the tokens that lose the team's permissions, but stay.
+    fn preview(&self, agent: &BlockingClient, plan: &DeletionPlan) -> EditPreview {
+        let mut edits = Vec::new();
+        for (word, kind, links) in
+            [("role", &ROLE, &self.objects.roles), ("policy", &POLICY, &self.objects.policies)]
+        {
+            let deleted = links.iter().filter(|link| plan.removes(&kind.path(&link.id)));
+            edits.extend(deleted.map(|link| moves::edit(word, &link.id, Value::Null)));
+        }
+
+        let deleted = self.accounts.iter().filter(|account| self.is_only_of_team(account));
+        let deleted: BTreeSet<_> = deleted.map(|account| &account.token.accessor).collect();
+        EditPreview::for_warning(agent, &edits).without_tokens(|it| deleted.contains(&it.accessor))
     }
 }
 
 impl DeletionPlan {
     fn remove(&mut self, object: String, path: String) {
         self.removals.push(Removal { object, path });
+    }
+
+    fn removes(&self, path: &str) -> bool {
+        self.removals.iter().any(|removal| removal.path == path)
     }
 
     fn print(&self) {

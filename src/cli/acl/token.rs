@@ -4,6 +4,7 @@ use reqwest::Method;
 use serde_json::{Map, Value};
 
 use super::super::client::{BlockingClient, parse};
+use super::moves;
 use super::object::TOKEN;
 use super::permissions::{self, OF_TOKENS, SHARED, TEMPLATES_OF_UPDATE};
 use super::{
@@ -56,6 +57,7 @@ pub(super) const COMMANDS: [Command; 6] = [
     Command {
         name: "acl token create",
         summary: "Creates a token and prints it with its secret.
+A token for a team's programs, with the role NAME-app, also gets the policy NAME-home.
 
     muster acl token create -description='web servers' -policy-name=web
     muster acl token create -service-identity=web -node-identity=n1:dc1 -expires-ttl=24h",
@@ -83,7 +85,7 @@ the flags that begin with -append.",
                 flag(name, Kind::Bool, "Add the given permissions of this kind, as -append… does.")
             });
             let own = [&ACCESSOR[..], &[DESCRIPTION], &SHARED, &OF_TOKENS].concat();
-            [&own[..], &APPEND, &TEMPLATES_OF_UPDATE, &merge, &OUTPUT].concat()
+            [&own[..], &APPEND, &TEMPLATES_OF_UPDATE, &merge, &[moves::YES], &OUTPUT].concat()
         },
         client: true,
         run: update,
@@ -105,7 +107,7 @@ the flags that begin with -append.",
         run: |given| {
             no_arguments(given)?;
             let agent = BlockingClient::new(given)?;
-            TOKEN.delete(&agent, &accessor(&agent, given)?)
+            TOKEN.delete(&agent, given, &accessor(&agent, given)?)
         },
     },
     Command {
@@ -138,6 +140,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     set_texts(&mut token, given, &fields);
     token.insert("Local".to_owned(), given.is("local").into());
     permissions::replace(&mut token, permissions::from_flags(&agent, given, "")?);
+    moves::add_home_policy(&agent, "token", &mut token)?;
     output.print(&agent.put(TOKEN.one, &[], body(token))?, show::token)
 }
 
@@ -168,7 +171,7 @@ fn update(given: &ParsedArgs) -> CommandResult {
     permissions::replace(&mut token, permissions::replaced_templates(given)?);
     permissions::append(&mut token, added);
     permissions::append(&mut token, permissions::from_flags(&agent, given, "append-")?);
-    output.print(&TOKEN.write(&agent, token)?, show::token)
+    output.print(&TOKEN.write_confirmed(&agent, given, token)?, show::token)
 }
 
 fn clone(given: &ParsedArgs) -> CommandResult {

@@ -4,6 +4,7 @@ use reqwest::{Method, StatusCode};
 use serde_json::{Map, Value, json};
 
 use super::super::client::{BlockingClient, parse};
+use super::moves::{self, EditPreview};
 use super::object::USER;
 use super::permissions::{self, OF_TOKENS, SHARED};
 use super::{
@@ -35,6 +36,7 @@ pub(super) const COMMANDS: [Command; 6] = [
         name: "acl user create",
         summary: "Creates a user: a name and a password for a new token.
 Users log in with muster login, in the web UI, and with the clients of other protocols.
+A user for a team's programs, with the role NAME-app, also gets the policy NAME-home.
 
     muster acl user create -name=ann -role-name=ops
     muster acl user create -name=shop -policy-name=shop -password-file=shop.password",
@@ -63,7 +65,9 @@ A new password gives the user's token a new secret, which ends all earlier login
     muster acl user update -name=ann -change-password
     muster acl user update -name=ann -no-merge -role-name=readers",
         arguments: "",
-        flags: || [&[NAME, DESCRIPTION], &UPDATE[..], &SHARED, &OF_TOKENS, &OUTPUT].concat(),
+        flags: || {
+            [&[NAME, DESCRIPTION, moves::YES], &UPDATE[..], &SHARED, &OF_TOKENS, &OUTPUT].concat()
+        },
         client: true,
         run: update,
     },
@@ -86,7 +90,7 @@ The user's token gets a new secret, which ends all earlier logins.
         client: true,
         run: |given| {
             no_arguments(given)?;
-            USER.delete(&BlockingClient::new(given)?, required(given, "name")?)?;
+            USER.delete(&BlockingClient::new(given)?, given, required(given, "name")?)?;
             warn_of_registrations("the token of this user");
             Ok(())
         },
@@ -108,6 +112,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     let mut user = Map::new();
     set_texts(&mut user, given, &FIELDS);
     permissions::replace(&mut user, permissions::from_flags(&agent, given, "")?);
+    moves::add_home_policy(&agent, "user", &mut user)?;
     user.insert("Password".to_owned(), password::read(given, true)?.into());
     output.print(&agent.put(USER.one, &[], body(user))?, show::user)
 }
@@ -119,19 +124,17 @@ fn update(given: &ParsedArgs) -> CommandResult {
     let changes_password = given.is("change-password") || given.get("password-file").is_some();
     let password = changes_password.then(|| password::read(given, true)).transpose()?;
 
-    let path = USER.path(name);
-    let answer =
-        USER.edit(&agent, name, || write_update(&agent, given, &path, password.as_deref()))?;
-    output.print(&answer, show::user)
+    output.print(&write_update(&agent, given, name, password.as_deref())?, show::user)
 }
 
-/// Applies the flags to the user at `path`. Returns the agent's JSON.
+/// Applies the flags to the user with this name. Returns the agent's JSON.
 fn write_update(
     agent: &BlockingClient,
     given: &ParsedArgs,
-    path: &str,
+    name: &str,
     password: Option<&str>,
 ) -> Result<Vec<u8>, Failure> {
+    let path = &USER.path(name);
     for _ in 0..ATTEMPTS_MAX {
         let mut user: Map<String, Value> = parse(&USER.read(agent, path)?)?;
         let roles = user.get("Roles").and_then(Value::as_array).into_iter().flatten();
@@ -141,11 +144,17 @@ fn write_update(
         }
         set_texts(&mut user, given, &FIELDS);
         permissions::append(&mut user, permissions::from_flags(agent, given, "")?);
+
+        let edit = moves::edit("user", name, user.clone().into());
+        let preview = EditPreview::confirmed(agent, given, edit)?;
+
         user.extend(password.map(|text| ("Password".to_owned(), Value::from(text))));
         // The owner of a namespace may give or take a role in the meantime.
         let answer = agent.call(Method::PUT, path, &[("if-roles", &roles)], body(user))?;
         if answer.status != StatusCode::CONFLICT {
-            return Ok(answer.accepted()?.body);
+            let written = answer.accepted()?.body;
+            preview.warn();
+            return Ok(written);
         }
     }
     Err("others keep changing the roles of this user: try again".into())

@@ -226,6 +226,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST /v1/internal/acl/explain", "", r#"{"Resource": "acl", "Access": "read"}"#),
     ("POST /v1/internal/acl/check", "", r#"namespace "a" { key "b" { policy = "read" } } x = 1"#),
     ("GET /v1/internal/acl/namespace", "", ""),
+    ("POST /v1/internal/acl/preview", "", r#"[{"Kind": "token", "Object": {}}]"#),
     // Configuration files.
     ("POST /v1/appconfig/check", "?format=json", "{"),
     ("POST /v1/appconfig/properties", "", r#"{"Content": "a=1"}"#),

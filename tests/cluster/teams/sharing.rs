@@ -4,7 +4,9 @@ use serde_json::json;
 use support::process::BackgroundProcess;
 use support::{PATIENCE, eventually};
 
-use super::{Caller, REGISTER, ROOT, TeamCluster, assert_contains, assert_refused, cart, ports};
+use super::{
+    Caller, HOME, REGISTER, ROOT, TeamCluster, assert_contains, assert_refused, cart, ports,
+};
 
 const HEARTBEAT: &str = "/v1/agent/check/pass/service:cart";
 const LOCK_KEY: &str = "/v1/kv/jobs/report/.lock";
@@ -83,7 +85,7 @@ fn programs_run_on_through_a_grant_and_with_the_mark_through_any_edit() {
 fn an_edit_that_moves_a_token_warns_and_ends_its_waiting_reads() {
     let cluster = start_cluster();
     let token = cluster.create_user("job", &["shop-app"]);
-    cluster.manage("acl user update", "-name=job -policy-name=old");
+    cluster.manage("acl user update", "-yes -name=job -policy-name=old");
     let holder = hold_lock(&cluster, &token, "default");
 
     let at_server = Caller::new(&cluster.server, &token);
@@ -97,7 +99,7 @@ fn an_edit_that_moves_a_token_warns_and_ends_its_waiting_reads() {
     // These reads keep their permissions, and their data does not change.
     let job = Caller::new(&cluster.agent, &token);
     cluster.shop.put("/v1/kv/k", "");
-    job.wait_for("/v1/internal/acl/namespace", "/Namespace", json!("shop"));
+    job.wait_for(HOME, "/Namespace", json!("shop"));
     let path = format!("/v1/kv/k?index={}&wait=5m", job.get("/v1/kv/k").index());
     let mut stream = job.0.stream("GET", "/v1/stream?topic=kv", "");
     let waiter = Caller::new(&cluster.server, &token);
@@ -114,7 +116,7 @@ fn an_edit_that_moves_a_token_warns_and_ends_its_waiting_reads() {
 
     cluster.manage("acl role create", "-name=extra -policy-name=shop-reader");
     cluster.manage("acl user update", "-name=job -role-name=extra");
-    let edited = cluster.manage("acl role update", "-name=extra -policy-name=old");
+    let edited = cluster.manage("acl role update", "-yes -name=extra -policy-name=old");
     assert_contains(&edited.stderr, "move from shop to default");
     let ended = waiting.join().expect("no panic");
     assert_eq!(ended.status, 410);
@@ -124,6 +126,55 @@ fn an_edit_that_moves_a_token_warns_and_ends_its_waiting_reads() {
 
     let deleted = cluster.manage("acl policy delete", "-name=old");
     assert_contains(&deleted.stderr, "move from default to shop");
+}
+
+#[test]
+fn a_script_needs_a_flag_to_move_a_token_to_other_locks() {
+    let cluster = start_cluster();
+    let job = Caller::new(&cluster.server, &cluster.create_user("job", &["shop-app"]));
+    let token = cluster.root.get("/v1/acl/user/job").json()["AccessorID"].clone();
+    let token = token.as_str().expect("an id");
+    cluster.root.put("/v1/acl/policy", json!({"Name": "empty"}));
+    cluster.manage("acl user update", "-name=job -policy-name=empty");
+    let rules = cluster.dir.path().join("rules.hcl");
+    std::fs::write(&rules, OLD_RULES).expect("written");
+
+    for (words, arguments) in [
+        ("acl user update", "-name=job -policy-name=old".to_owned()),
+        ("acl token update", format!("-accessor-id={token} -append-policy-name=old")),
+        ("acl role update", "-name=shop-app -policy-name=old".to_owned()),
+        ("acl policy update", format!("-name=empty -rules=@{}", rules.display())),
+    ] {
+        let refused = cluster.command(ROOT, words, &arguments);
+        assert_eq!(refused.code, 1, "{refused:?}");
+        assert_contains(&refused.stderr, &format!("from shop to default for: token {token}"));
+        assert_contains(&refused.stderr, "repeat this with -yes");
+        assert_eq!(job.get(HOME).json()["Namespace"], "shop", "{words}");
+    }
+
+    cluster.manage("acl user update", "-yes -name=job -policy-name=old");
+    assert_eq!(job.get(HOME).json()["Namespace"], "default");
+    // This only takes rights away.
+    cluster.manage("acl policy delete", "-name=old");
+    job.wait_for(HOME, "/Namespace", json!("shop"));
+}
+
+#[test]
+fn new_accounts_for_the_programs_of_a_team_get_its_mark() {
+    let cluster = start_cluster();
+    let password = cluster.dir.path().join("password");
+    std::fs::write(&password, "first").expect("written");
+    let user = format!("-name=cart -password-file={}", password.display());
+
+    for (words, arguments, is_marked) in [
+        ("acl user create", format!("{user} -role-name=shop-app"), true),
+        ("acl token create", "-role-name=shop-app -role-name=pay-reader".to_owned(), true),
+        ("acl token create", "-role-name=shop-owner".to_owned(), false),
+        ("acl token create", "-role-name=shop-app -policy-name=old".to_owned(), false),
+    ] {
+        let created = cluster.manage(words, &arguments);
+        assert_eq!(created.stdout.contains("shop-home"), is_marked, "{created:?}");
+    }
 }
 
 #[test]

@@ -96,6 +96,7 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "js/pages/access/known-tokens.js",
     "js/pages/access/method.js",
     "js/pages/access/methods.js",
+    "js/pages/access/moves.js",
     "js/pages/access/policies.js",
     "js/pages/access/policy.js",
     "js/pages/access/role.js",

@@ -13,6 +13,7 @@ import { namespaceTitle } from '../namespaces.js';
 import { say as access } from '../text/access.js';
 import { say as common } from '../text/shell.js';
 import { say, teamRights, teamRoles } from '../text/users.js';
+import { confirmMoves } from './access/moves.js';
 
 /** @param {import('../page.js').Page} page */
 export default function members(page) {
@@ -36,9 +37,13 @@ export default function members(page) {
           name: 'role', label: access.role, value: role, choices, hint: teamRights[role], onchange: (value) => (role = /** @type {typeof role} */ (value)),
         }),
       ],
-      submit: ({ user: User = member?.User ?? '' }) => page.put('/v1/acl/members/', { name, body: { User, Role: role } }).catch((error) => {
-        throw error instanceof ApiError && error.status === 404 ? new FieldError(member ? 'role' : 'user', say.unknownMember) : error;
-      }),
+      submit: async ({ user: User = member?.User ?? '' }) => {
+        // An owner cannot read the rules of others, and can give no role that moves a token to other locks.
+        if (page.may('acl')) await confirmMoves(page, { Kind: 'member', ID: User, Object: { Namespace: name, Role: role } });
+        await page.put('/v1/acl/members/', { name, body: { User, Role: role } }).catch((error) => {
+          throw error instanceof ApiError && error.status === 404 ? new FieldError(member ? 'role' : 'user', say.unknownMember) : error;
+        });
+      },
     });
     if (!isDone) return;
     toast(access.saved);

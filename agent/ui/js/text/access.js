@@ -131,6 +131,17 @@ export const say = texts({
     en: 'Somebody else has changed this in the meantime. Save again to replace their change, or cancel to see it.',
     zh: '其他人在此期间更改了该对象。再次保存将覆盖其更改，取消则可查看。',
   },
+  moveTitle: { en: 'Move tokens to another namespace?', zh: '将令牌移到另一个命名空间？' },
+  moveText: (/** @type {string} */ from, /** @type {string} */ to, /** @type {string} */ tokens) => ({
+    en: `Requests that name no namespace move from ${from} to ${to} for: ${tokens}.`,
+    zh: `以下令牌未指定命名空间的请求将从 ${from} 移到 ${to}：${tokens}。`,
+  }),
+  moveRisk: {
+    en: 'Their services, keys and locks stay behind, so a lock can get a second holder. Stop their programs first.',
+    zh: '它们的服务、键和锁会留在原处，因此一把锁可能出现第二个持有者。请先停止使用这些令牌的程序。',
+  },
+  move: { en: 'Move tokens', zh: '移动令牌' },
+  notMoved: { en: 'The tokens stay in their namespace.', zh: '令牌仍留在原来的命名空间。' },
   createToken: { en: 'Create token', zh: '创建令牌' },
   tokenCreated: { en: 'Token created. Copy its secret from this page.', zh: '令牌已创建，可在此页面复制其 Secret ID。' },
   tokenDescriptionHint: { en: 'The program or person that uses this token', zh: '使用此令牌的程序或人员' },

@@ -227,7 +227,7 @@ impl Authority {
 
     /// Whether the token has rules in a block `namespace_prefix`.
     pub(super) fn has_namespace_prefixes(&self) -> bool {
-        self.layers.iter().any(|layer| layer.has_namespace_prefixes())
+        self.layers.iter().any(|layer| layer.namespace_prefixes().next().is_some())
     }
 
     /// Returns the namespaces that the token's policies mark with `home = true`.
@@ -239,6 +239,34 @@ impl Authority {
     pub fn allows_reading_something(&self) -> bool {
         let mut resources = Resource::ALL.into_iter().filter(|resource| resource.is_namespaced());
         resources.any(|resource| self.allows_some(resource, Access::Read))
+    }
+
+    /// Whether this allows any access, in any namespace, that `other` does not allow.
+    pub fn allows_more_than(&self, other: &Self) -> bool {
+        // No name has a zero byte, so a prefix with one stands for all names that only the prefix covers.
+        let mut namespaces = BTreeSet::from([Name::from(DEFAULT_NAMESPACE)]);
+        for layer in self.layers.iter().chain(&other.layers) {
+            namespaces.extend(layer.named_namespaces().map(Name::from));
+            namespaces.extend(layer.namespace_prefixes().map(|it| format!("{it}\0").into()));
+        }
+
+        namespaces.iter().any(|namespace| {
+            let own = self.in_namespace(namespace);
+            let other = other.in_namespace(namespace);
+            Resource::ALL.into_iter().any(|resource| own.allows_more_of(resource, &other))
+        })
+    }
+
+    /// Like [`Authority::allows_more_than`], for one resource in one namespace.
+    fn allows_more_of(&self, resource: Resource, other: &Self) -> bool {
+        let is_gained = |name: &[u8]| {
+            let mut accesses = [Access::Read, Access::List, Access::Write].into_iter();
+            accesses.any(|it| self.allows(resource, it, name) && !other.allows(resource, it, name))
+        };
+
+        let rules = self.table(resource).below(b"").chain(other.table(resource).below(b""));
+        let mut labels = rules.map(|rule| rule.label.as_bytes()).chain([&b""[..]]);
+        labels.any(|label| is_gained(label) || is_gained(&[label, &[0]].concat()))
     }
 
     /// Whether an access is allowed. Resources without names ignore `name`. The name `*` of an

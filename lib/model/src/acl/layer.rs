@@ -87,9 +87,9 @@ impl RuleLayer {
         self.namespaces.keys().map(String::as_str)
     }
 
-    /// Whether there is a `namespace_prefix` block.
-    pub(super) fn has_namespace_prefixes(&self) -> bool {
-        !self.prefixes.is_empty()
+    /// Returns the prefixes of the `namespace_prefix` blocks.
+    pub(super) fn namespace_prefixes(&self) -> impl Iterator<Item = &str> {
+        self.prefixes.keys().map(String::as_str)
     }
 
     /// Approximate memory of the rules, in bytes.

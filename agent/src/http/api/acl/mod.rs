@@ -12,6 +12,7 @@
 //! | `template` | templates for policies, which the agent answers itself |
 //! | `authorize` | questions about permissions |
 //! | `home` | says which namespace the token chooses |
+//! | `preview` | says which tokens an edit would move to another namespace, and which mark a new account needs |
 //! | `check` | reads the rules of a policy for editors |
 //! | `explain` | says which rule of some policies decides about an access |
 //!
@@ -28,6 +29,7 @@ mod login;
 mod oidc;
 mod password;
 mod policy;
+mod preview;
 mod role;
 mod team;
 mod template;
@@ -63,6 +65,7 @@ pub(crate) fn routes() -> Vec<Route> {
         in_any_namespace(oidc::routes()),
         in_any_namespace(password::routes()),
         policy::routes(),
+        preview::routes(),
         role::routes(),
         in_any_namespace(team::routes()),
         template::routes(),

@@ -21,6 +21,7 @@ import { policyEditor } from './editor/policy-editor.js';
 import { accessPage, changes, loadedObject } from './frame.js';
 import { phraseList } from './grants/grant-list.js';
 import { watchUsage } from './grants/usage.js';
+import { confirmMoves } from './moves.js';
 import { colored } from './rules/colors.js';
 import { readPolicy } from './rules/read.js';
 import { summary } from './rules/summary.js';
@@ -74,7 +75,10 @@ function showPolicy(page) {
       text: usage.isUsed(Name) ? say.removeUsed(usage.count(Name)) : say.removeUnused,
       action: say.remove,
       typed: usage.isUsed(Name) ? Name : undefined,
-      run: () => page.remove('/v1/acl/policy/', { name: id }),
+      run: async () => {
+        await confirmMoves(page, { Kind: 'policy', ID: id });
+        await page.remove('/v1/acl/policy/', { name: id });
+      },
     });
     if (!isDone) return;
     toast(say.removed(Name));

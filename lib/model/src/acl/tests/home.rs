@@ -121,6 +121,31 @@ fn refusals_name_default_only_for_tokens_of_other_namespaces() {
     );
 }
 
+#[test]
+fn rights_are_compared_by_their_effect() {
+    let keys =
+        |prefix: &str, level: &str| format!("key_prefix {prefix:?} {{ policy = {level:?} }}");
+    let block = |kind: &str, name: &str, rule: String| format!("{kind} {name:?} {{ {rule} }}");
+    let everywhere = |level| block("namespace_prefix", "", keys("", level));
+    let in_shop = |level| block("namespace", "shop", keys("", level));
+
+    // In each row, the first rules allow more than the second ones, and these nothing else.
+    for (more, less) in [
+        (keys("", "write"), keys("", "read")),
+        (keys("", "write"), keys("app/", "write")),
+        (keys("", "write"), format!("{} {}", keys("", "write"), keys("app/", "read"))),
+        (keys("a", "read"), r#"key "a" { policy = "read" }"#.to_owned()),
+        (everywhere("read"), format!("{} {}", keys("", "read"), in_shop("read"))),
+        (everywhere("write"), format!("{} {}", everywhere("write"), in_shop("deny"))),
+        (r#"operator = "read""#.to_owned(), mark("shop")),
+    ] {
+        let first = authority(false, &[&more]);
+        let second = authority(false, &[&less]);
+        assert!(first.allows_more_than(&second), "{more} and {less}");
+        assert!(!second.allows_more_than(&first), "{less} and {more}");
+    }
+}
+
 /// Returns a policy with one rule and no mark.
 fn any_rule() -> impl Strategy<Value = String> {
     let resource = prop::sample::select(&["service", "key", "session", "node", "appconfig"][..]);
@@ -157,7 +182,7 @@ proptest! {
         }
         let (home, authority) = compile(identity);
 
-        if let Some(chosen) = home.chosen() {
+        if home.chosen().is_some() {
             prop_assert!(!authority.allows_reading_something() && !is_limited);
         }
 

@@ -17,6 +17,7 @@ import { say as common } from '../../../text/shell.js';
 import { card, columns } from '../cards.js';
 import { permissionCheck } from '../check.js';
 import { phraseList } from '../grants/grant-list.js';
+import { confirmMoves } from '../moves.js';
 import { colored } from '../rules/colors.js';
 import { checkRules } from '../rules/read.js';
 import { summary } from '../rules/summary.js';
@@ -59,6 +60,7 @@ export function policyEditor(page, id, finish) {
       Rules: draft.rules,
       Datacenters: itemsOf(draft.datacenters),
     };
+    if (id) await confirmMoves(page, { Kind: 'policy', ID: id, Object: body });
     try {
       const saved = id ? await page.put('/v1/acl/policy/', { name: id, body }) : await page.put('/v1/acl/policy', { body });
       dropDraft(page, id);

@@ -4,6 +4,7 @@ import { FieldError, askForm, confirm, field } from '../../../components/form.js
 import { toast } from '../../../components/toast.js';
 import { say } from '../../../text/access.js';
 import { fieldsOf, grantsOf } from '../grants/grants.js';
+import { confirmMoves } from '../moves.js';
 import { GrantFields } from './grant-fields.js';
 
 /** @typedef {import('../../../page.js').Page} Page */
@@ -34,6 +35,7 @@ export async function editRole(page, role, watch) {
       known = ModifyIndex;
       throw new FieldError('name', say.changedMeanwhile);
     }
+    await confirmMoves(page, { Kind: 'role', ID: role.ID, Object: body });
     await page.put('/v1/acl/role/', { name: role.ID, body });
   });
   if (!isDone) return;
@@ -76,7 +78,10 @@ export async function deleteRole(page, { ID, Name }, usage) {
     text: isUsed ? say.removeUsed(usage.count(Name)) : say.removeUnused,
     action: say.remove,
     typed: isUsed ? Name : undefined,
-    run: () => page.remove('/v1/acl/role/', { name: ID }),
+    run: async () => {
+      await confirmMoves(page, { Kind: 'role', ID });
+      await page.remove('/v1/acl/role/', { name: ID });
+    },
   });
   if (!isDone) return;
   toast(say.removed(Name));

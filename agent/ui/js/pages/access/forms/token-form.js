@@ -6,6 +6,7 @@ import { titleOf } from '../../../components/token-title.js';
 import { h } from '../../../dom.js';
 import { lifetimes, say } from '../../../text/access.js';
 import { fieldsOf, grantsOf } from '../grants/grants.js';
+import { confirmMoves, withHomePolicy } from '../moves.js';
 import { GrantFields } from './grant-fields.js';
 
 /** @typedef {import('../../../page.js').Page} Page */
@@ -29,7 +30,8 @@ export async function createToken(page) {
       }),
     ],
     submit: async ({ description: Description = '', lifetime, local }) => {
-      const body = { Description, ...fieldsOf(grants.finish()), Local: local === 'local', ExpirationTTL: lifetime || undefined };
+      const permissions = await withHomePolicy(page, fieldsOf(grants.finish()));
+      const body = { Description, ...permissions, Local: local === 'local', ExpirationTTL: lifetime || undefined };
       created = await page.put('/v1/acl/token', { body });
     },
   });
@@ -62,6 +64,7 @@ export async function editToken(page, token, watch) {
         throw new FieldError('description', say.changedMeanwhile);
       }
       const body = { AccessorID, Description, Local, ...fieldsOf(grants.finish()) };
+      await confirmMoves(page, { Kind: 'token', ID: AccessorID, Object: body });
       await page.put('/v1/acl/token/', { name: AccessorID, body });
     },
   });

@@ -7,6 +7,7 @@ import { toast } from '../../../components/toast.js';
 import { say as access } from '../../../text/access.js';
 import { say } from '../../../text/users.js';
 import { fieldsOf, grantsOf } from '../grants/grants.js';
+import { confirmMoves, withHomePolicy } from '../moves.js';
 import { GrantFields } from './grant-fields.js';
 
 /** @typedef {import('../../../page.js').Page} Page */
@@ -31,12 +32,14 @@ export async function editUser(page, user) {
     submit: async (values) => {
       const Name = user?.Name ?? values.name ?? '';
       const texts = { Name, Description: values.description ?? '', Password: readNewPassword(values) };
-      if (!user) return page.put('/v1/acl/user', { body: { ...texts, ...fieldsOf(grants.finish()) } });
+      if (!user) return page.put('/v1/acl/user', { body: { ...texts, ...await withHomePolicy(page, fieldsOf(grants.finish())) } });
       // The owner of a namespace may have given or taken a role while the dialog was open.
       const now = await page.get('/v1/acl/user/', { name: Name });
       const chosen = grants.finish();
       const kept = without(grantsOf(now), without(before, chosen));
-      const body = { ...texts, ...fieldsOf([...kept, ...without(chosen, before)]) };
+      const permissions = fieldsOf([...kept, ...without(chosen, before)]);
+      await confirmMoves(page, { Kind: 'user', ID: Name, Object: permissions });
+      const body = { ...texts, ...permissions };
       const query = { 'if-roles': (now.Roles ?? []).map(({ ID }) => ID).join(',') };
       return page.put('/v1/acl/user/', { name: Name, query, body }).catch((error) => {
         throw error instanceof ApiError && error.status === 409 ? new FieldError('description', say.changedMeanwhile) : error;
