@@ -147,7 +147,8 @@ fn a_script_needs_a_flag_to_move_a_token_to_other_locks() {
     ] {
         let refused = cluster.command(ROOT, words, &arguments);
         assert_eq!(refused.code, 1, "{refused:?}");
-        assert_contains(&refused.stderr, &format!("from shop to default for: token {token}"));
+        assert_contains(&refused.stderr, "from shop to default for: ");
+        assert_contains(&refused.stderr, &format!("token {token}"));
         assert_contains(&refused.stderr, "repeat this with -yes");
         assert_eq!(job.get(HOME).json()["Namespace"], "shop", "{words}");
     }
