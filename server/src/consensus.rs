@@ -219,8 +219,7 @@ pub struct ServerStats {
     /// Milliseconds since the server last heard from the leader: 0 on the leader, `None` if never.
     /// From [`model::rpc::UNHEALTHY_LAG`] on, the age of its state counts instead.
     pub contact_ms: Option<u64>,
-    /// The server's disk space. `None` if no space is reserved, or if the server's release does not
-    /// report its disk space.
+    /// The server's disk space. `None` if no space is reserved.
     pub disk: Option<DiskStats>,
     /// Whether the server has the permission to take part in Raft. A server that started with an
     /// empty log gets it only after the leader has made sure that the server is not a voter.

@@ -37,8 +37,6 @@ pub(crate) async fn run(config: Arc<Config>, lan: Arc<dyn Membership>) {
         let contacts = missing.into_iter().map(|(node, address)| {
             let contact = wan.join_member(node, address);
             async move {
-                // This attempt fails for a server of an older release, which announces a WAN port
-                // but has no WAN pool.
                 contact.await.inspect_err(|error| {
                     tracing::debug!(%address, %error,
                         "cannot add a server of this datacenter to the WAN pool; retrying");

@@ -101,7 +101,7 @@ async fn start_here(
         rng,
     };
     let (backend, handler) = assemble(components, boot_id, tasks);
-    Ok(SimServer { backend: Arc::new(backend), handler, raft })
+    Ok(SimServer { backend: Arc::new(backend), handler: Arc::new(handler), raft })
 }
 
 /// Term and index of a log entry.

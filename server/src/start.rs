@@ -9,7 +9,7 @@ use model::command::STATE_VERSION;
 use model::gossip::members::{Member, MemberState, Membership};
 use model::instance::checker::InstanceProber;
 use model::{Name, NodeId};
-use net::{Handler, Identity, Limits, NodeRole, Pool};
+use net::{Handler, Identity, Limits, NodeRole, OldMembers, Pool};
 use rt::{Clock, Rng, Tasks};
 
 use crate::config::Config;
@@ -99,6 +99,8 @@ async fn start_server(
     let members = Arc::clone(&gossip);
     pool.find_datacenters_with(move |address| other_datacenter(members.as_ref(), address));
     pool.connect_from(address.ip());
+    let old_members = OldMembers::follow(Arc::clone(&gossip), NodeRole::Server, tasks);
+    pool.refuse_old_members(old_members.clone());
     let raft = start_raft(&config, pool.clone(), clock.clone(), tasks).await?;
     let (members, running) = (Arc::clone(&gossip), Arc::downgrade(&raft));
     pool.recognize_servers_with(move |node| {
@@ -143,6 +145,7 @@ async fn start_server(
         rng,
     };
     let (backend, handler) = assemble(components, boot_id, tasks);
+    let handler = Arc::new(handler.refusing(old_members));
     let accepting = tasks.clone();
     tasks.spawn("rpc listener", async move {
         net::serve(listener, identity, handler, limits, connections, tls, &accepting).await;
@@ -211,7 +214,7 @@ pub(crate) fn assemble(
     components: ServerComponents,
     boot_id: NodeId,
     tasks: &Tasks,
-) -> (LocalBackend, Arc<dyn Handler>) {
+) -> (LocalBackend, RpcHandler) {
     let ServerComponents { config, consensus, raft, gossip, prober, transport, clock, rng } =
         components;
     let duties = Arc::new(LeaderState { prober, ..LeaderState::default() });
@@ -236,7 +239,7 @@ pub(crate) fn assemble(
     let backend = LocalBackend::new(Arc::clone(&endpoint), boot_id);
     tasks.spawn("parked reads", Arc::clone(&endpoint).wake_all_on_leadership_loss());
 
-    let handler: Arc<dyn Handler> = Arc::new(RpcHandler::new(endpoint, raft));
+    let handler = RpcHandler::new(endpoint, raft);
     let context = leader::LeaderContext {
         config: Arc::clone(&config),
         consensus: Arc::clone(&consensus),

@@ -31,6 +31,11 @@ fn releases() -> Vec<PathBuf> {
     found
 }
 
+fn unpack(archive: &Path, into: &Path) {
+    let unpacked = Command::new("tar").arg("-C").arg(into).arg("-xzf").arg(archive).status();
+    assert!(unpacked.expect("tar runs").success());
+}
+
 /// Checks the data that `scripts/make-test-data` wrote before it saved the archive.
 fn check_state(server: &Muster) {
     let raw = |key: &str| server.get(&format!("/v1/kv/{key}?raw")).text();
@@ -299,13 +304,7 @@ fn counts(server: &Muster) -> Vec<(String, u64)> {
 fn data_directories_of_former_releases_open() {
     for release in releases() {
         let dir = tempfile::tempdir().expect("a folder");
-        let unpacked = Command::new("tar")
-            .arg("-C")
-            .arg(dir.path())
-            .arg("-xzf")
-            .arg(release.join("data.tar.gz"))
-            .status();
-        assert!(unpacked.expect("tar runs").success());
+        unpack(&release.join("data.tar.gz"), dir.path());
         let ip = Network::new().ip(1);
         let args = ["-server", "-bootstrap", "-node=data", ACLS, PORTS].map(str::to_owned).to_vec();
         let own = [
@@ -353,5 +352,30 @@ fn archives_of_former_releases_are_restored() {
         check_state(&server);
         check_newer(&server, &release);
         assert_eq!(server.get("/v1/kv/last").status, 404);
+    }
+}
+
+/// Three servers of release 0.3.0 wrote these directories, and were then killed together.
+#[test]
+fn servers_with_the_data_of_an_old_release_start_together() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/0.3.0");
+    unpack(&data.join("cluster.tar.gz"), dir.path());
+    let network = Network::new();
+    let servers: Vec<Muster> =
+        (1..=3).map(|n| Muster::server(dir.path(), &network, n, 3)).collect();
+
+    for server in &servers {
+        server.wait_for_leader();
+        check_state(server);
+        assert_eq!(server.get("/v1/appconfig/file/shop/db.yml?ns=dev").text(), "url: a");
+    }
+    assert_eq!(servers[0].put("/v1/kv/last", "new"), "true");
+    for server in &servers {
+        eventually("the server has the write", || {
+            let found = server.get("/v1/kv/last?raw&stale").text();
+            if found == "new" { Ok(()) } else { Err(found) }
+        });
+        assert_eq!(server.json("/v1/kv/many/?keys&stale").as_array().map(Vec::len), Some(59));
     }
 }

@@ -82,10 +82,11 @@ def test_previous_release_is_upgraded_without_a_failed_write_or_a_gap(release: R
     values = f"image.tag={PREVIOUS_TAG},client.enabled=true,acl.enabled=true,acl.defaultPolicy=allow"
     release.install(values, chart=release.cluster.data / "previous")
     register_instance(release)
-    assert "First upgrade with --set server.replicas=3" in release.refusal("server.replicas=1")
+    refusal = release.refusal("server.replicas=1,server.leaveWhenRemoved=false")
+    assert "First upgrade with --set server.replicas=3" in refusal
 
     with writes(release) as written, discovery_without_gap(release):
-        release.shell(manual("Upgrade")[2], VERSION=VERSION)
+        release.shell(manual("Upgrade")[0], VERSION=VERSION)
         release.expect_voters(3)
     written.expect_no_failure()
     print(f"        {written.successes} writes, gaps up to {written.longest_gap:.1f} s")

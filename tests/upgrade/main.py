@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Upgrades clusters from an earlier release, one agent at a time, while clients use them.
+"""Upgrades clusters from the previous release, one agent at a time, while clients use them.
 
 `scripts/test upgrade [SCENARIO...]` starts this as: main.py OLD_PROGRAM NEW_PROGRAM [SCENARIO...]
 
 The real programs of both releases run together: three servers and two client agents on loopback
 addresses. No request may fail, and no acknowledged write or healthy service may be missing from an
-answer. If the old release is at least 0.3.0, the scenario `outages` also keeps clients of Nacos and
-Eureka connected, and kills servers in the middle of the upgrade. It installs Nacos's client for Python.
+answer. The scenario `outages` also keeps clients of Nacos and Eureka connected, and kills servers in the
+middle of the upgrade. It installs Nacos's client for Python.
 
 MUSTER_PROGRAMS_NETWORK sets the first three numbers of the addresses.
 
@@ -41,10 +41,6 @@ SHOPS = 3
 PAUSE = 0.1
 # Time limit of a request, in seconds. An agent waits at most 7 s for a leader.
 REQUEST_MAX = 15
-# The state version that has namespaces, configuration files, streams, users and other protocols.
-FILES_VERSION = 9
-# The state version from which each namespace has services of agents, sessions and prepared queries.
-TEAMS_VERSION = 12
 # Ports of the other protocols. The old release opens only those in the settings of a scenario.
 PORTS = {"etcd": 2379, "nacos": 8848, "eureka": 8761, "zookeeper": 2181}
 # Number of ZooKeeper sessions that write at the same time, and the number of writes of each.
@@ -52,8 +48,6 @@ WRITERS, WRITES = 8, 10
 # Seconds after which an instance of Nacos or Eureka is gone unless it is renewed. The longest lease
 # has 45 s, and a new leader adds up to 10 s.
 LEASE_TIME = 60
-# The first release whose agents speak for these instances during an outage.
-OUTAGES_RELEASE = (0, 3, 0)
 # DNS types.
 A, PTR = 1, 12
 
@@ -240,12 +234,6 @@ class Agent(AgentProgram):
     def program(self) -> str:
         return self.command[0]
 
-    def state_version(self):
-        """Returns the newest state version that this server supports. The first release does not
-        report it."""
-        stats = get(self.ip, "/v1/agent/self")["Stats"]
-        return int(stats["raft"].get("state_version", 1))
-
     def wait_for_leader(self):
         eventually(f"{self.name} knows a leader", lambda: get(self.ip, "/v1/status/leader"))
         self.up_since = min(self.up_since, time.monotonic())
@@ -270,7 +258,6 @@ class Cluster(Machine):
             for agent in self.all:
                 agent.wait_for_leader()
             self.wait_for_health()
-            self.old_version = self.servers[0].state_version()
             self.write_data()
         except BaseException:
             super().__exit__()
@@ -432,9 +419,7 @@ class Cluster(Machine):
             assert clear, f"{method}: {status} {answer}"
 
     def check_writes(self, agent):
-        """Checks writes that create data which earlier releases cannot read. They must work once all
-        servers are upgraded. Until then, they may fail only with an error that mentions the upgrade.
-        """
+        """Checks config entries, leases and deregistrations at all agents."""
         name = f"new{self.checks}-{agent.name}"
         node = {"Node": name, "Address": "10.9.9.9", "Service": {"Service": name}}
         writes = {
@@ -443,17 +428,11 @@ class Cluster(Machine):
             "/v1/catalog/deregister?everywhere": {"Node": agent.name, "ServiceID": name},
         }
         for path, body in writes.items():
-            if all(server.program == self.new for server in self.servers):
-                eventually(f"the cluster accepts {path}",
-                           lambda: exchange(agent.ip, "PUT", path, body)[0] == 200)
-                continue
-            status, answer, _ = exchange(agent.ip, "PUT", path, body)
-            assert status == 200 or b"upgrade" in answer, f"{path}: {status} {answer}"
+            eventually(f"the cluster accepts {path}",
+                       lambda: exchange(agent.ip, "PUT", path, body)[0] == 200)
 
     def check_files(self, agent):
-        """Checks namespaces and configuration files. While a server has a release without them, each
-        write must fail with an error that mentions the upgrade. Afterwards they must work, and old
-        agents must still be able to write keys that are bound to files."""
+        """Checks namespaces and configuration files, and keys that are bound to files."""
         name = f"files{self.checks}-{agent.name}"
         file = f"/v1/appconfig/file/{name}/db.yml"
         batch = {"Files": [{"App": name, "Name": "db.yml", "Content": "url: b"}]}
@@ -463,14 +442,6 @@ class Cluster(Machine):
             "/v1/appconfig/batch?dry-run": batch,
             f"/v1/appconfig/policy/{name}": {"Prefix": f"{name}/"},
         }
-        if any(server.state_version() < FILES_VERSION for server in self.servers):
-            for path, body in writes.items():
-                status, answer, _ = exchange(agent.ip, "PUT", path, body)
-                assert status != 200 and b"upgrade" in answer, f"{path}: {status} {answer}"
-            # A leader with the new release can already say that the file does not exist.
-            status, answer, _ = exchange(agent.ip, "GET", file)
-            assert status == 404 or b"upgrade" in answer, f"GET {file}: {status} {answer}"
-            return
         for path, body in writes.items():
             eventually(f"the cluster accepts {path}",
                        lambda: exchange(agent.ip, "PUT", path, body)[0] == 200)
@@ -482,10 +453,7 @@ class Cluster(Machine):
         assert ask(agent.ip, "GET", f"{file}?ns={name}") == "url: own"
 
     def check_namespace(self, agent):
-        """Checks sessions, prepared queries and services of agents in a namespace. While a server or
-        this agent is too old, each must be refused with a reason, and must not end up in `default`."""
-        if self.old_version < FILES_VERSION:
-            return
+        """Checks sessions, prepared queries and services of agents in a namespace. None may end up in `default`."""
         name = f"team{self.checks}-{agent.name}"
         ask(agent.ip, "PUT", f"/v1/namespace/{name}", {"Name": name})
         requests = [
@@ -494,28 +462,19 @@ class Cluster(Machine):
             ("PUT", f"/v1/agent/service/register?ns={name}", {"Name": name}),
         ]
 
-        is_upgraded = all(it.program == self.new for it in [agent, *self.servers])
-        if is_upgraded or self.old_version >= TEAMS_VERSION:
-            for method, path, body in requests:
-                eventually(f"the cluster accepts {path}",
-                           lambda: exchange(agent.ip, method, path, body)[0] == 200)
-            eventually("the query finds the service",
-                       lambda: get(agent.ip, f"/v1/query/{name}/execute?ns={name}")["Nodes"])
-            for other in self.all:
-                assert get(other.ip, f"/v1/health/service/{name}?passing&ns={name}"), other.name
-        else:
-            for method, path, body in requests:
-                status, answer, _ = exchange(agent.ip, method, path, body)
-                is_clear = b"upgrade" in answer or b'only in the namespace "default"' in answer
-                assert status >= 400 and is_clear, f"{path}: {status} {answer}"
+        for method, path, body in requests:
+            eventually(f"the cluster accepts {path}",
+                       lambda: exchange(agent.ip, method, path, body)[0] == 200)
+        eventually("the query finds the service",
+                   lambda: get(agent.ip, f"/v1/query/{name}/execute?ns={name}")["Nodes"])
+        for other in self.all:
+            assert get(other.ip, f"/v1/health/service/{name}?passing&ns={name}"), other.name
 
         for path in ["/v1/session/list", "/v1/query", "/v1/agent/services"]:
             assert name not in ask(agent.ip, "GET", path), f"{path} of default has {name}"
 
     def check_protocols(self, agent):
-        """Checks streams, the lock queue, traffic rules and the other protocols. While a server has a
-        release without them, each request must fail with an error that mentions the upgrade. Afterwards
-        they must work, and old agents must see their keys and instances."""
+        """Checks streams, the lock queue, traffic rules and the other protocols."""
         name, lease = f"other{self.checks}-{agent.name}", time.monotonic_ns()
         key = base64.b64encode(name.encode()).decode()
         session = {"Node": "shop1", "NodeChecks": []}
@@ -536,11 +495,6 @@ class Cluster(Machine):
             ("POST", f"/nacos/v1/ns/instance?serviceName={name}&ip={agent.ip}&port=8848"
                      "&ephemeral=false", None),
         ]
-        if any(server.state_version() < FILES_VERSION for server in self.servers):
-            for method, path, body in requests:
-                status, answer, _ = exchange(agent.ip, method, path, body)
-                assert status >= 400 and b"upgrade" in answer, f"{path}: {status} {answer}"
-            return
         for method, path, body in requests:
             eventually(f"the cluster accepts {path}",
                        lambda: exchange(agent.ip, method, path, body)[0] in (200, 204))
@@ -559,13 +513,7 @@ class Cluster(Machine):
         assert ask(agent.ip, "GET", f"/v1/kv/{name}?raw&at-index={index}") == name
 
     def check_znodes(self, agent):
-        """Checks ZooKeeper's protocol. While a server has a release without it, no session is opened."""
-        if any(server.state_version() < FILES_VERSION for server in self.servers):
-            try:
-                Session(agent.ip)
-            except ConnectionError:
-                return
-            raise AssertionError("a session was opened before the upgrade")
+        """Checks ZooKeeper's protocol."""
         name = f"znode{self.checks}-{agent.name}"
         session = eventually("the cluster opens a session", lambda: Session(agent.ip))
         session.create(f"/{name}")
@@ -577,8 +525,8 @@ class Cluster(Machine):
 
 
 def check_concurrent_writes(ip: str, parent: str) -> None:
-    """Creates znodes with several sessions at once. The agent combines their writes into one request,
-    which an older leader may not know. Each write must still be applied exactly once."""
+    """Creates znodes with several sessions at once. The agent combines their writes into one request.
+    Each write must still be applied exactly once."""
     def create_all(session: Session) -> None:
         for _ in range(WRITES):
             session.create(f"{parent}/item-", kind=SEQUENTIAL)
@@ -700,11 +648,6 @@ def outages(cluster: Cluster) -> None:
     cluster.check([s1])
 
 
-def release_of(program: str) -> tuple[int, ...]:
-    text = subprocess.run([program, "version"], capture_output=True, text=True, check=True).stdout
-    return tuple(int(number) for number in re.search(r"(\d+)\.(\d+)\.(\d+)", text).groups())
-
-
 # Each scenario with the settings of its agents.
 SCENARIOS = {
     "servers_first": (servers_first, {}),
@@ -721,9 +664,6 @@ def main():
     if not executable or not set(names) <= set(SCENARIOS):
         print(f"{__doc__}\nSCENARIO is one of: {', '.join(SCENARIOS)}", file=sys.stderr)
         return 2
-    if "outages" in names and release_of(os.path.abspath(old)) < OUTAGES_RELEASE:
-        say("skipping outages: the old release is too old")
-        names.remove("outages")
     if "outages" in names:
         NacosOverGrpc.install()
     # Exit in the usual way when terminated, so that the agents are stopped.

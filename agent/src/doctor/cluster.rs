@@ -39,7 +39,7 @@ pub(crate) struct ClusterEvidence {
     pub(crate) failed_members: Vec<Name>,
     /// Name and address for gossip of the nodes that only gossip cannot reach.
     pub(crate) blocked_nodes: Vec<(Name, Name)>,
-    /// Empty if the token or the server's release cannot have it.
+    /// Empty if the token may not have it.
     pub(crate) gossip: GossipEvidence,
     pub(crate) trials: AgentTrials,
     /// The work that fails on the servers and on this agent.
@@ -163,9 +163,7 @@ fn members(evidence: &ClusterEvidence, found: &mut Vec<Finding>) {
 
 fn without_survey(error: &RpcError, trials: &AgentTrials) -> Vec<Finding> {
     let unknown = |reason: &str| CLUSTER_UNKNOWN.with("reason", reason);
-    if error.is_foreign() {
-        vec![unknown("the release of the server that was asked is too old")]
-    } else if error.kind().is_unanswered() {
+    if error.kind().is_unanswered() {
         let kind = if trials.join_error.is_some() { &NO_SERVERS_UNJOINED } else { &NO_SERVERS };
         vec![kind.with("error", error), unknown("no server answers")]
     } else {
@@ -181,9 +179,6 @@ fn quorum(servers: &[&SurveyedServer], has_leader: bool, found: &mut Vec<Finding
         let unknown = |reason: &str| SERVER_UNKNOWN.with("server", name).with("reason", reason);
         match &server.facts {
             None => found.extend([SERVER_DOWN.with("server", name), unknown("it is down")]),
-            Some(Err(error)) if error.is_foreign() => {
-                found.push(SERVER_TOO_OLD.with("server", name))
-            }
             // This is the error for a connection that cannot be opened.
             Some(Err(RpcError::NoLeader)) => found.push(unknown("it cannot be reached")),
             Some(Err(error)) => found.push(unknown(&error.to_string())),

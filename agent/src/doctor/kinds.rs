@@ -54,11 +54,6 @@ pub(super) static SERVER_UNKNOWN: FindingKind = problem(
     "Disk, settings, keys and snapshots of {server} were not checked: {reason}",
     "Run `muster doctor` on that server, and read its log.",
 );
-pub(super) static SERVER_TOO_OLD: FindingKind = problem(
-    ("server-too-old", Unknown, "servers"),
-    "The release of {server} cannot report its disk, settings, keys and snapshots.",
-    "Upgrade this server.",
-);
 pub(super) static SERVER_BEHIND: FindingKind = problem(
     ("server-behind", Warning, "servers"),
     "The server {server} does not keep up with the leader.",
@@ -307,11 +302,6 @@ pub(super) static AGENTS_UNKNOWN: FindingKind = problem(
     ("agents-unknown", Unknown, "agents"),
     "The problems of other agents were not checked: {reason}",
     "Remove this cause, or run `muster doctor` on their machines.",
-);
-pub(super) static AGENTS_TOO_OLD: FindingKind = problem(
-    ("agents-too-old", Unknown, "agents"),
-    "The release of these agents cannot report problems ({count}): {nodes}",
-    "Upgrade them, or run `muster doctor` on their machines.",
 );
 pub(super) static AGENTS_PENDING: FindingKind = problem(
     ("agents-pending", Unknown, "agents"),

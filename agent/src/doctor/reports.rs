@@ -15,7 +15,7 @@ pub(super) fn judge_reports(
     examined: Option<&str>,
     found: &mut Vec<Finding>,
 ) {
-    let AgentProblems { groups, client_count, too_old, gap } = match reports {
+    let AgentProblems { groups, client_count, gap, .. } = match reports {
         Ok(reports) => reports,
         Err(reason) => return found.push(AGENTS_UNKNOWN.with("reason", reason)),
     };
@@ -28,9 +28,6 @@ pub(super) fn judge_reports(
         return;
     }
 
-    if too_old.count > 0 {
-        found.push(AGENTS_TOO_OLD.with("count", too_old.count).with("nodes", names(too_old)));
-    }
     found.extend(gap.map(|gap| match gap {
         ReportGap::NewLeader => AGENTS_PENDING.found(),
         ReportGap::TooMany => AGENTS_TRUNCATED.found(),
@@ -99,10 +96,8 @@ mod tests {
     #[test]
     fn agents_are_fine_only_if_all_could_report() {
         let healthy = AgentProblems { client_count: 3, ..AgentProblems::default() };
-        let too_old = NodeSample { count: 1, names: vec!["a".into()] };
         for (reports, wanted) in [
             (healthy.clone(), "No client agent reports a problem"),
-            (AgentProblems { too_old, ..healthy.clone() }, "cannot report"),
             (AgentProblems { gap: Some(ReportGap::NewLeader), ..healthy.clone() }, "is new"),
             (AgentProblems { gap: Some(ReportGap::TooMany), ..healthy }, "more problems"),
         ] {

@@ -99,7 +99,7 @@ fn each_bad_fact_has_its_finding() {
 #[test]
 fn nothing_about_servers_is_fine_while_one_has_not_reported() {
     for (third, wanted) in [
-        (Some(Err(RpcError::Protocol("unknown".into()))), "server-too-old"),
+        (Some(Err(RpcError::Protocol("unknown".into()))), "server-unknown"),
         (Some(Err(RpcError::Broken("late".into()))), "server-unknown"),
         (Some(Err(RpcError::AclNotFound)), "server-unknown"),
         (None, "quorum-at-risk server-down server-unknown"),

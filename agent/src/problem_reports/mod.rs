@@ -21,7 +21,7 @@ use model::diagnosis::DiagnosisOp;
 use model::gossip::members::{Members, Membership};
 use model::problem_report::{
     ProblemReport, ReportedProblem, SERVERS_UNREACHABLE, TOKEN_REFUSED, UNREPORTED_TAG,
-    report_interval, servers_collect_reports,
+    report_interval,
 };
 use model::rpc::{Request, RpcError};
 use model::{Name, NodeId};
@@ -62,7 +62,7 @@ impl ProblemReporter {
             datagrams.set(is_deaf.borrow().then_some("datagrams or their answers do not arrive"));
 
             let members = self.gossip.members();
-            if !servers_collect_reports(&members) {
+            if !members.alive().any(|member| member.is_server()) {
                 tag.pause();
                 continue;
             }

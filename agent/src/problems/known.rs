@@ -47,6 +47,7 @@ static KINDS: &[&ProblemKind] = &[
     &gossip::problems::DUPLICATE_MEMBER,
     &listener::OPEN_FILES,
     &net::HANDSHAKE,
+    &net::OLD_MEMBERS,
     &rt::problems::ACCEPT,
 ];
 

@@ -68,11 +68,6 @@ pub enum ClientLeaseCommandV1 {
     MarkKept(Vec<(LeaseKeyV1, LogIndex)>),
 }
 
-impl ClientLeaseCommandV1 {
-    /// Lowest state version with [`ClientLeaseCommandV1::MarkKept`].
-    pub const MARK_STATE_VERSION: u32 = 12;
-}
-
 /// Body of [`Op::ClientLease`]. The leader answers all of these. The index of each reply is the
 /// revision of the namespace's keys.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

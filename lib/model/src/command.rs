@@ -180,14 +180,6 @@ pub struct RestoreCommitV1 {
     pub sha256: [u8; 32],
 }
 
-impl RestoreCommitV1 {
-    /// Lowest version of the replicated state's format at which a restore keeps live nodes and
-    /// catalog leases.
-    pub const KEEPS_LIVE_NODES: u32 = 8;
-    /// Lowest version at which a restore keeps indexes that are higher than the cluster's own.
-    pub const KEEPS_INDEXES: u32 = 10;
-}
-
 /// Highest version of the replicated state's format that this release supports.
 pub const STATE_VERSION: u32 = 13;
 
@@ -271,9 +263,6 @@ pub struct NodeWriteV1 {
 }
 
 impl NodeWriteV1 {
-    /// Version of the replicated state's format that introduced this command.
-    pub const STATE_VERSION: u32 = 5;
-
     /// Returns the name of the node that must already exist for this write. `None` if the write
     /// also registers the node. Such a write needs no check here, because the registration checks
     /// the node's name itself.
@@ -352,8 +341,6 @@ impl AclCommandV1 {
 
     /// Version of the replicated state's format that introduced users.
     pub const USERS_STATE_VERSION: u32 = 9;
-    /// State version that [`AclPutModeV1::UpdateAt`] needs.
-    pub const UPDATE_AT_STATE_VERSION: u32 = 10;
 }
 
 /// Condition of [`AclCommandV1::Put`].

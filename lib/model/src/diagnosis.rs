@@ -52,8 +52,7 @@ pub enum DiagnosisOp {
     Problems,
     /// Returns [`DiagnosisReply::Problems`] with those of the server that receives the request.
     OwnProblems,
-    /// Gives the leader the problems of an agent. The reply is [`Body::Done`]. Send this and the next
-    /// operation only if [`crate::problem_report::servers_collect_reports`].
+    /// Gives the leader the problems of an agent. The reply is [`Body::Done`].
     ReportProblems(Box<ProblemReport>),
     /// Asks the leader for the problems that agents have reported.
     AgentProblems,

@@ -173,7 +173,7 @@ pub enum HistoryOp {
     /// Runs a command. The reply is [`Body::History`](crate::rpc::Body::History), with the status of
     /// the command's topic.
     Write(HistoryCommandV1),
-    /// Like [`HistoryCommandV1::Enable`], which replaces it at older servers, for a reader that reads all
+    /// Like [`HistoryCommandV1::Enable`], for a reader that reads all
     /// again after a gap. Unless an operator has chosen limits, the topic gets [`HistorySettingsV1::RECENT`].
     ///
     /// `Enable` and `Configure` give such a topic the default limits again. So that other readers send

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::gossip::members::{Member, Members};
+use crate::gossip::members::Members;
 use crate::id::{Name, NodeId};
 
-/// The gossip tag of a node that sends reports and, if it is a server, collects them.
+/// A gossip tag of all nodes. Agents of release 0.5.0 report only while all servers have it.
 pub const REPORTS_TAG: (&str, &str) = ("ft_pr", "1");
 /// Name of the gossip tag of an agent that cannot send its report. The value is [`TOKEN_REFUSED`] or
 /// [`SERVERS_UNREACHABLE`].
@@ -35,17 +35,6 @@ const INTERVAL_MEMBERS: usize = 1_000;
 /// most 67 repeated reports per second.
 pub fn report_interval(members: &Members) -> Duration {
     INTERVAL.mul_f64((members.list.len() as f64 / INTERVAL_MEMBERS as f64).max(1.0))
-}
-
-/// Whether the release of this member sends and collects reports.
-pub fn knows_reports(member: &Member) -> bool {
-    member.tags.contains_key(REPORTS_TAG.0)
-}
-
-/// Whether a server is alive, and all live servers collect reports. Any of them may get a request.
-pub fn servers_collect_reports(members: &Members) -> bool {
-    let mut servers = members.alive().filter(|member| member.is_server()).peekable();
-    servers.peek().is_some() && servers.all(|server| knows_reports(server))
 }
 
 /// All current problems of an agent. It replaces the agent's last report.
@@ -83,8 +72,8 @@ pub struct AgentProblems {
     pub groups: Vec<(ReportedProblem, NodeSample)>,
     /// Number of live client agents.
     pub client_count: u64,
-    /// Those of them whose release sends no reports.
-    pub too_old: NodeSample,
+    /// Only keeps its place in the encoding.
+    pub unused: NodeSample,
     /// Why problems may be missing.
     pub gap: Option<ReportGap>,
 }

@@ -108,15 +108,15 @@ pub struct Request {
     pub trace_id: u64,
     /// The operation.
     pub op: Op,
-    /// Address of the HTTP or DNS client, if the agent knows it. Version 1 of the RPC protocol does
-    /// not send this field. Version 2 sends it in front of the encoded request.
+    /// Address of the HTTP or DNS client, if the agent knows it. RPC sends it in front of the encoded
+    /// request.
     #[serde(skip)]
     pub client: Option<IpAddr>,
     /// Protocol in which the client has asked the agent. It is sent like `client`.
     #[serde(skip)]
     pub protocol: ClientProtocol,
     /// The list that the agent has from an earlier read, if it accepts a [`Body::ListDelta`]. It is sent
-    /// like `client`, so older servers ignore it.
+    /// like `client`.
     #[serde(skip)]
     pub known: Option<ListVersion>,
     /// The node whose agent the client has asked, for the audit log and the history of files. The
@@ -179,14 +179,10 @@ pub fn datacenter_name(text: &str) -> Name {
 
 /// The operations of a server.
 ///
-/// During an upgrade, agents and servers of several releases talk to each other. So variants are
-/// only appended and their fields never change; the same holds for [`Body`]. A server that does not
-/// know an operation does nothing and responds with [`RpcError::Protocol`].
-///
-/// After this error, the caller must use older operations instead. The comment of the newer
-/// operation names them (see [`RpcError::is_foreign`]). The versions exchanged in the connection's
-/// handshake cannot replace this fallback, because the connected server may forward the request to
-/// a leader of another release.
+/// During an upgrade, agents and servers of two releases talk to each other. So variants are only
+/// appended and their fields never change; the same holds for [`Body`]. A server that does not know an
+/// operation does nothing and responds with [`RpcError::Protocol`]. The feature then fails until the
+/// servers are upgraded: a new operation has no fall-back.
 #[expect(missing_docs, reason = "the line above each variant says what its fields are")]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Op {
@@ -251,8 +247,8 @@ pub enum Op {
     TransferLeader { to: Option<NodeId> },
     /// Removes a server from the Raft configuration.
     RemovePeer { id: NodeId },
-    /// Runs several writes of one agent. Each is applied independently.
-    Batch(#[serde(deserialize_with = "inner")] Vec<Op>),
+    /// See [`Retired`].
+    RetiredBatch(Retired),
     /// Reads autopilot's configuration.
     AutopilotConfiguration,
     /// Reads autopilot's view of the servers.
@@ -293,15 +289,13 @@ pub enum Op {
     Usage,
     /// Runs registrations and deregistrations on behalf of the agent whose node has this id. Each
     /// one is applied independently, and is rejected if the node's name now belongs to another id.
-    /// Fallback for older servers: [`Op::Batch`].
     AgentWrites {
         id: NodeId,
         #[serde(deserialize_with = "inner")]
         ops: Vec<Op>,
     },
     /// Finds the node with this IP address. If there is none, finds the service with this address.
-    /// A blocking read returns only when the owner of the address changes. Fallback for older
-    /// servers: [`Op::Nodes`], then [`Op::AllInstances`].
+    /// A blocking read returns only when the owner of the address changes.
     AddressOwner { address: IpAddr },
     /// Lists all prepared queries.
     PreparedQueries,
@@ -309,8 +303,7 @@ pub enum Op {
     PreparedQuery { id: Name },
     /// Creates, replaces or deletes a prepared query.
     PreparedQueryWrite(Box<QueryWrite>),
-    /// Runs the prepared query with this id or name. Never blocks. For this operation and the
-    /// following ones, there is no fallback for older servers.
+    /// Runs the prepared query with this id or name. Never blocks.
     PreparedQueryExecute(Box<QueryExecution>),
     /// Reads the definition of the prepared query that this id or name selects. If the query is a
     /// template, its expressions are replaced by their values. Never blocks.
@@ -321,16 +314,13 @@ pub enum Op {
     AclRead(AclRead),
     /// Creates, changes or deletes an object of access control, or logs in or out.
     AclWrite(Box<AclWrite>),
-    /// Issues a certificate to an agent. Any server can do this. There is no fallback for older
-    /// servers.
+    /// Issues a certificate to an agent. Any server can do this.
     AgentCertificate(Box<CertificateRequest>),
-    /// Reads config entries. For this operation and the next one, there is no fallback for older
-    /// servers.
+    /// Reads config entries.
     ConfigEntryRead(ConfigEntryRead),
     /// Writes or deletes a config entry, in the primary datacenter.
     ConfigEntryWrite(Box<ConfigEntryWrite>),
     /// Registers a node, services and checks with a new catalog lease; the leader chooses its id.
-    /// For this operation and the following ones, there is no fallback for older servers.
     LeaseCreate(Box<NewLease>),
     /// Restarts the TTL of a catalog lease. Does not write a log entry.
     LeaseRenew { id: Name },
@@ -339,24 +329,20 @@ pub enum Op {
     LeaseRevoke { id: Name },
     /// Removes a service from the catalog and from the agent of its node.
     DeregisterEverywhere { node: Name, service_id: Name },
-    /// Lists all nodes with their services and checks, or only the node with this name. For this
-    /// operation and the next one, there is no fallback for older servers.
+    /// Lists all nodes with their services and checks, or only the node with this name.
     FullNodes { node: Option<Name> },
     /// Counts the nodes, service instances and checks with each status.
     CatalogHealth,
     /// Lists the keys that sessions have locked, without their values. Returns at most `limit` keys
-    /// that the token may read. A blocking read wakes when a key is locked or unlocked. There is no
-    /// fallback for older servers.
+    /// that the token may read. A blocking read wakes when a key is locked or unlocked.
     LockedKeys { holders: LockHolders, limit: u32 },
-    /// Lists all namespaces, or only the one with this name. For this operation and the next one,
-    /// there is no fallback for older servers.
+    /// Lists all namespaces, or only the one with this name.
     Namespaces { name: Option<Name> },
     /// Creates, changes or deletes a namespace.
     NamespaceWrite(Box<NamespaceCommandV1>),
-    /// Reads or changes the configuration centre. There is no fallback for older servers.
+    /// Reads or changes the configuration centre.
     AppConfig(Box<AppOp>),
-    /// Compares, reads, writes and deletes ranges of keys; see [`crate::range`]. For this operation
-    /// and the next two, there is no fallback for older servers.
+    /// Compares, reads, writes and deletes ranges of keys; see [`crate::range`].
     RangeTxn(Box<RangeTxnV1>),
     /// Reads recent changes, or changes how they are kept; see [`crate::history`].
     History(Box<HistoryOp>),
@@ -368,43 +354,40 @@ pub enum Op {
         #[serde(deserialize_with = "inner")]
         op: Box<Op>,
     },
-    /// Grants, renews, revokes or reads client leases. For this operation and the next one, there
-    /// is no fallback for older servers.
+    /// Grants, renews, revokes or reads client leases.
     ClientLease(Box<LeaseOp>),
     /// Reads or changes instances for the clients of Nacos and Eureka.
     ClientInstances(Box<InstanceOp>),
-    /// Reads or changes etcd's users and roles. There is no fallback for older servers.
+    /// Reads or changes etcd's users and roles.
     EtcdAuth(Box<EtcdAuthOp>),
     /// Reads who holds the lock on a key, and who waits for it. With a `session`, no other waiter is
-    /// listed, and a blocking read wakes only when this session begins or stops waiting. Fallback
-    /// for older servers, which have no waiters: [`Op::KvGet`].
+    /// listed, and a blocking read wakes only when this session begins or stops waiting.
     LockQueue { key: Bytes, session: Option<SessionId> },
     /// Reads what one server knows about Raft and the keys of a namespace, also without a leader.
-    /// There is no fallback for older servers.
     ServerStatus,
-    /// Reads or changes ZooKeeper's znodes and sessions. There is no fallback for older servers.
+    /// Reads or changes ZooKeeper's znodes and sessions.
     Znode(Box<ZnodeOp>),
     /// Reads or changes the certificate authority of services or their intentions, or signs a
-    /// certificate. There is no fallback for older servers, except for reading the roots.
+    /// certificate.
     Connect(Box<ConnectOp>),
-    /// Reads or changes traffic rules, or borrows quota. Older servers have no rules.
+    /// Reads or changes traffic rules, or borrows quota.
     Traffic(Box<TrafficOp>),
-    /// Runs `op`, a read of the instances of a service, and leaves the chunks with the `known` hashes
-    /// out of its reply; see [`crate::catalog::chunks`]. Only agents of release 0.3.0 send it.
-    InstanceDelta {
-        known: Vec<u64>,
-        #[serde(deserialize_with = "inner")]
-        op: Box<Op>,
-    },
-    /// Collects facts for `muster doctor`. There is no fallback for older servers.
+    /// See [`Retired`].
+    RetiredInstanceDelta(Retired),
+    /// Collects facts for `muster doctor`.
     Diagnosis(DiagnosisOp),
-    /// Sums up what the token may read of the catalog. Fallback for older servers: [`Op::FullNodes`].
+    /// Sums up what the token may read of the catalog.
     CatalogSummary(SummaryScope),
     /// Tells the agent of a node in which other namespaces the node has something, and what it has in
-    /// `rows_of`. Never blocks. With older servers, agents have nothing outside of `default`. If `rows_of` is
-    /// `default`, a namespace in which the node has only sessions is listed too, except by servers of 0.4.0.
+    /// `rows_of`. Never blocks. If `rows_of` is `default`, a namespace in which the node has only sessions is
+    /// listed too.
     NodeCopies { node: Name, rows_of: Option<Name> },
 }
+
+/// The content of a variant that no release sends any more, so it has no values. The variant stays,
+/// because the encoding numbers variants by their position, and agents store operations and replies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Retired {}
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that
 /// received bytes cannot cause unlimited recursion.
@@ -602,11 +585,9 @@ pub enum KvWrite {
     DeleteCas { key: Bytes, index: LogIndex },
     /// Delete all keys with this prefix.
     DeleteTree { prefix: Bytes },
-    /// Like `Acquire`, but the session waits in a queue if it cannot have the lock now. There is no
-    /// fallback for older servers.
+    /// Like `Acquire`, but the session waits in a queue if it cannot have the lock now.
     AcquireOrWait { key: Bytes, value: Bytes, flags: u64, session: Name },
-    /// Set keys, whatever `kv_max_value_size` says. Needs `acl:write`. There is no fallback for older
-    /// servers.
+    /// Set keys, whatever `kv_max_value_size` says. Needs `acl:write`.
     Import(crate::range::KeyImport),
 }
 
@@ -668,14 +649,15 @@ mod tests {
     #[test]
     fn operations_are_nested_at_most_once() {
         let near = |op| Op::Nearest { to: "n1".into(), op: Box::new(op) };
+        let batch = |ops| Op::AgentWrites { id: NodeId([1; 16]), ops };
         let read = |op: &Op| {
             let bytes = encode(WireKind::Request, &Request::new(op.clone()));
             decode::<Request>(WireKind::Request, &bytes, 1 << 20).map(|request| request.op)
         };
-        for op in [near(Op::Coordinates), Op::Batch(vec![Op::Coordinates, Op::SessionList])] {
+        for op in [near(Op::Coordinates), batch(vec![Op::Coordinates, Op::SessionList])] {
             assert_eq!(read(&op).as_ref(), Ok(&op));
             assert!(read(&near(op.clone())).is_err(), "{op:?}");
-            assert!(read(&Op::Batch(vec![op])).is_err());
+            assert!(read(&batch(vec![op])).is_err());
         }
         // A rejected message does not affect decoding of the next one.
         assert_eq!(read(&near(Op::SessionList)), Ok(near(Op::SessionList)));
@@ -683,12 +665,12 @@ mod tests {
 
     #[test]
     fn endless_nesting_is_refused() {
-        let batch = encode(WireKind::Request, &Request::new(Op::Batch(vec![])));
-        let (head, empty) = batch.split_at(batch.len() - 2);
-        // This message nests `Batch` a million times: it repeats the byte that selects `Batch`,
-        // followed by a list length of one.
-        let mut bytes = head.to_vec();
-        bytes.extend(std::iter::repeat_n([empty[0], 1], 1 << 20).flatten());
+        let empty = Op::AgentWrites { id: NodeId([1; 16]), ops: Vec::new() };
+        let batch = encode(WireKind::Request, &Request::new(empty));
+        // The byte that selects the variant, the id, and the length of the list.
+        let (head, empty) = batch.split_at(batch.len() - 18);
+        let with_one = [&empty[..17], &[1]].concat();
+        let bytes = [head, &with_one.repeat(1 << 18)].concat();
         assert!(decode::<Request>(WireKind::Request, &bytes, usize::MAX).is_err());
     }
 }

@@ -103,7 +103,7 @@ impl From<NetError> for RpcError {
 /// at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum HandshakeRefusal {
-    /// The two sides have no protocol version in common.
+    /// The two sides have no protocol version in common, or the release of one is too old.
     #[error("the server supports only protocol versions {min} to {max}; upgrade the older side")]
     Version {
         /// Lowest version that the rejecting side supports.
@@ -149,18 +149,6 @@ pub enum HandshakeRefusal {
 }
 
 impl HandshakeRefusal {
-    /// Returns the refusal for a peer whose highest protocol version is `version`. Peers with
-    /// version 1 do not know [`HandshakeRefusal::TlsRequired`]. They get a [`HandshakeRefusal::Label`], in which an
-    /// explanation takes the place of the label.
-    pub(crate) fn for_peer(self, version: u8) -> Self {
-        match self {
-            Self::TlsRequired if version < 2 => Self::Label {
-                theirs: "it accepts only TLS: upgrade this node and set verify_outgoing".to_owned(),
-            },
-            other => other,
-        }
-    }
-
     /// Whether the connection was rejected because of TLS. Another server may still accept it,
     /// because clusters are switched to TLS one node at a time.
     pub(crate) fn is_tls(&self) -> bool {

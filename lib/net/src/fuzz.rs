@@ -61,7 +61,7 @@ mod tests {
             super::frames(&[b"\x02\x02", &bytes[..]].concat());
             super::handshake(&bytes);
             // Start with a valid protocol header, so that the rest of the parser is reached.
-            super::handshake(&[b"MSTR\x01\x01", &bytes[..]].concat());
+            super::handshake(&[b"MSTR\x02\x02", &bytes[..]].concat());
         }
     }
 }

@@ -25,11 +25,11 @@ const MAGIC: [u8; 3] = *b"STR";
 /// First byte of a connection with TLS for [`Channel::Certificate`], on which the client shows no
 /// certificate. The bytes that follow are the same as after [`PROTOCOL_TLS`].
 pub(crate) const PROTOCOL_CERTIFICATE: u8 = b'C';
-/// Versions of the protocol that this release supports. They differ only in the encoding of
-/// requests and answers (`message`). A new operation does not need a new version:
-/// [`model::rpc::Op`] describes how new operations work with older servers.
-const VERSION_MIN: u8 = 1;
-const VERSION_MAX: u8 = 2;
+/// Version of the protocol. A new operation does not need a new one.
+const VERSION: u8 = 2;
+/// The refusal of a peer whose protocol or release is too old or too new.
+pub(crate) const WRONG_VERSION: HandshakeRefusal =
+    HandshakeRefusal::Version { min: VERSION, max: VERSION };
 /// Maximum size of a [`Hello`] or [`HelloResponse`] in bytes. Both are much smaller, because names of
 /// datacenters have at most 64 bytes.
 const BODY_BYTES_MAX: usize = 1_024;
@@ -76,8 +76,7 @@ pub(crate) enum HandshakeError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AcceptedHandshake {
     pub(crate) node_id: NodeId,
-    /// Version of the protocol to use.
-    pub(crate) version: u8,
+    pub(crate) state_version: u32,
 }
 
 /// Sends our [`Hello`] and reads the other side's [`HelloResponse`]. There is no time limit here, so the
@@ -97,15 +96,13 @@ pub(crate) async fn open(
     };
     let mut bytes = vec![PROTOCOL_PLAIN];
     bytes.extend(MAGIC);
-    bytes.extend([VERSION_MIN, VERSION_MAX]);
+    bytes.extend([VERSION, VERSION]);
     put(&mut bytes, &hello);
     socket.write_all(&bytes).await?;
     socket.flush().await?;
     match get(socket).await? {
-        Some(HelloResponse::Accepted { version, node_id, .. })
-            if (VERSION_MIN..=VERSION_MAX).contains(&version) =>
-        {
-            Ok(AcceptedHandshake { node_id, version })
+        Some(HelloResponse::Accepted { version: VERSION, node_id, state_version, .. }) => {
+            Ok(AcceptedHandshake { node_id, state_version })
         }
         Some(HelloResponse::Refused(refusal)) => Err(HandshakeError::Refused(refusal)),
         _ => Err(HandshakeError::Garbage),
@@ -126,9 +123,6 @@ pub(crate) async fn accept(
 }
 
 /// Like [`accept`], after the first byte was read.
-///
-/// The agreed version is not returned. This side answers each request in the encoding of the
-/// request, so it does not need the version.
 pub(crate) async fn accept_rest(
     socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
     us: &Identity,
@@ -140,20 +134,20 @@ pub(crate) async fn accept_rest(
     if magic != MAGIC {
         return Err(HandshakeError::Garbage);
     }
-    let judged = if min > VERSION_MAX || max < VERSION_MIN || min > max {
-        Err(HandshakeRefusal::Version { min: VERSION_MIN, max: VERSION_MAX })
+    let judged = if !(min..=max).contains(&VERSION) {
+        Err(WRONG_VERSION)
     } else {
         let hello = get::<Hello>(socket).await?.ok_or(HandshakeRefusal::Malformed);
         hello.and_then(|hello| admit(&hello).and_then(|()| judge(us, &hello)).map(|()| hello))
     };
     let verdict = match &judged {
         Ok(_) => HelloResponse::Accepted {
-            version: max.min(VERSION_MAX),
+            version: VERSION,
             node_id: us.node_id,
             role: us.role,
             state_version: us.state_version,
         },
-        Err(refusal) => HelloResponse::Refused(refusal.clone().for_peer(max)),
+        Err(refusal) => HelloResponse::Refused(refusal.clone()),
     };
     let mut bytes = Vec::new();
     put(&mut bytes, &verdict);

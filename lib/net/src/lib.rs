@@ -9,13 +9,14 @@
 //! |---|---|
 //! | `frame` | encodes and decodes frames (no I/O) |
 //! | `handshake` | the first bytes of a connection; decides who may connect |
+//! | [`OldMembers`] (`old_members`) | finds the members whose release is too old |
 //! | `secure` | starts a connection as either side, with TLS if it is configured |
 //! | `connection` | an open connection, with or without TLS |
 //! | `socket` | opens the port; socket options that detect an unresponsive host |
 //! | `outbox` | queue of frames to write, combined into few writes |
 //! | `call_load` | counts open calls, and separately those that wait for a change (no I/O) |
 //! | `flow` | flow control and receive queue of a stream |
-//! | `message` | encodes and decodes requests and answers, for peers of both protocol versions |
+//! | `message` | encodes and decodes requests and answers |
 //! | `answer` | reads the answer at the beginning of a stream |
 //! | [`serve`] (`listener`, `inbound`) | the accepting side |
 //! | [`Pool`] (`pool`, `outbound`) | the connecting side |
@@ -44,6 +45,7 @@ mod ledger;
 mod limits;
 mod listener;
 mod message;
+mod old_members;
 mod outbound;
 mod outbox;
 mod pool;
@@ -71,11 +73,12 @@ pub use ledger::{OpenWriteGuard, RetryLedger};
 pub use limits::Limits;
 pub use listener::serve;
 pub use message::{
-    MessageVersion, ReceivedRequest, decode_answer, decode_any_answer, decode_request,
-    encode_answer, encode_any_answer, encode_request,
+    ReceivedRequest, decode_answer, decode_any_answer, decode_request, encode_answer,
+    encode_any_answer, encode_request,
 };
+pub use old_members::OldMembers;
 pub use pool::Pool;
-pub use problems::{HANDSHAKE, node_problems};
+pub use problems::{HANDSHAKE, OLD_MEMBERS, node_problems};
 pub use retry_pause::retry_pause;
 pub use socket::listen;
 
@@ -169,6 +172,11 @@ pub trait Handler: Send + Sync + 'static {
     fn threads(&self, channel: Channel) -> Option<tokio::runtime::Handle> {
         let _ = channel;
         None
+    }
+
+    /// Returns the members whose connections are refused.
+    fn old_members(&self) -> OldMembers {
+        OldMembers::default()
     }
 
     /// Called after `peer` has closed its connection to this process, or the connection broke. The

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::connection::Connection;
 use crate::handshake::HandshakeError;
 use crate::inbound::CloseReason;
-use crate::{Channel, Handler, Identity, Limits, Peer, inbound, secure, socket};
+use crate::{Channel, Handler, Identity, Limits, OldMembers, Peer, inbound, secure, socket};
 
 /// Pause after a failed attempt to accept a connection. For example, there may be no free file
 /// descriptors. Without the pause, the loop would use a whole processor.
@@ -31,7 +31,8 @@ pub async fn serve(
     tls: RpcTlsSource,
     tasks: &Tasks,
 ) {
-    let shared = Arc::new(ListenerState { identity, handler, limits, tls });
+    let old_members = handler.old_members();
+    let shared = Arc::new(ListenerState { identity, handler, limits, tls, old_members });
     let accepted_counter = metrics::counter!("rpc.accept_conn");
     let stop = tasks.token();
     loop {
@@ -75,6 +76,7 @@ struct ListenerState {
     handler: Arc<dyn Handler>,
     limits: Limits,
     tls: RpcTlsSource,
+    old_members: OldMembers,
 }
 
 /// Counts an open connection, for the metrics and the limits, until this value is dropped.
@@ -118,7 +120,7 @@ async fn connection(
     }
     let handshaken = {
         let tls = Arc::clone(&shared.tls.borrow());
-        let accepting = secure::accept(socket, &shared.identity, &tls);
+        let accepting = secure::accept(socket, &shared.identity, &tls, &shared.old_members);
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
@@ -178,9 +180,12 @@ async fn serve_connection(
     stop: CancellationToken,
     _open: OpenConnection,
 ) {
-    let end =
-        inbound::run(connection, peer.clone(), channel, &shared.handler, &shared.limits, stop)
-            .await;
+    let ListenerState { handler, limits, old_members, .. } = shared;
+    let end = tokio::select! {
+        biased;
+        end = inbound::run(connection, peer.clone(), channel, handler, limits, stop) => end,
+        () = old_members.until_listed(peer.node_id, peer.state_version) => CloseReason::Stopped,
+    };
     tracing::debug!(address = %peer.address, %channel, reason = %end, "RPC connection ended");
     if !matches!(end, CloseReason::Stopped) {
         shared.handler.lost(&peer);

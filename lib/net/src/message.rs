@@ -1,13 +1,9 @@
 //! Encodes and decodes the requests and answers of the channel `Rpc`. README.md describes the
 //! bytes.
 //!
-//! In version 1 of the protocol, a message has the encoding of `model::wire`. Version 2 adds a
-//! header in front of the message, called the head. It contains the fields that were added after
-//! version 1. Later releases can append fields to the head without a new version, because readers
-//! ignore additional bytes at its end.
-//!
-//! A request is always created in version 2. If the peer only speaks version 1, the connection
-//! removes the head. An answer is created in the version of its request.
+//! A message has the encoding of `model::wire`, with a header in front, called the head. A release can
+//! append fields to the head without a new version of the protocol, because readers ignore additional
+//! bytes at its end.
 
 use std::net::IpAddr;
 
@@ -20,11 +16,9 @@ use model::wire::{self, WireError, WireKind};
 
 use crate::Limits;
 
-/// Second byte of a message that has a head (the header of version 2). Messages without a head have
+/// Second byte of a message that has a head. Messages without a head have
 /// [`wire::VERSION`] there.
 const WITH_HEAD: u8 = 2;
-/// Number of bytes in front of a head: kind, [`WITH_HEAD`] and the length of the head.
-const PREFIX_BYTES: usize = 3;
 /// Memory that is allocated for a message before it is encoded. Most messages are smaller, so their
 /// memory need not grow.
 const USUAL_BYTES: usize = 512;
@@ -50,20 +44,8 @@ const PROTECTED: u8 = 2;
 pub struct ReceivedRequest {
     /// The request.
     pub request: Request,
-    /// Whether another server has forwarded the request. Always false in version 1, which cannot
-    /// express this.
+    /// Whether another server has forwarded the request.
     pub forwarded: bool,
-    /// Version of the protocol in which to answer.
-    pub version: MessageVersion,
-}
-
-/// Version of the protocol in which a message is encoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MessageVersion {
-    /// The message has no head.
-    V1,
-    /// The message begins with a head: a header with the fields that were added after version 1.
-    V2,
 }
 
 /// Encodes a request. `forwarded` says whether this process is a server that forwards it.
@@ -71,7 +53,7 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
     let forwarded = if forwarded { FORWARDED } else { 0 };
     let waits = if request.is_blocking_read() { WAITS } else { 0 };
 
-    // Older servers take the padding for a known list, which only these operations ignore.
+    // The padding stands in the place of a known list, which these operations never have.
     let allows_padding = || request.op.is_write() || matches!(request.op, Op::AppConfig(_));
     let agent =
         request.agent.filter(|_| forwarded != 0 && request.known.is_none() && allows_padding());
@@ -107,14 +89,12 @@ pub(crate) fn waits_for_change(bytes: &[u8]) -> bool {
     matches!(split(WireKind::Request, bytes), Ok((Some([flags, ..]), _)) if flags & WAITS != 0)
 }
 
-/// Decodes a request of either version.
+/// Decodes a request.
 pub fn decode_request(bytes: &[u8]) -> Result<ReceivedRequest, RpcError> {
     let limit = Limits::default().frame_bytes_max;
     let decoded = split(WireKind::Request, bytes).and_then(|(head, body)| {
         let request: Request = wire::decode(WireKind::Request, body, limit)?;
-        let Some(head) = head else {
-            return Ok(ReceivedRequest { request, forwarded: false, version: MessageVersion::V1 });
-        };
+        let head = head.ok_or(WireError::Malformed("the head is missing"))?;
         let (flags, rest) = head.split_first().unwrap_or((&0, &[]));
         // The protocol follows the address, which begins with its length.
         let after = rest.first().and_then(|length| rest.get(1 + usize::from(*length)..));
@@ -128,7 +108,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<ReceivedRequest, RpcError> {
         };
         let request = Request { client: address(rest)?, protocol, known, agent, ..request };
         let forwarded = flags & FORWARDED != 0;
-        Ok(ReceivedRequest { request, forwarded, version: MessageVersion::V2 })
+        Ok(ReceivedRequest { request, forwarded })
     });
     decoded.map_err(|error| RpcError::Protocol(error.to_string()))
 }
@@ -155,22 +135,17 @@ fn address(bytes: &[u8]) -> Result<Option<IpAddr>, WireError> {
     }
 }
 
-/// Encodes an answer in the version of its request.
-pub fn encode_answer(answer: &RpcResult, version: MessageVersion) -> Bytes {
-    let before = match version {
-        MessageVersion::V1 => Vec::new(),
-        MessageVersion::V2 => {
-            prefixed(WireKind::Answer, &[answer.as_ref().map_or(0, answer_flags)])
-        }
-    };
-    wire::append(before, WireKind::Answer, answer).into()
+/// Encodes an answer.
+pub fn encode_answer(answer: &RpcResult) -> Bytes {
+    let head = prefixed(WireKind::Answer, &[answer.as_ref().map_or(0, answer_flags)]);
+    wire::append(head, WireKind::Answer, answer).into()
 }
 
 /// Like [`encode_answer`], but a large answer does not occupy one of the runtime's workers.
-pub async fn encode_any_answer(answer: RpcResult, version: MessageVersion) -> Bytes {
+pub async fn encode_any_answer(answer: RpcResult) -> Bytes {
     match answer.as_ref().is_ok_and(|reply| reply.body.is_large()) {
-        true => Box::pin(rt::large_work(move || encode_answer(&answer, version))).await,
-        false => encode_answer(&answer, version),
+        true => Box::pin(rt::large_work(move || encode_answer(&answer))).await,
+        false => encode_answer(&answer),
     }
 }
 
@@ -183,7 +158,7 @@ fn answer_flags(reply: &Reply) -> u8 {
     filtered | if protected { PROTECTED } else { 0 }
 }
 
-/// Decodes an answer of either version.
+/// Decodes an answer. It may lack the head: release 0.5.0 answers so if it cannot decode the request.
 pub fn decode_answer(bytes: &[u8]) -> RpcResult {
     let limit = Limits::default().answer_bytes_max;
     let decoded = split(WireKind::Answer, bytes).and_then(|(head, body)| {
@@ -208,15 +183,6 @@ pub async fn decode_any_answer(bytes: Bytes) -> RpcResult {
     }
 }
 
-/// Converts a message for a peer that speaks this version of the protocol. Only requests need this,
-/// because an answer is already encoded in the version of its request.
-pub(crate) fn for_peer(version: u8, body: Bytes) -> Bytes {
-    match split(WireKind::Request, &body) {
-        Ok((Some(head), _)) if version < WITH_HEAD => body.slice(PREFIX_BYTES + head.len()..),
-        _ => body,
-    }
-}
-
 /// Returns the beginning of a message with this head. The rest is appended to it.
 fn prefixed(kind: WireKind, head: &[u8]) -> Vec<u8> {
     let length = u8::try_from(head.len()).expect("our own heads are short");
@@ -226,8 +192,7 @@ fn prefixed(kind: WireKind, head: &[u8]) -> Vec<u8> {
     message
 }
 
-/// Splits a message into its head (the header of version 2) and the rest, which is a message of
-/// version 1. The head is `None` if the message has none.
+/// Splits a message into its head and the rest. The head is `None` if the message has none.
 fn split(kind: WireKind, bytes: &[u8]) -> Result<(Option<&[u8]>, &[u8]), WireError> {
     match bytes {
         [found, WITH_HEAD, length, rest @ ..] if *found == kind as u8 => {
@@ -303,20 +268,16 @@ mod tests {
             let bytes = encode_request(&request(client), forwarded);
             assert_eq!(hex(&bytes), format!("{head}{plain}"));
             let received = decode_request(&bytes).expect("decodes");
-            let version = MessageVersion::V2;
-            assert_eq!(received, ReceivedRequest { request: request(client), forwarded, version });
-            // A peer that speaks version 1 gets only the part that it knows.
-            assert_eq!(hex(&for_peer(1, bytes.clone())), plain);
-            assert_eq!(for_peer(2, bytes.clone()), bytes);
+            assert_eq!(received, ReceivedRequest { request: request(client), forwarded });
         }
         let plain = hex(&wire::encode(WireKind::Answer, &answer(true)));
         for (filtered, head) in [(false, "03020100"), (true, "03020101")] {
-            let bytes = encode_answer(&answer(filtered), MessageVersion::V2);
+            let bytes = encode_answer(&answer(filtered));
             assert_eq!(hex(&bytes), format!("{head}{plain}"));
             assert_eq!(decode_answer(&bytes), answer(filtered));
         }
-        assert_eq!(hex(&encode_answer(&answer(true), MessageVersion::V1)), plain);
-        assert_eq!(decode_answer(&encode_answer(&answer(true), MessageVersion::V1)), answer(false));
+        let without_head = wire::encode(WireKind::Answer, &answer(true));
+        assert_eq!(decode_answer(&without_head), answer(false));
     }
 
     #[test]
@@ -348,8 +309,8 @@ mod tests {
             if let Ok(reply) = &mut sent {
                 reply.body = Body::PreparedQueryOutcome(Box::new(outcome));
             }
-            let bytes = encode_answer(&sent, MessageVersion::V2);
-            assert_eq!(bytes[PREFIX_BYTES], flags);
+            let bytes = encode_answer(&sent);
+            assert_eq!(bytes[3], flags);
             assert_eq!(decode_answer(&bytes), sent);
         }
     }
@@ -364,6 +325,7 @@ mod tests {
         for head in [&[0, 4, 10, 0, 0][..], &[0, 16, 1], &[0, 5, 1, 2, 3, 4, 5]] {
             assert!(decode_request(&with(head)).is_err(), "{head:?}");
         }
+        assert!(decode_request(&plain).is_err(), "a request needs a head");
         let whole = with(&[1, 0]);
         for cut in 0..whole.len() {
             assert!(decode_request(&whole[..cut]).is_err(), "{cut}");

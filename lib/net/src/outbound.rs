@@ -25,7 +25,6 @@ use crate::detour::{self, Detour, Routes};
 use crate::flow::{IncomingStream, SendCredit, StreamInbox, decode_error, pump};
 use crate::frame::{Frame, FrameDecoder, HEADER_BYTES_MAX, read_bytes};
 use crate::handshake::HandshakeError;
-use crate::message::for_peer;
 use crate::outbox::{ConnectionClosed, Outbox};
 use crate::{Channel, Identity, Limits, NetError, secure, socket};
 
@@ -40,8 +39,8 @@ const PROMPT_CALL_MAX: Duration = Duration::from_secs(10);
 pub(crate) struct OutboundConnection {
     pub(crate) address: SocketAddr,
     pub(crate) node_id: NodeId,
-    /// Version of the protocol that both sides speak.
-    pub(crate) version: u8,
+    /// Highest state version that the server supports.
+    pub(crate) state_version: u32,
     /// Set if the connection leads through another agent.
     pub(crate) detour: Option<Detour>,
     outbox: Arc<Outbox>,
@@ -136,7 +135,7 @@ pub(crate) async fn connect(
     let outbound = OutboundConnection {
         address,
         node_id: accepted.node_id,
-        version: accepted.version,
+        state_version: accepted.state_version,
         detour,
         outbox: Arc::new(Outbox::new(limits.unwritten_bytes_max)),
         pending: Mutex::default(),
@@ -361,7 +360,6 @@ impl OutboundConnection {
         now: Instant,
         deadline: Instant,
     ) -> Result<Bytes, NetError> {
-        let body = for_peer(self.version, body);
         self.fits(&body)?;
         let (sender, answer) = oneshot::channel();
         let is_prompt = self.channel == Channel::Rpc && deadline - now <= PROMPT_CALL_MAX;
@@ -387,7 +385,6 @@ impl OutboundConnection {
         deadline: Instant,
         tasks: &Tasks,
     ) -> Result<ByteStream, NetError> {
-        let first = for_peer(self.version, first);
         self.fits(&first)?;
         let (sender, accepted) = oneshot::channel();
         let inbox = Arc::new(StreamInbox::new(self.limits.stream_window_bytes));

@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::detour::{self, Detour, FindDetours, Routes, SilenceSignals};
 use crate::outbound::{CleanClose, OutboundConnection, connect};
 use crate::problems;
-use crate::{Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole};
+use crate::{Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, OldMembers};
 
 /// Pause after the first failed attempt to connect. The pause doubles with each further failed
 /// attempt.
@@ -82,6 +82,8 @@ struct PoolInner {
     source: OnceLock<IpAddr>,
     /// Set by [`Pool::recognize_servers_with`].
     is_known_server: OnceLock<Box<IsKnownServer>>,
+    /// Set by [`Pool::refuse_old_members`].
+    old_members: OnceLock<OldMembers>,
     /// A permit for each connection that is passed on.
     carried: Semaphore,
     silence: SilenceSignals,
@@ -148,6 +150,7 @@ impl Pool {
             find_detours: OnceLock::new(),
             source: OnceLock::new(),
             is_known_server: OnceLock::new(),
+            old_members: OnceLock::new(),
             carried: Semaphore::new(CARRIED_MAX),
             silence: SilenceSignals::default(),
             new_detour: Notify::new(),
@@ -186,6 +189,11 @@ impl Pool {
         is_known: impl Fn(NodeId) -> bool + Send + Sync + 'static,
     ) {
         let _ = self.0.is_known_server.set(Box::new(is_known));
+    }
+
+    /// Sets the members to which no connection is kept. Call this once, before the first connection.
+    pub fn refuse_old_members(&self, members: OldMembers) {
+        let _ = self.0.old_members.set(members);
     }
 
     /// Returns the servers whose connections lead through another agent.
@@ -318,17 +326,8 @@ impl Pool {
 
     /// Returns whether there is a connection to this address now.
     pub fn connected(&self, address: SocketAddr, channel: Channel) -> bool {
-        self.version(address, channel).is_some()
-    }
-
-    /// Returns the version of the protocol that the connection to this address uses. `None` if
-    /// there is no connection now.
-    pub(crate) fn version(&self, address: SocketAddr, channel: Channel) -> Option<u8> {
         let slots = rt::lock(&self.0.slots);
-        match &*slots.get(&(address, channel))?.borrow() {
-            State::Ready(outbound) => Some(outbound.version),
-            _ => None,
-        }
+        slots.get(&(address, channel)).is_some_and(|slot| matches!(*slot.borrow(), State::Ready(_)))
     }
 }
 
@@ -337,19 +336,31 @@ impl PoolInner {
         self.source.get().copied().unwrap_or(Ipv4Addr::UNSPECIFIED.into())
     }
 
-    /// Returns an error if a connection for requests has reached an unknown node. Raft's messages name
-    /// their receiver, so its channels need no such check.
+    fn old_members(&self) -> &OldMembers {
+        self.old_members.get_or_init(OldMembers::default)
+    }
+
+    /// Returns an error if a connection has reached a server whose release is too old, or if one for
+    /// requests has reached an unknown node. Raft's messages name their receiver, so its channels need
+    /// no such check.
     fn check_identity(&self, outbound: &OutboundConnection) -> Result<(), NetError> {
-        let OutboundConnection { address, node_id, channel, .. } = *outbound;
+        let OutboundConnection { address, node_id, channel, state_version, .. } = *outbound;
+        let refuse = |kind: io::ErrorKind, text: String| {
+            Err(NetError::Connect { address, cause: Arc::new(io::Error::new(kind, text)) })
+        };
+
+        if self.old_members().contains(node_id, NodeRole::Server, state_version) {
+            let text = "the release of that server is too old; see `muster doctor`";
+            return refuse(io::ErrorKind::Unsupported, text.to_owned());
+        }
+
         let is_for_requests = matches!(channel, Channel::Rpc | Channel::Certificate);
         if !is_for_requests || self.is_known_server.get().is_none_or(|is_known| is_known(node_id)) {
             return Ok(());
         }
-
         // As with a closed port, the server that was meant does not run there.
         let text = format!("the unknown node {node_id} has this address now");
-        let cause = Arc::new(io::Error::new(io::ErrorKind::ConnectionRefused, text));
-        Err(NetError::Connect { address, cause })
+        refuse(io::ErrorKind::ConnectionRefused, text)
     }
 
     fn slot(&self, address: SocketAddr, channel: Channel) -> Slot {
@@ -512,6 +523,7 @@ impl PoolInner {
                     biased;
                     end = outbound.run(connection) => end,
                     () = self.until_better_way(&outbound, routes) => Ok(CleanClose::Closed),
+                    () = self.until_refused(&outbound) => Ok(CleanClose::Closed),
                 };
                 let reason = match &end {
                     Ok(CleanClose::Closed) => "closed by the server".to_owned(),
@@ -528,6 +540,11 @@ impl PoolInner {
             }
         }
         unless.armed = false;
+    }
+
+    /// Returns when [`Self::check_identity`] may no longer accept the server of a connection.
+    async fn until_refused(&self, outbound: &OutboundConnection) {
+        self.old_members().until_listed(outbound.node_id, outbound.state_version).await;
     }
 
     /// Returns when a connection should be replaced: a direct one by a detour, or the other way round.

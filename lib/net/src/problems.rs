@@ -13,6 +13,15 @@ pub static HANDSHAKE: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(90);
 
+/// The error names the members and their releases.
+pub static OLD_MEMBERS: ProblemKind = ProblemKind::new(
+    "old-members",
+    "work with members that are older than the previous release",
+    "Upgrade them to 0.5.0 or later, or stop them.",
+)
+.severe()
+.at_once();
+
 /// Returns the problems of this process, except those for which `muster doctor` has a finding of its own.
 pub fn node_problems(node: &str) -> Vec<NodeProblem> {
     let general = rt::problems::current().into_iter().filter(|it| !it.kind.has_own_finding);

@@ -14,17 +14,16 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use crate::connection::{Connection, DetachableSocket};
 use crate::handshake::{
     self, AcceptedHandshake, HandshakeError, Hello, PROTOCOL_CERTIFICATE, PROTOCOL_PLAIN,
-    PROTOCOL_TLS,
+    PROTOCOL_TLS, WRONG_VERSION,
 };
-use crate::{Channel, HandshakeRefusal, Identity, NodeRole};
+use crate::{Channel, HandshakeRefusal, Identity, NodeRole, OldMembers};
 
 /// The fatal alert `access_denied` (RFC 8446 §6). If a client starts TLS, a server without a
 /// certificate sends this alert, so that the client's TLS handshake fails.
 const NO_CERTIFICATE: [u8; 7] = [21, 3, 3, 0, 2, 2, 49];
 
 /// Error text for a connection that ends before TLS is established.
-const CLOSED: &str = "the server closed the connection when TLS started; perhaps it runs an old \
-                      release, which does not support TLS for RPC";
+const CLOSED: &str = "the server closed the connection when TLS started";
 
 /// Error text for a connection of [`Channel::Certificate`] that ends before TLS is established.
 const ISSUES_NONE: &str = "the server closed the connection; perhaps it issues no certificates, \
@@ -80,19 +79,31 @@ pub(crate) async fn accept(
     mut socket: TcpStream,
     us: &Identity,
     tls: &RpcTls,
+    old_members: &OldMembers,
 ) -> Result<(Hello, Connection), HandshakeError> {
+    let check_release = |hello: &Hello| match old_members.contains(
+        hello.node_id,
+        hello.role,
+        hello.state_version,
+    ) {
+        true => Err(WRONG_VERSION),
+        false => Ok(()),
+    };
+
     match socket.read_u8().await? {
         PROTOCOL_PLAIN => {
-            let admit = |_: &Hello| match tls.rejects_plain() {
+            let admit = |hello: &Hello| match tls.rejects_plain() {
                 true => Err(HandshakeRefusal::TlsRequired),
-                false => Ok(()),
+                false => check_release(hello),
             };
             let hello = handshake::accept_rest(&mut socket, us, admit).await?;
             Ok((hello, Connection::Plain(socket)))
         }
         PROTOCOL_TLS => match tls.acceptor() {
             Some(config) => {
-                let admit = |hello: &Hello, shown: &[CertificateDer<'_>]| admit(hello, shown, tls);
+                let admit = |hello: &Hello, shown: &[CertificateDer<'_>]| {
+                    admit(hello, shown, tls).and_then(|()| check_release(hello))
+                };
                 Box::pin(accept_tls(socket, us, Arc::clone(config), admit)).await
             }
             None => {
@@ -107,7 +118,7 @@ pub(crate) async fn accept(
         PROTOCOL_CERTIFICATE if let Some(config) = tls.newcomer_acceptor() => {
             // The client has shown no certificate, so it may only request one.
             let admit = |hello: &Hello, _: &[CertificateDer<'_>]| match hello.channel {
-                Channel::Certificate => Ok(()),
+                Channel::Certificate => check_release(hello),
                 channel => Err(HandshakeRefusal::Role { role: hello.role, channel }),
             };
             Box::pin(accept_tls(socket, us, Arc::clone(config), admit)).await

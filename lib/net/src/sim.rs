@@ -126,7 +126,7 @@ mod tests {
 
     fn identity(number: u8, role: NodeRole) -> Identity {
         let (node_id, datacenter) = (NodeId([number; 16]), "dc1".to_owned());
-        Identity { node_id, role, datacenter, state_version: 1 }
+        Identity { node_id, role, datacenter, state_version: model::command::STATE_VERSION }
     }
 
     impl SimNetwork for OneServer {

@@ -15,7 +15,7 @@ use model::acl::{Access, Resource};
 use model::appconfig::limits::{LATEST_RELEASES, LISTED_REVIEWS_MAX, NEW_RELEASES_MAX};
 use model::appconfig::{
     AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, DeliveryReport, FileEditV1,
-    FileSummary, PlainText, ReviewChangeV1, SHARED_APP, SubscriberReport, file_name_hash,
+    FileSummary, PlainText, ReviewChangeV1, SHARED_APP, file_name_hash,
 };
 use model::row::{AppFileIdV1, AppTagV1};
 use model::rpc::{Body, RpcError};
@@ -39,8 +39,8 @@ impl AppPermissions<'_> {
             AppOp::RotateDataKey | AppOp::RewrapDataKeys => self.operator(Access::Write),
             AppOp::Subscribers(file) | AppOp::Deliveries(file) => self.file(Access::Read, file),
             AppOp::Search(_) => Ok(()),
-            AppOp::Report(SubscriberReport { node, .. })
-            | AppOp::ReportDeliveries(DeliveryReport { node, .. }) => {
+            AppOp::RetiredReport(never) => match *never {},
+            AppOp::ReportDeliveries(DeliveryReport { node, .. }) => {
                 self.subject.require(Resource::Node, Access::Write, node.as_bytes())
             }
         };

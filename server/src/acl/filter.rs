@@ -150,7 +150,7 @@ pub(crate) fn filter(
         // Only the agent of the node may ask, and it must see all that it has registered.
         Body::NodeCopies(_) => false,
         // Lists are shortened and summed up after they were filtered.
-        Body::InstanceDelta(_) | Body::ListDelta(_) | Body::CatalogSummary(_) => {
+        Body::RetiredInstanceDelta(_) | Body::ListDelta(_) | Body::CatalogSummary(_) => {
             return Err(RpcError::unexpected_reply());
         }
         Body::EtcdAuth(reply) => {

@@ -70,7 +70,7 @@ pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present, 
 pub(crate) use self::recheck::recheck;
 pub(crate) use self::resolver::{TokenHolder, TokenResolver, is_being_created};
 pub(crate) use self::service_names::ServiceNames;
-pub(crate) use self::signed_change::{accept_signed_change, require_ordered_changes};
+pub(crate) use self::signed_change::accept_signed_change;
 pub(crate) use self::subject::AclSubject;
 pub(crate) use self::team::Team;
 pub(crate) use self::write::{

@@ -4,21 +4,9 @@
 use model::Name;
 use model::instance::InstanceOp;
 use model::instance::owners::CHANGE_AGE_MAX_MS;
-use model::row::RegistrationVersionV1;
-use model::rpc::{Op, Request, RpcError};
+use model::rpc::{Op, Request};
 use state::State;
 use tls::SignedChange;
-
-/// Fails until the catalog orders changes by their times. The copy of a change could undo a later one.
-pub(crate) fn require_ordered_changes(state: &State) -> Result<(), RpcError> {
-    if state.version() < RegistrationVersionV1::STATE_VERSION {
-        return Err(RpcError::Forbidden(
-            "an agent cannot write the changes of another until all servers are upgraded"
-                .to_owned(),
-        ));
-    }
-    Ok(())
-}
 
 /// Replaces a valid stand-in by its token. Other requests stay as they are, and so have an unknown token.
 pub(crate) fn accept_signed_change(request: &mut Request, state: &State, now_ms: u64) {

@@ -34,4 +34,4 @@ pub(crate) use self::reveal::reveal;
 pub(crate) use self::rollouts::report_abandoned_rollouts;
 pub(crate) use self::seal::UnsealedChanges;
 pub(crate) use self::store::AppStore;
-pub(crate) use self::subscribers::{ReportKind, SubscriberReports};
+pub(crate) use self::subscribers::SubscriberReports;

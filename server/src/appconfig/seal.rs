@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use model::appconfig::limits::BATCH_BYTES_MAX;
 use model::appconfig::{
-    AppChangeV1, AppCommandV1, AppEditV1, AppRejectionV1, AppWrite, ContentBody, EncryptedCopyV1,
-    FileEditV1, PlainText, WrappedKeyV1,
+    AppChangeV1, AppEditV1, AppRejectionV1, AppWrite, ContentBody, EncryptedCopyV1, FileEditV1,
+    PlainText, WrappedKeyV1,
 };
 use model::row::{AppContentV1, AppFileIdV1, AppReleaseV1};
 use model::rpc::RpcError;
@@ -93,14 +93,12 @@ impl UnsealedChanges {
 }
 
 /// Returns the releases that must be encrypted before a write restores them. `None` if it restores
-/// nothing, or if a server is too old for that.
+/// nothing.
 fn restored_releases(
     store: &AppStore<'_>,
     write: &AppWrite,
 ) -> Result<Option<Vec<Arc<AppReleaseV1>>>, AppRejectionV1> {
-    if store.state.version() < AppCommandV1::REVIEW_STATE_VERSION
-        || !write.changes.iter().any(AppChangeV1::restores)
-    {
+    if !write.changes.iter().any(AppChangeV1::restores) {
         return Ok(None);
     }
     let releases: Vec<_> =

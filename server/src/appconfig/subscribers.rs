@@ -25,15 +25,6 @@ const LISTED_MAX: usize = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct SubscriberReports(Mutex<Reports>);
 
-/// Says which releases a report names.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum ReportKind {
-    /// Those that the clients have received.
-    Delivered,
-    /// Those that the clients should have. Agents of release 0.4.0 and older know no more.
-    Expected,
-}
-
 #[derive(Debug, Default)]
 struct Reports {
     by_node: BTreeMap<Name, StoredReport>,
@@ -45,7 +36,6 @@ struct Reports {
 #[derive(Debug)]
 struct StoredReport {
     report: Arc<DeliveryReport>,
-    kind: ReportKind,
     bytes: usize,
     received: Instant,
 }
@@ -57,7 +47,7 @@ impl SubscriberReports {
     }
 
     /// Replaces the previous report of the same agent.
-    pub(crate) fn put(&self, report: DeliveryReport, kind: ReportKind, now: Instant) {
+    pub(crate) fn put(&self, report: DeliveryReport, now: Instant) {
         let clients = report.clients.iter().map(|client| &client.subscriber);
         let files: usize = clients.clone().map(|client| client.files.len()).sum();
         let labels: usize = clients.clone().map(|client| client.client.labels.len()).sum();
@@ -73,7 +63,7 @@ impl SubscriberReports {
         } else if files > 0 {
             reports.bytes += bytes;
             let node = Name::clone(&report.node);
-            reports.by_node.insert(node, StoredReport { report, kind, bytes, received: now });
+            reports.by_node.insert(node, StoredReport { report, bytes, received: now });
         }
     }
 
@@ -97,12 +87,12 @@ impl SubscriberReports {
         let (reports, mut complete) = {
             let all = rt::lock(&self.0);
             let stored = all.by_node.values();
-            let reports: Vec<_> = stored.map(|it| (Arc::clone(&it.report), it.kind)).collect();
+            let reports: Vec<_> = stored.map(|it| Arc::clone(&it.report)).collect();
             (reports, all.incomplete_at.is_none_or(|at| now - at >= REPORT_LIFETIME))
         };
 
         let mut clients = Vec::new();
-        for (report, kind) in &reports {
+        for report in &reports {
             complete &= !report.truncated;
             for reported in
                 report.clients.iter().filter(|it| &*it.subscriber.namespace == namespace)
@@ -119,10 +109,7 @@ impl SubscriberReports {
                 let node = Name::clone(&report.node);
                 let client =
                     AppClient { node, loopback: reported.loopback, ..found.client.clone() };
-                let state = match kind {
-                    ReportKind::Delivered => compare(tables, &client, &mut held),
-                    ReportKind::Expected => DeliveryState::Unknown,
-                };
+                let state = compare(tables, &client, &mut held);
                 let subscriber = FileSubscriber {
                     client,
                     protocol: Name::clone(&found.protocol),
@@ -162,7 +149,7 @@ fn compare(tables: AppTables<'_>, client: &AppClient, held: &mut SubscribedFile)
 mod tests {
     use std::time::Duration;
 
-    use model::appconfig::SubscriberReport;
+    use model::appconfig::ReportedClient;
     use state::State;
 
     use super::*;
@@ -181,8 +168,8 @@ mod tests {
             namespace: namespace.into(),
             files: files.collect(),
         };
-        SubscriberReport { node: node.into(), subscribers: vec![subscriber], truncated: false }
-            .into()
+        let clients = vec![ReportedClient { subscriber, loopback: None, error: "".into() }];
+        DeliveryReport { node: node.into(), clients, truncated: false }
     }
 
     fn listed(reports: &SubscriberReports, now: Instant) -> (Vec<String>, bool) {
@@ -200,13 +187,13 @@ mod tests {
         let (reports, start) = (SubscriberReports::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
         reports.reset(start);
-        reports.put(report("n1", "dev", &["b", "a"], 1), ReportKind::Delivered, at(0));
-        reports.put(report("n2", "dev", &["a"], 1), ReportKind::Delivered, at(0));
-        reports.put(report("n3", "prod", &["a"], 1), ReportKind::Delivered, at(0));
-        reports.put(report("n2", "dev", &["a"], 2), ReportKind::Delivered, at(10));
+        reports.put(report("n1", "dev", &["b", "a"], 1), at(0));
+        reports.put(report("n2", "dev", &["a"], 1), at(0));
+        reports.put(report("n3", "prod", &["a"], 1), at(0));
+        reports.put(report("n2", "dev", &["a"], 2), at(10));
         assert_eq!(listed(&reports, at(10)), (vec!["n1 1".into(), "n2 2".into()], false));
         assert_eq!(listed(&reports, at(30)), (vec!["n2 2".into()], true));
-        reports.put(report("n2", "dev", &[], 0), ReportKind::Delivered, at(31));
+        reports.put(report("n2", "dev", &[], 0), at(31));
         assert_eq!((listed(&reports, at(31)), rt::lock(&reports.0).bytes), ((vec![], true), 0));
     }
 
@@ -218,7 +205,7 @@ mod tests {
         for node in 0..8 {
             assert!(listed(&reports, now).1);
             let report = DeliveryReport { node: node.to_string().into(), ..large.clone() };
-            reports.put(report, ReportKind::Delivered, now);
+            reports.put(report, now);
         }
         let (found, complete) = listed(&reports, now);
         assert_eq!((found.len(), complete), (7, false));

@@ -2,7 +2,7 @@
 
 use model::appconfig::{
     AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, ContentBody, ContentView, DeliveryReport,
-    FileEditV1, FileView, PlainText, ReviewChangeV1, SubscriberReport,
+    FileEditV1, FileView, PlainText, ReviewChangeV1,
 };
 use model::row::AppFileIdV1;
 
@@ -15,7 +15,7 @@ pub(super) fn is_audited_write(op: &AppOp) -> bool {
         AppOp::Read { .. }
         | AppOp::Subscribers(_)
         | AppOp::Deliveries(_)
-        | AppOp::Report(_)
+        | AppOp::RetiredReport(_)
         | AppOp::ReportDeliveries(_)
         | AppOp::Search(_) => false,
     }
@@ -38,8 +38,8 @@ pub(super) fn describe(op: &AppOp) -> AuditedOperation {
         AppOp::Subscribers(id) | AppOp::Deliveries(id) => {
             ("appconfig.subscribers.read", vec![file(id)])
         }
-        AppOp::Report(SubscriberReport { node, .. })
-        | AppOp::ReportDeliveries(DeliveryReport { node, .. }) => {
+        AppOp::RetiredReport(never) => match *never {},
+        AppOp::ReportDeliveries(DeliveryReport { node, .. }) => {
             ("appconfig.subscribers.report", vec![object("node", &**node)])
         }
     }

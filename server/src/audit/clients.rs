@@ -53,7 +53,7 @@ fn changes_of(op: &InstanceOp) -> (Option<ClientKindV1>, Changes<'_>, &[Option<I
     let (kind, changes, clients) = match op {
         InstanceOp::Read { .. } => return (None, Vec::new(), &[]),
         InstanceOp::Write(kind, changes) => (*kind, changes, &[][..]),
-        InstanceOp::WriteFor(kind, changes, clients) => (*kind, changes, &clients[..]),
+        InstanceOp::RetiredWriteFor(never) => match *never {},
         InstanceOp::State(kind, statements, clients) => {
             let changes = statements.iter().map(|statement| match &statement.content {
                 StatementContentV1::Change(change) => Some(Cow::Borrowed(change)),

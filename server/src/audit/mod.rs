@@ -149,7 +149,7 @@ impl AuditLine {
             (Op::RangeTxn(txn), Ok(Body::RangeTxn(outcome))) => {
                 self.fields.objects = ranges::describe_txn(&ranges::executed(txn, outcome)).1;
             }
-            (Op::Batch(ops) | Op::AgentWrites { ops, .. }, Ok(Body::Batch(results)))
+            (Op::AgentWrites { ops, .. }, Ok(Body::Batch(results)))
                 if results.iter().any(Result::is_err) =>
             {
                 self.parts = ops.iter().map(|op| (operation::describe(op), client)).collect();

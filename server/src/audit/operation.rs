@@ -27,7 +27,7 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
     match op {
         Op::CoordinateUpdate(_) => false,
         op if op.is_renewal() => false,
-        Op::Batch(ops) | Op::AgentWrites { ops, .. } => ops.iter().any(|op| match op {
+        Op::AgentWrites { ops, .. } => ops.iter().any(|op| match op {
             Op::Register(registration) => !registration.services.is_empty(),
             op => is_audited_write(op),
         }),
@@ -90,9 +90,8 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         | Op::CatalogSummary(_)
         | Op::NodeCopies { .. }
         | Op::Coordinates => ("catalog.read", Vec::new()),
-        Op::Nearest { op, .. } | Op::AtIndex { op, .. } | Op::InstanceDelta { op, .. } => {
-            describe(op)
-        }
+        Op::RetiredBatch(never) | Op::RetiredInstanceDelta(never) => match *never {},
+        Op::Nearest { op, .. } | Op::AtIndex { op, .. } => describe(op),
         Op::RangeTxn(txn) => ranges::describe_txn(txn),
         Op::History(op) => ranges::describe_history(op),
         Op::Register(registration) => ("catalog.register", registered(registration)),
@@ -105,9 +104,7 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         Op::DeregisterEverywhere { node, service_id } => {
             ("catalog.deregister", vec![object("node", &**node), object("service", &**service_id)])
         }
-        Op::Batch(ops) | Op::AgentWrites { ops, .. } => {
-            combine("catalog.sync", ops.iter().map(describe))
-        }
+        Op::AgentWrites { ops, .. } => combine("catalog.sync", ops.iter().map(describe)),
         Op::CoordinateUpdate(update) => ("coordinate.update", node(&update.row.node)),
         Op::Znode(op) => super::znodes::describe(op),
         Op::ClientLease(op) => clients::describe_lease(op),

@@ -10,7 +10,7 @@ use model::diagnosis::LISTED_MAX;
 use model::gossip::members::{Member, MemberState, Members};
 use model::problem_report::{
     AgentProblems, NodeSample, ProblemReport, REPORTED_MAX, ReportGap, ReportedProblem,
-    UNREPORTED_TAG, knows_reports, report_interval,
+    UNREPORTED_TAG, report_interval,
 };
 use tokio::time::Instant;
 
@@ -95,13 +95,8 @@ impl AgentReports {
         let interval = report_interval(members);
         let readable: Vec<_> = members.alive().filter(|member| is_readable(member)).collect();
 
-        let mut summary = AgentProblems::default();
-        for client in readable.iter().filter(|member| !member.is_server()) {
-            summary.client_count += 1;
-            if !knows_reports(client) {
-                summary.too_old.add(&client.name);
-            }
-        }
+        let client_count = readable.iter().filter(|member| !member.is_server()).count() as u64;
+        let mut summary = AgentProblems { client_count, ..AgentProblems::default() };
 
         let mut groups: BTreeMap<ReportedProblem, NodeSample> = BTreeMap::new();
         let mut table = rt::lock(&self.0);
@@ -288,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn tags_and_older_releases_are_named() {
+    fn problems_in_tags_are_named() {
         let (reports, now) = leader();
         let list = [
             member(0, &[]),
@@ -299,6 +294,5 @@ mod tests {
 
         let summary = reports.summary(&members, |_| true, now);
         assert_eq!(lines(&summary), ["use-token 1 n0001"]);
-        assert_eq!(summary.too_old.names, ["n0000".into()]);
     }
 }

@@ -13,7 +13,7 @@ use model::etcd_auth::EtcdAuthOp;
 use model::rpc::{Consistency, Op, Request, RpcError, RpcResult};
 use model::{DEFAULT_NAMESPACE, LogIndex, NodeId};
 use net::{
-    Channel, Handler, MessageVersion, NetError, NodeRole, Peer, ReceivedRequest, decode_request,
+    Channel, Handler, NetError, NodeRole, OldMembers, Peer, ReceivedRequest, decode_request,
     encode_answer, encode_any_answer, method,
 };
 use rt::{Rate, RateLimit};
@@ -40,6 +40,7 @@ const CERTIFICATES_ONLY: &str = "this connection is only for requesting a certif
 pub(crate) struct RpcHandler {
     shared: Arc<HandlerState>,
     raft: Arc<dyn Handler>,
+    old_members: OldMembers,
 }
 
 struct HandlerState {
@@ -62,7 +63,13 @@ impl RpcHandler {
                 sent_bytes,
             }),
             raft,
+            old_members: OldMembers::default(),
         }
+    }
+
+    /// Refuses the connections of these members.
+    pub(crate) fn refusing(self, old_members: OldMembers) -> Self {
+        Self { old_members, ..self }
     }
 }
 
@@ -75,21 +82,20 @@ impl HandlerState {
         channel: Channel,
         body: Bytes,
     ) -> Result<Bytes, NetError> {
-        let (answer, version) = match decode_request(&body) {
-            // Every peer understands the first version of the message format.
-            Err(error) => (Err(error), MessageVersion::V1),
+        let answer = match decode_request(&body) {
+            Err(error) => Err(error),
             Ok(received) => {
                 // Free the memory of the request's body now, because a blocking read may wait for
                 // minutes.
                 drop(body);
-                let ReceivedRequest { mut request, forwarded, version } = received;
+                let ReceivedRequest { mut request, forwarded } = received;
                 let caller = match sender.leaves(&request, id) {
                     true => Caller::Leaver,
-                    false => sender.caller(forwarded, version),
+                    false => sender.caller(forwarded),
                 };
                 // Check the channel first: a peer without a certificate must not learn anything
                 // from the other checks.
-                let answer = if !may_ask(channel, &request) {
+                if !may_ask(channel, &request) {
                     Err(RpcError::PermissionDenied(CERTIFICATES_ONLY.to_owned()))
                 } else if channel == Channel::Certificate
                     && !self.certificates.admit(&self.endpoint.parts.clock)
@@ -103,11 +109,10 @@ impl HandlerState {
                     }
                     self.locate_login(&mut request, id, address);
                     self.endpoint.ask(&mut request, caller, || None).await
-                };
-                (answer, version)
+                }
             }
         };
-        let bytes = encode_any_answer(answer, version).await;
+        let bytes = encode_any_answer(answer).await;
         self.sent_bytes.increment(bytes.len() as u64);
         Ok(bytes)
     }
@@ -153,21 +158,18 @@ impl HandlerState {
         first: Bytes,
         body: ByteStream,
     ) -> ByteStream {
-        let (exchanged, version) = match decode_request(&first) {
-            Err(error) => (Err(error), MessageVersion::V1),
-            Ok(ReceivedRequest { version, .. }) if self.endpoint.is_leaving() => {
-                (Err(RpcError::Leaving), version)
+        let exchanged = match decode_request(&first) {
+            Err(error) => Err(error),
+            Ok(_) if self.endpoint.is_leaving() => Err(RpcError::Leaving),
+            Ok(ReceivedRequest { request, forwarded }) => {
+                self.endpoint.exchange(request, sender.caller(forwarded), body).await
             }
-            Ok(ReceivedRequest { request, forwarded, version }) => (
-                self.endpoint.exchange(request, sender.caller(forwarded, version), body).await,
-                version,
-            ),
         };
         let (answer, rest): (RpcResult, ByteStream) = match exchanged {
             Ok((reply, rest)) => (Ok(reply), rest),
             Err(error) => (Err(error), Box::pin(stream::empty())),
         };
-        let answer = encode_answer(&answer, version);
+        let answer = encode_answer(&answer);
         Box::pin(stream::once(std::future::ready(Ok(answer))).chain(rest))
     }
 
@@ -176,11 +178,10 @@ impl HandlerState {
         Sender { role: peer.role, remote }
     }
 
-    /// Returns a read index to a follower. The body has the mode of its reads. Older servers send none,
-    /// and ask only for consistent reads.
+    /// Returns a read index to a follower. The body has the mode of its reads.
     async fn read_index(&self, body: &[u8]) -> Result<Bytes, NetError> {
         let consensus = &self.endpoint.parts.consensus;
-        if !matches!(read_message(body), Ok(Consistency::Default)) {
+        if read_message::<Consistency>(body)? != Consistency::Default {
             return Ok(message(&consensus.read_index().await?));
         }
         self.endpoint.confirm(ReadConfirmation::Lease).await?;
@@ -263,15 +264,14 @@ struct Sender {
 }
 
 impl Sender {
-    /// Returns the caller for the endpoint. A server that speaks version 1 does not mark forwarded
-    /// requests. All requests from such a server count as forwarded, because servers send no
-    /// others. A later server leaves out the mark if it uses this one as its relay.
-    fn caller(self, forwarded: bool, version: MessageVersion) -> Caller {
+    /// Returns the caller for the endpoint. A server does not mark a request as forwarded if it uses
+    /// this one as its relay.
+    fn caller(self, forwarded: bool) -> Caller {
         match (self.role, forwarded) {
             (NodeRole::Client, false) => Caller::Client,
             _ if self.remote => Caller::Remote,
-            (NodeRole::Server, false) if version != MessageVersion::V1 => Caller::Client,
-            _ => Caller::Server,
+            (_, false) => Caller::Client,
+            (_, true) => Caller::Server,
         }
     }
 
@@ -288,6 +288,10 @@ impl Handler for RpcHandler {
             Channel::Rpc | Channel::Certificate => None,
             _ => self.raft.threads(channel),
         }
+    }
+
+    fn old_members(&self) -> OldMembers {
+        self.old_members.clone()
     }
 
     /// Called when the connection to a peer breaks. The peer may have crashed. Gossip therefore
@@ -463,8 +467,9 @@ mod tests {
             assert!(matches!(answer, Err(RpcError::Protocol(_))), "{answer:?}");
         }
         let (client, server) = (peer(9, NodeRole::Client), peer(2, NodeRole::Server));
-        assert!(call(&handler, &client, method::READ_INDEX, Bytes::new()).await.is_err());
-        assert!(call(&handler, &server, method::READ_INDEX, Bytes::new()).await.is_ok());
+        let mode = || message(&Consistency::Consistent);
+        assert!(call(&handler, &client, method::READ_INDEX, mode()).await.is_err());
+        assert!(call(&handler, &server, method::READ_INDEX, mode()).await.is_ok());
         assert!(call(&handler, &server, method::SERVER_INFO, Bytes::new()).await.is_err());
         assert!(call(&handler, &server, 15, Bytes::new()).await.is_err());
     }
@@ -474,7 +479,8 @@ mod tests {
         let stage = TestEndpoint::leading();
         let handler = RpcHandler::new(Arc::clone(&stage.endpoint), Arc::new(NoRaft));
         let remote = Peer { datacenter: "dc2".to_owned(), ..peer(2, NodeRole::Server) };
-        assert!(call(&handler, &remote, method::READ_INDEX, Bytes::new()).await.is_err());
+        let mode = message(&Consistency::Consistent);
+        assert!(call(&handler, &remote, method::READ_INDEX, mode).await.is_err());
         let question = message(&ServerInfoRequest { bootstrap_promise: true });
         assert!(call(&handler, &remote, method::SERVER_INFO, question).await.is_err());
         let request = |dc: &str| Request { dc: dc.into(), ..Request::new(Op::Datacenters) };
@@ -513,7 +519,13 @@ mod tests {
                 (Request { min_index: LogIndex(1), ..request("", &identity) }, true),
                 (request("", &Op::AclRead(AclRead::Replication)), true),
                 (request("", &Op::StatusLeader), true),
-                (request("", &Op::Batch(vec![certificate.clone()])), true),
+                (
+                    request(
+                        "",
+                        &Op::AgentWrites { id: peer.node_id, ops: vec![certificate.clone()] },
+                    ),
+                    true,
+                ),
                 (request("", &Op::RemovePeer { id: peer.node_id }), true),
             ] {
                 for forwarded in [false, true] {
@@ -530,20 +542,18 @@ mod tests {
     }
 
     #[test]
-    fn only_requests_of_agents_are_not_forwarded() {
+    fn requests_without_the_mark_count_as_those_of_an_agent() {
         let sender = |role, remote| Sender { role, remote };
         for (sender, forwarded, caller) in [
             (sender(NodeRole::Client, false), false, Caller::Client),
             (sender(NodeRole::Client, false), true, Caller::Server),
             (sender(NodeRole::Server, false), true, Caller::Server),
-            (sender(NodeRole::Server, false), false, Caller::Server),
+            (sender(NodeRole::Server, false), false, Caller::Client),
             (sender(NodeRole::Server, true), true, Caller::Remote),
         ] {
-            let found = sender.caller(forwarded, MessageVersion::V1);
+            let found = sender.caller(forwarded);
             assert_eq!(found, caller, "{sender:?} {forwarded}");
         }
-        let relayed = sender(NodeRole::Server, false).caller(false, MessageVersion::V2);
-        assert_eq!(relayed, Caller::Client);
     }
 
     #[tokio::test(start_paused = true)]

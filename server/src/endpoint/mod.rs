@@ -41,7 +41,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::appconfig::AppOp;
-use model::catalog::chunks;
 use model::command::RetryV1;
 use model::etcd_auth::EtcdAuthOp;
 use model::gossip::members::Membership;
@@ -199,7 +198,6 @@ impl Endpoint {
         restamp: impl Fn() -> Option<RetryV1>,
     ) -> RpcResult {
         let request: &mut Request = request.borrow_mut();
-        let known = chunks::take_known(&mut request.op);
         let rule = rule(&request.op);
         self.meters.received(&request.op);
         let admitted = self.admit(request, &rule, caller);
@@ -225,10 +223,7 @@ impl Endpoint {
                 self.log_slow(trace_id, class.label(), began, answer.is_ok());
             }
         }
-        match known {
-            Some(known) => answer.map(|it| Reply { body: chunks::shorten(it.body, &known), ..it }),
-            None => answer,
-        }
+        answer
     }
 
     /// Admits a request, or rejects it if there are too many. Returns the class of the request. If
@@ -322,7 +317,7 @@ impl Endpoint {
             };
             let error = match answer {
                 Ok(mut reply) => {
-                    // Callers of all releases then ask another server, and use this reply only if
+                    // Callers then ask another server, and use this reply only if
                     // they find no better one.
                     if request.consistency == Consistency::Stale && self.lags_for(caller) {
                         reply.meta.known_leader = false;
@@ -464,7 +459,6 @@ impl Endpoint {
             // A new leader may not have applied the token yet.
             self.parts.consensus.confirm_lease().await?;
             let state = self.parts.consensus.state();
-            crate::acl::require_ordered_changes(&state)?;
             crate::acl::accept_signed_change(request, &state, self.parts.clock.wall_ms());
         }
 
@@ -647,7 +641,7 @@ struct ReadProgress {
 }
 
 impl ReadProgress {
-    /// Returns the error after which callers of all releases continue the read at another server.
+    /// Returns the error after which callers continue the read at another server.
     fn send_away(&mut self) -> RpcError {
         self.sent_away = true;
         RpcError::Leaving

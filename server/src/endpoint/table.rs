@@ -126,7 +126,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
     match op {
         Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. } => OpRule::read_of_keys(),
         Op::AtIndex { .. }
-        | Op::InstanceDelta { .. }
+        | Op::RetiredInstanceDelta(_)
         | Op::SessionGet { .. }
         | Op::SessionList
         | Op::SessionsOfNode { .. }
@@ -213,7 +213,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::AppConfig(op) => match **op {
             AppOp::Read { .. } | AppOp::Search(_) => OpRule::read(),
             AppOp::Write(_) | AppOp::RotateDataKey => OpRule::write(),
-            AppOp::RewrapDataKeys | AppOp::Report(_) | AppOp::ReportDeliveries(_) => {
+            AppOp::RewrapDataKeys | AppOp::RetiredReport(_) | AppOp::ReportDeliveries(_) => {
                 OpRule::write().harmless()
             }
             // Only the leader has the subscribers, which it keeps in memory.
@@ -258,7 +258,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::Txn(_) => OpRule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
         // contain operations that have no further effect when repeated.
-        Op::Batch(_) | Op::AgentWrites { .. } => OpRule {
+        Op::RetiredBatch(_) | Op::AgentWrites { .. } => OpRule {
             class: RequestClass::Agent,
             again: RetryPolicy::Harmless,
             kind: RequestKind::AgentWrite,
@@ -279,7 +279,8 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::HealthService { service, connect: true, .. } => {
             RequiredPermission::Permission(Resource::Service, Access::Read, service.as_bytes())
         }
-        Op::Nearest { op, .. } | Op::AtIndex { op, .. } | Op::InstanceDelta { op, .. } => need(op),
+        Op::Nearest { op, .. } | Op::AtIndex { op, .. } => need(op),
+        Op::RetiredBatch(never) | Op::RetiredInstanceDelta(never) => match *never {},
         Op::RangeTxn(txn) => RequiredPermission::RangeTxn(txn),
         Op::History(op) => RequiredPermission::History(op),
         // The response also shows which sessions the node has.
@@ -319,7 +320,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         // The permission for a write depends on the content of the entry.
         Op::ConfigEntryRead(_) | Op::ConfigEntryWrite(_) => RequiredPermission::ValidToken,
         // Each operation inside these is authorised separately and has its own error.
-        Op::Txn(_) | Op::Batch(_) | Op::AgentWrites { .. } => RequiredPermission::ValidToken,
+        Op::Txn(_) | Op::AgentWrites { .. } => RequiredPermission::ValidToken,
         // These depend on what belongs to a lease, and are checked with `ClientPermissions`.
         Op::ClientLease(_) | Op::ClientInstances(_) => RequiredPermission::ValidToken,
         Op::Znode(op) if matches!(**op, ZnodeOp::Import(_)) => {
@@ -503,17 +504,5 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::Znode(_)
             | Op::AppConfig(_)
             | Op::EtcdAuth(_)
-    )
-}
-
-/// Whether an operation may be part of a batch. The operations of a batch have no retry stamps of
-/// their own, so repeating them must be harmless.
-pub(crate) fn may_be_batched(op: &Op) -> bool {
-    matches!(
-        op,
-        Op::Register(_)
-            | Op::Deregister { .. }
-            | Op::SessionDestroy { .. }
-            | Op::SessionRenew { .. }
     )
 }

@@ -217,7 +217,7 @@ impl CatalogReconcile {
             // If the leader itself has left, the next leader deregisters its node.
             MemberState::Left => {
                 let node = its().filter(|_| !lives_on() && member.id != self.us);
-                Vec::from_iter(node.map(|node| gone(node, state)))
+                Vec::from_iter(node.map(gone))
             }
             // A leaving member needs no change yet. Gossip reports when the member has left.
             MemberState::Leaving => Vec::new(),
@@ -270,7 +270,7 @@ impl CatalogReconcile {
             entry.locate(&node, *typical);
             let is_silent_server = node.id.is_some_and(|id| self.silent_servers.contains(&id));
             if entry.reaped || now.saturating_duration_since(entry.since) >= self.gone_after {
-                plan.push(gone(&node, state));
+                plan.push(gone(&node));
             } else if entry.has_failed(is_silent_server, now) {
                 plan.extend(critical(&node, state));
             }
@@ -375,9 +375,9 @@ fn alive(member: &Member, node: Option<&NodeV1>, state: &State) -> Vec<Command> 
     moved.into_iter().chain([register]).collect()
 }
 
-fn gone(node: &NodeV1, state: &State) -> Command {
+fn gone(node: &NodeV1) -> Command {
     let gone = DeregisterV1 { node: node.name.clone(), service_id: None, check_id: None };
-    of_machine(node, CatalogWriteV1::Deregister(gone), state)
+    of_machine(node, CatalogWriteV1::Deregister(gone))
 }
 
 /// Returns the `consul` service that the catalog should contain for a server.

@@ -23,7 +23,7 @@ pub(super) fn critical(node: &NodeV1, state: &State) -> Option<Command> {
             critical_if_unchanged(&known),
             TxnOpV1::Check(CatalogVerbV1::Delete, absence(&node.name)),
         ])),
-        _ => Some(set_checks(node, vec![health(&node.name, Status::Critical)], state)),
+        _ => Some(set_checks(node, vec![health(&node.name, Status::Critical)])),
     }
 }
 
@@ -33,18 +33,18 @@ pub(super) fn services_end(node: &NodeV1, state: &State) -> Option<Command> {
     // Only a critical check ends sessions. So `serfHealth` can be a warning, for clients that look
     // at no other check.
     let checks = || vec![health(&node.name, Status::Warning), absence(&node.name)];
-    (!is_absent(node, state)).then(|| set_checks(node, checks(), state))
+    (!is_absent(node, state)).then(|| set_checks(node, checks()))
 }
 
 /// Returns the command that removes the check which [`services_end`] has added, if it exists.
 pub(super) fn returned(node: &NodeV1, state: &State) -> Option<Command> {
-    is_absent(node, state).then(|| remove_check(node, AGENT_ABSENT, state))
+    is_absent(node, state).then(|| remove_check(node, AGENT_ABSENT))
 }
 
-pub(super) fn remove_check(node: &NodeV1, id: &str, state: &State) -> Command {
+pub(super) fn remove_check(node: &NodeV1, id: &str) -> Command {
     let check =
         DeregisterV1 { node: node.name.clone(), service_id: None, check_id: Some(id.into()) };
-    of_machine(node, CatalogWriteV1::Deregister(check), state)
+    of_machine(node, CatalogWriteV1::Deregister(check))
 }
 
 /// Returns the command that ends the sessions of a healthy node and leaves the node healthy. `None`
@@ -98,20 +98,18 @@ fn critical_if_unchanged(known: &CheckV1) -> TxnOpV1 {
     TxnOpV1::Check(CatalogVerbV1::Cas, row)
 }
 
-pub(super) fn set_checks(node: &NodeV1, checks: Vec<CheckV1>, state: &State) -> Command {
+pub(super) fn set_checks(node: &NodeV1, checks: Vec<CheckV1>) -> Command {
     let register =
         RegisterV1 { node: node.clone(), skip_node_update: true, services: Vec::new(), checks };
-    of_machine(node, CatalogWriteV1::Register(register), state)
+    of_machine(node, CatalogWriteV1::Register(register))
 }
 
 /// Returns a write that is only applied if the node still has the same id. It has no effect if
 /// another machine has taken over the name in the meantime.
-pub(super) fn of_machine(node: &NodeV1, write: CatalogWriteV1, state: &State) -> Command {
+pub(super) fn of_machine(node: &NodeV1, write: CatalogWriteV1) -> Command {
     match node.id {
-        Some(id) if state.version() >= NodeWriteV1::STATE_VERSION => {
-            Command::NodeWriteV1(NodeWriteV1 { id, write })
-        }
-        _ => write.into(),
+        Some(id) => Command::NodeWriteV1(NodeWriteV1 { id, write }),
+        None => write.into(),
     }
 }
 

@@ -21,9 +21,6 @@ use tokio::time::sleep;
 
 use super::LeaderContext;
 
-/// Checks begin at this state version. An older leader would never make an instance healthy again.
-const FIRST_VERSION: u32 = 10;
-
 /// Minimum pause between two rounds of checks.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -52,9 +49,6 @@ type CheckResult = (CheckTarget, Result<(), String>);
 /// Checks all instances in rounds. The health of one changes after two equal results in a row.
 pub(super) async fn run(context: LeaderContext) {
     let Some(prober) = &context.duties.prober else { return };
-    while context.consensus.state().version() < FIRST_VERSION {
-        sleep(PAUSE).await;
-    }
     let keys = [Table::Services, Table::ServiceSettings].map(WatchKey::in_all_namespaces).concat();
     let mut doubted = BTreeSet::new();
     loop {

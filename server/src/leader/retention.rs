@@ -23,10 +23,7 @@ pub(super) async fn remove_old_releases(context: &LeaderContext) {
 
 /// Removes the expired rows of each namespace that still has one from before this cluster time.
 pub(super) async fn remove_expired_rows(context: &LeaderContext, before_ms: u64) {
-    let command = Command::RemoveExpiredV1;
-    if context.consensus.state().version() >= command.properties().state_version {
-        propose_while_due(context, command, State::next_expiry_ms, before_ms).await;
-    }
+    propose_while_due(context, Command::RemoveExpiredV1, State::next_expiry_ms, before_ms).await;
 }
 
 /// Proposes a command in each namespace, as long as `next_ms` returns a time up to `until_ms` for it.

@@ -224,7 +224,7 @@ impl SearchContext {
     }
 
     /// Sends a read that needs the leader but no token. A server may name a leader that has just
-    /// failed, and servers up to release 0.3.0 do not forward the requests of other servers.
+    /// failed.
     async fn reaches_leader_through(&self, server: SocketAddr) -> bool {
         let op = Op::AclRead(AclRead::Recheck(RecheckRequest::default().into()));
         let request = Request { hold_ms: rt::millis(QUESTION_MAX / 2), ..Request::new(op) };

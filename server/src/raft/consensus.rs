@@ -284,10 +284,6 @@ impl Consensus for Raft {
             ("last_snapshot_term", term_of(snapshot)),
             ("latest_configuration_index", index(*configuration.log_id())),
             ("num_peers", peers.to_string()),
-            // In earlier releases, which kept a list of recent changes, this was the index after
-            // which the list was complete. This release keeps no list, so it reports the newest
-            // index.
-            ("oldest_change_index", index(self.0.published.applied())),
             ("state", state.to_owned()),
             ("term", term.to_string()),
         ];

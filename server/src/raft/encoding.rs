@@ -213,21 +213,18 @@ pub(crate) struct StatsV1 {
 /// Asks a server for its report about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StatsRequestV1 {
-    /// The newest version of the report that the sender can read: 3 for [`StatsV3`], 2 for
-    /// [`StatsV2`]. Servers that can only read [`StatsV1`] send an empty request instead.
+    /// The newest version of the report that the sender can read: 3 for [`StatsV3`].
     pub(crate) newest: u32,
 }
 
-/// [`StatsV1`] and the state of the disk. The encoding is always longer than that of [`StatsV1`],
-/// so that the two cannot be confused.
+/// [`StatsV1`] and the state of the disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StatsV2 {
     pub(crate) first: StatsV1,
     pub(crate) disk: Option<DiskSpaceV1>,
 }
 
-/// [`StatsV2`] and whether the server may vote. The encoding is always longer than that of
-/// [`StatsV2`], so that the two cannot be confused.
+/// [`StatsV2`] and whether the server may vote. Servers send this one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StatsV3 {
     pub(crate) second: StatsV2,

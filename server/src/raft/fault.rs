@@ -13,6 +13,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use model::command::STATE_VERSION;
+
 /// Why Raft does not start. Each error text is one line that names the file, the problem and the
 /// remedy.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +54,17 @@ pub enum StartError {
         format: u32,
         /// The newest format that this release reads.
         known: u32,
+    },
+    /// A newer release has raised the state version in the log or in a snapshot.
+    #[error(
+        "{path} has {what}, and this release supports state version {STATE_VERSION}; the data was not \
+         changed; start the newer release that has written it"
+    )]
+    NewerState {
+        /// The file.
+        path: PathBuf,
+        /// What is too new.
+        what: String,
     },
     /// The log belongs to another server.
     #[error(
@@ -174,6 +187,7 @@ impl From<super::storage::snapshot::SnapshotError> for StartError {
         match cause {
             SnapshotError::Io { action, path, cause } => Self::Io { action, path, cause },
             SnapshotError::Damaged { path, what } => Self::Damaged { path, what, remedy: REJOIN },
+            SnapshotError::NewerState { path, what } => Self::NewerState { path, what },
             SnapshotError::Newer { path, release, found, known } => {
                 Self::Newer { path, release, format: found, known }
             }

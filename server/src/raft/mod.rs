@@ -184,6 +184,8 @@ pub(crate) struct Node {
     announced: AnnouncedCommit,
     /// The last read index that this server has determined as the leader.
     read_index: ValueSender<u64>,
+    /// See `PeerStatsCollector::first_version`.
+    first_version: ValueSender<u32>,
     /// Permits one change of the Raft configuration at a time.
     changes: Semaphore,
     /// Permits one restore of an archive at a time.

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use model::command::STATE_VERSION;
+use model::command::{STATE_VERSION, STATE_VERSION_MIN};
 use net::Pool;
 use rt::{Clock, Tasks};
 use tokio::sync::Semaphore;
@@ -98,11 +98,13 @@ impl Raft {
         let publish: ValueSender<Arc<PeerStats>> = ValueSender::default();
         let peer_stats = publish.watch();
         let proposer = context.start_proposer(&inbound, peer_stats.clone());
+        let first_version = ValueSender::new(STATE_VERSION_MIN);
         let collector = PeerStatsCollector {
             inbound: inbound.clone(),
             transport: Arc::clone(&context.transport),
             proposer: proposer.clone(),
             publish,
+            first_version: first_version.watch(),
         };
         let leadership =
             context.start_tasks(&inbound, collector, peer_stats.clone(), addresses.clone(), lag);
@@ -126,6 +128,7 @@ impl Raft {
             handed_over: LastHandoverTerm::default(),
             announced,
             read_index,
+            first_version,
             changes: Semaphore::new(1),
             restores: Arc::new(Semaphore::new(1)),
             archives: Arc::new(Semaphore::new(restore::ARCHIVES_MAX)),

@@ -4,8 +4,7 @@
 //! only lengthens the times for which a server waits. What a server expects of the others, and what
 //! they expect of it, is the same for all multipliers: the heartbeats and the leader's lease.
 //!
-//! A server answers nothing while it flushes a vote. Servers up to release 0.4.0 do not answer heartbeats
-//! while they flush entries either. So a slow disk lengthens the waits for answers too. A server
+//! A server answers nothing while it flushes a vote. So a slow disk lengthens the waits for answers too. A server
 //! judges that by its own disk, and a new leader also by the time that its votes took.
 
 use std::time::Duration;

@@ -4,7 +4,8 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use model::command::Outcome;
+use model::command::{Command, EnvelopeV1, Outcome};
+use model::wire::{self, WireKind};
 use model::{LogIndex, Name, NodeId};
 use openraft::impls::leader_id_std;
 
@@ -123,6 +124,19 @@ pub(crate) fn entry_bytes(entry: &Entry) -> usize {
             openraft::EntryPayload::Normal(payload) => payload.0.len(),
             openraft::EntryPayload::Membership(membership) => membership.nodes().count() * 64,
         }
+}
+
+/// Returns the state version to which an entry raises the cluster, if it has that command.
+pub(crate) fn raised_version(entry: &Entry) -> Option<u32> {
+    /// That command is far smaller, so larger entries need not be decoded.
+    const BYTES_MAX: usize = 256;
+
+    let openraft::EntryPayload::Normal(payload) = &entry.payload else { return None };
+    let envelope: EnvelopeV1 = wire::decode(WireKind::Envelope, &payload.0, BYTES_MAX).ok()?;
+    match envelope.command {
+        Command::StateVersionV1(version) => Some(version),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

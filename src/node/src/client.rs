@@ -29,7 +29,7 @@ pub(crate) fn start(
         node_id: config.node_id,
         role: net::NodeRole::Client,
         datacenter: config.datacenter.clone(),
-        state_version: u32::from(model::wire::VERSION),
+        state_version: model::command::STATE_VERSION,
     };
     let limits =
         net::Limits { handshake_timeout: config.rpc_handshake_timeout, ..net::Limits::default() };
@@ -45,6 +45,11 @@ pub(crate) fn start(
         detours::start(&pool, gossip, rng, tasks);
     }
     let cluster = Arc::clone(gossip) as Arc<dyn Membership>;
+    pool.refuse_old_members(net::OldMembers::follow(
+        Arc::clone(&cluster),
+        net::NodeRole::Client,
+        tasks,
+    ));
     let boot_id = NodeId::from_random(rng.bytes16());
     let (gossip, shared) = (Arc::clone(&cluster), pool.clone());
     let backend = net::Client::start(cluster, pool, boot_id, rng.clone(), clock.clone(), tasks);

@@ -41,6 +41,7 @@ export const CHINESE_TASKS = {
   'member-file': ['保存成员列表', '请检查其数据目录的剩余空间和权限。'],
   'merged-clusters': ['将其集群与另一个集群分开', '两个集群已在 Gossip 中合并，Agent 可能读写其中任何一个。请保留两个集群的数据，并按手册“Members”一章将它们分开。'],
   'metrics-push': ['发送指标', '请启动接收方，或修正 telemetry 块中的地址。'],
+  'old-members': ['与早于上一个版本的成员协作', '请将它们升级到 0.5.0 或更高版本，或停止它们。'],
   'open-files': ['接受所有客户端，因为可打开的文件太少', '请调高服务的 LimitNOFILE 或 ulimit -n 并重启，或关闭空闲连接。'],
   'outage-files': ['保存无 Server 时重启所需的数据', '请检查其数据目录的剩余空间和权限。'],
   'provisional-instances': ['在没有 Server 时接受更多实例', '请恢复多数 Server。在此之前，新实例不会出现在列表中。'],

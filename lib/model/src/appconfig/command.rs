@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::review::{ALL_APPS, ReviewChangeV1};
+use super::review::ReviewChangeV1;
 use crate::id::{LogIndex, Name};
 use crate::row::{AppAuthorV1, AppConditionV1, AppContentV1, AppFileIdV1, AppFormatV1};
 
@@ -30,31 +30,11 @@ pub struct AppCommandV1 {
 }
 
 impl AppCommandV1 {
-    /// Version of the replicated state's format that introduced this command.
-    pub const STATE_VERSION: u32 = 9;
-    /// Version that introduced [`AppChangeV1::Review`] and [`AppChangeV1::PrepareRestore`].
-    pub const REVIEW_STATE_VERSION: u32 = 10;
-    /// Version from which a whole namespace can require approvals, and a release ends the approvals of
-    /// its file's draft.
-    pub const NAMESPACE_REVIEW_STATE_VERSION: u32 = 11;
-
     /// Creates a command without author and comment, for changes that write no keys and create no
     /// grey rules.
     pub fn new(changes: Vec<AppChangeV1>) -> Self {
         let (author, comment) = Default::default();
         Self { changes, author, comment, seed: 0, key_value_bytes_max: u64::MAX }
-    }
-
-    /// Returns the version of the state that all servers need for this command.
-    pub(crate) fn state_version(&self) -> u32 {
-        let version = |change: &AppChangeV1| match change {
-            AppChangeV1::Review(ReviewChangeV1::Require { app, .. }) if &**app == ALL_APPS => {
-                Self::NAMESPACE_REVIEW_STATE_VERSION
-            }
-            AppChangeV1::Review(_) | AppChangeV1::PrepareRestore(_) => Self::REVIEW_STATE_VERSION,
-            _ => Self::STATE_VERSION,
-        };
-        self.changes.iter().map(version).max().unwrap_or(Self::STATE_VERSION)
     }
 
     /// Whether the command only deletes or removes something. The state accepts such a command even

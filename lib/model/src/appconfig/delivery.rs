@@ -5,11 +5,12 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::reply::SubscriberList;
-use super::request::{FileSubscriber, SubscriberReport};
+use super::request::FileSubscriber;
 use crate::id::Name;
 
-/// Like a [`SubscriberReport`], but each release is one that the client has received, or says that
-/// it has. Agents that send only the older report name the releases that their clients should have.
+/// The clients of one agent, in all namespaces, with the releases that they have received or say that
+/// they have. A report replaces the agent's previous one. The agent repeats it every
+/// [`REPORT_INTERVAL`](super::limits::REPORT_INTERVAL) while it has clients.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DeliveryReport {
     /// Name of the agent's node.
@@ -58,8 +59,6 @@ pub enum DeliveryState {
     Current,
     /// It has another content, or none that its agent knows of.
     Behind,
-    /// Its agent or the leader is too old to know what was delivered.
-    Unknown,
 }
 
 impl DeliveryState {
@@ -68,23 +67,7 @@ impl DeliveryState {
         match self {
             Self::Current => "current",
             Self::Behind => "behind",
-            Self::Unknown => "unknown",
         }
-    }
-}
-
-impl From<DeliveryReport> for SubscriberReport {
-    fn from(DeliveryReport { node, clients, truncated }: DeliveryReport) -> Self {
-        let subscribers = clients.into_iter().map(|client| client.subscriber).collect();
-        Self { node, subscribers, truncated }
-    }
-}
-
-impl From<SubscriberReport> for DeliveryReport {
-    fn from(SubscriberReport { node, subscribers, truncated }: SubscriberReport) -> Self {
-        let client =
-            |subscriber| ReportedClient { subscriber, loopback: None, error: Name::default() };
-        Self { node, clients: subscribers.into_iter().map(client).collect(), truncated }
     }
 }
 
@@ -94,13 +77,5 @@ impl From<DeliveryList> for SubscriberList {
             subscribers: clients.into_iter().map(|client| client.subscriber).collect(),
             complete,
         }
-    }
-}
-
-impl From<SubscriberList> for DeliveryList {
-    fn from(SubscriberList { subscribers, complete }: SubscriberList) -> Self {
-        let state = DeliveryState::Unknown;
-        let client = |subscriber| ListedClient { subscriber, state, error: Name::default() };
-        Self { clients: subscribers.into_iter().map(client).collect(), complete }
     }
 }

@@ -55,7 +55,6 @@ pub use reply::{
 };
 pub use request::{
     AppOp, AppRead, AppWrite, FileSubscriber, PlainText, ReleaseSelector, SubscribedFile,
-    SubscriberReport,
 };
 pub use review::{ALL_APPS, ProposedChange, ReviewChangeV1, ReviewRefusalV1};
 pub use search::{FileMatch, InstanceMatch, LineMatch, SearchQuery, SearchResults, ServiceMatch};

@@ -12,6 +12,7 @@ use super::search::SearchQuery;
 use crate::id::{LogIndex, Name};
 use crate::row::AppFileIdV1;
 use crate::rpc::Op;
+use crate::rpc::Retired;
 
 /// Body of [`Op::AppConfig`]. Each operation names its variant of [`AppReply`](super::AppReply).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -32,17 +33,14 @@ pub enum AppOp {
     RewrapDataKeys,
     /// Lists the clients of a file, from the leader's memory. Never blocks. Reply: `Subscribers`.
     Subscribers(AppFileIdV1),
+    /// See [`Retired`].
+    RetiredReport(Retired),
+    /// Searches services and files. Never blocks. Reply: `Search`.
+    Search(SearchQuery),
+    /// Like `Subscribers`, and says which clients lack their release. Reply: `Deliveries`.
+    Deliveries(AppFileIdV1),
     /// Tells the leader about an agent's clients. Writes no log entry. Reply:
     /// [`Body::Done`](crate::rpc::Body::Done).
-    Report(SubscriberReport),
-    /// Searches services and files. Never blocks. Reply: `Search`. There is no fallback for older
-    /// servers.
-    Search(SearchQuery),
-    /// Like `Subscribers`, and says which clients lack their release. Reply: `Deliveries`. With older
-    /// servers, agents fall back to `Subscribers`.
-    Deliveries(AppFileIdV1),
-    /// Like `Report`, with the releases that were delivered. With older servers, agents fall back to
-    /// `Report`.
     ReportDeliveries(DeliveryReport),
 }
 
@@ -56,7 +54,7 @@ impl AppOp {
             Self::Write(_)
             | Self::RotateDataKey
             | Self::RewrapDataKeys
-            | Self::Report(_)
+            | Self::RetiredReport(_)
             | Self::ReportDeliveries(_) => true,
         }
     }
@@ -123,23 +121,21 @@ pub enum AppRead {
     /// `Files`. A blocking read does not wake when a file ceases to be public.
     Layers { app: Name, name: Name, variants: Vec<Name> },
     /// The files of an app, or of one of its tags, that have no variant and that the token may not
-    /// read. The state answers as for `Files` or `Tag`, and the server reduces that to hashes. With
-    /// older servers, agents cannot learn which files are missing from an answer. The tag `+NAME`
+    /// read. The state answers as for `Files` or `Tag`, and the server reduces that to hashes. The tag `+NAME`
     /// stands for the current files of the variant `NAME`.
     Withheld { app: Name, tag: Option<Name> },
-    /// The bound prefixes below which the token may read keys. There is no fallback for older servers.
+    /// The bound prefixes below which the token may read keys.
     BoundPrefixes,
     /// The drafts of the apps that need approvals, or only those with this `app` and `name`.
     Proposals { app: Option<Name>, name: Option<Name> },
-    /// The number of approvals that an app needs. With older servers, it is 0.
+    /// The number of approvals that an app needs.
     RequiredApprovals { app: Name },
-    /// The reviews of the releases with these numbers. With older servers, there are none.
+    /// The reviews of the releases with these numbers.
     ReleaseReviews { file: AppFileIdV1, numbers: Vec<u64> },
-    /// Like `Proposals`, but only the drafts whose files have had a release since they were saved. With
-    /// older servers, there are none.
+    /// Like `Proposals`, but only the drafts whose files have had a release since they were saved.
     OutdatedProposals { app: Option<Name>, name: Option<Name> },
     /// The releases that log entries after the index `after` have created, or else the latest ones, in
-    /// all files or in those with this `app` and `name`. There is no fallback for older servers.
+    /// all files or in those with this `app` and `name`.
     NewReleases { app: Option<Name>, name: Option<Name>, after: Option<LogIndex> },
 }
 
@@ -185,18 +181,6 @@ impl fmt::Debug for PlainText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "({} bytes)", self.0.len())
     }
-}
-
-/// The clients of one agent, in all namespaces. A report replaces the agent's previous one. The
-/// agent repeats it every [`REPORT_INTERVAL`](super::limits::REPORT_INTERVAL) while it has clients.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct SubscriberReport {
-    /// Name of the agent's node.
-    pub node: Name,
-    /// The clients, with at most [`REPORT_FILES_MAX`](super::limits::REPORT_FILES_MAX) files in all.
-    pub subscribers: Vec<FileSubscriber>,
-    /// Whether clients were left out because of that limit.
-    pub truncated: bool,
 }
 
 /// A client that waits for changes of files.

@@ -4,7 +4,6 @@
 //! |---|---|
 //! | [`compare`] | finds out whether a registration changes a row of the catalog |
 //! | [`delta`] | sends only the changed instances of a service |
-//! | [`chunks`] | the same for agents of release 0.3.0 |
 //! | [`summary`] | what web UIs show of all services, summed up |
 //! | [`ports`] | the named ports of an instance |
 //! | [`protection`] | decides whether answers contain instances that are not healthy |
@@ -14,7 +13,6 @@
 //! | [`serf_health`] | the check that shows the state of a node in gossip |
 
 pub mod blocked_gossip;
-pub mod chunks;
 pub mod compare;
 pub mod delta;
 pub mod node_copy;

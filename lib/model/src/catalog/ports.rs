@@ -2,8 +2,8 @@
 //!
 //! [`ServiceV1`] has no field for them. So each port is stored as a tagged address without an
 //! address, with a tag such as `muster-port:00:default:http` or `muster-port:01::metrics`. The
-//! number keeps their order. The row's own port is the default port, so that older releases and
-//! the clients of other protocols reach the instance.
+//! number keeps their order. The row's own port is the default port, so that the clients of other
+//! protocols reach the instance.
 
 use crate::id::Name;
 use crate::row::{ServiceAddressV1, ServiceV1};

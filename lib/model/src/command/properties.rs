@@ -3,19 +3,19 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{
-    AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, CatalogWriteV1, Command, ConfigEntryCommandV1,
-    KvCommandV1, LeaseCommandV1, NodeWriteV1, PreparedQueryCommandV1, RegisterV1,
+    CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1, NodeWriteV1,
+    PreparedQueryCommandV1, RegisterV1, STATE_VERSION_MIN,
 };
 use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
-use crate::etcd_auth::EtcdAuthCommandV1;
-use crate::history::HistoryCommandV1;
 use crate::instance::{InstanceChangeV1, InstanceStatementV1};
-use crate::range::{KeyImport, RangeStepV1, RangeTxnV1};
-use crate::row::{ClientKindV1, LockWaiterV1, RegistrationVersionV1, ServiceCaV1};
+use crate::range::{RangeStepV1, RangeTxnV1};
 use crate::traffic::TrafficCommandV1;
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
-use crate::znode::{SessionLoginV1, ZnodeCommandV1, ZnodeStepV1};
+use crate::znode::{ZnodeCommandV1, ZnodeStepV1};
+
+/// State version of the commands that the previous release has. A new command states a higher one.
+const RELEASED: u32 = STATE_VERSION_MIN;
 
 /// Estimated size in bytes of the small fields of a command. The same estimate is used for each
 /// operation, service or check in the command.
@@ -56,130 +56,81 @@ impl Command {
     pub fn properties(&self) -> CommandProperties {
         use DataGrowth::{ClientData, Negligible};
         let (name, state_version, (carried, growth)) = match self {
-            Command::RegisterV1(register) => ("register", 1, register.payload()),
-            Command::DeregisterV1(_) => ("deregister", 1, NO_PAYLOAD),
-            Command::KvV1(write @ (KvCommandV1::AcquireOrWait(..) | KvCommandV1::PassLock(_))) => {
-                ("lock queue", LockWaiterV1::STATE_VERSION, write.payload())
+            Command::RegisterV1(register) => ("register", RELEASED, register.payload()),
+            Command::DeregisterV1(_) => ("deregister", RELEASED, NO_PAYLOAD),
+            Command::KvV1(write) => ("kv", RELEASED, write.payload()),
+            Command::EtcdAuthV1(_) => ("etcd's users", RELEASED, NO_PAYLOAD),
+            Command::SessionCreateV1(_) => ("session create", RELEASED, (0, ClientData)),
+            Command::SessionDestroyV1(_) => ("session destroy", RELEASED, NO_PAYLOAD),
+            Command::TombstoneReapV1(_) => ("tombstone reap", RELEASED, NO_PAYLOAD),
+            Command::TickV1 => ("tick", RELEASED, NO_PAYLOAD),
+            Command::RemoveExpiredV1 => ("removal of expired rows", RELEASED, NO_PAYLOAD),
+            Command::StateVersionV1(to) => ("state version", *to, NO_PAYLOAD),
+            Command::AutopilotV1(_) => ("autopilot configuration", RELEASED, NO_PAYLOAD),
+            Command::RestoreChunkV1(chunk) => {
+                ("restore chunk", RELEASED, (chunk.bytes.len(), ClientData))
             }
-            Command::KvV1(write @ KvCommandV1::Import(_)) => {
-                ("import of keys", KeyImport::STATE_VERSION, write.payload())
-            }
-            Command::KvV1(write) => ("kv", 1, write.payload()),
-            Command::EtcdAuthV1(_) => {
-                ("etcd's users", EtcdAuthCommandV1::STATE_VERSION, NO_PAYLOAD)
-            }
-            Command::SessionCreateV1(_) => ("session create", 1, (0, ClientData)),
-            Command::SessionDestroyV1(_) => ("session destroy", 1, NO_PAYLOAD),
-            Command::TombstoneReapV1(_) => ("tombstone reap", 1, NO_PAYLOAD),
-            Command::TickV1 => ("tick", 1, NO_PAYLOAD),
-            Command::RemoveExpiredV1 => ("removal of expired rows", 12, NO_PAYLOAD),
-            // This command was itself introduced with version 2. It is proposed only when all
-            // servers support the target version.
-            Command::StateVersionV1(to) => ("state version", (*to).max(2), NO_PAYLOAD),
-            Command::AutopilotV1(_) => ("autopilot configuration", 2, NO_PAYLOAD),
-            Command::RestoreChunkV1(chunk) => ("restore chunk", 2, (chunk.bytes.len(), ClientData)),
-            Command::RestoreCommitV1(_) => ("restore commit", 2, NO_PAYLOAD),
-            Command::RestoreAbortV1(_) => ("restore abort", 2, NO_PAYLOAD),
+            Command::RestoreCommitV1(_) => ("restore commit", RELEASED, NO_PAYLOAD),
+            Command::RestoreAbortV1(_) => ("restore abort", RELEASED, NO_PAYLOAD),
             Command::TxnV1(ops) => {
                 let total = ops.iter().map(txn_payload).fold(NO_PAYLOAD, |sum, (bytes, growth)| {
                     (sum.0 + SMALL_FIELDS_BYTES + bytes, sum.1.max(growth))
                 });
-                ("transaction", 2, total)
+                ("transaction", RELEASED, total)
             }
-            Command::ConnectCaSeedV1(_) => ("certificate authority", 3, NO_PAYLOAD),
-            Command::ServiceCaV1(_) => {
-                ("authority of services", ServiceCaV1::STATE_VERSION, NO_PAYLOAD)
-            }
-            Command::CoordinatesV1(_) => ("coordinates", 4, NO_PAYLOAD),
+            Command::ConnectCaSeedV1(_) => ("certificate authority", RELEASED, NO_PAYLOAD),
+            Command::ServiceCaV1(_) => ("authority of services", RELEASED, NO_PAYLOAD),
+            Command::CoordinatesV1(_) => ("coordinates", RELEASED, NO_PAYLOAD),
             Command::NodeWriteV1(NodeWriteV1 { write, .. }) => {
                 let payload = match write {
                     CatalogWriteV1::Register(register) => register.payload(),
                     CatalogWriteV1::Deregister(_) => NO_PAYLOAD,
                 };
-                ("write for a node", NodeWriteV1::STATE_VERSION, payload)
+                ("write for a node", RELEASED, payload)
             }
             Command::PreparedQueryV1(write) => {
                 let is_deletion = matches!(write, PreparedQueryCommandV1::Delete(_));
-                ("prepared query", 6, (0, if is_deletion { Negligible } else { ClientData }))
+                ("prepared query", RELEASED, (0, if is_deletion { Negligible } else { ClientData }))
             }
-            Command::AclV1(write) => ("access control", write.state_version(), NO_PAYLOAD),
-            Command::ConfigEntryV1(write) => ("config entry", 8, write.payload()),
+            Command::AclV1(_) => ("access control", RELEASED, NO_PAYLOAD),
+            Command::ConfigEntryV1(write) => ("config entry", RELEASED, write.payload()),
             Command::LeaseV1(write) => {
                 let payload = match write {
                     LeaseCommandV1::Create { register, .. } => register.payload(),
                     LeaseCommandV1::End(_) => NO_PAYLOAD,
                 };
-                ("catalog lease", 8, payload)
+                ("catalog lease", RELEASED, payload)
             }
             Command::TrafficV1(write) => {
                 let is_deletion = matches!(**write, TrafficCommandV1::Delete(..));
                 let growth = if is_deletion { Negligible } else { DataGrowth::Catalog };
-                ("traffic rules", 9, (crate::wire::encoded_length(write), growth))
+                ("traffic rules", RELEASED, (crate::wire::encoded_length(write), growth))
             }
-            Command::DeregisterEverywhereV1(_) => ("deregister everywhere", 8, NO_PAYLOAD),
-            Command::RangeTxnV1(txn) => ("range transaction", 9, txn.payload()),
-            Command::HistoryV1(HistoryCommandV1::ContinueAbove(..)) => {
-                ("import of revisions", KeyImport::STATE_VERSION, NO_PAYLOAD)
-            }
-            Command::HistoryV1(_) => ("history", 9, NO_PAYLOAD),
+            Command::DeregisterEverywhereV1(_) => ("deregister everywhere", RELEASED, NO_PAYLOAD),
+            Command::RangeTxnV1(txn) => ("range transaction", RELEASED, txn.payload()),
+            Command::HistoryV1(_) => ("history", RELEASED, NO_PAYLOAD),
             Command::ClientLeaseV1(write) => {
                 let is_grant = matches!(**write, ClientLeaseCommandV1::Grant { .. });
                 let growth = if is_grant { ClientData } else { Negligible };
-                let version = match **write {
-                    ClientLeaseCommandV1::MarkKept(_) => ClientLeaseCommandV1::MARK_STATE_VERSION,
-                    // The other changes name only leases that exist.
-                    ClientLeaseCommandV1::Revoke(key) if key.kind == ClientKindV1::Polaris => 10,
-                    ClientLeaseCommandV1::Grant { .. }
-                    | ClientLeaseCommandV1::Revoke(_)
-                    | ClientLeaseCommandV1::Expire(_)
-                    | ClientLeaseCommandV1::Revive(_) => 9,
-                };
-                ("client lease", version, (crate::wire::encoded_length(write), growth))
+                ("client lease", RELEASED, (crate::wire::encoded_length(write), growth))
             }
             Command::InstancesV1(write) => {
                 let only_removes = write.changes.iter().all(InstanceChangeV1::only_removes);
                 let growth = if only_removes { Negligible } else { DataGrowth::Catalog };
                 let payload = (crate::wire::encoded_length(write), growth);
-                match write
-                    .changes
-                    .iter()
-                    .any(|it| matches!(it, InstanceChangeV1::PrepareOverride(..)))
-                {
-                    _ if write.kind == Some(ClientKindV1::Polaris) => {
-                        ("instances of Polaris", 10, payload)
-                    }
-                    true => ("overrides of missing instances", 10, payload),
-                    false => ("instances of Nacos and Eureka", 9, payload),
-                }
+                ("instances", RELEASED, payload)
             }
             Command::InstancesV2(write) => {
                 let only_removes = write.statements.iter().all(InstanceStatementV1::only_removes);
                 let growth = if only_removes { Negligible } else { DataGrowth::Catalog };
                 let payload = (crate::wire::encoded_length(write), growth);
-                ("statements about instances", RegistrationVersionV1::STATE_VERSION, payload)
+                ("statements about instances", RELEASED, payload)
             }
-            Command::ZnodeV1(write) if matches!(**write, ZnodeCommandV1::Bind(..)) => {
-                ("logins of sessions", SessionLoginV1::STATE_VERSION, NO_PAYLOAD)
-            }
-            Command::ZnodeV1(write) => ("znodes", 9, write.payload()),
-            Command::NamespaceV1(_) => ("namespace", 9, NO_PAYLOAD),
-            Command::AppConfigV1(write) => {
-                ("application configuration", write.state_version(), write.payload())
-            }
+            Command::ZnodeV1(write) => ("znodes", RELEASED, write.payload()),
+            Command::NamespaceV1(_) => ("namespace", RELEASED, NO_PAYLOAD),
+            Command::AppConfigV1(write) => ("application configuration", RELEASED, write.payload()),
         };
         CommandProperties { name, state_version, bytes: SMALL_FIELDS_BYTES + carried, growth }
-    }
-}
-
-impl AclCommandV1 {
-    fn state_version(&self) -> u32 {
-        let has_users = match self {
-            Self::Bootstrap { .. } => false,
-            Self::Put(_, AclPutModeV1::UpdateAt(_)) => return Self::UPDATE_AT_STATE_VERSION,
-            Self::Put(rows, _) => rows.iter().any(|row| matches!(row, AclRowV1::User(_))),
-            Self::Delete(keys) => keys.iter().any(|key| matches!(key, AclKeyV1::User(_))),
-        };
-        if has_users { Self::USERS_STATE_VERSION } else { 7 }
     }
 }
 

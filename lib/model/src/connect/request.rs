@@ -14,7 +14,7 @@ use crate::rpc::{Body, Op};
 #[expect(missing_docs, reason = "the line above each variant says what its fields are")]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ConnectOp {
-    /// Reads the trusted roots. Fallback for older servers: [`Op::ConnectRoots`].
+    /// Reads the trusted roots.
     Roots,
     /// Reads the settings of the authority.
     Settings,

@@ -28,8 +28,6 @@ pub enum EtcdAuthCommandV1 {
 }
 
 impl EtcdAuthCommandV1 {
-    /// Version of the replicated state's format that introduced this command.
-    pub const STATE_VERSION: u32 = 9;
     /// Maximum number of users in a namespace, and of roles. Applying commands depends on this
     /// number and the next two, so they must never change.
     pub const NAMES_MAX: usize = 16_384;

@@ -56,8 +56,8 @@ pub fn notes(owners: &[Name]) -> Name {
     }
 }
 
-/// Returns the owners of an instance. It has none if its client needs no heartbeats, or if its servers
-/// or its agent are of release 0.3.0 or older.
+/// Returns the owners of an instance. It has none if its client needs no heartbeats, or if it was stored
+/// before instances had owners.
 pub fn of(instance: &Instance) -> impl Iterator<Item = &str> {
     let names = own_check(instance).and_then(|check| check.notes.strip_prefix(PREFIX));
     names.into_iter().flat_map(|names| names.split(SEPARATOR)).take(OWNERS_MAX)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{CatalogInstance, InstanceChangeV1, InstanceStatementV1};
 use crate::id::{LogIndex, Name};
 use crate::row::{ClientKindV1, InstanceKeyV1, LeaseKeyV1, ServiceSettingsV1};
-use crate::rpc::{Body, Op, RpcError};
+use crate::rpc::{Body, Op, Retired, RpcError};
 
 /// Maximum number of instances in a page, and of keys in [`InstanceRead::Selected`].
 pub const PAGE_INSTANCES_MAX: usize = 1_000;
@@ -28,12 +28,11 @@ pub enum InstanceOp {
     /// Makes changes for a client of this protocol, or for an operator. Returns [`Body::Batch`]
     /// with a [`Body::Bool`] or an error for each change.
     Write(Option<ClientKindV1>, Vec<InstanceChangeV1>),
-    /// Like `Write`, with the address of the client of each change, for the audit log. Fallback for
-    /// older servers: `Write`.
-    WriteFor(Option<ClientKindV1>, Vec<InstanceChangeV1>, Vec<Option<IpAddr>>),
-    /// Like `WriteFor`, for statements. A statement with an owner and a lease gets
-    /// [`Body::Registrations`] with its registration, and one that is outdated gets false. Fallback
-    /// for older servers: `WriteFor` with the changes.
+    /// See [`Retired`].
+    RetiredWriteFor(Retired),
+    /// Like `Write`, for statements, and with the address of the client of each for the audit log. A
+    /// statement with an owner and a lease gets [`Body::Registrations`] with its registration, and one
+    /// that is outdated gets false.
     State(ClientKindV1, Vec<InstanceStatementV1>, Vec<Option<IpAddr>>),
 }
 
@@ -55,7 +54,6 @@ pub enum InstanceRead {
     OfLease(LeaseKeyV1),
     /// The registrations of an owner that others have changed after an index, about
     /// [`PAGE_INSTANCES_MAX`] at most. Returns [`Body::Registrations`], with the index to pass next.
-    /// Older servers have no owners.
     ChangedFor {
         /// Name of the owner's node.
         owner: Name,

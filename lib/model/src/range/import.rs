@@ -31,8 +31,6 @@ pub struct ImportedKeyV1 {
 }
 
 impl KeyImport {
-    /// State version from which imported keys and znodes keep their numbers.
-    pub const STATE_VERSION: u32 = 10;
     /// Maximum number of keys.
     pub const KEYS_MAX: usize = 512;
     /// Maximum size of a value in bytes. No port for etcd can accept a larger one.

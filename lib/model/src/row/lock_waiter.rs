@@ -23,8 +23,6 @@ pub struct LockWaiterV1 {
 }
 
 impl LockWaiterV1 {
-    /// Version of the replicated state's format that introduced this row.
-    pub const STATE_VERSION: u32 = 9;
     /// Maximum number of waiters for one key. Applying commands depends on this number, so it must
     /// never change.
     pub const QUEUE_MAX: usize = 16_384;

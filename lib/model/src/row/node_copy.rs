@@ -13,11 +13,6 @@ pub struct NodeCopyV1 {
     pub create_index: LogIndex,
 }
 
-impl NodeCopyV1 {
-    /// State version from which all namespaces have services of agents, sessions and prepared queries.
-    pub const STATE_VERSION: u32 = 12;
-}
-
 /// Records that a namespace was deleted. Agents need this proof before they drop its services, because
 /// servers that wait for a restore lack the namespace too.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -33,8 +33,3 @@ pub struct RegistrationVersionV1 {
     /// Index of the log entry that last changed this row or the rows of the instances.
     pub modify_index: LogIndex,
 }
-
-impl RegistrationVersionV1 {
-    /// Lowest state version with these rows.
-    pub const STATE_VERSION: u32 = 11;
-}

@@ -67,9 +67,6 @@ pub struct CaSettingsV1 {
 }
 
 impl ServiceCaV1 {
-    /// Lowest state version at which the log may contain this row.
-    pub const STATE_VERSION: u32 = 9;
-
     /// Returns the authority of a primary datacenter that has no row.
     pub fn of_first_root(first: &ConnectCaV1, settings: CaSettingsV1) -> Self {
         let trusted = |root: &ConnectRootV1| ServiceRootV1 { root: root.clone(), removal_ms: None };

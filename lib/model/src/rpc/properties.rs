@@ -56,7 +56,9 @@ impl Op {
             Op::ClientInstances(op) => match &**op {
                 InstanceOp::Read { read, .. } if read.is_discovery() => DISCOVERY,
                 InstanceOp::Read { .. } => OTHER,
-                InstanceOp::Write(..) | InstanceOp::WriteFor(..) | InstanceOp::State(..) => WRITE,
+                InstanceOp::Write(..) | InstanceOp::RetiredWriteFor(_) | InstanceOp::State(..) => {
+                    WRITE
+                }
             },
             Op::Connect(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::EtcdAuth(op) => OpProperties { is_write: op.is_write(), ..OTHER },
@@ -75,7 +77,7 @@ impl Op {
             | Op::SessionRenew { .. }
             | Op::TransferLeader { .. }
             | Op::RemovePeer { .. }
-            | Op::Batch(_)
+            | Op::RetiredBatch(_)
             | Op::AgentWrites { .. }
             | Op::AutopilotConfigure { .. }
             | Op::CoordinateUpdate(_)
@@ -93,7 +95,7 @@ impl Op {
             | Op::KvList { .. }
             | Op::KvKeys { .. }
             | Op::AtIndex { .. }
-            | Op::InstanceDelta { .. }
+            | Op::RetiredInstanceDelta(_)
             | Op::LockedKeys { .. }
             | Op::LockQueue { .. }
             | Op::SessionGet { .. }

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::acl::AclReply;
 use crate::appconfig::AppReply;
-use crate::catalog::chunks::InstanceDelta;
 use crate::catalog::delta::{ListDelta, ListRows, row_count};
 use crate::catalog::node_copy::NodeCopies;
 use crate::catalog::overview::{CatalogHealth, FullNode};
@@ -212,8 +211,8 @@ pub enum Body {
     TrafficRules(Vec<Arc<TrafficRulesV1>>),
     /// `Traffic`, for a loan: one for each request.
     QuotaGrants(Vec<QuotaGrant>),
-    /// `InstanceDelta`.
-    InstanceDelta(Box<InstanceDelta>),
+    /// See [`Retired`](super::Retired).
+    RetiredInstanceDelta(super::Retired),
     /// `Diagnosis`.
     Diagnosis(Box<DiagnosisReply>),
     /// `ClientInstances`, for the owner of registrations.

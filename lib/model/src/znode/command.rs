@@ -39,11 +39,6 @@ pub struct SessionLoginV1 {
     pub secret_hash: [u8; 32],
 }
 
-impl SessionLoginV1 {
-    /// State version from which sessions have logins.
-    pub const STATE_VERSION: u32 = 10;
-}
-
 /// Identifies one connection of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SessionTicketV1 {

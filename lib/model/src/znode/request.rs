@@ -43,11 +43,11 @@ pub enum ZnodeOp {
     Import(Vec<ZnodeV1>),
     /// The writes of several connections with one token, together within the limits of one
     /// [`ZnodeOp::Write`]. Returns [`Body::Batch`], with the result of such an operation for each
-    /// connection. Fallback for older servers: an operation for each connection.
+    /// connection.
     Combined(Vec<ZnodeWrites>),
     /// Writes, and for each of them the reads that see the tree directly after it; at most
     /// [`BATCH_MAX`](super::BATCH_MAX) reads in all. Returns [`ZnodeReply::Mixed`] or
-    /// [`ZnodeReply::Lost`]. Fallback for older servers: `Write` and `Read` in turn.
+    /// [`ZnodeReply::Lost`].
     Mixed(ZnodeWrites, Vec<Vec<ZnodeRead>>),
 }
 
@@ -114,12 +114,11 @@ pub enum ZnodeRead {
     /// Lists whole znodes, from the one after this path on, or from the root if it is empty. Needs
     /// `acl:write`. Returns [`ZnodeAnswer::Znodes`].
     Export(Name),
-    /// Like `Exists`, if the ACL of the znode lets the caller read it. Fallback for older servers:
-    /// `Exists`.
+    /// Like `Exists`, if the ACL of the znode lets the caller read it.
     Stat(Name),
     /// Reads the children of each path with `true`, and the data of each other one. Returns an answer
     /// for each of at most [`STEPS_MAX`](super::STEPS_MAX) paths, all in one reply. It must be the
-    /// only read of its operation. Fallback for older servers: `Children` and `Data`.
+    /// only read of its operation.
     Together(Vec<(Name, bool)>),
 }
 

@@ -113,7 +113,7 @@ fn delivery_report() -> DeliveryReport {
 }
 
 fn deliveries() -> DeliveryList {
-    let states = [DeliveryState::Current, DeliveryState::Behind, DeliveryState::Unknown];
+    let states = [DeliveryState::Current, DeliveryState::Behind];
     let client =
         |state| ListedClient { subscriber: subscribers().remove(0), state, error: "e".into() };
     DeliveryList { clients: states.map(client).into(), complete: true }
@@ -225,8 +225,6 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
     };
     let file = AppOp::Read { read: AppRead::File(id()), not_before: LogIndex(300) };
     let release = |selector| AppRead::Release(id(), selector).into();
-    let report =
-        SubscriberReport { node: "n1".into(), subscribers: subscribers(), truncated: true };
     vec![
         ("appconfig file", file.into()),
         ("appconfig files", files.into()),
@@ -268,7 +266,6 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("appconfig rotate", AppOp::RotateDataKey.into()),
         ("appconfig rewrap", AppOp::RewrapDataKeys.into()),
         ("appconfig subscribers", AppOp::Subscribers(id()).into()),
-        ("appconfig report", AppOp::Report(report).into()),
         ("appconfig deliveries", AppOp::Deliveries(id()).into()),
         ("appconfig report deliveries", AppOp::ReportDeliveries(delivery_report()).into()),
         ("appconfig search", AppOp::Search(search_query()).into()),
@@ -444,7 +441,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
             AppReply::Written { outcome: outcome(), problems: problems() }.into(),
         ),
         ("appconfig subscribers", AppReply::Subscribers(subscribers).into()),
-        ("appconfig deliveries", AppReply::Deliveries(deliveries()).into()),
+        ("appconfig deliveries of both states", AppReply::Deliveries(deliveries()).into()),
         ("appconfig search", AppReply::Search(search_results()).into()),
         (
             "appconfig withheld",

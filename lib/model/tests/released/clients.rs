@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use model::catalog::chunks::{InstanceDelta, InstanceRun, NewInstances};
 use model::catalog::delta::{ListDelta, ListOrder, ListRows, ListVersion};
 use model::catalog::node_copy::{NamespacePresence, NodeCopies};
 use model::catalog::summary::{CatalogSummary, ServiceSummary, SummaryScope};
@@ -85,15 +84,10 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("instances of a service", InstanceRead::Service("web".into()).into()),
         ("node copies", Op::NodeCopies { node: "n1".into(), rows_of: Some("shop".into()) }),
         ("catalog summary", Op::CatalogSummary(SummaryScope::Neighbours("web".into()))),
-        ("instance delta", Op::InstanceDelta { known: vec![1, 300], op: Box::new(Op::Usage) }),
         ("instances service names", InstanceRead::ServiceNames.into()),
         ("instances page", InstanceRead::Page(Some(key())).into()),
         ("instances selected", InstanceRead::Selected(vec![key()]).into()),
         ("instances of a lease", InstanceRead::OfLease(LEASE).into()),
-        (
-            "instances write for",
-            InstanceOp::WriteFor(None, Vec::new(), vec![Some([10, 0, 0, 1].into())]).into(),
-        ),
         ("instances write", InstanceOp::Write(None, changes()).into()),
         ("instances state", InstanceOp::State(LEASE.kind, statements(), vec![None]).into()),
         (
@@ -177,7 +171,6 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         lease: Some(InstanceLeaseV1 { id: 2, ttl_ms: 3, grace_ms: 4 }),
         instances: Vec::new(),
     };
-    let parts = vec![InstanceRun::Known(1, 2), InstanceRun::New(0)];
     let list_delta = ListDelta {
         version: ListVersion { index: model::LogIndex(300), context: 7 },
         changed: Some(vec![model::row::InstanceKeyV1 { node: "n1".into(), id: "web1".into() }]),
@@ -193,7 +186,6 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         nodes: vec![("n1".into(), 300)],
         failing: Vec::new(),
     };
-    let delta = InstanceDelta { parts, new: NewInstances::Catalog(Vec::new()) };
     vec![
         ("children delta", Body::ListDelta(Box::new(children))),
         ("list delta", Body::ListDelta(Box::new(list_delta))),
@@ -206,7 +198,6 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
             })),
         ),
         ("catalog summary", Body::CatalogSummary(Box::new(summary))),
-        ("instance delta", Body::InstanceDelta(Box::new(delta))),
         ("client lease granted", LeaseReply::Granted(Some(1)).into()),
         ("client lease revoked", LeaseReply::Revoked(true).into()),
         ("client leases renewed", LeaseReply::Renewed(renewed).into()),

@@ -102,7 +102,7 @@ fn agent_problems() -> AgentProblems {
     AgentProblems {
         groups: vec![(reported(), NodeSample { count: 12, names: vec!["n".into()] })],
         client_count: 20,
-        too_old: NodeSample { count: 1, names: vec!["old".into()] },
+        unused: NodeSample { count: 1, names: vec!["old".into()] },
         gap: Some(ReportGap::TooMany),
     }
 }

@@ -222,7 +222,6 @@ fn ops() -> Vec<(&'static str, Op)> {
         ("session renew", Op::SessionRenew { id: "x".into() }),
         ("transfer leader", Op::TransferLeader { to: Some(NodeId([1; 16])) }),
         ("remove peer", Op::RemovePeer { id: NodeId([1; 16]) }),
-        ("batch", Op::Batch(vec![Op::SessionRenew { id: "x".into() }])),
         ("autopilot configuration", Op::AutopilotConfiguration),
         ("autopilot state", Op::AutopilotState),
         (
@@ -556,12 +555,19 @@ fn released_messages_and_entries_stay_as_they_are() {
     }
 }
 
-/// A server that does not know an operation responds with [`RpcError::Protocol`]. Agents then fall
-/// back to an older operation.
 #[test]
-fn an_unknown_operation_is_an_error_of_the_protocol() {
+fn unknown_and_retired_operations_are_not_decoded() {
     let mut bytes = encode(WireKind::Request, &Request::new(Op::Usage));
     *bytes.last_mut().expect("the operation") = 0x7f;
-    let error = decode::<Request>(WireKind::Request, &bytes, LIMIT).expect_err("unknown");
-    assert!(RpcError::Protocol(error.to_string()).is_foreign());
+    assert!(decode::<Request>(WireKind::Request, &bytes, LIMIT).is_err());
+
+    let text = include_str!("messages.txt");
+    for name in ["batch", "instance delta", "instances write for", "appconfig report"] {
+        let prefix = format!("request {name}: ");
+        let hex =
+            text.lines().find_map(|line| line.strip_prefix(&prefix)).expect("it was released");
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");
+        let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+        assert!(decode::<Request>(WireKind::Request, &bytes, LIMIT).is_err(), "{name}");
+    }
 }

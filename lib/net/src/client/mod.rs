@@ -15,7 +15,6 @@ use std::time::Duration;
 use futures_util::stream;
 use metrics::Counter;
 use model::backend::{Backend, BackendControl, BoxFuture, ByteStream, ServerLinkState};
-use model::command::Rejection;
 use model::gossip::members::Membership;
 use model::rpc::{ARCHIVE_TIME_MAX, Consistency, Op, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, Name, NodeId};
@@ -32,13 +31,6 @@ use crate::{
 
 /// How long a request waits for gossip to find the first server.
 const FIRST_SERVER_WAIT: Duration = Duration::from_secs(1);
-/// Lowest protocol version of the servers that pass requests on to other datacenters. Servers of
-/// the first release speak version 1, and know only their own datacenter.
-const VERSION_WITH_DATACENTERS: u8 = 2;
-/// Error text for the case that all servers are of the first release. It begins with Consul's text
-/// for a datacenter that cannot be reached.
-const TOO_OLD: &str = "No path to datacenter: all servers of this datacenter run an old release, \
-                       which does not support other datacenters; upgrade a server";
 
 /// Backend of a client agent.
 ///
@@ -48,8 +40,7 @@ const TOO_OLD: &str = "No path to datacenter: all servers of this datacenter run
 ///
 /// Requests for another datacenter go to the same server as stale reads. That server forwards them
 /// to a server in the other datacenter. The answers to such requests say nothing about the leader
-/// of our datacenter. Servers of the first release cannot forward such requests, so the client does
-/// not choose them.
+/// of our datacenter.
 ///
 /// The client retries a request at another server in two cases:
 ///
@@ -149,11 +140,7 @@ impl ClientInner {
         let elsewhere = self.is_elsewhere(request);
         let needs_leader = !stale && !elsewhere && !request.is_blocking_read();
         let pick = || {
-            self.with_servers(|servers| {
-                let too_old = |address| elsewhere && self.is_too_old(address);
-                let connected = |address| self.connected(address);
-                servers.pick(needs_leader, failed, connected, too_old)
-            })
+            self.with_servers(|servers| servers.pick(needs_leader, failed, |at| self.connected(at)))
         };
         if let Some(address) = pick() {
             return Ok(address);
@@ -167,42 +154,6 @@ impl ClientInner {
                 return Err(RpcError::NoServers);
             }
         }
-    }
-
-    /// Like [`ClientInner::pick`], but returns only servers whose release can handle the request.
-    /// The release matters only for requests to other datacenters. Connects to the server if
-    /// necessary, because only a connection reveals the server's version. `end` is the deadline of
-    /// the request.
-    async fn pick_able(
-        &self,
-        request: &Request,
-        failed: &[SocketAddr],
-        deadline: Instant,
-        end: Instant,
-    ) -> Result<SocketAddr, RpcError> {
-        loop {
-            let address = self.pick(request, failed, deadline).await?;
-            if !self.is_elsewhere(request) {
-                return Ok(address);
-            }
-            // `pick` returns a server that is too old only if all servers are too old.
-            if self.is_too_old(address) {
-                return Err(RpcError::Rejected(Rejection::Other(TOO_OLD.to_owned())));
-            }
-            let left = end.saturating_duration_since(self.clock.now());
-            let connected = self.pool.connect(address, Channel::Rpc, left).await;
-            // Return the server even if it cannot be reached, so that the caller records the
-            // failure.
-            if connected.is_err() || !self.is_too_old(address) {
-                return Ok(address);
-            }
-        }
-    }
-
-    /// Whether a connected server cannot forward requests to other datacenters.
-    fn is_too_old(&self, address: SocketAddr) -> bool {
-        let version = self.pool.version(address, Channel::Rpc);
-        version.is_some_and(|version| version < VERSION_WITH_DATACENTERS)
     }
 
     async fn ask_within(&self, mut request: Request) -> RpcResult {
@@ -228,7 +179,7 @@ impl ClientInner {
                 if last.is_some() { time.end } else { time.end.min(start + FIRST_SERVER_WAIT) };
             // If there is no server to ask, prefer the error of an earlier attempt. It is more
             // useful than the error that no server was found.
-            let address = match self.pick_able(&request, &failed, wait, time.end).await {
+            let address = match self.pick(&request, &failed, wait).await {
                 Ok(address) => address,
                 Err(error) => return old.ok_or(last.unwrap_or(error)),
             };
@@ -456,14 +407,14 @@ impl ClientInner {
     ) -> Result<SocketAddr, RpcError> {
         loop {
             let wait = time.end.min(start + FIRST_SERVER_WAIT);
-            let address = self.pick_able(request, failed, wait, time.end).await?;
+            let address = self.pick(request, failed, wait).await?;
             let left = time.end.saturating_duration_since(self.clock.now());
             let error = match self.pool.connect(address, Channel::Rpc, left).await {
                 Ok(()) => return Ok(address),
                 Err(error) => error,
             };
             self.note_failure(address, &error);
-            // A server is picked a second time only if all others have failed or are too old.
+            // A server is picked a second time only if all others have failed or are silent.
             let repeated = failed.contains(&address);
             failed.push(address);
             if repeated || self.all_failed(failed) {

@@ -12,7 +12,7 @@
 //! | 6 | silent servers, which do not even say who the leader is | the same |
 //!
 //! If a row applies to several servers, the first of them in the list is chosen. Each agent has its
-//! own random order of the list. Servers that are too old for a request come after all others.
+//! own random order of the list.
 //!
 //! A server that is cut off from the other servers keeps its connections to agents. It continues to
 //! answer stale reads, although its data no longer changes. Therefore, each answer says whether its
@@ -193,20 +193,18 @@ impl KnownServers {
     }
 
     /// Returns the server to ask, in the order of the table at the top of this file. `leader` says
-    /// whether the request should go to the leader. `too_old` returns true for a server whose
-    /// release cannot answer the request.
+    /// whether the request should go to the leader.
     pub(super) fn pick(
         &self,
         leader: bool,
         failed: &[SocketAddr],
         connected: impl Fn(SocketAddr) -> bool,
-        too_old: impl Fn(SocketAddr) -> bool,
     ) -> Option<SocketAddr> {
         self.list.iter().map(|server| server.address).min_by_key(|address| {
             let is_leader = leader && self.leader == Some(*address);
             let leaderless = self.is_leaderless(*address);
             let (is_silent, has_failed) = (self.silent.contains(address), failed.contains(address));
-            (too_old(*address), is_silent, has_failed, !is_leader, leaderless, !connected(*address))
+            (is_silent, has_failed, !is_leader, leaderless, !connected(*address))
         })
     }
 }
@@ -306,34 +304,26 @@ mod tests {
             (true, &[a, b, c], &[], c),
         ];
         for (leader, failed, connected, picked) in cases {
-            let got =
-                servers.pick(leader, failed, |address| connected.contains(&address), |_| false);
+            let got = servers.pick(leader, failed, |address| connected.contains(&address));
             assert_eq!(got, Some(picked), "{leader} {failed:?} {connected:?}");
         }
-        // A server that is too old for the request is chosen only after servers that have failed.
-        let picked = servers.pick(false, &[b, c], |_| true, |address| address == a);
-        assert_eq!(picked, Some(b));
         servers.failed(a);
         assert_eq!(servers.list().last().map(|server| server.address), Some(a));
-        assert_eq!(KnownServers::default().pick(true, &[], |_| true, |_| false), None);
+        assert_eq!(KnownServers::default().pick(true, &[], |_| true), None);
     }
 
     #[test]
     fn a_server_without_a_leader_is_asked_last() {
         let mut servers = servers(3);
         let [a, b, c] = [0, 1, 2].map(|at: usize| servers.list()[at].address);
-        let (all, never) = (|_: SocketAddr| true, |_: SocketAddr| false);
+        let all = |_: SocketAddr| true;
         assert!(
             servers.set_knows_leader(a, false) && !servers.set_knows_leader(a, false),
             "news once"
         );
-        assert_eq!(servers.pick(false, &[], all, never), Some(b));
-        assert_eq!(servers.pick(false, &[], |at| at == a, never), Some(b), "a connection is made");
-        assert_eq!(
-            servers.pick(false, &[b, c], all, never),
-            Some(a),
-            "better than one that failed"
-        );
+        assert_eq!(servers.pick(false, &[], all), Some(b));
+        assert_eq!(servers.pick(false, &[], |at| at == a), Some(b), "a connection is made");
+        assert_eq!(servers.pick(false, &[b, c], all), Some(a), "better than one that failed");
         // A blocking read gives up on a server only if another connected server knows a leader.
         assert!(!servers.is_cut_off(a, &[], all));
         servers.set_knows_leader(b, true);
@@ -342,7 +332,7 @@ mod tests {
         assert!(servers.has_better(&[b]) && !servers.has_better(&[b, c]));
         assert!(servers.leader_known(all) && !servers.leader_known(|at| at == a));
         servers.set_knows_leader(a, true);
-        assert_eq!(servers.pick(false, &[], all, never), Some(a));
+        assert_eq!(servers.pick(false, &[], all), Some(a));
         assert!(!servers.set_knows_leader(address(99), false), "not a server that gossip knows");
     }
 

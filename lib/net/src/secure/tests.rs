@@ -21,13 +21,14 @@ async fn open_as_newcomer(
         node_id: NodeId([1; 16]),
         role,
         datacenter: "dc1".to_owned(),
-        state_version: 1,
+        state_version: model::command::STATE_VERSION,
     };
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
     let accepting = async {
         let (socket, _) = listener.accept().await?;
-        let (hello, connection) = accept(socket, &identity(NodeRole::Server), server).await?;
+        let (hello, connection) =
+            accept(socket, &identity(NodeRole::Server), server, &OldMembers::default()).await?;
         drop(connection);
         Ok(hello.channel)
     };

@@ -15,12 +15,10 @@ use model::row::ClientKindV1;
 use model::rpc::{Body, Consistency, KvWrite, Meta, Op, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, NodeId};
 use net::{
-    Channel, Client, Handler, Limits, MessageVersion, NetError, NodeRole, Peer, Pool,
-    ReceivedRequest, decode_request, encode_answer, method,
+    Channel, Client, Handler, Limits, NetError, NodeRole, Peer, Pool, ReceivedRequest,
+    decode_request, encode_answer, method,
 };
 use rt::{Clock, Rng, Tasks};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
 use crate::fake::{Dropped, LONG, Server, identity, pool_as, until};
@@ -56,7 +54,7 @@ impl Handler for Endpoint {
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, NetError>> {
         assert_eq!((channel, number), (Channel::Rpc, method::ASK));
-        let ReceivedRequest { request, forwarded, version } = decode_request(&body).expect("sound");
+        let ReceivedRequest { request, forwarded } = decode_request(&body).expect("sound");
         assert!(!forwarded);
         let answer = if self.paused.lock().expect("no panic").contains(&self.index) {
             Box::pin(std::future::pending())
@@ -71,7 +69,7 @@ impl Handler for Endpoint {
         } else {
             (self.on_ask)(request)
         };
-        Box::pin(async move { Ok(encode_answer(&answer.await, version)) })
+        Box::pin(async move { Ok(encode_answer(&answer.await)) })
     }
 
     fn stream(
@@ -85,7 +83,7 @@ impl Handler for Endpoint {
         assert_eq!(number, method::STREAM);
         let answer = (self.on_ask)(decode_request(&first).expect("sound").request);
         Box::pin(async move {
-            let first = Ok(encode_answer(&answer.await, MessageVersion::V2));
+            let first = Ok(encode_answer(&answer.await));
             Ok(Box::pin(stream::iter([first]).chain(incoming)) as ByteStream)
         })
     }
@@ -668,75 +666,4 @@ async fn an_archive_is_saved_by_another_server_if_the_first_one_fails() {
         assert_eq!((exchanged.is_ok(), asked.len()), (attempts == 2, attempts), "{asked:?}");
         assert!(asked.windows(2).all(|two| two[0] != two[1]), "{asked:?}");
     }
-}
-
-/// Starts a proxy that makes this server speak only version 1 of the protocol, like a server of the
-/// first release. Returns the address of the proxy.
-async fn as_first_release(server: SocketAddr, tasks: &Tasks) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let address = listener.local_addr().expect("bound");
-    let connections = tasks.clone();
-    tasks.spawn_until_stop("proxy", async move {
-        while let Ok((mut client, _)) = listener.accept().await {
-            connections.spawn_until_stop("proxy connection", async move {
-                let mut server = TcpStream::connect(server).await.expect("connected");
-                // Four bytes that name the protocol, then the lowest and the highest version.
-                let mut start = [0; 6];
-                if client.read_exact(&mut start).await.is_ok() {
-                    start[5] = 1;
-                    server.write_all(&start).await.expect("sent");
-                    let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
-                }
-            });
-        }
-    });
-    address
-}
-
-#[tokio::test]
-async fn servers_of_the_first_release_get_no_requests_for_other_datacenters() {
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let ask = Arc::clone(&asked);
-    let cluster = TestCluster::new(3, move |index, request| {
-        ask.lock().expect("no panic").push((index, request.dc.is_empty()));
-        ready(Ok(reply(Body::Done)))
-    })
-    .await;
-    let tasks = Tasks::new();
-    let [first, second, third] = [0, 1, 2].map(|index: usize| cluster.servers[index].address);
-    let (first, second) =
-        (as_first_release(first, &tasks).await, as_first_release(second, &tasks).await);
-    let elsewhere = |op| Request { dc: "dc2".into(), ..Request::new(op) };
-    let read = || elsewhere(Op::KvGet { key: Bytes::from_static(b"k") });
-    cluster.gossip.set_servers(&[first, second, third]);
-    until("the client knows the proxies", || cluster.client.link().connected).await;
-    for _ in 0..5 {
-        cluster.client.ask(read()).await.expect("answered by the new server");
-        let save = elsewhere(Op::SnapshotSave);
-        let saved = cluster.client.stream(save, Box::pin(stream::empty())).await;
-        assert!(saved.is_ok(), "{:?}", saved.err());
-    }
-    assert_eq!(std::mem::take(&mut *asked.lock().expect("no panic")), [(2, false); 10]);
-
-    cluster.gossip.set_servers(&[first, second]);
-    until("the new server is gone", || cluster.client.stats()["consul"]["known_servers"] == "2")
-        .await;
-    let error = cluster.client.ask(read()).await.expect_err("no server can forward it").to_string();
-    assert!(error.starts_with("No path to datacenter: all servers"), "{error}");
-    assert!(asked.lock().expect("no panic").is_empty());
-    // The servers still answer requests for their own datacenter.
-    cluster.client.ask(get()).await.expect("answered");
-
-    // The only server that could forward the request is down. It has its own IP address, so that no
-    // other test can take its port.
-    let listener = TcpListener::bind("127.78.1.1:0").await.expect("a free port");
-    let down = listener.local_addr().expect("bound");
-    drop(listener);
-    cluster.gossip.set_servers(&[first, second, down]);
-    until("the third server is known", || cluster.client.stats()["consul"]["known_servers"] == "3")
-        .await;
-    let save = elsewhere(Op::SnapshotSave);
-    let saving = cluster.client.stream(save, Box::pin(stream::empty()));
-    let saved = tokio::time::timeout(LONG, saving).await.expect("in time");
-    assert!(saved.is_err());
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::NodeId;
 use model::backend::{BoxFuture, ByteStream};
+use model::command::STATE_VERSION;
 use net::{Channel, Handler, Identity, Limits, NetError, NodeRole, Peer, Pool};
 use rt::{Clock, Rng, Tasks};
 use tls::{RpcTls, RpcTlsSource};
@@ -28,7 +29,12 @@ pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
 }
 
 pub(crate) fn identity(n: u8, role: NodeRole) -> Identity {
-    Identity { node_id: NodeId([n; 16]), role, datacenter: "dc1".into(), state_version: 1 }
+    Identity {
+        node_id: NodeId([n; 16]),
+        role,
+        datacenter: "dc1".into(),
+        state_version: STATE_VERSION,
+    }
 }
 
 pub(crate) fn pool_as(identity: Identity, limits: Limits, tasks: &Tasks) -> Pool {

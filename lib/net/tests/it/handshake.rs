@@ -85,7 +85,7 @@ async fn rest(mut socket: TcpStream) -> Vec<u8> {
 async fn other_protocols_and_other_versions_get_a_reason() {
     let server = Server::start(echo()).await;
     let good = introduction().await;
-    assert_eq!(good[..6], *b"MSTR\x01\x02");
+    assert_eq!(good[..6], *b"MSTR\x02\x02");
     let accepted = exchange(&server, &good).await;
     assert!(!accepted.is_empty());
     for bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"\x00"] {
@@ -97,11 +97,11 @@ async fn other_protocols_and_other_versions_get_a_reason() {
         bytes[at] = to;
         bytes
     };
-    // Invalid handshakes: a version that is too new, no version at all, a truncated body, and a
+    // Invalid handshakes: a version that is too new, one that is too old, a truncated body, and a
     // body that is too long.
     let mut newer = changed(4, 3);
     newer[5] = 4;
-    for bytes in [newer, changed(5, 0), changed(7, 5), changed(6, 0xff), changed(8, 99)] {
+    for bytes in [newer, changed(5, 1), changed(7, 5), changed(6, 0xff), changed(8, 99)] {
         let refused = provoke(&server, &bytes).await;
         assert!(!refused.is_empty() && refused != accepted, "{bytes:?}");
     }

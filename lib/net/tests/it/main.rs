@@ -5,6 +5,6 @@ mod client;
 mod detours;
 mod fake;
 mod handshake;
+mod old_members;
 mod streams;
 mod tls;
-mod versions;

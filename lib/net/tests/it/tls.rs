@@ -227,19 +227,6 @@ async fn provoke(server: &Server, bytes: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn a_node_of_the_first_release_can_show_that_tls_is_required() {
-    let made = Certificates::new();
-    let server = server_with(echo(), fixed(&made.strict(&made.server))).await;
-    // The introduction of a client agent that speaks only version 1 of the protocol.
-    let hello =
-        b"MSTR\x01\x01\x00\x1a\x08\x01\t\t\t\t\t\t\t\t\t\t\t\t\t\t\t\t\x01\x00\x03dc1\x01\x00";
-    let answer = provoke(&server, hello).await;
-    // The bytes after the length: kind `Handshake`, version 1, `Refused`, and the reason `Label`.
-    assert_eq!(answer[2..6], *b"\x08\x01\x01\x02", "{answer:?}");
-    assert!(String::from_utf8_lossy(&answer).contains("only TLS: upgrade this node"));
-}
-
-#[tokio::test]
 async fn a_server_without_a_certificate_ends_tls_with_an_alert() {
     let server = server_with(echo(), RpcTls::off()).await;
     assert_eq!(provoke(&server, b"T").await, [21, 3, 3, 0, 2, 2, 49], "fatal: access_denied");

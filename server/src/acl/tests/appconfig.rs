@@ -1,9 +1,9 @@
 //! Tests of the configuration centre on a server: permissions, filters, checks and authors.
 
 use model::appconfig::{
-    AppChangeV1, AppClient, AppCommandV1, AppEditV1, AppOp, AppOutcomeV1, AppRead, AppRejectionV1,
-    AppReply, AppWrite, FileEditV1, FileSubscriber, FileView, PlainText, PolicyUpdateV1,
-    SubscribedFile, SubscriberReport,
+    AppChangeV1, AppClient, AppEditV1, AppOp, AppOutcomeV1, AppRead, AppRejectionV1, AppReply,
+    AppWrite, DeliveryReport, FileEditV1, FileSubscriber, FileView, PlainText, PolicyUpdateV1,
+    ReportedClient, SubscribedFile,
 };
 use model::command::Rejection;
 use model::row::AppFileIdV1;
@@ -15,7 +15,7 @@ pub(super) type Edit = FileEditV1<PlainText>;
 
 pub(super) fn files_stage(change: impl FnOnce(&mut Config)) -> TestEndpoint {
     let stage = stage_with(change);
-    apply(&stage, Command::StateVersionV1(AppCommandV1::STATE_VERSION));
+    apply(&stage, Command::StateVersionV1(model::command::STATE_VERSION));
     stage
 }
 
@@ -91,11 +91,8 @@ fn report(node: &str) -> AppOp {
         namespace: "default".into(),
         files: vec![watched],
     };
-    AppOp::Report(SubscriberReport {
-        node: node.into(),
-        subscribers: vec![subscriber],
-        truncated: false,
-    })
+    let clients = vec![ReportedClient { subscriber, loopback: None, error: "".into() }];
+    AppOp::ReportDeliveries(DeliveryReport { node: node.into(), clients, truncated: false })
 }
 
 #[tokio::test(start_paused = true)]

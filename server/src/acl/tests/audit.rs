@@ -86,7 +86,10 @@ async fn writes_refusals_and_reads_of_secrets_get_a_line() {
     let from_agent = |services| {
         let (node, checks) = (rows::node("n1", 1), vec![rows::check("n1", "alive", "")]);
         let registration = Registration { node, skip_node_update: false, services, checks };
-        Op::Batch(vec![Op::Register(Box::new(registration))])
+        Op::AgentWrites {
+            id: model::NodeId([1; 16]),
+            ops: vec![Op::Register(Box::new(registration))],
+        }
     };
     let accessor = || id(102).to_string().into();
     let read_token = || Op::AclRead(AclRead::Token { accessor: accessor(), expanded: false });

@@ -142,8 +142,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::SessionDestroy { .. } => (Needs::Write, Op::SessionRenew { id: SESSION.into() }),
         Op::SessionRenew { .. } => (Needs::Write, Op::TransferLeader { to: None }),
         Op::TransferLeader { .. } => (Needs::Write, Op::RemovePeer { id: NodeId([7; 16]) }),
-        Op::RemovePeer { .. } => (Needs::Write, Op::Batch(vec![])),
-        Op::Batch(_) => (Needs::Token, Op::AutopilotConfiguration),
+        Op::RemovePeer { .. } => (Needs::Write, Op::AutopilotConfiguration),
+        Op::RetiredBatch(never) | Op::RetiredInstanceDelta(never) => match *never {},
         Op::AutopilotConfiguration => (Needs::Read, Op::AutopilotState),
         Op::AutopilotState => {
             let configuration = Box::new(AutopilotWrite(AutopilotV1::default()));
@@ -218,10 +218,6 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         }
         Op::DeregisterEverywhere { .. } => (Needs::Write, Op::FullNodes { node: Some(text()) }),
         Op::FullNodes { .. } => {
-            let op = Box::new(model::instance::InstanceRead::Service(service).into());
-            (Needs::Token, Op::InstanceDelta { known: Vec::new(), op })
-        }
-        Op::InstanceDelta { .. } => {
             (Needs::Token, Op::CatalogSummary(model::catalog::summary::SummaryScope::Health))
         }
         Op::CatalogSummary(_) => {

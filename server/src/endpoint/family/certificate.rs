@@ -85,9 +85,6 @@ impl Endpoint {
                     "CA has not finished initializing: the replication token of the servers \
                          needs operator:write in {primary}"
                 )),
-                // While the primary datacenter runs an older release, agents behave as with older
-                // servers.
-                Some(error) if error.is_foreign() => error,
                 Some(error) if !error.may_retry() => rejected(format!(
                     "CA has not finished initializing: cannot copy it from {primary}: {error}"
                 )),
@@ -98,13 +95,7 @@ impl Endpoint {
 
     /// Signs a certificate. The caller must have checked the permission.
     pub(super) fn sign(&self, op: &ConnectOp) -> RpcResult {
-        let (config, state) = (&self.parts.config, self.parts.consensus.state());
-        // Older servers would accept the certificate of a service as that of an agent.
-        if state.version() < ServiceCaV1::STATE_VERSION
-            && tls::current(&config.tls).issues_certificates()
-        {
-            return Err(rejected("services get certificates once all servers run this release"));
-        }
+        let config = &self.parts.config;
         let authority = self.authority()?;
         let per_second = f64::from(authority.settings.signatures_per_second);
         self.signatures.set((per_second > 0.0).then_some(Rate { per_second, burst: per_second }));
@@ -123,7 +114,7 @@ impl Endpoint {
         };
         let signed = signed.map_err(rejected)?;
         metrics::counter!("muster.connect.signed").increment(1);
-        self.reply(state.applied(), ConnectReply::Certificate(signed).into())
+        self.reply(self.parts.consensus.state().applied(), ConnectReply::Certificate(signed).into())
     }
 
     /// Returns the reply to [`ConnectOp::Settings`].

@@ -2,7 +2,6 @@
 
 use model::command::{Command, NamespaceCommandV1, Rejection};
 use model::namespace::check_name;
-use model::row::NodeCopyV1;
 use model::rpc::{Body, Op, Request, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use state::{State, query};
@@ -51,31 +50,6 @@ impl Endpoint {
         // A new leader may not have applied the creation of the namespace yet.
         consensus.confirm_lease().await?;
         require(&consensus.state(), namespace)
-    }
-
-    /// Fails if some servers support a write only in `default`.
-    pub(in crate::endpoint) async fn require_support(
-        &self,
-        request: &Request,
-    ) -> Result<(), RpcError> {
-        let kind = match request.op {
-            _ if &*request.namespace == DEFAULT_NAMESPACE => return Ok(()),
-            Op::AgentWrites { .. } => "a service of an agent in a namespace",
-            Op::SessionCreate(_) | Op::SessionDestroy { .. } => "a session in a namespace",
-            Op::PreparedQueryWrite(_) => "a prepared query in a namespace",
-            _ => return Ok(()),
-        };
-        let consensus = &self.parts.consensus;
-        let is_supported = || consensus.state().version() >= NodeCopyV1::STATE_VERSION;
-
-        if !is_supported() {
-            // A new leader may not have applied the latest version yet.
-            consensus.confirm_lease().await?;
-        }
-        if is_supported() {
-            return Ok(());
-        }
-        Err(RpcError::needs_upgrade(kind, NodeCopyV1::STATE_VERSION, "so upgrade all servers"))
     }
 
     pub(in crate::endpoint) async fn write_namespace(

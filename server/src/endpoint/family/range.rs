@@ -91,8 +91,7 @@ impl Endpoint {
     }
 
     /// Fails if a stream begins while its topic keeps only the recent changes. Its agent then turns the
-    /// history on, which agents of all releases do after this error. Only the leader may ask for that, because
-    /// one of an older release would change nothing.
+    /// history on. Only the leader asks for that, because it has the current settings.
     pub(in crate::endpoint) fn require_usual_history(
         &self,
         request: &Request,

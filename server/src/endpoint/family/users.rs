@@ -113,10 +113,7 @@ impl Endpoint {
         {
             return Ok(None);
         }
-        // Until the cluster has this version, owners change no roles.
-        if let AclChange::Put(AclCommandV1::Put(_, mode), _) = &mut change
-            && state.version() >= AclCommandV1::UPDATE_AT_STATE_VERSION
-        {
+        if let AclChange::Put(AclCommandV1::Put(_, mode), _) = &mut change {
             *mode = AclPutModeV1::UpdateAt(token.modify_index);
         }
         Ok(Some(change))

@@ -25,9 +25,7 @@ impl Endpoint {
         let state = self.parts.consensus.state();
         let stored = state.znodes(frame.namespace).login(id);
         let is_ephemeral = |step: &ZnodeStepV1| matches!(step, ZnodeStepV1::Create(new) if new.kind.owner().is_some());
-        if state.version() < SessionLoginV1::STATE_VERSION
-            || (stored.is_none() && !batch.writes.iter().flatten().any(is_ephemeral))
-        {
+        if stored.is_none() && !batch.writes.iter().flatten().any(is_ephemeral) {
             return None;
         }
         let owner = state.clients(frame.namespace).leases().get(LeaseKeyV1::zookeeper(id))?.owner;

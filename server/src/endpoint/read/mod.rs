@@ -202,7 +202,7 @@ impl Endpoint {
             },
             Op::ClientInstances(op) => match **op {
                 InstanceOp::Read { not_before, .. } => not_before,
-                InstanceOp::Write(..) | InstanceOp::WriteFor(..) | InstanceOp::State(..) => {
+                InstanceOp::Write(..) | InstanceOp::RetiredWriteFor(_) | InstanceOp::State(..) => {
                     LogIndex::ZERO
                 }
             },

@@ -180,15 +180,15 @@ async fn a_new_leader_applies_earlier_entries_before_it_refuses_a_write() {
 async fn a_batch_applies_each_on_its_own() {
     let (stage, backend) = backend().await;
     let no_node = Op::Deregister { node: "".into(), service_id: None, check_id: None };
-    let set = Op::Kv(KvWrite::Delete { key: Bytes::from_static(b"k") });
-    let ops = vec![registration("n2", 2), no_node, set, Op::Batch(vec![]), registration("n3", 3)];
-    let Ok(Body::Batch(results)) = write(&backend, Op::Batch(ops)).await else {
+    let id = NodeId([2; 16]);
+    let ops = vec![registration("n2", 2), no_node, registration("n2", 2)];
+    let Ok(Body::Batch(results)) = write(&backend, Op::AgentWrites { id, ops }).await else {
         panic!("the batch is answered");
     };
     let ok: Vec<bool> = results.iter().map(Result::is_ok).collect();
-    assert_eq!(ok, [true, false, false, false, true]);
-    assert_eq!(stage.consensus.state().nodes("default").len(), 3);
-    let long = Op::Batch(vec![Op::SessionRenew { id: "x".into() }; 2_000]);
+    assert_eq!(ok, [true, false, true]);
+    assert_eq!(stage.consensus.state().nodes("default").len(), 2);
+    let long = Op::AgentWrites { id, ops: vec![registration("n2", 2); 2_000] };
     assert!(matches!(write(&backend, long).await, Err(RpcError::Rejected(_))));
 }
 
@@ -207,40 +207,24 @@ async fn a_node_writes_only_while_its_name_is_its_own() {
         }))
     };
     let gone = Op::Deregister { node: "n1".into(), service_id: Some("web".into()), check_id: None };
-    // The write is only valid while the node's name still belongs to the node. As soon as all
-    // servers support this condition, the log entry contains it. Until then, only the leader checks
-    // the condition.
-    for version in [4, 5] {
-        stage.consensus.apply(Proposal {
-            namespace: "default".into(),
-            retry: None,
-            actor: "".into(),
-            reason: "".into(),
-            command: Command::StateVersionV1(version),
-        });
-        let write = async |id: u8, op: &Op| {
-            let ops = vec![op.clone()];
-            match write(&backend, Op::AgentWrites { id: NodeId([id; 16]), ops }).await {
-                Ok(Body::Batch(mut results)) => results.pop().expect("one result"),
-                other => panic!("{other:?}"),
-            }
-        };
-        let status = || stage.consensus.state().check("default", "n1", "alive").map(|c| c.status);
-        assert_eq!(write(1, &health(Status::Warning)).await, Ok(Body::Done));
-        assert_eq!(status(), Some(Status::Warning), "{version}");
-        for op in [&health(Status::Critical), &gone] {
-            let refused = write(9, op).await.expect_err("another node's").to_string();
-            assert!(refused.starts_with("Node name n1 belongs to node 01010101-"), "{refused}");
+    let write_as = async |id: u8, op: &Op| {
+        let ops = vec![op.clone()];
+        match write(&backend, Op::AgentWrites { id: NodeId([id; 16]), ops }).await {
+            Ok(Body::Batch(mut results)) => results.pop().expect("one result"),
+            other => panic!("{other:?}"),
         }
-        assert_eq!(status(), Some(Status::Warning), "{version}");
-        assert_eq!(write(1, &gone).await, Ok(Body::Done));
-        assert_eq!(status(), None);
-        assert_eq!(write(1, &registration("n1", 1)).await, Ok(Body::Done));
-        let kinds = stage.consensus.proposals.lock().expect("no panic");
-        let guarded =
-            kinds.iter().filter(|one| one.command.properties().name == "write for a node").count();
-        assert_eq!(guarded > 0, version == 5);
+    };
+    let status = || stage.consensus.state().check("default", "n1", "alive").map(|c| c.status);
+    assert_eq!(write_as(1, &health(Status::Warning)).await, Ok(Body::Done));
+    assert_eq!(status(), Some(Status::Warning));
+    for op in [&health(Status::Critical), &gone] {
+        let refused = write_as(9, op).await.expect_err("another node's").to_string();
+        assert!(refused.starts_with("Node name n1 belongs to node 01010101-"), "{refused}");
     }
+    assert_eq!(status(), Some(Status::Warning));
+    assert_eq!(write_as(1, &gone).await, Ok(Body::Done));
+    assert_eq!(status(), None);
+    assert_eq!(write_as(1, &registration("n1", 1)).await, Ok(Body::Done));
     let other = Op::AgentWrites { id: NodeId([1; 16]), ops: vec![acquire("x")] };
     assert!(write(&backend, other).await.is_err());
 }
@@ -250,9 +234,9 @@ async fn a_batch_is_retried_as_a_whole_after_the_loss_of_the_leader() {
     let (stage, backend) = backend().await;
     *stage.consensus.faults.lock().expect("no panic") = vec![(false, RpcError::NoLeader)];
     let proposed = stage.consensus.proposed();
-    let ops = vec![registration("n2", 2), registration("n3", 3)];
+    let ops = vec![registration("n2", 2), registration("n2", 2)];
     assert_eq!(
-        write(&backend, Op::Batch(ops)).await,
+        write(&backend, Op::AgentWrites { id: NodeId([2; 16]), ops }).await,
         Ok(Body::Batch(vec![Ok(Body::Done), Ok(Body::Done)]))
     );
     assert_eq!(stage.consensus.proposed(), proposed + 4);

@@ -15,7 +15,7 @@ use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use state::State;
 
 use super::WriteScope;
-use crate::appconfig::{FormatChecks, ReportKind, UnsealedChanges, keep_attributes};
+use crate::appconfig::{FormatChecks, UnsealedChanges, keep_attributes};
 use crate::diagnosis::check_newest_key;
 use crate::endpoint::family::acl::actor;
 use crate::endpoint::{Endpoint, ReadConfirmation, WriteResult, rejected};
@@ -58,15 +58,12 @@ impl Endpoint {
             AppOp::Subscribers(file) => AppReply::Subscribers(clients_of(file).into()).into(),
             AppOp::Deliveries(file) => AppReply::Deliveries(clients_of(file)).into(),
             // The permission for a node of another namespace is none for an agent.
-            AppOp::Report(_) | AppOp::ReportDeliveries(_) if namespace != DEFAULT_NAMESPACE => {
+            AppOp::ReportDeliveries(_) if namespace != DEFAULT_NAMESPACE => {
                 return Err(rejected("agents belong to the namespace default"));
             }
-            AppOp::Report(report) => {
-                reports.put(report.clone().into(), ReportKind::Expected, self.now());
-                Body::Done
-            }
+            AppOp::RetiredReport(never) => match *never {},
             AppOp::ReportDeliveries(report) => {
-                reports.put(report.clone(), ReportKind::Delivered, self.now());
+                reports.put(report.clone(), self.now());
                 Body::Done
             }
             AppOp::Read { .. } | AppOp::Search(_) => {
@@ -171,10 +168,6 @@ impl Endpoint {
     /// Applies a command to a copy of the state, and returns what it has done there.
     async fn try_out(&self, frame: &WriteScope<'_>, command: Command) -> WriteResult {
         let mut copy = State::clone(&self.parts.consensus.state());
-        if copy.version() < AppCommandV1::STATE_VERSION {
-            // Fails with the error that names the servers to upgrade.
-            self.propose_changes(&WriteScope { retry: None, ..*frame }, Vec::new()).await?;
-        }
         let index = copy.applied();
         let next = copy.log_position(LogIndex(index.0 + 1));
         let envelope = EnvelopeV1 {

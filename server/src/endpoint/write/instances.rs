@@ -12,12 +12,10 @@ use model::command::Command;
 use model::gossip::members::{Member, MemberState};
 use model::instance::names::{NACOS_ALIAS_PREFIX, nacos_second_key, nacos_service};
 use model::instance::{
-    CHANGES_MAX, InstanceChangeV1, InstanceCommandV1, InstanceCommandV2, InstanceOp,
-    InstanceStatementV1, METADATA_BYTES_MAX, StatementContentV1, owners,
+    CHANGES_MAX, InstanceChangeV1, InstanceCommandV2, InstanceOp, InstanceStatementV1,
+    METADATA_BYTES_MAX, StatementContentV1, owners,
 };
-use model::row::{
-    ClientKindV1, InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1, RegistrationVersionV1,
-};
+use model::row::{ClientKindV1, InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
 use model::rpc::{Body, RpcError};
 use state::{ChangeVerdict, State, StatementVerdict};
 
@@ -51,13 +49,11 @@ impl Endpoint {
             return Err(RpcError::NotReady);
         }
         let state = self.parts.consensus.state();
-        let has_versions = state.version() >= RegistrationVersionV1::STATE_VERSION;
         let judge = StatementJudge {
             frame,
             state: &state,
             kind,
             is_strict: self.parts.config.acl.strict_service_permissions,
-            has_versions,
             wall_ms: self.parts.clock.wall_ms(),
         };
         let mut verdicts: Vec<Verdict> = statements.iter_mut().map(|it| judge.judge(it)).collect();
@@ -75,17 +71,13 @@ impl Endpoint {
         let statements: Vec<_> = needed.map(|(statement, _)| statement).collect();
         if !statements.is_empty() {
             let command = InstanceCommandV2 { kind, accessor: frame.accessor(), statements };
-            let command = match has_versions {
-                true => Command::InstancesV2(Box::new(command)),
-                false => without_versions(command),
-            };
-            index = self.propose(frame, command).await?.0;
+            index = self.propose(frame, Command::InstancesV2(Box::new(command))).await?.0;
         }
         let state = self.parts.consensus.state();
         let tables = state.clients(frame.namespace);
         let results = verdicts.into_iter().zip(owned).map(|(verdict, owned)| {
             let is_found = result_of(verdict?.change)?;
-            Ok(match owned.filter(|_| has_versions) {
+            Ok(match owned {
                 Some((service, subject)) => {
                     Body::Registrations(vec![tables.registration(&service, subject)])
                 }
@@ -158,11 +150,12 @@ fn statements_of(
     op: &InstanceOp,
 ) -> Result<(Option<ClientKindV1>, Vec<InstanceStatementV1>), RpcError> {
     let (kind, statements): (_, Vec<_>) = match op {
-        InstanceOp::Write(kind, changes) | InstanceOp::WriteFor(kind, changes, _) => {
+        InstanceOp::Write(kind, changes) => {
             let statement = |it: &InstanceChangeV1| InstanceStatementV1::new("".into(), it.clone());
             (*kind, changes.iter().map(statement).collect())
         }
         InstanceOp::State(kind, statements, _) => (Some(*kind), statements.clone()),
+        InstanceOp::RetiredWriteFor(never) => match *never {},
         InstanceOp::Read { .. } => return Err(rejected("this operation is not a write")),
     };
     if statements.len() > CHANGES_MAX {
@@ -180,8 +173,6 @@ struct StatementJudge<'a> {
     state: &'a State,
     kind: Option<ClientKindV1>,
     is_strict: bool,
-    /// Whether all servers know the versions of registrations.
-    has_versions: bool,
     /// The time in Unix milliseconds.
     wall_ms: u64,
 }
@@ -215,16 +206,7 @@ impl StatementJudge<'_> {
         }
         statement.service = self.service_of(statement);
         let tables = self.state.clients(namespace);
-        match (self.has_versions, &statement.content) {
-            (true, _)
-            | (false, StatementContentV1::RemoveLeased(_) | StatementContentV1::Unheard(_)) => {
-                Ok(tables.judge_statement(kind, statement, self.wall_ms))
-            }
-            (false, StatementContentV1::Change(change)) => Ok(tables.judge(kind, change).into()),
-            (false, StatementContentV1::Heard(_)) => Err(RpcError::Protocol(
-                "instances have no owners until all servers are upgraded".into(),
-            )),
-        }
+        Ok(tables.judge_statement(kind, statement, self.wall_ms))
     }
 
     /// Returns the service under which the version of a statement is stored. Only the sender knows that
@@ -334,19 +316,6 @@ fn owned_registration(
     statement.owner.as_ref()?;
     let lease = LeaseKeyV1 { kind: kind?, id: statement.lease_id()? };
     Some((Name::clone(&statement.service), RegistrationSubjectV1::Lease(lease)))
-}
-
-/// Returns the command for a cluster that still has servers of release 0.3.0 or older.
-fn without_versions(command: InstanceCommandV2) -> Command {
-    let InstanceCommandV2 { kind, accessor, statements } = command;
-    let changes = statements.into_iter().filter_map(|statement| match statement.content {
-        StatementContentV1::Change(change) => Some(change),
-        // The leader has just found that the instance has a lease, and no later change.
-        StatementContentV1::RemoveLeased(key) => Some(InstanceChangeV1::Deregister(key)),
-        StatementContentV1::Heard(_) | StatementContentV1::Unheard(_) => None,
-    });
-    let changes = changes.collect();
-    Command::InstancesV1(Box::new(InstanceCommandV1 { kind, owner: accessor, changes }))
 }
 
 /// Returns whether the object of a change exists, and the catalog has no later change of it.

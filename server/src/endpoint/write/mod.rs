@@ -34,15 +34,14 @@ use futures_util::future::join_all;
 use model::acl::Resource;
 use model::appconfig::AppReply;
 use model::command::{
-    AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, Rejection,
-    RetryV1,
+    AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, RetryV1,
 };
 use model::rpc::{Body, CoordinateUpdate, KvWrite, Op, Request, RpcError, RpcResult};
 use model::znode::ZnodeReply;
 use model::{AclId, DEFAULT_NAMESPACE, LogIndex, Name, NodeId, SessionId};
 
 use super::family::acl::actor;
-use super::table::{may_be_batched, need};
+use super::table::need;
 use super::{Caller, Endpoint, WriteResult, rejected};
 use crate::acl::{self, AclSubject, RequiredPermission};
 use crate::consensus::Proposal;
@@ -84,7 +83,6 @@ impl Endpoint {
     ) -> RpcResult {
         let subject = self.authorize_write(request, caller).await?;
         self.require_for_write(&request.namespace).await?;
-        self.require_support(request).await?;
         let frame = WriteScope {
             namespace: &request.namespace,
             subject: &subject,
@@ -93,7 +91,6 @@ impl Endpoint {
             last_entry,
         };
         let (index, body) = match &request.op {
-            Op::Batch(ops) => self.batch(&frame, ops).await?,
             Op::AgentWrites { id, ops } => {
                 if !ops.iter().all(|op| matches!(op, Op::Register(_) | Op::Deregister { .. })) {
                     return Err(rejected("agents can only send registrations and deregistrations"));
@@ -238,9 +235,6 @@ impl Endpoint {
         }
         let frame = &frame.without_retry();
         let each = ops.iter().map(|op| async move {
-            if !may_be_batched(op) {
-                return Err(rejected("this operation is not allowed in a batch"));
-            }
             self.permit_in_batch(frame, op)?;
             self.write_one(frame, op).await
         });
@@ -284,24 +278,11 @@ impl Endpoint {
     /// Proposes a write to the catalog. A write that an agent sent is rejected if the name of the
     /// agent's node now belongs to another node.
     async fn write_catalog(&self, frame: &WriteScope<'_>, write: CatalogWriteV1) -> WriteResult {
-        let Some(id) = frame.agent else { return self.propose(frame, write.into()).await };
-        let write = NodeWriteV1 { id, write };
-        let state = self.parts.consensus.state();
-        if state.version() >= NodeWriteV1::STATE_VERSION {
-            return self.propose(frame, Command::NodeWriteV1(write)).await;
-        }
-        // During an upgrade, the log entry cannot contain the condition that the name still belongs
-        // to the node. In that case, only the leader checks the condition, before it proposes the
-        // entry. If the name's new owner registers at the same moment, the write may still be
-        // applied.
-        if let Some(name) = write.under()
-            && let Some(holder) = state.node(frame.namespace, name).and_then(|node| node.id)
-            && holder != id
-        {
-            return Err(RpcError::Rejected(Rejection::name_passed_on(name, id, holder)));
-        }
-        drop(state);
-        self.propose(frame, write.write.into()).await
+        let command = match frame.agent {
+            Some(id) => Command::NodeWriteV1(NodeWriteV1 { id, write }),
+            None => write.into(),
+        };
+        self.propose(frame, command).await
     }
 
     pub(super) async fn propose(&self, frame: &WriteScope<'_>, command: Command) -> WriteResult {

@@ -124,9 +124,8 @@ impl BlockedNodes {
             if namespace == NAMESPACE && (!is_in_use || health.output != blocked.output) {
                 wanted.insert(0, blocked);
             }
-            let added = (!wanted.is_empty()).then(|| failed_node::set_checks(node, wanted, state));
-            let removed =
-                outdated.values().map(|it| failed_node::remove_check(node, &it.id, state));
+            let added = (!wanted.is_empty()).then(|| failed_node::set_checks(node, wanted));
+            let removed = outdated.values().map(|it| failed_node::remove_check(node, &it.id));
             self.add_commands(&mut plan, namespace, added.into_iter().chain(removed));
         }
 
@@ -144,7 +143,7 @@ impl BlockedNodes {
         let mut plan = Vec::new();
         for namespace in state.namespaces_of_agent(&node.name) {
             let checks = unreachable_checks(node, namespace, state);
-            let removed = checks.map(|it| failed_node::remove_check(node, &it.id, state));
+            let removed = checks.map(|it| failed_node::remove_check(node, &it.id));
             self.add_commands(&mut plan, namespace, removed);
         }
         plan

@@ -449,7 +449,7 @@ impl SpaceTimers {
         if !shared.is_empty() {
             due.commands.push(expire(shared));
         }
-        if !marked.is_empty() && at.state.version() >= ClientLeaseCommandV1::MARK_STATE_VERSION {
+        if !marked.is_empty() {
             due.commands.push((Name::clone(namespace), ClientLeaseCommandV1::MarkKept(marked)));
         }
     }

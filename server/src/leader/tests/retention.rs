@@ -21,19 +21,16 @@ impl Stage {
 }
 
 #[tokio::test(start_paused = true)]
-async fn ended_lease_is_forgotten_with_one_entry_once_all_servers_know_the_command() {
-    for (version, removals) in [(11, 0), (12, 1)] {
-        let stage = stage();
-        stage.apply(Command::StateVersionV1(version));
-        stage.consensus.lead(Some(1));
+async fn ended_lease_is_forgotten_with_one_entry() {
+    let stage = stage();
+    stage.apply(Command::StateVersionV1(model::command::STATE_VERSION));
+    stage.consensus.lead(Some(1));
 
-        let statements =
-            vec![InstanceStatementV1::new("web".into(), InstanceChangeV1::EndLease(1))];
-        let end = InstanceCommandV2 { kind: Some(ClientKindV1::Nacos), accessor: None, statements };
-        stage.apply(Command::InstancesV2(Box::new(end)));
+    let statements = vec![InstanceStatementV1::new("web".into(), InstanceChangeV1::EndLease(1))];
+    let end = InstanceCommandV2 { kind: Some(ClientKindV1::Nacos), accessor: None, statements };
+    stage.apply(Command::InstancesV2(Box::new(end)));
 
-        assert_eq!(stage.removals_after(600).await, 0, "the end counts for ten minutes");
-        assert_eq!(stage.removals_after(300).await, removals, "state version {version}");
-        assert_eq!(stage.consensus.state().next_expiry_ms(NAMESPACE).is_none(), removals > 0);
-    }
+    assert_eq!(stage.removals_after(600).await, 0, "the end counts for ten minutes");
+    assert_eq!(stage.removals_after(300).await, 1);
+    assert_eq!(stage.consensus.state().next_expiry_ms(NAMESPACE), None);
 }

@@ -10,7 +10,7 @@ use openraft::raft::{
 
 use super::{
     AppendResponseV1, AppendV1, CheckpointsV1, DiskSpaceV1, EncodingError, EntryV1, LogIdV1,
-    MembershipV1, PayloadV1, SnapshotAnswerV1, SnapshotMetaV1, StatsV1, StatsV2, StatsV3,
+    MembershipV1, PayloadV1, SnapshotAnswerV1, SnapshotMetaV1, StatsV2, StatsV3,
     StoredMembershipV1, StreamAppendResponseV1, TransferResponseV1, TransferV1, VoteRequestV1,
     VoteResponseV1, VoteV1,
 };
@@ -35,29 +35,15 @@ impl From<DiskSpaceV1> for DiskStats {
 impl StatsV3 {
     /// Converts the report to the type that the rest of the server uses.
     pub(crate) fn stats(self) -> ServerStats {
-        ServerStats { may_vote: self.may_vote, ..self.second.stats() }
-    }
-}
-
-impl StatsV2 {
-    /// Converts the report to the type that the rest of the server uses.
-    pub(crate) fn stats(self) -> ServerStats {
-        let disk = self.disk.map(DiskStats::from);
-        ServerStats { disk, ..self.first.stats() }
-    }
-}
-
-impl StatsV1 {
-    /// Converts the report to the type that the rest of the server uses.
-    pub(crate) fn stats(self) -> ServerStats {
+        let StatsV2 { first, disk } = self.second;
         ServerStats {
-            id: self.node,
-            state_version: self.state_version,
-            last_term: self.last_log_id.map_or(0, |id| id.term),
-            last_index: self.last_log_id.map_or(0, |id| id.index),
-            contact_ms: self.contact_ms,
-            disk: None,
-            may_vote: true,
+            id: first.node,
+            state_version: first.state_version,
+            last_term: first.last_log_id.map_or(0, |id| id.term),
+            last_index: first.last_log_id.map_or(0, |id| id.index),
+            contact_ms: first.contact_ms,
+            disk: disk.map(DiskStats::from),
+            may_vote: self.may_vote,
         }
     }
 }

@@ -47,9 +47,8 @@ pub(super) fn is_alone(configuration: &StoredMembership, id: &RaftId) -> bool {
 
 /// Returns whether a server is in every set of voters of the configuration.
 ///
-/// Leaders up to release 0.4.0 change even a single voter through a joint configuration of the old and
-/// the new set (Raft §6). It may stay in place until the next change. This happens if the leader is
-/// lost during the change, or waits too long for a quorum.
+/// A stored log may end with a joint configuration of an old and a new set (Raft §6), if its leader was
+/// lost during a change. It stays in place until the next change.
 ///
 /// A server that votes in only one of the two sets is not counted as a voter here. The leader's
 /// tasks therefore request the change again, which completes it.
@@ -170,9 +169,8 @@ impl Node {
             return Ok(());
         }
         let RaftNode { name, address } = node;
-        let report = peer_stats::ask(&*self.transport, *address).await.map_err(RpcError::from)?;
-        let (found, knows) =
-            report.as_ref().map_or((id, 1), |stats| (stats.id, stats.state_version));
+        let stats = peer_stats::ask(&*self.transport, *address).await.map_err(RpcError::from)?;
+        let ServerStats { id: found, state_version: knows, .. } = stats;
         if found != id {
             return Err(rejected(format!("the server at {address} has the id {found}, not {id}")));
         }
@@ -183,10 +181,7 @@ impl Node {
                  {needed}: upgrade it"
             )));
         }
-        if let Some(stats) = report
-            && self.known(&RaftId(id)).is_none()
-            && self.is_foreign(stats, *address).await?
-        {
+        if self.known(&RaftId(id)).is_none() && self.is_foreign(stats, *address).await? {
             crate::problems::MERGED_CLUSTERS.fail(name, "that server belongs to another cluster");
             return Err(rejected(format!(
                 "server {name} ({id}) belongs to another cluster; see `muster doctor`"
@@ -217,7 +212,7 @@ impl Node {
             tokio::time::sleep(pause).await;
             waited += pause;
             let report = peer_stats::ask(&*self.transport, at).await.map_err(RpcError::from)?;
-            stats = report.filter(|new| new.id == stats.id).ok_or(RpcError::NotReady)?;
+            stats = Some(report).filter(|new| new.id == stats.id).ok_or(RpcError::NotReady)?;
         }
     }
 

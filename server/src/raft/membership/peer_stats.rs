@@ -3,7 +3,8 @@
 //!
 //! The reports determine the cluster's state version: the version of the replicated state's format.
 //! It determines which commands the log may contain. The leader raises the version once all voters
-//! support a newer one. Each command names the lowest version that allows it ([`Command::properties`]).
+//! support a newer one. Every server supports [`STATE_VERSION_MIN`], so a lower version is raised at
+//! once, before any other command. Each command names the lowest version that allows it ([`Command::properties`]).
 //!
 //! [`VersionGate`] keeps commands of a newer version out of the log, because a voter that does not support
 //! a command would stop. No command bypasses the gate: only the proposer writes commands to the
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::NodeId;
-use model::command::{Command, STATE_VERSION};
+use model::command::{Command, STATE_VERSION, STATE_VERSION_MIN};
 use model::rpc::{RpcError, UNHEALTHY_LAG};
 use net::{Channel, NetError};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -24,7 +25,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::consensus::{PeerStats, Proposal, ServerReport, ServerStats};
 use crate::problems;
 use crate::raft::Core;
-use crate::raft::encoding::{StatsRequestV1, StatsV1, StatsV2, StatsV3, message, read_message};
+use crate::raft::encoding::{StatsRequestV1, StatsV3, message, read_message};
 use crate::raft::metrics::{self, RaftMetrics, RoleMetrics};
 use crate::raft::replication::inbound::RaftRequestHandler;
 use crate::raft::replication::proposer::Proposer;
@@ -45,31 +46,18 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// of a newer version are rejected. During these rounds, the error asks the client to retry. Later,
 /// the error names the voter.
 const PATIENT_ROUNDS: u64 = 3;
-/// Version of the replicated state's format that is assumed for servers whose release cannot report
-/// one.
-const FIRST_VERSION: u32 = 1;
 
-/// Asks one server for its report. Returns `None` if its release does not support the request.
+/// Asks one server for its report.
 pub(in crate::raft) async fn ask(
     transport: &dyn RaftTransport,
     at: SocketAddr,
-) -> Result<Option<ServerStats>, NetError> {
+) -> Result<ServerStats, NetError> {
     let question = message(&StatsRequestV1 { newest: 3 });
-    let call = transport.call(at, Channel::RaftControl, method::STATS, question, ANSWER_MAX);
-    let answer = match call.await {
-        Ok(answer) => answer,
-        Err(NetError::Remote(RpcError::Protocol(_))) => return Ok(None),
-        Err(cause) => return Err(cause),
-    };
-    if let Ok(stats) = read_message::<StatsV3>(&answer) {
-        return Ok(Some(stats.stats()));
-    }
-    if let Ok(stats) = read_message::<StatsV2>(&answer) {
-        return Ok(Some(stats.stats()));
-    }
-    let stats: StatsV1 =
+    let answer =
+        transport.call(at, Channel::RaftControl, method::STATS, question, ANSWER_MAX).await?;
+    let stats: StatsV3 =
         read_message(&answer).map_err(|cause| RpcError::Protocol(cause.to_string()))?;
-    Ok(Some(stats.stats()))
+    Ok(stats.stats())
 }
 
 /// The leader's task that collects the servers' reports.
@@ -78,6 +66,9 @@ pub(in crate::raft) struct PeerStatsCollector {
     pub(in crate::raft) transport: Arc<dyn RaftTransport>,
     pub(in crate::raft) proposer: Proposer,
     pub(in crate::raft) publish: ValueSender<Arc<PeerStats>>,
+    /// The version to which one below [`STATE_VERSION_MIN`] is raised. It is higher if this server has
+    /// created the cluster, and all its voters have named a higher one.
+    pub(in crate::raft) first_version: ValueReceiver<u32>,
 }
 
 /// The term in which this server leads, and the log id of the Raft configuration. `None` if this
@@ -103,11 +94,17 @@ impl PeerStatsCollector {
             }
             if led_term.is_some() && (led_term != asked || due <= Instant::now()) {
                 due = Instant::now() + ROUND_EVERY;
+                if self.version() < STATE_VERSION_MIN {
+                    self.raise(self.first_version.get()).await;
+                }
+
                 let new_stats = self.round(&peer_stats, &servers).await;
                 log_lags(&peer_stats, &new_stats, &configuration);
                 peer_stats = new_stats;
                 self.publish.set(Arc::new(peer_stats.clone()));
-                self.raise(&peer_stats, &servers).await;
+                if let Some(common) = common(&peer_stats, &servers) {
+                    self.raise(common).await;
+                }
                 self.inbound.disk_space.quorum_has(majority_level(&peer_stats, &servers));
             }
             asked = led_term;
@@ -131,8 +128,8 @@ impl PeerStatsCollector {
                     return (*id, Some(us));
                 }
                 let stats = match ask(&*self.transport, *at).await {
-                    Ok(Some(stats)) if stats.id == *id => Some(stats),
-                    Ok(Some(stats)) => {
+                    Ok(stats) if stats.id == *id => Some(stats),
+                    Ok(stats) => {
                         let found = stats.id;
                         tracing::warn!(address = %at, expected = %id, %found,
                             "a Raft server's address now belongs to another server; if the \
@@ -140,7 +137,6 @@ impl PeerStatsCollector {
                              raft remove-peer`");
                         None
                     }
-                    Ok(None) => Some(first_release(*id)),
                     Err(error) => {
                         tracing::debug!(server = %id, address = %at, %error,
                             "server did not answer the leader's status request");
@@ -164,12 +160,14 @@ impl PeerStatsCollector {
         PeerStats { round: before.round + 1, reports }
     }
 
-    /// Raises the version of the replicated state's format if possible. All voters must have
-    /// reported that they support the new version. Learners that have reported must support it too.
-    async fn raise(&self, peer_stats: &PeerStats, servers: &[(NodeId, SocketAddr, bool)]) {
-        let Some(common) = common(peer_stats, servers) else { return };
+    fn version(&self) -> u32 {
+        self.inbound.published.state().version()
+    }
+
+    /// Raises the state version to `common`, which all servers support, unless it is that high already.
+    async fn raise(&self, common: u32) {
         let common = common.min(STATE_VERSION);
-        if common <= self.inbound.published.state().version() {
+        if common <= self.version() {
             return;
         }
         let proposal = Proposal {
@@ -182,6 +180,9 @@ impl PeerStatsCollector {
         let proposed = async {
             loop {
                 match self.proposer.propose(proposal.clone()).await {
+                    Err(RpcError::NoLeader) if !self.inbound.raft.is_leader() => {
+                        return Err(RpcError::NoLeader);
+                    }
                     Err(error) if error.may_retry() => sleep(PROPOSE_AGAIN).await,
                     settled => return settled,
                 }
@@ -236,15 +237,6 @@ pub(in crate::raft) fn votes(configuration: &StoredMembership, id: &RaftId) -> b
     configuration.get_joint_config().iter().any(|voters| voters.contains(id))
 }
 
-fn first_release(id: NodeId) -> ServerStats {
-    // The first releases cannot send reports, so the server's log position is unknown. With zeros,
-    // the server counts as unhealthy, which prompts the operator to upgrade it.
-    let (last_term, last_index, contact_ms) = (0, 0, None);
-    let state_version = FIRST_VERSION;
-    let (disk, may_vote) = (None, true);
-    ServerStats { id, state_version, last_term, last_index, contact_ms, disk, may_vote }
-}
-
 /// Returns the highest level of free disk space that a majority of the voters reaches. A commit
 /// needs space on a majority of the disks, so the leader rejects writes when this level is low. A
 /// voter that does not respond counts as having no space.
@@ -293,11 +285,26 @@ impl VersionGate {
         Self { core, published, peer_stats }
     }
 
+    /// Like [`Self::require`], but first waits for the command with which a new leader raises the version to
+    /// [`STATE_VERSION_MIN`].
+    pub(in crate::raft) async fn admit(&self, needed: u32, kind: &str) -> Result<(), RpcError> {
+        let has_minimum = || self.published.state().version() >= STATE_VERSION_MIN;
+        if !has_minimum() {
+            let mut applied = self.published.watch_applied();
+            let raised = timeout(ROUND_EVERY, applied.until(|_| has_minimum())).await;
+            raised.ok().and_then(Result::ok).ok_or(RpcError::NotReady)?;
+        }
+        self.require(needed, kind)
+    }
+
     /// Fails if the cluster has not reached the state version `needed`. `kind` names the command or
     /// operation that needs this version.
     pub(in crate::raft) fn require(&self, needed: u32, kind: &str) -> Result<(), RpcError> {
         if needed <= self.published.state().version() {
             return Ok(());
+        }
+        if needed <= STATE_VERSION_MIN {
+            return Err(RpcError::NotReady);
         }
         let configuration =
             metrics::look(&self.core, |metrics| Arc::clone(&metrics.membership_config));
@@ -349,9 +356,21 @@ mod tests {
         NodeId([n; 16])
     }
 
+    fn stats_of(id: NodeId) -> ServerStats {
+        ServerStats {
+            id,
+            state_version: STATE_VERSION,
+            last_term: 0,
+            last_index: 0,
+            contact_ms: None,
+            disk: None,
+            may_vote: true,
+        }
+    }
+
     fn peer_stats(round: u64, versions: &[(u8, u32)]) -> PeerStats {
         let report = |(n, state_version): &(u8, u32)| {
-            let stats = ServerStats { state_version: *state_version, ..first_release(id(*n)) };
+            let stats = ServerStats { state_version: *state_version, ..stats_of(id(*n)) };
             (id(*n), ServerReport { stats, fresh: true })
         };
         PeerStats { round, reports: versions.iter().map(report).collect() }
@@ -396,7 +415,7 @@ mod tests {
                 servers.push((id(n), at, true));
                 let Some(free) = *free else { continue };
                 let disk = Some(DiskStats { free, reserve: 100, low: free < 100 });
-                let stats = ServerStats { disk, ..first_release(id(n)) };
+                let stats = ServerStats { disk, ..stats_of(id(n)) };
                 list.reports.insert(id(n), ServerReport { stats, fresh: true });
             }
             assert_eq!(majority_level(&list, &servers), wanted, "{voters:?}");

@@ -37,13 +37,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
+use model::command::STATE_VERSION;
 use model::rpc::RpcError;
 use model::{LogIndex, Name, NodeId};
 use net::{Channel, NetError};
 use openraft::raft::VoteRequest;
 use openraft::{ChangeMembers, ReadPolicy};
 
-use super::peer_stats::votes;
+use super::peer_stats::{self, votes};
 use super::{is_alone, rejected};
 use crate::consensus::PeerStats;
 use crate::planted::{Bug, planted};
@@ -169,17 +170,17 @@ impl Node {
             return Err(rejected("this server belongs to a cluster already"));
         }
         let others = voters.iter().filter(|(id, ..)| *id != self.config.node_id);
-        let told = try_join_all(others.map(|(id, _, at)| async {
-            match permit_vote(&*self.transport, *id, *at, None).await {
-                // The other server runs an older release that does not know this request. Such a
-                // server takes part in Raft from the start and needs no permission.
-                Ok(()) | Err(NetError::Remote(RpcError::Protocol(_))) => Ok(()),
-                Err(cause) => Err(RpcError::from(cause)),
-            }
+        let versions = try_join_all(others.map(|(id, _, at)| async {
+            let stats = peer_stats::ask(&*self.transport, *at).await?;
+            permit_vote(&*self.transport, *id, *at, None).await?;
+            Ok::<_, NetError>(stats.state_version)
         }))
         .await?;
+        // The first leader then need not wait for the report of a voter that fails at once.
+        self.first_version.set(versions.iter().copied().fold(STATE_VERSION, u32::min));
+
         let permission =
-            if told.is_empty() { VotePermissionV1::Alone } else { VotePermissionV1::New };
+            if versions.is_empty() { VotePermissionV1::Alone } else { VotePermissionV1::New };
         self.inbound.begin(permission).await?;
         let nodes = voters.into_iter().map(|(id, name, address)| {
             let node = RaftNode { name, address };

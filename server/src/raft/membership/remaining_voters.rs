@@ -51,14 +51,12 @@ impl Node {
         }
         let address = self.addresses.get(&id).unwrap_or(configured);
         match peer_stats::ask(&*self.transport, address).await {
-            Ok(Some(stats)) if stats.id == id.0 => (!stats.may_vote).then(|| {
+            Ok(stats) if stats.id == id.0 => (!stats.may_vote).then(|| {
                 format!(
                     "server {id} has lost its log and cannot vote; wait until it is a non-voter"
                 )
             }),
-            // The server runs a release that sends no reports.
-            Ok(None) => None,
-            Ok(Some(_)) | Err(_) => {
+            Ok(_) | Err(_) => {
                 Some(format!("server {id} does not respond; start it, or remove it first"))
             }
         }

@@ -27,8 +27,8 @@ use super::pauses::MessagePauses;
 use super::transport::method;
 use crate::raft::encoding::{
     AddressedRequestV1, AppendResponseV1, AppendV1, CheckpointsV1, HashMismatchV1, LogIdV1,
-    StatsRequestV1, StatsV1, StatsV2, StatsV3, StreamAppendResponseV1, TransferResponseV1,
-    TransferV1, VoteRequestV1, VoteResponseV1, message, read_message,
+    StatsV1, StatsV2, StatsV3, StreamAppendResponseV1, TransferResponseV1, TransferV1,
+    VoteRequestV1, VoteResponseV1, message, read_message,
 };
 use crate::raft::fault::StorageFaultHandler;
 use crate::raft::membership::leadership::LeaderStatus;
@@ -118,17 +118,7 @@ impl RaftRequestHandler {
                 let answer = self.raft.handle_transfer_leader(request.into()).await;
                 Ok(message(&TransferResponseV1::from(&answer.map_err(refused)?)))
             }
-            method::STATS => {
-                let stats = self.stats();
-                // Servers of older releases send an empty body. They can only read the first
-                // version of the report.
-                let asked: Option<StatsRequestV1> = read_message(&body).ok();
-                Ok(match asked {
-                    Some(StatsRequestV1 { newest: 3.. }) => message(&stats),
-                    Some(StatsRequestV1 { newest: 2 }) => message(&stats.second),
-                    _ => message(&stats.second.first),
-                })
-            }
+            method::STATS => Ok(message(&self.stats())),
             method::PERMIT_VOTE => {
                 let leader: Option<VoteRequestV1> = self.addressed(&body)?;
                 self.permit_vote(leader).await?;
@@ -215,7 +205,7 @@ impl RaftRequestHandler {
         let age = self.data_age();
         let contact_ms = match leading {
             Some(status) => status.contact_ms(&self.contact).or(Some(0)),
-            // Leaders of all releases then count this server as unhealthy.
+            // The leader then counts this server as unhealthy.
             None if age >= UNHEALTHY_LAG => Some(rt::millis(age)),
             None => self.contact.ago_ms(),
         };

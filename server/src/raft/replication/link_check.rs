@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use net::{Channel, NetError};
+use net::Channel;
 
 use super::network::{RaftLinks, ServerAddresses};
 use super::transport::{RaftTransport, method};
@@ -93,8 +93,7 @@ impl LinkCheck {
         let call =
             self.transport.call(at, Channel::Snapshot, method::PROBE, body, self.probe_timeout);
 
-        // Servers up to release 0.4.0 answer with an error, after they have read the whole request.
-        matches!(call.await, Ok(_) | Err(NetError::Remote(_))).then_some(id)
+        call.await.ok().map(|_| id)
     }
 
     /// Returns `id` if that server says that it could lead.

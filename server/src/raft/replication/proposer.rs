@@ -16,7 +16,6 @@ use model::LogIndex;
 use model::command::{Command, EnvelopeV1, Outcome, Rejection};
 use model::rpc::RpcError;
 use model::wire::{self, WireKind};
-use openraft::LinearizerOption;
 use openraft::raft::ClientWriteResult;
 use rt::Clock;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -183,10 +182,9 @@ impl Proposer {
     pub(crate) async fn propose(&self, proposal: Proposal) -> ApplyResult {
         let Proposal { namespace, retry, actor, reason, command } = proposal;
         let properties = command.properties();
-        // A command that raises the state version is only proposed after all voters have reported
-        // that they support the new version.
+        // A command that raises the state version is only proposed if all voters support the new one.
         if !matches!(command, Command::StateVersionV1(_)) {
-            self.gate.require(properties.state_version, properties.name)?;
+            self.gate.admit(properties.state_version, properties.name).await?;
         }
         self.disk_space.admit(properties.growth)?;
         let is_urgent = is_urgent(&command, retry.is_some());
@@ -261,9 +259,6 @@ async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingPropo
             count = pending.recv_many(&mut arrived, BATCH_MAX) => if count == 0 { return },
             () = backlog_due => {}
         }
-        if stamping.wait_for_slow_followers().await {
-            arrived.extend(std::iter::from_fn(|| pending.try_recv().ok()).take(BATCH_MAX));
-        }
 
         let now = Clock::system().now();
         let mut add = |proposal: PendingProposal| {
@@ -311,22 +306,6 @@ async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingPropo
 }
 
 impl StampingContext {
-    /// If disks are slow, waits until a quorum answers, and returns true. Followers up to release
-    /// 0.4.0 answer only between two flushes, and openraft refuses writes at other times. Retries would
-    /// often miss these moments.
-    async fn wait_for_slow_followers(&self) -> bool {
-        let disk_wait = RaftTiming::disk_wait(self.delays.flush_time());
-        if disk_wait.is_zero() {
-            return false;
-        }
-
-        let option = LinearizerOption::new(Some(self.timing.lease()), true);
-        let confirming = self.raft.get_read_linearizer(option.with_wait_timeout(disk_wait));
-        // If this fails, openraft refuses the writes with the right error.
-        _ = tokio::time::timeout(disk_wait, confirming).await;
-        true
-    }
-
     /// Adds the time stamps to a proposal and passes it to openraft.
     async fn submit(
         &self,

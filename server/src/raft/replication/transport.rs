@@ -31,8 +31,7 @@ pub(crate) mod method {
     pub(crate) const CHECKPOINTS: u16 = RAFT + 6;
     /// Request `DifferenceV1`, empty response.
     pub(crate) const DIFFERENCE: u16 = RAFT + 7;
-    /// Asks a server for its report about itself. Request `StatsAskV1`, response `StatsV3` or
-    /// `StatsV2`. An empty request gets the response `StatsV1`.
+    /// Asks a server for its report about itself. Request `StatsRequestV1`, response `StatsV3`.
     pub(crate) const STATS: u16 = RAFT + 8;
     /// Permits the server to take part in Raft. The request is a leader's `VoteRequestV1`, or
     /// empty. The server sends an empty response once it has stored the permission.

@@ -4,15 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
-use model::command::{AutopilotCommandV1, Command, Outcome, RetryV1, STATE_VERSION};
-use model::row::AutopilotV1;
+use model::command::{Outcome, RetryV1, STATE_VERSION};
 use model::rpc::RpcError;
 use openraft::ChangeMembers;
 use openraft::raft::VoteRequest;
 
 use super::hub::{Hub, Server, address, cluster, leader, node_id, until};
-use crate::consensus::{Consensus as _, Proposal};
+use crate::consensus::Consensus as _;
 use crate::raft::metrics;
 use crate::raft::types::{RaftId, RaftNode, Vote, log_id};
 
@@ -439,55 +437,6 @@ async fn an_address_that_leads_to_another_server_is_refused() {
     servers.clear();
 }
 
-fn autopilot(min_quorum: u64) -> Proposal {
-    let row = AutopilotV1 { min_quorum, ..AutopilotV1::default() };
-    Proposal {
-        namespace: "default".into(),
-        retry: None,
-        actor: "".into(),
-        reason: "".into(),
-        command: Command::AutopilotV1(AutopilotCommandV1::Set(row)),
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_command_is_rejected_until_every_voter_supports_it() {
-    let hub = Hub::default();
-    let mut servers = Vec::new();
-    for number in 1..=3 {
-        servers.push(Server::start(&hub, number).await);
-    }
-    hub.announce(address(3), 1);
-    let voters = (1..=3).map(|n| (node_id(n), format!("node{n}").into(), address(n))).collect();
-    servers[0].raft.initialize(voters).await.expect("initialised");
-    let at = leader(&servers).await;
-    until("all were asked", || (servers[at].raft.peer_stats().get().round > 0).then_some(())).await;
-    let refused = servers[at].raft.propose(autopilot(1)).await.expect_err("one is too old");
-    let text = refused.to_string();
-    assert!(text.contains("node3") && text.contains("state version 2"), "{text}");
-    // Commands that the older server supports are still accepted.
-    servers[at].set("k", "v").await.expect("written");
-    everywhere(&servers, "k", "v").await;
-
-    hub.announce(address(3), 2);
-    until("it is upgraded", || (servers[at].raft.state().version() == 2).then_some(())).await;
-    servers[at].raft.propose(autopilot(1)).await.expect("all know it");
-
-    // Crash the leader that raised the state version. The version stays the same, whichever voters
-    // are running.
-    let old = servers.remove(at).crash().await;
-    let next = leader(&servers).await;
-    servers[next].raft.propose(autopilot(2)).await.expect("all knew it once");
-    // A server that does not support the new state version cannot join any more.
-    let fourth = Server::start(&hub, 4).await;
-    hub.announce(address(4), 1);
-    let refused = servers[next].raft.add_server(node_id(4), "node4".into(), address(4)).await;
-    assert!(refused.expect_err("too old").to_string().contains("upgrade"));
-    hub.announce(address(4), 2);
-    servers[next].raft.add_server(node_id(4), "node4".into(), address(4)).await.expect("let in");
-    drop((old, fourth));
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_restore_reports_its_result_however_long_its_entries_take_to_apply() {
     let hub = Hub::default();
@@ -524,49 +473,6 @@ async fn a_restore_reports_its_result_however_long_its_entries_take_to_apply() {
         "the piece and the last entry have waited"
     );
     everywhere(&servers, "k", "archived").await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_restore_waits_until_a_new_cluster_supports_the_archive() {
-    let hub = Hub::default();
-    let servers = cluster(&hub, 3).await;
-    let at = leader(&servers).await;
-    servers[at].set("k", "archived").await.expect("written");
-    let raised = || (servers[at].raft.state().version() == STATE_VERSION).then_some(());
-    until("the state version is raised", raised).await;
-    let (_, archive) = servers[at].raft.archive("dc1").expect("an archive");
-    let archive: Vec<_> = archive.collect().await;
-
-    // In the new cluster, the third server has an old release and keeps the state version low.
-    let hub = Hub::default();
-    let mut servers = Vec::new();
-    for number in 1..=3 {
-        servers.push(Server::start(&hub, number).await);
-    }
-    hub.announce(address(3), 1);
-    let voters = (1..=3).map(|n| (node_id(n), format!("node{n}").into(), address(n))).collect();
-    servers[0].raft.initialize(voters).await.expect("initialised");
-    if leader(&servers).await == 2 {
-        servers[2].raft.transfer(Some(node_id(1))).await.expect("transferred");
-    }
-    let old = leader(&servers).await;
-    let refused = servers[old].raft.restore(Box::pin(stream::iter(archive.clone()))).await;
-    assert!(refused.expect_err("too old").to_string().contains("node3"));
-
-    // The third server is upgraded, but the next leader cannot ask for its version at first.
-    hub.cut(address(3));
-    hub.announce(address(3), STATE_VERSION);
-    let at = 1 - old;
-    servers[old].raft.transfer(Some(servers[at].id)).await.expect("transferred");
-    until("the other leads", || servers[at].raft.leadership().get().is_leader.then_some(())).await;
-    assert_eq!(servers[at].raft.state().version(), 1);
-    let late = async {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        hub.heal(address(3));
-    };
-    let restore = servers[at].raft.restore(Box::pin(stream::iter(archive)));
-    tokio::join!(restore, late).0.expect("restored");
-    assert_eq!(servers[at].get("k").as_deref(), Some("archived"));
 }
 
 #[tokio::test(start_paused = true)]

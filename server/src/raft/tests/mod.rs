@@ -15,3 +15,4 @@ mod recovery;
 mod resume;
 mod sockets;
 mod uploads;
+mod versions;

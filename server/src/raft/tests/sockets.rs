@@ -42,7 +42,7 @@ async fn start_with_pool(
         node_id: NodeId([number; 16]),
         role: NodeRole::Server,
         datacenter: "dc1".to_owned(),
-        state_version: 1,
+        state_version: model::command::STATE_VERSION,
     };
     let (clock, rng) = (Clock::system(), Rng::from_seed(number.into()));
     // On a busy machine, connecting may take longer than the default limit of 2 s.
@@ -303,7 +303,7 @@ async fn a_server_does_not_count_as_the_former_one_at_its_address() {
     let first = start(1, bind_again(first_at).await, Some(&directory), &tasks).await;
     let reached = async {
         let asked = || peer_stats::ask(&*first.0.transport, second_at);
-        while !matches!(asked().await, Ok(Some(stats)) if stats.id == NodeId([3; 16])) {
+        while !matches!(asked().await, Ok(stats) if stats.id == NodeId([3; 16])) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };

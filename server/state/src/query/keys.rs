@@ -140,7 +140,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::SessionRenew { .. }
         | Op::TransferLeader { .. }
         | Op::RemovePeer { .. }
-        | Op::Batch(_)
+        | Op::RetiredBatch(_)
         | Op::AgentWrites { .. }
         | Op::AutopilotConfiguration
         | Op::AutopilotState
@@ -168,7 +168,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::PreparedQueryExplain { .. }
         | Op::PreparedQueryRemote(_)
         | Op::AtIndex { .. }
- | Op::InstanceDelta { .. }
+ | Op::RetiredInstanceDelta(_)
         // Transactions never block, not even if they only read.
         | Op::RangeTxn(_)
         | Op::Txn(_) => Vec::new(),

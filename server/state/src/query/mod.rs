@@ -144,7 +144,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::SessionRenew { .. }
         | Op::TransferLeader { .. }
         | Op::RemovePeer { .. }
-        | Op::Batch(_)
+        | Op::RetiredBatch(_)
         | Op::AgentWrites { .. }
         | Op::AutopilotState
         | Op::AutopilotConfigure { .. }
@@ -170,7 +170,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::RangeTxn(_)
         | Op::History(_)
         | Op::AtIndex { .. }
-        | Op::InstanceDelta { .. }
+        | Op::RetiredInstanceDelta(_)
         | Op::Txn(_) => return None,
     })
 }

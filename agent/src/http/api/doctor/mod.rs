@@ -14,7 +14,7 @@ use model::diagnosis::{
     AgentFactsSource, DiagnosisOp, DiagnosisReply, INDIRECT_SERVERS, NodeProblem,
 };
 use model::gossip::members::MemberState;
-use model::problem_report::{AgentProblems, servers_collect_reports};
+use model::problem_report::AgentProblems;
 use model::row::NameMap;
 use model::rpc::{Body, ClientProtocol, Consistency, Instance, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
@@ -125,7 +125,7 @@ async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse
     );
     let blocked_nodes = match blocked {
         Ok(DiagnosisReply::BlockedNodes(nodes)) => nodes,
-        // An older server does not know this request. The survey reports all other errors.
+        // The survey reports the error.
         _ => Vec::new(),
     };
     let survey = match survey {
@@ -149,7 +149,7 @@ async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse
         ClusterEvidence { blocked_nodes, trials, problems, ..ClusterEvidence::new(survey, gossip) };
     evidence.problems.extend(remote_problems);
     if has_leader {
-        evidence.reports = Box::pin(agent_problems(&call, &options)).await;
+        evidence.reports = Some(Box::pin(agent_problems(&call, &options)).await);
     }
     if options.dc.is_empty() {
         if let Ok(caller) = &caller {
@@ -168,27 +168,21 @@ async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse
 async fn server_problems(call: &Call, options: &Options) -> Vec<NodeProblem> {
     match diagnose(call, options, DiagnosisOp::Problems).await {
         Ok(DiagnosisReply::Problems(problems)) => problems,
-        // An older server does not know this request. The survey reports all other errors.
+        // The survey reports the error.
         _ => Vec::new(),
     }
 }
 
-/// Asks the leader for the reports of agents. Returns `None` if there are neither reports nor client agents.
-async fn agent_problems(call: &Call, options: &Options) -> Option<Result<AgentProblems, String>> {
-    let members = call.context.gossip.members();
-    if options.dc.is_empty() && !servers_collect_reports(&members) {
-        let has_clients = members.alive().any(|member| !member.is_server());
-        return has_clients.then(|| Err("the release of a server is too old".to_owned()));
-    }
-
+/// Asks the leader for the reports of agents.
+async fn agent_problems(call: &Call, options: &Options) -> Result<AgentProblems, String> {
     let options = Options { consistency: Consistency::Default, ..options.clone() };
     let answer = timeout(LEADER_MAX, diagnose(call, &options, DiagnosisOp::AgentProblems)).await;
-    Some(match answer {
+    match answer {
         Ok(Ok(DiagnosisReply::AgentProblems(problems))) => Ok(problems),
         Ok(Ok(_)) => Err(RpcError::unexpected_reply().to_string()),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("the leader has not answered in time".to_owned()),
-    })
+    }
 }
 
 /// Returns the severe problems of another datacenter's servers, named as in the WAN pool.

@@ -18,7 +18,7 @@ impl TestLeader {
     /// Registers `count` instances of one service, spread over the time between two heartbeats.
     fn with_instances(count: u64, ports: PortState) -> Self {
         let mut leader = Self { range: ProbeRange::Network, ports, ..Self::new() };
-        leader.apply(Command::StateVersionV1(ClientLeaseCommandV1::MARK_STATE_VERSION));
+        leader.apply(Command::StateVersionV1(model::command::STATE_VERSION));
         for id in 0..count {
             leader.run_until(id * 3_000 / count);
             leader.register(NACOS, id..id + 1);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use model::NodeId;
+use model::command::STATE_VERSION;
 use redb::backends::{FileBackend, InMemoryBackend};
 use redb::{
     Builder, Database, DatabaseError, ReadableDatabase as _, ReadableTable, TableDefinition,
@@ -25,7 +26,7 @@ use super::transfer::take_over;
 use super::witness::{self, Witness, WitnessError, WitnessFile};
 use crate::raft::encoding::{LogIdV1, VotePermissionV1, VoteV1};
 use crate::raft::fault::StartError;
-use crate::raft::types::{LogId, entry_bytes};
+use crate::raft::types::{LogId, entry_bytes, raised_version};
 
 pub(super) const LOG: TableDefinition<'static, u64, &'static [u8]> = TableDefinition::new("log");
 pub(super) const META: TableDefinition<'static, &'static str, &'static [u8]> =
@@ -43,8 +44,6 @@ pub(super) mod meta {
 }
 
 /// Version of the log's format. Format 2 added the journal, which contains the newest commits.
-/// Releases that only know format 1 would miss these commits, so they refuse to open a log in
-/// format 2.
 const FORMAT: u32 = 2;
 pub(super) const FILE: &str = "raft.redb";
 pub(super) const JOURNAL: &str = "journal";
@@ -451,9 +450,7 @@ fn whole(
     let last = last.max(purged);
     let committed = committed.map(LogId::from).filter(|committed| Some(*committed) <= last);
     let vote = vote.map(Into::into);
-    // Older releases let every server take part in Raft and store no permission to vote. A vote or
-    // a log entry without a permission therefore comes from an older release. In that case, this
-    // server may continue to vote.
+    // A log from before the row `enrolled` existed has a vote or an entry without it. Its server may vote.
     let used = vote.is_some() || last.is_some();
     let vote_permission = told.or(used.then_some(VotePermissionV1::New));
     let found = RecoveredLog { vote, committed, purged, last, vote_permission, sizes };
@@ -481,6 +478,10 @@ fn scan(
         if entry.log_id.index != index || !follows || before > Some(entry.log_id) {
             let what = format!("log entry {index} does not follow the one before it");
             return Err(StartError::damaged(path, what));
+        }
+        if let Some(version) = raised_version(&entry).filter(|it| *it > STATE_VERSION) {
+            let what = format!("state version {version} from log entry {index} on");
+            return Err(StartError::NewerState { path: path.to_owned(), what });
         }
         sizes.push(index, entry_bytes(&entry));
         last = Some(entry.log_id);

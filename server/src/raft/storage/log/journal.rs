@@ -201,7 +201,7 @@ fn header(mark: [u8; 8]) -> [u8; HEADER] {
 }
 
 /// Returns the bodies of all intact records whose commit number is higher than `after`, sorted by
-/// this number. Finds them anywhere in the file, because older releases do not divide it into
+/// this number. Finds them anywhere in the file, because a stored journal may not be divided into
 /// halves.
 fn records_after(bytes: &[u8], mark: [u8; 8], after: u64) -> BTreeMap<u64, &[u8]> {
     let marks = memchr::memmem::Finder::new(&mark);

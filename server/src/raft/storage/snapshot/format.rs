@@ -5,6 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
 use std::sync::mpsc;
 
+use model::command::STATE_VERSION;
 use model::wire::{self, WireKind};
 use sha2::{Digest as _, Sha256};
 use state::State;
@@ -83,6 +84,14 @@ pub(crate) enum SnapshotError {
         found: u32,
         /// The newest format that this release reads.
         known: u32,
+    },
+    /// The file is intact, but has the state of a newer release.
+    #[error("snapshot {path} has {what}")]
+    NewerState {
+        /// The file.
+        path: PathBuf,
+        /// What is too new.
+        what: String,
     },
 }
 
@@ -357,9 +366,13 @@ pub(super) fn load<R: Read + Send>(
             path: path.clone(),
             cause,
         })?;
-        let damaged = |cause: state::snapshot::SnapshotError| SnapshotError::Damaged {
-            path: path.clone(),
-            what: cause.to_string(),
+        let damaged = |cause: state::snapshot::SnapshotError| match cause {
+            // The checksum of the block was right.
+            state::snapshot::SnapshotError::Block { number, .. } => SnapshotError::NewerState {
+                path: path.clone(),
+                what: format!("rows of an unknown kind in block {number}"),
+            },
+            cause => SnapshotError::Damaged { path: path.clone(), what: cause.to_string() },
         };
         let mut loader = SnapshotLoader::new();
         let mut refused = None;
@@ -375,5 +388,10 @@ pub(super) fn load<R: Read + Send>(
             None => loader.finish().map_err(damaged),
         }
     })?;
+
+    if state.version() > STATE_VERSION {
+        let what = format!("state version {}", state.version());
+        return Err(SnapshotError::NewerState { path, what });
+    }
     Ok((meta, state))
 }

@@ -140,7 +140,7 @@ fn a_session_that_a_restore_ends_deletes_its_file() {
     assert!(archive.kv(KvCommandV1::Acquire(put("k/f", "a"), sid(1))));
     // A live node with another id has the name of the session's node now.
     let mut machine = Machine::default();
-    machine.run(Command::StateVersionV1(AppCommandV1::STATE_VERSION));
+    machine.run(Command::StateVersionV1(model::command::STATE_VERSION));
     machine.register(node("n1", 2), vec![], vec![check("n1", "serfHealth", Status::Passing, "")]);
     assert_eq!(restore(&mut machine, &archive), Outcome::Done);
     assert_eq!((machine.row("k/f"), machine.kinds("f")), (None, vec!["key", "delete"]));
