@@ -88,6 +88,12 @@ pub trait Consensus: Send + Sync + 'static {
     /// from a leader.
     fn ready(&self) -> bool;
 
+    /// Returns whether this server's state must answer no read, because the cluster around it has another
+    /// history.
+    fn has_other_history(&self) -> bool {
+        false
+    }
+
     /// Returns the index of the current Raft configuration, and the servers in it.
     fn configuration(&self) -> (u64, Vec<RaftServer>);
 

@@ -49,6 +49,7 @@ pub(crate) async fn run(context: LeaderlessContext) {
     let delays = context.consensus.delays();
     let mut reminder = Reminder::new(PATIENCE + ELECTION_MAX * context.config.raft_multiplier);
     let mut problem = problems::FIRST_CONTACT.handle();
+    let mut lost_data = problems::LOST_DATA.handle();
     loop {
         let seen = leadership.get_new();
         set_gauges(&seen);
@@ -64,12 +65,15 @@ pub(crate) async fn run(context: LeaderlessContext) {
                 let errors = context.errors(unreachable).await;
                 let is_new_cluster = matches!(cause, Cause::NoCluster { .. });
                 problem.set(errors.as_ref().filter(|_| is_new_cluster));
+                lost_data.set(cause.lost_data());
 
                 let warning = match errors {
                     Some(errors) => format!("{cause}. Cannot reach {errors}"),
                     None => cause.to_string(),
                 };
-                let is_due = !is_new_cluster || reminder.on_new_cluster(&warning, now);
+                // The errors of a running cluster vary, but only another cause is news.
+                let news = if is_new_cluster { warning.clone() } else { cause.to_string() };
+                let is_due = reminder.on_cause(&news, now);
                 // Finding the cause takes a moment. Do not warn if a leader has been elected in the
                 // meantime.
                 if is_due && leadership.get().leader.is_none() {
@@ -78,6 +82,7 @@ pub(crate) async fn run(context: LeaderlessContext) {
             }
             Report::Found(without) => {
                 problem.succeed();
+                lost_data.succeed();
                 tracing::info!(
                     seconds_without = without.as_secs(),
                     "the cluster has a leader again"
@@ -114,7 +119,7 @@ struct Reminder {
     /// there is a leader.
     missing: Option<(Instant, Instant)>,
     warned: bool,
-    /// The last warning about a cluster that does not exist yet, and its time.
+    /// The cause in the last warning, and its time.
     last_warning: Option<(String, Instant)>,
 }
 
@@ -136,6 +141,7 @@ impl Reminder {
     /// Records whether a leader is known now, and returns what to report.
     fn look(&mut self, known: bool, now: Instant) -> Report {
         if known {
+            self.last_warning = None;
             let since = self.missing.take().map_or(now, |(since, _)| since);
             return match std::mem::take(&mut self.warned) {
                 true => Report::Found(now.saturating_duration_since(since)),
@@ -151,9 +157,9 @@ impl Reminder {
         Report::Missing
     }
 
-    /// Schedules the next look soon, because the servers of a new cluster start one after the other.
-    /// Returns whether the warning is news, or has not been logged for a while.
-    fn on_new_cluster(&mut self, warning: &str, now: Instant) -> bool {
+    /// Schedules the next look soon, because servers start one after the other.
+    /// Returns whether the cause is news, or has not been logged for a while.
+    fn on_cause(&mut self, warning: &str, now: Instant) -> bool {
         self.missing = self.missing.map(|(since, _)| (since, now + self.patience));
 
         let last = self.last_warning.as_ref();
@@ -174,9 +180,14 @@ impl Reminder {
 /// warning.
 #[derive(Debug, PartialEq, Eq)]
 enum Cause {
+    /// See [`Consensus::has_other_history`].
+    OtherHistory,
     /// This server has no Raft configuration yet. `others` is the number of other servers that it
     /// knows.
     NoCluster { bootstrap: BootstrapMode, others: usize },
+    /// Too few servers with data run, and the servers `empty` cannot take the place of the others.
+    /// `holders` have the data.
+    LostData { empty: Vec<Name>, holders: Vec<Name> },
     /// Other servers have contact with a leader, but this server receives nothing from that leader.
     NotHeard { leader: SocketAddr, us: SocketAddr },
     /// Enough servers answer, but this one cannot store votes and entries in time.
@@ -186,10 +197,20 @@ enum Cause {
 }
 
 impl Cause {
+    /// Says which servers lack their data, if that is the cause.
+    fn lost_data(&self) -> Option<String> {
+        let Self::LostData { empty, holders } = self else { return None };
+        Some(format!(
+            "these servers run, but have no data, so they cannot vote: {}. The cluster's data is on: {}",
+            empty.join(", "),
+            holders.join(", ")
+        ))
+    }
+
     /// Whether enough servers answer to elect a leader.
     fn has_quorum(&self) -> bool {
         match self {
-            Self::NoCluster { .. } => false,
+            Self::OtherHistory | Self::NoCluster { .. } | Self::LostData { .. } => false,
             Self::NotHeard { .. } | Self::SlowDisk => true,
             Self::NoMajority { voters, silent, without_log } => {
                 voters - silent.len() - without_log.len() > voters / 2
@@ -202,17 +223,21 @@ impl LeaderlessContext {
     /// Also returns the names and addresses of the servers that may be out of reach.
     async fn cause(&self) -> (Cause, Vec<(Name, SocketAddr)>) {
         let Config { node_id, rpc_advertise, .. } = *self.config;
-        let answers = ask_servers(&self.config, &*self.consensus, &*self.peers).await;
+        if self.consensus.has_other_history() {
+            return (Cause::OtherHistory, Vec::new());
+        }
+
+        let others = self.other_servers();
+        let asking = ask_servers(&self.config, &*self.consensus, &*self.peers);
+        let (answers, running) = tokio::join!(asking, self.running_servers(&others));
         if answers.servers.is_empty() {
-            let others = self.other_servers();
             let cause = Cause::NoCluster { bootstrap: self.config.bootstrap, others: others.len() };
-            return (cause, others);
+            return (lost_data(&running).unwrap_or(cause), others);
         }
 
         let cause = match judge(node_id, rpc_advertise, &answers.servers, &answers.infos) {
-            cause if cause.has_quorum() && self.consensus.delays().is_disk_slow() => {
-                Cause::SlowDisk
-            }
+            cause if !cause.has_quorum() => lost_data(&running).unwrap_or(cause),
+            _ if self.consensus.delays().is_disk_slow() => Cause::SlowDisk,
             cause => cause,
         };
         let is_silent = |it: &&RaftServer| it.id != node_id && !answers.infos.contains_key(&it.id);
@@ -231,6 +256,25 @@ impl LeaderlessContext {
         servers.filter_map(|it| Some((it.name.clone(), it.rpc_address()?))).collect()
     }
 
+    /// Returns the names of this server and of those that answer, each with whether it has data. Returns
+    /// none if one of them has a leader.
+    async fn running_servers(&self, others: &[(Name, SocketAddr)]) -> Vec<(Name, bool)> {
+        let question = ServerInfoRequest { bootstrap_promise: false };
+        let infos = join_all(others.iter().map(|(_, at)| self.peers.info(*at, question))).await;
+
+        let mut running =
+            vec![(self.config.node_name.as_str().into(), !self.consensus.is_uninitialized())];
+        for ((name, _), info) in others.iter().zip(infos) {
+            match info {
+                Ok(info) if info.leader.is_some() => return Vec::new(),
+                Ok(info) => running.push((name.clone(), !info.is_uninitialized)),
+                Err(_) => {}
+            }
+        }
+        running.sort();
+        running
+    }
+
     /// Asks these servers for their status. Returns the name, address and error of those that do not
     /// answer, or `None` if all do.
     async fn errors(&self, servers: Vec<(Name, SocketAddr)>) -> Option<String> {
@@ -243,6 +287,16 @@ impl LeaderlessContext {
         let errors: Vec<String> = join_all(asking).await.into_iter().flatten().collect();
         (!errors.is_empty()).then(|| errors.join("; "))
     }
+}
+
+/// Returns [`Cause::LostData`] if some of the running servers have data, and others have none.
+fn lost_data(running: &[(Name, bool)]) -> Option<Cause> {
+    let names = |with_data: bool| -> Vec<Name> {
+        running.iter().filter(|it| it.1 == with_data).map(|(name, _)| name.clone()).collect()
+    };
+    let empty = names(false);
+    let holders = names(true);
+    (!empty.is_empty() && !holders.is_empty()).then_some(Cause::LostData { empty, holders })
 }
 
 /// Determines from the other servers' responses why there is no leader.
@@ -307,6 +361,13 @@ impl fmt::Display for Cause {
                 "no leader: this server should start a new cluster but has not been able to; \
                  an earlier error says why",
             ),
+            Self::OtherHistory => f.write_str(
+                "no leader: the other servers have another history than this one; see `muster doctor`",
+            ),
+            Self::LostData { .. } => {
+                let servers = self.lost_data().unwrap_or_default();
+                write!(f, "no leader: {servers}. {}", problems::LOST_DATA.remedy)
+            }
             Self::NotHeard { leader, us } => write!(
                 f,
                 "no leader: other servers follow the leader at {leader}, but it does not reach this \
@@ -491,7 +552,7 @@ mod tests {
     }
 
     #[test]
-    fn the_warning_about_a_new_cluster_is_repeated_when_it_changes() {
+    fn the_warning_is_repeated_when_it_changes() {
         let start = Clock::system().now();
         let mut reminder = Reminder::new(Duration::from_secs(4));
         reminder.look(false, start);
@@ -500,7 +561,7 @@ mod tests {
         {
             let now = start + Duration::from_secs(second);
             assert_eq!(reminder.look(false, now), Report::Missing);
-            assert_eq!(reminder.on_new_cluster(warning, now), is_due, "at {second} s");
+            assert_eq!(reminder.on_cause(warning, now), is_due, "at {second} s");
         }
     }
 

@@ -68,6 +68,37 @@ pub(crate) static MERGED_CLUSTERS: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(25);
 
+pub(crate) static OTHER_HISTORY: ProblemKind = ProblemKind::new(
+    "other-history",
+    "form one cluster with all servers",
+    "Keep the data of both sides, because either may have the only copy of a write. To let a server join \
+     the other side, stop it and run `muster operator raft reset -force`, which moves its data aside. The \
+     manual has the steps under \"Disaster recovery\".",
+)
+.severe()
+.at_once();
+
+/// The leader compares the states each second while they differ.
+pub(crate) static STATES_DIFFER: ProblemKind = ProblemKind::new(
+    "states-differ",
+    "confirm that all servers have the same data",
+    "Save a snapshot of each server with `muster snapshot save -stale`, and keep their data directories. \
+     Then run `muster operator raft reset -force` on those whose data is wrong.",
+)
+.severe()
+.at_once()
+.lapsing(15);
+
+pub(crate) static LOST_DATA: ProblemKind = ProblemKind::new(
+    "lost-data",
+    "elect a leader, because too many servers lack their data",
+    "Start the missing servers with their old data directories. If these are lost, recover the cluster \
+     with peers.json on a server that has the data, as the manual says under \"Disaster recovery\". Do \
+     not empty that server's data directory.",
+)
+.severe()
+.at_once();
+
 pub(crate) static FIRST_CONTACT: ProblemKind = ProblemKind::new(
     "first-contact",
     "reach the servers with which it should form a cluster",

@@ -88,7 +88,7 @@ async fn start_here(
     let config = Arc::new(config);
     let storage = SimStorage { disk, on_fault };
     let raft = storage
-        .start_raft(raft_config(&config), Arc::clone(&transport), clock.clone(), tasks)
+        .start_raft(raft_config(&config, boot_id), Arc::clone(&transport), clock.clone(), tasks)
         .await?;
     let components = ServerComponents {
         config,

@@ -101,7 +101,7 @@ async fn start_server(
     pool.connect_from(address.ip());
     let old_members = OldMembers::follow(Arc::clone(&gossip), NodeRole::Server, tasks);
     pool.refuse_old_members(old_members.clone());
-    let raft = start_raft(&config, pool.clone(), clock.clone(), tasks).await?;
+    let raft = start_raft(&config, boot_id, pool.clone(), clock.clone(), tasks).await?;
     let (members, running) = (Arc::clone(&gossip), Arc::downgrade(&raft));
     pool.recognize_servers_with(move |node| {
         running.upgrade().is_some_and(|raft| is_known_server(members.as_ref(), &*raft, node))
@@ -155,15 +155,18 @@ async fn start_server(
 
 async fn start_raft(
     config: &Config,
+    boot_id: NodeId,
     pool: Pool,
     clock: Clock,
     tasks: &Tasks,
 ) -> Result<Arc<Raft>, StartError> {
     #[cfg(feature = "sim")]
     if let Some(storage) = raft::sim::SimStorage::of_this_process() {
-        return Ok(storage.start_raft(raft_config(config), Arc::new(pool), clock, tasks).await?);
+        return Ok(storage
+            .start_raft(raft_config(config, boot_id), Arc::new(pool), clock, tasks)
+            .await?);
     }
-    Ok(Raft::start(raft_config(config), pool, clock, tasks).await?)
+    Ok(Raft::start(raft_config(config, boot_id), pool, clock, tasks).await?)
 }
 
 /// The parts that the endpoint, the leader's tasks and bootstrapping share.
@@ -179,9 +182,10 @@ pub(crate) struct ServerComponents {
 }
 
 /// Returns the settings of Raft.
-pub(crate) fn raft_config(config: &Config) -> RaftConfig {
+pub(crate) fn raft_config(config: &Config, boot_id: NodeId) -> RaftConfig {
     RaftConfig {
         node_id: config.node_id,
+        boot_id,
         id_is_new: config.node_id_is_new,
         node_name: config.node_name.as_str().into(),
         advertise: config.rpc_advertise,

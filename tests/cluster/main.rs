@@ -21,6 +21,7 @@ mod federation;
 mod form;
 mod forwarding;
 mod handover;
+mod histories;
 mod large;
 mod large_archive;
 mod leave;

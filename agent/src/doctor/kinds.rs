@@ -36,8 +36,8 @@ pub(super) static CLUSTER_UNKNOWN: FindingKind = problem(
 pub(super) static NO_LEADER: FindingKind = problem(
     ("no-leader", Failure, "servers"),
     "The cluster has no leader, so nothing can be changed.",
-    "More than half of the voting servers must run, and reach each other. Their logs name the \
-     missing ones.",
+    "More than half of the voting servers must run with their data, and reach each other. Their logs \
+     name the missing ones.",
 );
 pub(super) static SERVERS_HIDDEN: FindingKind = problem(
     ("servers-hidden", Unknown, "servers"),

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use crate::{Channel, HandshakeRefusal, Identity, NodeRole};
+use crate::{Channel, HISTORY_STATE_VERSION, HandshakeRefusal, Identity, LineageV1, NodeRole};
 
 /// First byte of an unencrypted connection.
 pub(crate) const PROTOCOL_PLAIN: u8 = b'M';
@@ -53,8 +53,19 @@ pub(crate) struct Hello {
 /// encoding compatible.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum HelloResponse {
-    Accepted { version: u8, node_id: NodeId, role: NodeRole, state_version: u32 },
+    Accepted {
+        version: u8,
+        node_id: NodeId,
+        role: NodeRole,
+        state_version: u32,
+    },
     Refused(HandshakeRefusal),
+    /// Takes the place of `Accepted` if the server has a history id, and the peer can read it.
+    AcceptedWithHistory {
+        node_id: NodeId,
+        state_version: u32,
+        lineage: LineageV1,
+    },
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -73,10 +84,11 @@ pub(crate) enum HandshakeError {
 }
 
 /// Result of a successful handshake for the connecting side, taken from the [`HelloResponse`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AcceptedHandshake {
     pub(crate) node_id: NodeId,
     pub(crate) state_version: u32,
+    pub(crate) lineage: Option<LineageV1>,
 }
 
 /// Sends our [`Hello`] and reads the other side's [`HelloResponse`]. There is no time limit here, so the
@@ -102,7 +114,10 @@ pub(crate) async fn open(
     socket.flush().await?;
     match get(socket).await? {
         Some(HelloResponse::Accepted { version: VERSION, node_id, state_version, .. }) => {
-            Ok(AcceptedHandshake { node_id, state_version })
+            Ok(AcceptedHandshake { node_id, state_version, lineage: None })
+        }
+        Some(HelloResponse::AcceptedWithHistory { node_id, state_version, lineage }) => {
+            Ok(AcceptedHandshake { node_id, state_version, lineage: Some(lineage) })
         }
         Some(HelloResponse::Refused(refusal)) => Err(HandshakeError::Refused(refusal)),
         _ => Err(HandshakeError::Garbage),
@@ -114,10 +129,11 @@ pub(crate) async fn open(
 pub(crate) async fn accept(
     socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
     us: &Identity,
+    lineage: Option<LineageV1>,
     admit: impl FnOnce(&Hello) -> Result<(), HandshakeRefusal>,
 ) -> Result<Hello, HandshakeError> {
     match socket.read_u8().await? {
-        PROTOCOL_PLAIN => accept_rest(socket, us, admit).await,
+        PROTOCOL_PLAIN => accept_rest(socket, us, lineage, admit).await,
         other => Err(HandshakeError::Protocol(other)),
     }
 }
@@ -126,6 +142,7 @@ pub(crate) async fn accept(
 pub(crate) async fn accept_rest(
     socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
     us: &Identity,
+    lineage: Option<LineageV1>,
     admit: impl FnOnce(&Hello) -> Result<(), HandshakeRefusal>,
 ) -> Result<Hello, HandshakeError> {
     let mut head = [0; 5];
@@ -140,14 +157,13 @@ pub(crate) async fn accept_rest(
         let hello = get::<Hello>(socket).await?.ok_or(HandshakeRefusal::Malformed);
         hello.and_then(|hello| admit(&hello).and_then(|()| judge(us, &hello)).map(|()| hello))
     };
-    let verdict = match &judged {
-        Ok(_) => HelloResponse::Accepted {
-            version: VERSION,
-            node_id: us.node_id,
-            role: us.role,
-            state_version: us.state_version,
-        },
-        Err(refusal) => HelloResponse::Refused(refusal.clone()),
+    let Identity { node_id, role, state_version, .. } = *us;
+    let verdict = match (&judged, lineage) {
+        (Ok(hello), Some(lineage)) if hello.state_version >= HISTORY_STATE_VERSION => {
+            HelloResponse::AcceptedWithHistory { node_id, state_version, lineage }
+        }
+        (Ok(_), _) => HelloResponse::Accepted { version: VERSION, node_id, role, state_version },
+        (Err(refusal), _) => HelloResponse::Refused(refusal.clone()),
     };
     let mut bytes = Vec::new();
     put(&mut bytes, &verdict);
@@ -183,8 +199,7 @@ fn judge(us: &Identity, hello: &Hello) -> Result<(), HandshakeRefusal> {
     if !hello.label.is_empty() {
         return Err(HandshakeRefusal::Label { theirs: String::new() });
     }
-    let for_clients = matches!(hello.channel, Channel::Rpc | Channel::Certificate);
-    if hello.role == NodeRole::Client && !for_clients {
+    if hello.role == NodeRole::Client && !hello.channel.is_for_requests() {
         return Err(HandshakeRefusal::Role { role: hello.role, channel: hello.channel });
     }
     Ok(())

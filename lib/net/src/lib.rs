@@ -10,6 +10,7 @@
 //! | `frame` | encodes and decodes frames (no I/O) |
 //! | `handshake` | the first bytes of a connection; decides who may connect |
 //! | [`OldMembers`] (`old_members`) | finds the members whose release is too old |
+//! | [`ReplacedHistories`] (`history`) | the histories of a cluster that a recovery has replaced |
 //! | `secure` | starts a connection as either side, with TLS if it is configured |
 //! | `connection` | an open connection, with or without TLS |
 //! | `socket` | opens the port; socket options that detect an unresponsive host |
@@ -40,6 +41,7 @@ mod frame;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod handshake;
+mod history;
 mod inbound;
 mod ledger;
 mod limits;
@@ -69,6 +71,7 @@ pub use answer::exchange;
 pub use client::Client;
 pub use detour::Detour;
 pub use error::{HandshakeRefusal, NetError};
+pub use history::{HISTORY_STATE_VERSION, HistoryId, LineageV1, ReplacedHistories};
 pub use ledger::{OpenWriteGuard, RetryLedger};
 pub use limits::Limits;
 pub use listener::serve;
@@ -100,6 +103,13 @@ pub enum Channel {
     /// Requests of agents for a certificate, and about tokens. An agent can open this channel
     /// without a certificate.
     Certificate,
+}
+
+impl Channel {
+    /// Whether the channel carries requests of agents, and not Raft's messages.
+    pub(crate) fn is_for_requests(self) -> bool {
+        matches!(self, Self::Rpc | Self::Certificate)
+    }
 }
 
 impl fmt::Display for Channel {
@@ -171,6 +181,11 @@ pub trait Handler: Send + Sync + 'static {
     /// runtime that accepted them.
     fn threads(&self, channel: Channel) -> Option<tokio::runtime::Handle> {
         let _ = channel;
+        None
+    }
+
+    /// Returns the history of this server's log, which it names in each handshake.
+    fn lineage(&self) -> Option<LineageV1> {
         None
     }
 

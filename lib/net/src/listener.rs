@@ -120,7 +120,9 @@ async fn connection(
     }
     let handshaken = {
         let tls = Arc::clone(&shared.tls.borrow());
-        let accepting = secure::accept(socket, &shared.identity, &tls, &shared.old_members);
+        let lineage = shared.handler.lineage();
+        let accepting =
+            secure::accept(socket, &shared.identity, lineage, &tls, &shared.old_members);
         tokio::select! {
             biased;
             () = stop.cancelled() => return,

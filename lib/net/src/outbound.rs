@@ -26,7 +26,7 @@ use crate::flow::{IncomingStream, SendCredit, StreamInbox, decode_error, pump};
 use crate::frame::{Frame, FrameDecoder, HEADER_BYTES_MAX, read_bytes};
 use crate::handshake::HandshakeError;
 use crate::outbox::{ConnectionClosed, Outbox};
-use crate::{Channel, Identity, Limits, NetError, secure, socket};
+use crate::{Channel, Identity, Limits, LineageV1, NetError, secure, socket};
 
 /// Number of open calls from which further ones are likely to start at the same time, and can share a
 /// write.
@@ -41,6 +41,8 @@ pub(crate) struct OutboundConnection {
     pub(crate) node_id: NodeId,
     /// Highest state version that the server supports.
     pub(crate) state_version: u32,
+    /// The history of the server when the connection was opened.
+    pub(crate) lineage: Option<LineageV1>,
     /// Set if the connection leads through another agent.
     pub(crate) detour: Option<Detour>,
     outbox: Arc<Outbox>,
@@ -136,6 +138,7 @@ pub(crate) async fn connect(
         address,
         node_id: accepted.node_id,
         state_version: accepted.state_version,
+        lineage: accepted.lineage,
         detour,
         outbox: Arc::new(Outbox::new(limits.unwritten_bytes_max)),
         pending: Mutex::default(),
@@ -193,7 +196,7 @@ impl OutboundConnection {
             biased;
             written = write => written.map(|()| CleanClose::Closed),
             read = read => read,
-            () = self.idle(), if matches!(self.channel, Channel::Rpc | Channel::Certificate) => Ok(CleanClose::Idle),
+            () = self.idle(), if self.channel.is_for_requests() => Ok(CleanClose::Idle),
         }
     }
 

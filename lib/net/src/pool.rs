@@ -21,7 +21,9 @@ use tokio::time::{Instant, timeout_at};
 use crate::detour::{self, Detour, FindDetours, Routes, SilenceSignals};
 use crate::outbound::{CleanClose, OutboundConnection, connect};
 use crate::problems;
-use crate::{Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, OldMembers};
+use crate::{
+    Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, OldMembers, ReplacedHistories,
+};
 
 /// Pause after the first failed attempt to connect. The pause doubles with each further failed
 /// attempt.
@@ -84,6 +86,7 @@ struct PoolInner {
     is_known_server: OnceLock<Box<IsKnownServer>>,
     /// Set by [`Pool::refuse_old_members`].
     old_members: OnceLock<OldMembers>,
+    replaced_histories: ReplacedHistories,
     /// A permit for each connection that is passed on.
     carried: Semaphore,
     silence: SilenceSignals,
@@ -151,6 +154,7 @@ impl Pool {
             source: OnceLock::new(),
             is_known_server: OnceLock::new(),
             old_members: OnceLock::new(),
+            replaced_histories: ReplacedHistories::default(),
             carried: Semaphore::new(CARRIED_MAX),
             silence: SilenceSignals::default(),
             new_detour: Notify::new(),
@@ -194,6 +198,11 @@ impl Pool {
     /// Sets the members to which no connection is kept. Call this once, before the first connection.
     pub fn refuse_old_members(&self, members: OldMembers) {
         let _ = self.0.old_members.set(members);
+    }
+
+    /// Returns the histories whose servers get no requests. The pool learns them from handshakes.
+    pub fn replaced_histories(&self) -> &ReplacedHistories {
+        &self.0.replaced_histories
     }
 
     /// Returns the servers whose connections lead through another agent.
@@ -340,9 +349,9 @@ impl PoolInner {
         self.old_members.get_or_init(OldMembers::default)
     }
 
-    /// Returns an error if a connection has reached a server whose release is too old, or if one for
-    /// requests has reached an unknown node. Raft's messages name their receiver, so its channels need
-    /// no such check.
+    /// Returns an error if a connection has reached a server whose release is too old. One for requests
+    /// must not reach an unknown node either, or a server that a recovery has left out. Raft's messages
+    /// name their receiver and their history, so its channels need no such check.
     fn check_identity(&self, outbound: &OutboundConnection) -> Result<(), NetError> {
         let OutboundConnection { address, node_id, channel, state_version, .. } = *outbound;
         let refuse = |kind: io::ErrorKind, text: String| {
@@ -354,13 +363,22 @@ impl PoolInner {
             return refuse(io::ErrorKind::Unsupported, text.to_owned());
         }
 
-        let is_for_requests = matches!(channel, Channel::Rpc | Channel::Certificate);
-        if !is_for_requests || self.is_known_server.get().is_none_or(|is_known| is_known(node_id)) {
+        let lineage = outbound.lineage.as_ref();
+        self.replaced_histories.add(lineage.map_or(&[], |it| &it.predecessors));
+        if !channel.is_for_requests() {
             return Ok(());
         }
+
         // As with a closed port, the server that was meant does not run there.
-        let text = format!("the unknown node {node_id} has this address now");
-        refuse(io::ErrorKind::ConnectionRefused, text)
+        if self.is_known_server.get().is_some_and(|is_known| !is_known(node_id)) {
+            let text = format!("the unknown node {node_id} has this address now");
+            return refuse(io::ErrorKind::ConnectionRefused, text);
+        }
+        if let Some(old) = lineage.filter(|it| self.replaced_histories.contains(it.id)) {
+            let text = format!("a recovery with peers.json has replaced its history {}", old.id);
+            return refuse(io::ErrorKind::ConnectionRefused, text);
+        }
+        Ok(())
     }
 
     fn slot(&self, address: SocketAddr, channel: Channel) -> Slot {
@@ -544,7 +562,12 @@ impl PoolInner {
 
     /// Returns when [`Self::check_identity`] may no longer accept the server of a connection.
     async fn until_refused(&self, outbound: &OutboundConnection) {
-        self.old_members().until_listed(outbound.node_id, outbound.state_version).await;
+        let history = outbound.lineage.as_ref().map(|lineage| lineage.id);
+        tokio::select! {
+            biased;
+            () = self.old_members().until_listed(outbound.node_id, outbound.state_version) => {}
+            () = self.replaced_histories.until_doubtful(history), if outbound.channel.is_for_requests() => {}
+        }
     }
 
     /// Returns when a connection should be replaced: a direct one by a detour, or the other way round.

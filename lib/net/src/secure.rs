@@ -16,7 +16,7 @@ use crate::handshake::{
     self, AcceptedHandshake, HandshakeError, Hello, PROTOCOL_CERTIFICATE, PROTOCOL_PLAIN,
     PROTOCOL_TLS, WRONG_VERSION,
 };
-use crate::{Channel, HandshakeRefusal, Identity, NodeRole, OldMembers};
+use crate::{Channel, HandshakeRefusal, Identity, LineageV1, NodeRole, OldMembers};
 
 /// The fatal alert `access_denied` (RFC 8446 §6). If a client starts TLS, a server without a
 /// certificate sends this alert, so that the client's TLS handshake fails.
@@ -78,6 +78,7 @@ pub(crate) async fn open(
 pub(crate) async fn accept(
     mut socket: TcpStream,
     us: &Identity,
+    lineage: Option<LineageV1>,
     tls: &RpcTls,
     old_members: &OldMembers,
 ) -> Result<(Hello, Connection), HandshakeError> {
@@ -96,7 +97,7 @@ pub(crate) async fn accept(
                 true => Err(HandshakeRefusal::TlsRequired),
                 false => check_release(hello),
             };
-            let hello = handshake::accept_rest(&mut socket, us, admit).await?;
+            let hello = handshake::accept_rest(&mut socket, us, lineage, admit).await?;
             Ok((hello, Connection::Plain(socket)))
         }
         PROTOCOL_TLS => match tls.acceptor() {
@@ -104,7 +105,7 @@ pub(crate) async fn accept(
                 let admit = |hello: &Hello, shown: &[CertificateDer<'_>]| {
                     admit(hello, shown, tls).and_then(|()| check_release(hello))
                 };
-                Box::pin(accept_tls(socket, us, Arc::clone(config), admit)).await
+                Box::pin(accept_tls(socket, us, lineage, Arc::clone(config), admit)).await
             }
             None => {
                 socket.write_all(&NO_CERTIFICATE).await?;
@@ -121,7 +122,7 @@ pub(crate) async fn accept(
                 Channel::Certificate => check_release(hello),
                 channel => Err(HandshakeRefusal::Role { role: hello.role, channel }),
             };
-            Box::pin(accept_tls(socket, us, Arc::clone(config), admit)).await
+            Box::pin(accept_tls(socket, us, lineage, Arc::clone(config), admit)).await
         }
         // Its client explains a closed connection.
         PROTOCOL_CERTIFICATE => Err(HandshakeError::Protocol(PROTOCOL_CERTIFICATE)),
@@ -150,6 +151,7 @@ fn admit(
 async fn accept_tls(
     socket: TcpStream,
     us: &Identity,
+    lineage: Option<LineageV1>,
     config: Arc<ServerConfig>,
     admit: impl FnOnce(&Hello, &[CertificateDer<'static>]) -> Result<(), HandshakeRefusal>,
 ) -> Result<(Hello, Connection), HandshakeError> {
@@ -163,7 +165,7 @@ async fn accept_tls(
         }
     };
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-    let hello = handshake::accept(&mut stream, us, |hello| admit(hello, &shown))
+    let hello = handshake::accept(&mut stream, us, lineage, |hello| admit(hello, &shown))
         .await
         .map_err(explained)?;
     Ok((hello, Connection::Tls(Box::new(stream.into()))))

@@ -58,7 +58,9 @@ pub async fn serve(
     limits: &Limits,
     stop: CancellationToken,
 ) {
-    let Ok(hello) = handshake::accept(&mut stream, us, |_| Ok(())).await else { return };
+    let Ok(hello) = handshake::accept(&mut stream, us, handler.lineage(), |_| Ok(())).await else {
+        return;
+    };
     let (channel, connection) = (hello.channel, Connection::Memory(stream));
     let peer = Peer {
         address: from,

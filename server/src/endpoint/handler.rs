@@ -13,8 +13,8 @@ use model::etcd_auth::EtcdAuthOp;
 use model::rpc::{Consistency, Op, Request, RpcError, RpcResult};
 use model::{DEFAULT_NAMESPACE, LogIndex, NodeId};
 use net::{
-    Channel, Handler, NetError, NodeRole, OldMembers, Peer, ReceivedRequest, decode_request,
-    encode_answer, encode_any_answer, method,
+    Channel, Handler, LineageV1, NetError, NodeRole, OldMembers, Peer, ReceivedRequest,
+    decode_request, encode_answer, encode_any_answer, method,
 };
 use rt::{Rate, RateLimit};
 use tokio::runtime::Handle;
@@ -288,6 +288,10 @@ impl Handler for RpcHandler {
             Channel::Rpc | Channel::Certificate => None,
             _ => self.raft.threads(channel),
         }
+    }
+
+    fn lineage(&self) -> Option<LineageV1> {
+        self.raft.lineage()
     }
 
     fn old_members(&self) -> OldMembers {

@@ -575,7 +575,8 @@ impl Endpoint {
         StaleReadStatus {
             leadership,
             ready: consensus.ready(),
-            has_data: consensus.state().applied() > LogIndex::ZERO,
+            has_data: consensus.state().applied() > LogIndex::ZERO
+                && !consensus.has_other_history(),
             is_last_resort: self.parts.search.result().is_last_resort,
         }
     }

@@ -62,7 +62,7 @@ pub(crate) struct StaleReadStatus {
     pub(crate) leadership: Leadership,
     /// Whether this server has caught up with the other servers since its start.
     pub(crate) ready: bool,
-    /// Whether this server has any data. A new server has none until a leader sends it.
+    /// Whether this server has any data that it may use. A new server has none until a leader sends it.
     pub(crate) has_data: bool,
     /// Whether the other servers have been asked, and no leader is in sight.
     pub(crate) is_last_resort: bool,

@@ -11,6 +11,7 @@ use model::{LogIndex, Name, NodeId};
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
 use state::{State, WatchRegistry};
 
+use super::history::HistoryStanding;
 use super::membership::leadership;
 use super::storage::machine::PublishedState;
 use super::timing::RaftTiming;
@@ -120,7 +121,7 @@ impl Consensus for Raft {
         &self,
         proposal: Proposal,
     ) -> BoxFuture<'static, Result<(LogIndex, Outcome), RpcError>> {
-        if !self.0.core.is_leader() || self.0.log.is_full() {
+        if !self.0.leads() || self.0.log.is_full() {
             return Box::pin(std::future::ready(Err(RpcError::NoLeader)));
         }
         let node = Arc::clone(&self.0);
@@ -176,7 +177,16 @@ impl Consensus for Raft {
     fn ready(&self) -> bool {
         let applied = self.0.published.applied();
         let has_caught_up = self.0.core.is_leader() || self.0.inbound.catch_up.is_done(applied);
-        has_caught_up && applied >= self.0.ready_at
+        has_caught_up && applied >= self.0.ready_at && !self.has_other_history()
+    }
+
+    fn has_other_history(&self) -> bool {
+        match self.0.inbound.history.standing() {
+            HistoryStanding::Member => false,
+            // The survey notices a leader only in its next round.
+            HistoryStanding::Stranger => self.0.leadership.get().leader.is_none(),
+            HistoryStanding::Replaced | HistoryStanding::Diverged => true,
+        }
     }
 
     fn configuration(&self) -> (u64, Vec<RaftServer>) {

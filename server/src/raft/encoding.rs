@@ -12,7 +12,7 @@ use model::{Name, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::convert::unid;
+pub(super) use self::convert::{SERVERS_MAX, unid};
 
 /// Maximum bytes of an encoded command. A network frame carries at most 16 MiB. The remaining MiB
 /// is for the data that is sent along with the command.

@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::encoding::VotePermissionV1;
 use super::fault::{StartError, StorageFaultHandler};
+use super::history::{HistoryGuard, HistorySurvey, StampingTransport};
 use super::membership::lease::{AnnouncedCommit, LastHandoverTerm};
 use super::membership::peer_stats::{PeerStatsCollector, VersionGate};
 use super::membership::readmission::VotePermissionTask;
@@ -70,10 +71,13 @@ impl Raft {
         let RaftEnvironment { transport, disk, stepping, on_fault } = parts;
         let timing = RaftTiming::new(config.multiplier)?;
         let tasks = tasks.child();
-        let context = StartContext { config, timing, transport, stepping, on_fault, clock, tasks };
+        let mut context =
+            StartContext { config, timing, transport, stepping, on_fault, clock, tasks };
 
         let opened = context.open_storage(disk).await?;
         let OpenedStorage { mut store, log, snapshots, machine, published } = opened;
+        context.transport =
+            Arc::new(StampingTransport { inner: context.transport, log: log.clone() });
         let ready_at = log.bounds().last_log_id;
         let began_empty = log.vote().is_none() && ready_at.is_none();
         let runtime = context.start_thread()?;
@@ -105,6 +109,7 @@ impl Raft {
             proposer: proposer.clone(),
             publish,
             first_version: first_version.watch(),
+            boot_id: context.config.boot_id,
         };
         let leadership =
             context.start_tasks(&inbound, collector, peer_stats.clone(), addresses.clone(), lag);
@@ -166,7 +171,8 @@ impl StartContext {
             ThreadMode::Threads => tokio::task::spawn_blocking(open).await.map_err(failed)?,
         }?;
         if let Some(file) = peers_file {
-            recovery::apply(file, &mut opened, &self.config, self.stepping).await?;
+            recovery::apply(file, &mut opened, &self.config, self.clock.wall_ms(), self.stepping)
+                .await?;
         }
         recovery::write_info(data_dir, self.stepping).await?;
         Ok(opened)
@@ -248,6 +254,8 @@ impl StartContext {
         tasks.spawn_until_stop("raft snapshot sweep", sweep);
         let inbound = RaftRequestHandler {
             us: config.node_id,
+            name: config.node_name.clone(),
+            history: HistoryGuard::new(config.node_id, log.clone(), self.clock.clone()),
             raft: core,
             log,
             snapshots,
@@ -318,13 +326,16 @@ impl StartContext {
         tasks.spawn_until_stop("raft connections", connections);
         tasks.spawn_until_stop("raft timer", timer::run(inbound.clone(), self.timing));
         tasks.spawn_until_stop("raft stalls", stall::watch(inbound.clone()));
-        let leadership = leadership::start(inbound, self.timing, addresses, tasks);
+        let leadership = leadership::start(inbound, self.timing, addresses.clone(), tasks);
         maintenance::start(inbound, &self.config, lag, tasks);
         drop(own_thread);
         let saving = inbound.log.clone().save_committed_when_idle();
         tasks.spawn_until_stop("raft committed index", saving);
         let check = ReplicaCheck { inbound: inbound.clone(), transport: Arc::clone(transport) };
         tasks.spawn_until_stop("raft replica check", check.run());
+        let survey =
+            HistorySurvey { inbound: inbound.clone(), transport: Arc::clone(transport), addresses };
+        tasks.spawn_until_stop("raft history survey", survey.run());
         leadership
     }
 }

@@ -11,12 +11,12 @@ use model::gossip::members::Membership;
 use rt::{Clock, Rng, Tasks};
 
 use crate::auto_encrypt::{self, CertificateNames, CertificateRequester};
-use crate::detours;
+use crate::{detours, histories};
 
 /// Starts the connection to the servers. If the agent requests a certificate from them,
 /// `certificate` has the names for this certificate, and the agent's tokens. Also returns the
 /// pool of the connections.
-pub(crate) fn start(
+pub(crate) async fn start(
     config: &Config,
     rpc_tls: tls::RpcTlsSource,
     certificate: Option<(CertificateNames, Arc<TokenStore>)>,
@@ -38,6 +38,10 @@ pub(crate) fn start(
         .as_ref()
         .and_then(|_| rt::block_in_place(|| auto_encrypt::restore(data_dir.as_deref(), &tls)));
     let pool = net::Pool::new(identity, limits, rpc_tls, clock.clone(), rng.clone(), tasks);
+    pool.replaced_histories().add(&histories::load(data_dir.as_deref()).await);
+    if let Some(folder) = &data_dir {
+        histories::keep_saved(pool.replaced_histories(), folder, tasks);
+    }
     pool.connect_from(config.serf_lan_bind.ip());
     let members = Arc::clone(gossip);
     pool.recognize_servers_with(move |node| members.members().list.iter().any(|it| it.id == node));

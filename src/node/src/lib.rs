@@ -16,6 +16,7 @@ mod auto_encrypt;
 mod client;
 mod detours;
 mod facts;
+mod histories;
 mod node;
 mod tasks;
 

@@ -163,7 +163,8 @@ impl Node {
                     &clock,
                     &rng,
                     server_tasks,
-                );
+                )
+                .await;
                 certificate_pool = Some(pool).filter(|_| requests_certificate);
                 (Arc::clone(&client) as Arc<dyn Backend>, client as Arc<dyn BackendControl>)
             }

@@ -38,7 +38,7 @@ pub(crate) async fn run(world: Arc<World>) {
 
 async fn one(world: &Arc<World>) {
     let faults = world.scenario.faults;
-    let table: [(u64, &str); 29] = [
+    let table: [(u64, &str); 30] = [
         (faults.isolate, "isolate"),
         (faults.one_way, "one way"),
         (faults.split, "split"),
@@ -68,6 +68,7 @@ async fn one(world: &Arc<World>) {
         (faults.slow_link, "slow link"),
         (faults.large_lost, "large lost"),
         (faults.slow_disks, "slow disks"),
+        (faults.stranger, "stranger"),
     ];
     let total = table.iter().map(|(weight, _)| weight).sum();
     let mut drawn = world.rng.below(total);
@@ -125,6 +126,7 @@ async fn strike(world: &Arc<World>, fault: &str, victim: Running) {
         "doze" => doze(world).await,
         "replace" => replace(world, number).await,
         "wipe" => wipe(world, number),
+        "stranger" => world.swap_disk(number),
         "pause" => pause(world, victim),
         "slow" => {
             victim.disk.set_pace(SLOW);

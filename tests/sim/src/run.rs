@@ -121,6 +121,9 @@ async fn tell(world: &Arc<World>) -> Result<(), String> {
     if scenario.restorers > 0 {
         world.invariants().restores.keep();
     }
+    if scenario.faults.stranger > 0 {
+        world.prepare_strangers().await?;
+    }
     for number in 1..=scenario.voters {
         world.add(number, true)?;
         world.start(number).await;

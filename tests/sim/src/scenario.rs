@@ -130,6 +130,8 @@ pub struct Faults {
     /// A server loses its disk and comes back with the same id. This fault is never used together
     /// with faults in which other servers lose data.
     pub wipe: u64,
+    /// A server runs for a while with its id, but with the disk that it had in another cluster.
+    pub stranger: u64,
     /// The streams to a server have little bandwidth or a long delay for a while. Heartbeats pass.
     pub slow_link: u64,
     /// Only the large packets to a server are lost for a while.
@@ -139,7 +141,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// All faults except `wipe` and those that [`Scenario::general`] adds. A change of this mix changes
+    /// All faults except `wipe`, `stranger` and those that [`Scenario::general`] adds. A change of this mix changes
     /// which seeds find the planted bugs.
     pub const ALL: Faults = Faults {
         isolate: 8,
@@ -168,6 +170,7 @@ impl Faults {
         doze: 3,
         replace: 2,
         wipe: 0,
+        stranger: 0,
         slow_link: 0,
         large_lost: 0,
         slow_disks: 0,
@@ -201,6 +204,7 @@ impl Faults {
         doze: 0,
         replace: 0,
         wipe: 0,
+        stranger: 0,
         slow_link: 0,
         large_lost: 0,
         slow_disks: 0,
@@ -378,6 +382,22 @@ impl Scenario {
             ..Faults::NONE
         };
         Self { voters: 3, spares: 0, faults, ..Self::new(seed) }
+    }
+
+    /// Creates a scenario in which servers return with the data of another history, among faults that
+    /// make the cluster depend on their votes.
+    pub fn strangers(seed: u64) -> Self {
+        let faults = Faults {
+            isolate: 3,
+            heal: 4,
+            crash: 3,
+            transfer: 3,
+            snapshot: 2,
+            remove: 1,
+            stranger: 8,
+            ..Faults::NONE
+        };
+        Self { spares: 0, chaos: Duration::from_secs(25), faults, ..Self::new(seed) }
     }
 
     /// Creates a scenario with three servers and many clients that read. One follower campaigns

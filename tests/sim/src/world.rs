@@ -1,5 +1,6 @@
 //! The servers of a run, their environment, and the task that checks them.
 
+mod strangers;
 pub(crate) mod waiters;
 
 use std::collections::BTreeMap;
@@ -40,6 +41,8 @@ pub(crate) struct World {
     pub(crate) gossip: Arc<Gossip>,
     pub(crate) tasks: Tasks,
     nodes: Mutex<BTreeMap<u8, Node>>,
+    /// The disks that the servers with the same numbers had in another cluster.
+    foreign_disks: Mutex<BTreeMap<u8, Disk>>,
     invariants: Mutex<Invariants>,
     history: Mutex<History>,
     waiters: Mutex<Waiters>,
@@ -58,6 +61,8 @@ struct Node {
     directory: Arc<TempDir>,
     starts: u64,
     starting: bool,
+    /// Whether the server runs with the disk of another cluster. It then counts as down.
+    is_stranger: bool,
     expects: bool,
     /// How much faster than real time the server's clock runs, in microseconds per second. Negative
     /// if the clock is slow.
@@ -118,6 +123,7 @@ impl World {
             gossip: Gossip::new(),
             tasks,
             nodes: Mutex::default(),
+            foreign_disks: Mutex::default(),
             invariants: Mutex::default(),
             history: Mutex::default(),
             waiters: Mutex::default(),
@@ -190,6 +196,7 @@ impl World {
             directory,
             starts: 0,
             starting: false,
+            is_stranger: false,
             expects,
             ahead_ppm,
             running: None,
@@ -317,7 +324,7 @@ impl World {
         let (disk, directory, start, expects, ahead_ppm) = {
             let mut nodes = lock(&self.nodes);
             let Some(node) = nodes.get_mut(&number) else { return };
-            if node.running.is_some() || node.starting {
+            if node.running.is_some() || node.starting || node.is_stranger {
                 return;
             }
             node.starts += 1;

@@ -114,6 +114,11 @@ fn a_server_with_an_empty_log_that_takes_part() {
     find(Bug::EmptyTakesPart, Scenario::wipes);
 }
 
+#[test]
+fn history_ignored() {
+    find(Bug::HistoryIgnored, Scenario::strangers);
+}
+
 /// Like [`find`], and requires that the invariant with this text has found the bug.
 fn find_by(invariant: &str, bug: Bug, scenario: fn(u64) -> Scenario) {
     let failure = find(bug, scenario).failure.unwrap_or_default();

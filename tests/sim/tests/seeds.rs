@@ -20,6 +20,8 @@ const SNAPSHOTS_SEEDS: u64 = 6;
 const RESTORES_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::wipes`.
 const WIPES_SEEDS: u64 = 6;
+/// Default number of seeds of `Scenario::strangers`.
+const STRANGERS_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::busy`.
 const BUSY_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::blackouts`.
@@ -137,6 +139,11 @@ fn blackouts() {
 #[test]
 fn wipes() {
     all_well("seeds::wipes", WIPES_SEEDS, Scenario::wipes);
+}
+
+#[test]
+fn strangers() {
+    all_well("seeds::strangers", STRANGERS_SEEDS, Scenario::strangers);
 }
 
 #[test]

@@ -11,7 +11,7 @@ import { CHINESE_TASKS } from './tasks.js';
 const CHINESE = {
   'no-servers': ['没有 Server 响应：{error}', '如果此 Agent 无法加入集群，请先排除该原因。否则请启动 Server，并用 `muster members` 检查网络。在此之前只检查本 Agent。'],
   'cluster-unknown': ['未检查 Server、备份和服务：{reason}', '请排除该原因后重试。'],
-  'no-leader': ['集群没有 Leader，无法进行任何更改。', '超过半数的投票 Server 必须正在运行且能互相连接。其日志会指出缺少哪些 Server。'],
+  'no-leader': ['集群没有 Leader，无法进行任何更改。', '超过半数的投票 Server 必须带着各自的数据运行，且能互相连接。其日志会指出缺少哪些 Server。'],
   'servers-hidden': ['未检查 Server 及其安全设置和备份。', '请使用具有 operator:read 权限的令牌。'],
   'server-down': ['Server {server} 已故障或已离开。', '请启动它。如果它不再恢复，请运行 `muster force-leave {server}`。'],
   'server-unknown': ['未检查 {server} 的磁盘、设置、密钥和快照：{reason}', '请在该 Server 上运行 `muster doctor` 并查看其日志。'],

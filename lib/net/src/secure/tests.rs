@@ -28,7 +28,8 @@ async fn open_as_newcomer(
     let accepting = async {
         let (socket, _) = listener.accept().await?;
         let (hello, connection) =
-            accept(socket, &identity(NodeRole::Server), server, &OldMembers::default()).await?;
+            accept(socket, &identity(NodeRole::Server), None, server, &OldMembers::default())
+                .await?;
         drop(connection);
         Ok(hello.channel)
     };

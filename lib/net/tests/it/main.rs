@@ -3,8 +3,10 @@
 mod calls;
 mod client;
 mod detours;
+mod echo;
 mod fake;
 mod handshake;
+mod histories;
 mod old_members;
 mod streams;
 mod tls;

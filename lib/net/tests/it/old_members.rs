@@ -4,48 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fake_gossip::{FakeMembership, member};
-use model::backend::{BoxFuture, ByteStream};
 use model::command::{STATE_VERSION, STATE_VERSION_MIN};
 use model::gossip::members::{Member, MemberState};
-use net::{
-    Channel, Handler, HandshakeRefusal, Identity, Limits, NetError, NodeRole, OldMembers, Peer,
-    Pool,
-};
+use net::{Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, OldMembers, Pool};
 use rt::Tasks;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
+use crate::echo::Echo;
 use crate::fake::{LONG, Server, identity, pool_as, until};
-
-/// Answers each call with its body, unless the caller is too old.
-struct Echo(OldMembers);
-
-impl Handler for Echo {
-    fn old_members(&self) -> OldMembers {
-        self.0.clone()
-    }
-
-    fn call(
-        &self,
-        _: &Peer,
-        _: Channel,
-        _: u16,
-        body: Bytes,
-    ) -> BoxFuture<'static, Result<Bytes, NetError>> {
-        Box::pin(std::future::ready(Ok(body)))
-    }
-
-    fn stream(
-        &self,
-        _: &Peer,
-        channel: Channel,
-        method: u16,
-        _: Bytes,
-        _: ByteStream,
-    ) -> BoxFuture<'static, Result<ByteStream, NetError>> {
-        Box::pin(std::future::ready(Err(NetError::unknown_method(channel, method))))
-    }
-}
 
 fn server_with_release(id: u8, release: &str) -> Arc<Member> {
     let mut server = Arc::unwrap_or_clone(member(&format!("n{id}"), id, MemberState::Alive));
@@ -73,7 +40,7 @@ async fn a_server_refuses_old_members_as_soon_as_it_knows_their_release() {
     let tasks = Tasks::new();
     let gossip = FakeMembership::new(vec![server_with_release(5, "0.5.0")]);
     let old_members = OldMembers::follow(gossip.clone(), NodeRole::Server, &tasks);
-    let server = Server::start(Arc::new(Echo(old_members))).await;
+    let server = Server::start(Arc::new(Echo { old_members, lineage: None })).await;
 
     let old_server = pool(3, NodeRole::Server, STATE_VERSION_MIN - 1, &tasks);
     assert!(is_refused(&old_server, &server).await, "its handshake shows it");

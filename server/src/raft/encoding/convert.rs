@@ -23,7 +23,7 @@ use crate::raft::types::{
 
 /// Maximum number of servers in a configuration, including learners. This is far more than any real
 /// cluster has.
-const SERVERS_MAX: usize = 1_000;
+pub(in crate::raft) const SERVERS_MAX: usize = 1_000;
 
 impl From<DiskSpaceV1> for DiskStats {
     fn from(disk: DiskSpaceV1) -> Self {

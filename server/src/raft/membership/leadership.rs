@@ -1,5 +1,6 @@
 //! Reports the current leader to the rest of the server. This is the leader that openraft names,
-//! unless there has been no contact with it for too long, or the disk is full. Also
+//! unless there has been no contact with it for too long, the disk is full, or a recovery has left this
+//! server out. Also
 //! records that this server has led.
 //!
 //! openraft alone would report the old leader forever on a follower that is cut off. The follower
@@ -34,6 +35,7 @@ pub(in crate::raft) fn start(
     let catch_up = inbound.catch_up.clone();
     let delays = inbound.log.delays();
     let mut is_full = inbound.log.watch_full();
+    let mut standing = inbound.history.watch_standing();
     let mut metrics = RoleMetrics::of(&inbound.raft);
     let mut states = StateCounters::new();
 
@@ -52,7 +54,9 @@ pub(in crate::raft) fn start(
             let flush_time = if has_leader { delays.flush_time() } else { Duration::ZERO };
             let contact_left =
                 leader_status.contact_left(&contact, timing.with_flush_time(flush_time));
-            let contact_left = if is_full.get_new() { None } else { contact_left };
+            let has_space = !is_full.get_new();
+            let takes_part = standing.get_new().takes_part();
+            let contact_left = contact_left.filter(|_| has_space && takes_part);
             publish.set_if_new(leader_status.view(contact_left.is_some()));
             let is_alone = leader_status.leads_alone();
             let changed = match contact_left {
@@ -62,6 +66,7 @@ pub(in crate::raft) fn start(
                     biased;
                     changed = metrics.any_changed() => changed,
                     Ok(()) = is_full.changed() => Ok(()),
+                    Ok(()) = standing.changed() => Ok(()),
                 },
                 // A leader that becomes silent changes none of openraft's metrics, so check again
                 // when it would have been silent for too long. A cluster with a single server does
@@ -70,6 +75,7 @@ pub(in crate::raft) fn start(
                     biased;
                     changed = metrics.changed() => changed,
                     Ok(()) = is_full.changed() => Ok(()),
+                    Ok(()) = standing.changed() => Ok(()),
                     () = tokio::time::sleep(left), if !is_alone => Ok(()),
                 },
             };

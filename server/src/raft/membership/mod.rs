@@ -3,8 +3,7 @@
 //!
 //! Two clusters never merge, because one of them would lose its data. Gossip may still connect two
 //! clusters, for example if `-bootstrap` was given to one server too many. A server is therefore
-//! not added if it already has a leader, or if it has log entries that cannot come from this
-//! cluster.
+//! not added if it already has a leader, or if its log has another history.
 
 pub(super) mod leadership;
 pub(super) mod leadership_transfer;
@@ -23,8 +22,10 @@ use std::time::Duration;
 use model::command::Rejection;
 use model::rpc::{RaftServer, RpcError};
 use model::{Name, NodeId};
+use net::HISTORY_STATE_VERSION;
 use openraft::ChangeMembers;
 
+use super::history::require_same_history;
 use super::metrics::{self, RaftMetrics};
 use super::types::{RaftId, RaftNode, StoredMembership};
 use super::{Node, errors};
@@ -105,8 +106,13 @@ impl Node {
         (index, servers.collect())
     }
 
+    /// Whether this server leads, and no recovery has left it out.
+    pub(super) fn leads(&self) -> bool {
+        self.core.is_leader() && self.inbound.history.standing().takes_part()
+    }
+
     pub(super) fn must_lead(&self) -> Result<(), RpcError> {
-        if self.core.is_leader() { Ok(()) } else { Err(RpcError::NoLeader) }
+        if self.leads() { Ok(()) } else { Err(RpcError::NoLeader) }
     }
 
     /// Applies one change of the Raft configuration and waits until it is committed. Retries while
@@ -158,8 +164,8 @@ impl Node {
         configuration.get_node(id).cloned()
     }
 
-    /// Checks that the server at this address has this id, and that it supports all commands that
-    /// the log may contain.
+    /// Checks that the server at this address has this id, that it supports all commands that the log may
+    /// contain, and that its log has no other history.
     ///
     /// Without this check, a different server at this address could become a voter in place of the
     /// intended one. Its acknowledgements would then count for entries that the intended server has
@@ -168,6 +174,13 @@ impl Node {
         if id == self.config.node_id {
             return Ok(());
         }
+        if self.log.history().own.is_none() {
+            // The cluster gets its id in the first round, if all voters support that.
+            let mut peer_stats = self.peer_stats.clone();
+            let asked = tokio::time::timeout(CHANGE_TIMEOUT, peer_stats.until(|it| it.round > 0));
+            asked.await.ok().and_then(Result::ok).ok_or(RpcError::NotReady)?;
+        }
+
         let RaftNode { name, address } = node;
         let stats = peer_stats::ask(&*self.transport, *address).await.map_err(RpcError::from)?;
         let ServerStats { id: found, state_version: knows, .. } = stats;
@@ -186,6 +199,10 @@ impl Node {
             return Err(rejected(format!(
                 "server {name} ({id}) belongs to another cluster; see `muster doctor`"
             )));
+        }
+
+        if knows >= HISTORY_STATE_VERSION {
+            require_same_history(&*self.transport, &self.log, *address).await?;
         }
         Ok(())
     }

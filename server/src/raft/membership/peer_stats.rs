@@ -69,6 +69,8 @@ pub(in crate::raft) struct PeerStatsCollector {
     /// The version to which one below [`STATE_VERSION_MIN`] is raised. It is higher if this server has
     /// created the cluster, and all its voters have named a higher one.
     pub(in crate::raft) first_version: ValueReceiver<u32>,
+    /// See [`crate::raft::RaftConfig::boot_id`].
+    pub(in crate::raft) boot_id: NodeId,
 }
 
 /// The term in which this server leads, and the log id of the Raft configuration. `None` if this
@@ -101,10 +103,10 @@ impl PeerStatsCollector {
                 let new_stats = self.round(&peer_stats, &servers).await;
                 log_lags(&peer_stats, &new_stats, &configuration);
                 peer_stats = new_stats;
-                self.publish.set(Arc::new(peer_stats.clone()));
                 if let Some(common) = common(&peer_stats, &servers) {
                     self.raise(common).await;
                 }
+                self.publish.set(Arc::new(peer_stats.clone()));
                 self.inbound.disk_space.quorum_has(majority_level(&peer_stats, &servers));
             }
             asked = led_term;
@@ -174,7 +176,8 @@ impl PeerStatsCollector {
             namespace: "default".into(),
             retry: None,
             actor: "state version".into(),
-            reason: "".into(),
+            // The history id is derived from this entry.
+            reason: self.boot_id.to_string().into(),
             command: Command::StateVersionV1(common),
         };
         let proposed = async {

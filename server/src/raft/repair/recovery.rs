@@ -6,6 +6,9 @@
 //! snapshot with the new configuration is written, the log is purged up to it, and the file is
 //! renamed. If the process crashes in between, the next start repeats these steps.
 //!
+//! The cluster gets a new history id and a much higher term (see module `history`), so that the servers
+//! which the file leaves out cannot return with their data.
+//!
 //! The log is empty afterwards. If another listed server lags behind, it therefore receives the
 //! snapshot, and no entry with an old configuration.
 //!
@@ -25,10 +28,11 @@ use openraft::storage::{
 use crate::raft::RaftConfig;
 use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::StartError;
+use crate::raft::history::{RECOVERY_TERM_GAP, StoredHistoryV1};
 use crate::raft::storage::log::{ThreadMode, raft_directory};
 use crate::raft::storage::machine::off_runtime;
 use crate::raft::storage::open::OpenedStorage;
-use crate::raft::types::{RaftId, RaftMembership, RaftNode};
+use crate::raft::types::{RaftId, RaftMembership, RaftNode, Vote};
 
 const FILE: &str = "peers.json";
 const FILE_DONE: &str = "peers.json.done";
@@ -51,8 +55,8 @@ the cluster from then on:
 
 It is best to list only the server with the most log entries, and to let all others join with empty
 data directories. Do not list a server that has lost its data: it cannot vote until a leader has
-sent it all data. If a server is not listed, never start it with its old data again. The next start
-applies the file and renames it.
+sent it all data. A server that is not listed keeps its data, but can join again only without it. The
+next start applies the file and renames it.
 ";
 
 /// The content of `peers.json`.
@@ -104,6 +108,7 @@ pub(in crate::raft) async fn apply(
     file: PeersFile,
     opened: &mut OpenedStorage,
     config: &RaftConfig,
+    now_ms: u64,
     stepping: ThreadMode,
 ) -> Result<(), StartError> {
     let OpenedStorage { store, log, machine, .. } = opened;
@@ -121,6 +126,15 @@ pub(in crate::raft) async fn apply(
 
     let (applied, found) = machine.reached();
     let membership = membership(&file.peers, found.membership(), config).map_err(refused)?;
+
+    // The new id comes first, so that the new configuration is never used with the old one. If this is
+    // repeated after a crash, the other listed servers adopt the id that results then.
+    let listed = membership.nodes().map(|(id, _)| id.0).collect();
+    let history = log.history().recovered(listed, now_ms);
+    log.store_history(StoredHistoryV1::of(history)).await.map_err(failed)?;
+    let term = vote.leader_id.term.saturating_add(RECOVERY_TERM_GAP);
+    let vote = Vote::new(term, RaftId(config.node_id));
+
     // The process may have crashed just before it renamed `peers.json`. In that case the snapshot
     // is already complete.
     let done = found.membership() == &membership && log.bounds().last_purged_log_id == applied;
@@ -129,10 +143,10 @@ pub(in crate::raft) async fn apply(
         let mut builder = machine.get_snapshot_builder().await;
         builder.build_snapshot().await.map_err(failed)?;
         store.purge(last).await.map_err(failed)?;
-        // The purge of the log is written together with the vote, so both are on disk when
-        // `save_vote` returns.
-        store.save_vote(&vote).await.map_err(failed)?;
     }
+    // The purge of the log is written together with the vote, so both are on disk when `save_vote`
+    // returns.
+    store.save_vote(&vote).await.map_err(failed)?;
     // An earlier leader may have permitted this server to vote only for certain candidates. The new
     // permission has no such restriction.
     log.permit_vote(VotePermissionV1::New).await.map_err(failed)?;

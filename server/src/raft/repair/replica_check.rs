@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use net::Channel;
 
+use crate::problems::STATES_DIFFER;
 use crate::raft::encoding::{
     AddressedRequestV1, CheckpointsV1, HashMismatchV1, message, read_message,
 };
@@ -27,7 +28,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Timeout of a request to another server.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// The leader's task that compares the replicas.
+/// The task that records checkpoints while the cluster is idle, and on the leader compares the replicas.
 pub(in crate::raft) struct ReplicaCheck {
     pub(in crate::raft) inbound: RaftRequestHandler,
     pub(in crate::raft) transport: Arc<dyn RaftTransport>,
@@ -37,7 +38,15 @@ impl ReplicaCheck {
     pub(in crate::raft) async fn run(self) {
         let mut compared = None;
         loop {
+            let published = &self.inbound.published;
+            let applied = published.applied();
             tokio::time::sleep(LOOK_EVERY).await;
+            // The next regular checkpoint of an idle cluster may be days away. All servers rest at the
+            // same entry, so they can compare their states there.
+            if published.applied() == applied {
+                published.note_current_checkpoint();
+            }
+
             let newest = self.inbound.published.checkpoints().last().map(|one| one.index);
             if newest.is_none() || newest == compared || !self.inbound.raft.is_leader() {
                 continue;
@@ -95,6 +104,7 @@ impl ReplicaCheck {
             }
             HashComparison::Odd { index, hash, agreeing, servers: odd } => {
                 for id in odd {
+                    STATES_DIFFER.fail("", format!("server {id} differs from the majority"));
                     tracing::error!(
                         server = %id, index, agreeing, voters,
                         "the state of a server differs from that of a majority of the voters, so \
@@ -116,6 +126,11 @@ impl ReplicaCheck {
                 let agreeing = groups.get(&ours).map_or(0, Vec::len);
                 for (hash, ids) in groups.iter().filter(|(hash, _)| **hash != ours) {
                     let names: Vec<String> = ids.iter().map(|id| id.0.to_string()).collect();
+                    let text = format!(
+                        "after log entry {index}, these servers differ from this one: {}",
+                        names.join(", ")
+                    );
+                    STATES_DIFFER.fail("", text);
                     tracing::error!(
                         servers = %names.join(", "), index, hash, ours,
                         "the states of the servers differ, and no state has a majority. It is \

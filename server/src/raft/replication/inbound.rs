@@ -2,7 +2,7 @@
 //!
 //! Each request contains the id of the server that it is meant for. A server with another id
 //! rejects the request. Otherwise a server that reuses the address of a lost server would vote and
-//! acknowledge entries in place of the lost one.
+//! acknowledge entries in place of the lost one. Module `history` rejects the requests of other clusters.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
-use model::NodeId;
 use model::backend::{BoxFuture, ByteStream};
 use model::rpc::{RpcError, UNHEALTHY_LAG};
-use net::{Channel, NetError, NodeRole, Peer};
+use model::{Name, NodeId};
+use net::{Channel, LineageV1, NetError, NodeRole, Peer};
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use openraft::{Raft, ServerState};
 use rt::Clock;
@@ -31,6 +31,7 @@ use crate::raft::encoding::{
     VoteRequestV1, VoteResponseV1, message, read_message,
 };
 use crate::raft::fault::StorageFaultHandler;
+use crate::raft::history::HistoryGuard;
 use crate::raft::membership::leadership::LeaderStatus;
 use crate::raft::repair::replica_check;
 use crate::raft::runtime::RaftRuntime;
@@ -78,6 +79,8 @@ impl LeaderContact {
 #[derive(Clone)]
 pub(crate) struct RaftRequestHandler {
     pub(crate) us: NodeId,
+    pub(in crate::raft) name: Name,
+    pub(in crate::raft) history: HistoryGuard,
     pub(crate) raft: Raft<TypeConfig, StateMachine>,
     pub(crate) log: LogHandle,
     pub(crate) snapshots: SnapshotStore,
@@ -110,6 +113,9 @@ impl RaftRequestHandler {
 
     /// Handles one request of another server.
     pub(crate) async fn call(self, method: u16, body: Bytes) -> Result<Bytes, NetError> {
+        let body =
+            if method::is_addressed(method) { self.history.admit(&body).await? } else { body };
+
         match method {
             method::VOTE | method::PRE_VOTE => self.vote(method, &body).await,
             method::APPEND => self.append(&body).await,
@@ -119,6 +125,7 @@ impl RaftRequestHandler {
                 Ok(message(&TransferResponseV1::from(&answer.map_err(refused)?)))
             }
             method::STATS => Ok(message(&self.stats())),
+            method::HISTORY => Ok(message(&self.report_history(read(&body)?).await?)),
             method::PERMIT_VOTE => {
                 let leader: Option<VoteRequestV1> = self.addressed(&body)?;
                 self.permit_vote(leader).await?;
@@ -180,6 +187,7 @@ impl RaftRequestHandler {
         let arrived = self.clock.now();
         let request: AppendV1 = self.read(body)?;
         let request = convert::<_, AppendEntriesRequest<TypeConfig>>(request)?;
+        self.check_entries(&request)?;
         self.catch_up.on_heartbeat(&request, self.published.applied(), arrived);
 
         let answer = self.raft.append_entries(request).await;
@@ -195,27 +203,36 @@ impl RaftRequestHandler {
         Ok(message(&AppendResponseV1::from(&answer)))
     }
 
-    /// Returns this server's report about itself.
-    pub(crate) fn stats(&self) -> StatsV3 {
+    fn check_entries(&self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), RpcError> {
+        let entries = request.entries.iter().map(|entry| entry.log_id);
+        let entries = request.prev_log_id.into_iter().chain(entries);
+        self.history.check_entries(request.vote, entries, self.published.applied())
+    }
+
+    /// See [`crate::consensus::ServerStats::contact_ms`].
+    pub(in crate::raft) fn contact_ms(&self) -> Option<u64> {
         // Check the server's role, not its vote. A leader that was removed from the configuration
         // no longer leads, but its vote still says that it does.
         let leading = metrics::look(&self.raft, |metrics| {
             (metrics.state == ServerState::Leader).then(|| LeaderStatus::of(metrics))
         });
         let age = self.data_age();
-        let contact_ms = match leading {
+        match leading {
             Some(status) => status.contact_ms(&self.contact).or(Some(0)),
             // The leader then counts this server as unhealthy.
             None if age >= UNHEALTHY_LAG => Some(rt::millis(age)),
             None => self.contact.ago_ms(),
-        };
+        }
+    }
 
+    /// Returns this server's report about itself.
+    pub(crate) fn stats(&self) -> StatsV3 {
         let disk = self.disk_space.stats();
         let first = StatsV1 {
             node: self.us,
             state_version: self.state_version,
             last_log_id: self.log.bounds().last_log_id.as_ref().map(LogIdV1::from),
-            contact_ms,
+            contact_ms: self.contact_ms(),
         };
         StatsV3 { second: StatsV2 { first, disk }, may_vote: self.check_takes_part().is_ok() }
     }
@@ -230,21 +247,22 @@ impl RaftRequestHandler {
         // An invalid message ends the stream of requests, and therefore also the stream of
         // responses. The leader then opens a new stream.
         let strayed = Arc::new(OnceLock::new());
-        let (this, to_note) = (self.clone(), Arc::clone(&strayed));
-        let requests = incoming
-            .map(move |bytes| {
-                let AddressedRequestV1 { to, request } = read_message(&bytes.ok()?).ok()?;
-                if let Err(refused) = this.takes(to) {
-                    let _ = to_note.set(refused);
-                    return None;
+        let start = (incoming, self.clone(), Arc::clone(&strayed), true);
+        let requests =
+            stream::unfold(start, |(mut incoming, this, strayed, is_first)| async move {
+                let bytes = incoming.next().await?.ok()?;
+                match this.read_append(&bytes).await {
+                    Ok(request) => Some((request, (incoming, this, strayed, false))),
+                    Err(refused) => {
+                        // The leader opens a broken stream again at once. That is right after it has got
+                        // the cluster's first history id, with older requests still on their way.
+                        _ = strayed.set(if is_first { refused } else { broken(refused) });
+                        None
+                    }
                 }
-                let request: AppendV1 = request;
-                AppendEntriesRequest::<TypeConfig>::try_from(request).ok()
-            })
-            .take_while(|request| std::future::ready(request.is_some()))
-            .filter_map(std::future::ready);
+            });
         let contact = self.contact;
-        let answers = self.raft.stream_append(requests).map(move |result| {
+        let answers = self.raft.stream_append(Box::pin(requests.fuse())).map(move |result| {
             let result = result.map_err(|fatal| errors::of_fatal(&fatal))?;
             let answer = StreamAppendResponseV1::from(&result);
             if !matches!(answer, StreamAppendResponseV1::HigherVote(_)) {
@@ -254,6 +272,16 @@ impl RaftRequestHandler {
         });
         let end = stream::once(async move { strayed.get().cloned().map(Err) });
         Box::pin(answers.chain(end.filter_map(std::future::ready)))
+    }
+
+    async fn read_append(
+        &self,
+        stamped: &Bytes,
+    ) -> Result<AppendEntriesRequest<TypeConfig>, RpcError> {
+        let request: AppendV1 = self.read(&self.history.admit(stamped).await?)?;
+        let request = convert(request)?;
+        self.check_entries(&request)?;
+        Ok(request)
     }
 
     /// Decodes a request. Fails if the request is meant for another server, or if this server may
@@ -330,6 +358,10 @@ where
 impl net::Handler for RaftRequestHandler {
     fn threads(&self, _channel: Channel) -> Option<Handle> {
         self.runtime.as_ref().map(|runtime| runtime.handle().clone())
+    }
+
+    fn lineage(&self) -> Option<LineageV1> {
+        self.log.history().own.as_ref().map(|history| history.lineage.clone())
     }
 
     fn call(

@@ -82,9 +82,18 @@ impl ServerAddresses {
         self.lock().configured = nodes.map(|(id, node)| (*id, node.address)).collect();
     }
 
-    /// Replaces the addresses at which gossip sees live servers.
-    pub(in crate::raft) fn see(&self, servers: BTreeMap<RaftId, SocketAddr>) {
-        self.lock().seen = servers;
+    /// Replaces the addresses at which gossip sees live servers. Returns whether they have changed.
+    pub(in crate::raft) fn see(&self, servers: BTreeMap<RaftId, SocketAddr>) -> bool {
+        let mut known = self.lock();
+        let has_changed = known.seen != servers;
+        known.seen = servers;
+        has_changed
+    }
+
+    /// Returns the servers of the configuration and those that gossip sees.
+    pub(in crate::raft) fn all(&self) -> BTreeMap<RaftId, SocketAddr> {
+        let known = self.lock();
+        known.configured.iter().chain(&known.seen).map(|(id, at)| (*id, *at)).collect()
     }
 
     pub(in crate::raft) fn get(&self, id: &RaftId) -> Option<SocketAddr> {

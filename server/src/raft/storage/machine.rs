@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use arc_swap::ArcSwap;
 use futures_util::{FutureExt as _, Stream, TryStreamExt as _};
+use net::HISTORY_STATE_VERSION;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
 use state::{State, WatchRegistry};
@@ -17,8 +18,10 @@ use super::snapshot::{SnapshotStore, StoredSnapshot};
 use super::wakes::WakeQueue;
 use super::{batch, long_commands};
 use crate::planted::{Bug, planted};
+use crate::raft::history::{HistoryV1, StoredHistoryV1};
 use crate::raft::types::{
-    LogId, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, entry_bytes,
+    Entry, LogId, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, entry_bytes,
+    raised_version,
 };
 use crate::tree_captures::TreeCaptures;
 use crate::watched::{ValueReceiver, ValueSender};
@@ -78,6 +81,16 @@ impl PublishedState {
     /// Returns the hash of the state at the checkpoint with this index, if there is one.
     pub(crate) fn checkpoint_at(&self, index: u64) -> Option<u64> {
         self.lock_checkpoints().at(index)
+    }
+
+    /// Records the hash of the published state, unless there is a checkpoint at its index or a later one.
+    pub(in crate::raft) fn note_current_checkpoint(&self) {
+        let state = self.state();
+        let index = state.log_position(state.applied()).0;
+        let mut checkpoints = self.lock_checkpoints();
+        if checkpoints.list().last().is_none_or(|newest| newest.index < index) {
+            checkpoints.note(index, state.hash());
+        }
     }
 
     pub(super) fn lock_checkpoints(&self) -> MutexGuard<'_, RecentStateHashes> {
@@ -177,8 +190,23 @@ impl StateMachine {
         state::apply(&mut self.state, &[(LogIndex(self.applied.map_or(0, |id| id.index)), stray)]);
     }
 
+    /// Returns the cluster's first history, if this entry raises the state version to one that has ids,
+    /// and this server has none yet.
+    fn history_beginning_at(&self, entry: &Entry) -> Option<HistoryV1> {
+        let EntryPayload::Normal(command) = &entry.payload else { return None };
+        let is_first = self.state.version() < HISTORY_STATE_VERSION
+            && raised_version(entry) >= Some(HISTORY_STATE_VERSION)
+            && self.log.history().own.is_none();
+        is_first.then(|| HistoryV1::first(entry.log_id.index, &command.0))
+    }
+
     /// Applies entries. If that takes long, another thread does the work.
     async fn apply_entries(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
+        let first = entries.iter().find_map(|(entry, _)| self.history_beginning_at(entry));
+        if first.is_some() {
+            self.log.store_history(StoredHistoryV1::of(first)).await?;
+        }
+
         let mut bytes = 0;
         for (entry, _) in &entries {
             self.applied = Some(entry.log_id);

@@ -327,6 +327,7 @@ pub(super) fn address(number: u8) -> SocketAddr {
 pub(super) fn config(number: u8, address: SocketAddr, data_dir: &std::path::Path) -> RaftConfig {
     RaftConfig {
         node_id: node_id(number),
+        boot_id: NodeId(rt::Rng::from_os().bytes16()),
         id_is_new: false,
         node_name: format!("node{number}").into(),
         advertise: address,

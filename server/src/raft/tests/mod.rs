@@ -4,6 +4,7 @@
 mod catch_up;
 mod cluster;
 mod equal;
+mod history;
 mod hub;
 mod identity;
 mod idle;

@@ -18,12 +18,12 @@ fn file(directory: &tempfile::TempDir, name: &str) -> PathBuf {
     directory.path().join("raft").join(name)
 }
 
-fn entry(number: u8, voter: bool) -> String {
+pub(super) fn entry(number: u8, voter: bool) -> String {
     let (id, at) = (node_id(number), address(number));
     format!(r#"{{"id": "{id}", "address": "{at}", "non_voter": {}}}"#, !voter)
 }
 
-fn order(directory: &tempfile::TempDir, peers: &[String]) {
+pub(super) fn order(directory: &tempfile::TempDir, peers: &[String]) {
     std::fs::write(file(directory, "peers.json"), format!("[{}]", peers.join(",")))
         .expect("written");
 }
@@ -139,7 +139,7 @@ async fn a_recovery_that_crashed_before_renaming_the_file_only_renames_it() {
             open_storage(disk, data_dir, id, stepping, fault, &tasks).expect("it opens");
         let peers_file =
             recovery::read(data_dir, stepping).await.expect("valid").expect("there is one");
-        recovery::apply(peers_file, &mut opened, &config, stepping).await.expect("applied");
+        recovery::apply(peers_file, &mut opened, &config, 0, stepping).await.expect("applied");
         assert!(!file(&directory, "peers.json").exists());
         opened.log.close().await.expect("closed");
         let snapshots = std::fs::read_dir(file(&directory, "snapshots")).expect("a directory");

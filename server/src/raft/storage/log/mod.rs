@@ -31,6 +31,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use futures_util::{Stream, StreamExt as _, stream};
 use model::NodeId;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -55,6 +56,7 @@ use crate::delays::RecentDelays;
 use crate::planted::{Bug, planted};
 use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::{StartError, StorageFaultHandler};
+use crate::raft::history::StoredHistoryV1;
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
 use crate::watched::{ValueReceiver, ValueSender};
 
@@ -124,6 +126,7 @@ struct Shared {
     stepping: ThreadMode,
     /// Commits that took long.
     delays: RecentDelays,
+    history: ArcSwap<StoredHistoryV1>,
     /// Index of the entry that was last appended. It may not be on disk yet.
     appended: ValueSender<u64>,
     /// Index of the last entry that was committed since the log was opened.
@@ -166,7 +169,7 @@ impl LogStore {
             LogLocation::Simulated { pace, .. } => pace.clone(),
             LogLocation::Directory(_) | LogLocation::Memory => CommitDelay::default(),
         };
-        let OpenedLog { db, place, witness, journal, sequence, found, files } =
+        let OpenedLog { db, place, witness, journal, sequence, found, history, files } =
             file::open(disk, owner)?;
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
         let shared = Arc::new(Shared {
@@ -177,6 +180,7 @@ impl LogStore {
             place,
             stepping,
             delays: RecentDelays::default(),
+            history: ArcSwap::from_pointee(history),
             appended: ValueSender::default(),
             committed: Arc::default(),
         });
@@ -269,7 +273,6 @@ impl LogHandle {
     }
 
     /// Returns a reader of log entries.
-    #[cfg(feature = "sim")]
     pub(crate) fn reader(&self) -> LogReader {
         LogReader { shared: Arc::clone(&self.shared) }
     }
@@ -291,6 +294,20 @@ impl LogHandle {
         self.ask(|done| LogWork::PermitVote { permission, done }).await?;
         self.shared.tail().set_vote_permission(permission);
         Ok(())
+    }
+
+    /// Returns the history to which the log belongs.
+    pub(crate) fn history(&self) -> Arc<StoredHistoryV1> {
+        self.shared.history.load_full()
+    }
+
+    /// Replaces the history at once. The result waits until it is on disk.
+    pub(crate) fn store_history(
+        &self,
+        history: StoredHistoryV1,
+    ) -> impl Future<Output = io::Result<()>> {
+        self.shared.history.store(Arc::new(history));
+        self.ask(|done| LogWork::StoreHistory { done })
     }
 
     /// Returns the approximate size in bytes of the log after this index.

@@ -49,6 +49,8 @@ pub(super) enum LogWork {
     /// Stores the reason why this server may take part in Raft. Responds once the reason is on
     /// disk.
     PermitVote { permission: VotePermissionV1, done: oneshot::Sender<io::Result<()>> },
+    /// Stores the current history of the log. Responds once it is on disk.
+    StoreHistory { done: oneshot::Sender<io::Result<()>> },
     /// Responds once all jobs queued before this one are on disk.
     Sync { done: oneshot::Sender<io::Result<()>> },
     /// Shrinks the file of redb to the entries that are not purged, and responds.
@@ -150,8 +152,15 @@ impl LogWriter {
             writer.until_stored(FILE)?;
             writer.commit(&jobs)?;
             for job in &jobs {
-                if let LogWork::PermitVote { permission, .. } = &job.work {
-                    permit_vote(&writer.shared.db(), *permission)?;
+                let shared = &writer.shared;
+                match &job.work {
+                    LogWork::PermitVote { permission, .. } => {
+                        store_row(&shared.db(), meta::VOTE_PERMISSION, permission)?;
+                    }
+                    LogWork::StoreHistory { .. } => {
+                        store_row(&shared.db(), meta::HISTORY, &**shared.history.load())?;
+                    }
+                    _ => {}
                 }
             }
             if jobs.iter().any(|job| matches!(job.work, LogWork::Compact { .. })) {
@@ -178,6 +187,7 @@ impl LogWriter {
                 LogWork::Append { done, .. } => done.io_completed(answer()),
                 LogWork::Vote { done, .. }
                 | LogWork::PermitVote { done, .. }
+                | LogWork::StoreHistory { done }
                 | LogWork::Sync { done }
                 | LogWork::Compact { done }
                 | LogWork::Close { done } => {
@@ -279,12 +289,12 @@ impl LogWriter {
     }
 }
 
-/// Stores the permission to vote. This happens only once for each log, so the permission is written
-/// directly to redb and not to the journal.
-fn permit_vote(db: &Database, permission: VotePermissionV1) -> Result<(), redb::Error> {
+/// Stores a row of the table `meta` that hardly ever changes. It is written directly to redb and not to
+/// the journal.
+fn store_row(db: &Database, key: &str, value: &impl serde::Serialize) -> Result<(), redb::Error> {
     let transaction = db.begin_write()?;
-    let row = record::seal(meta::VOTE_PERMISSION.as_bytes(), &permission);
-    transaction.open_table(META)?.insert(meta::VOTE_PERMISSION, row.as_slice())?;
+    let row = record::seal(key.as_bytes(), value);
+    transaction.open_table(META)?.insert(key, row.as_slice())?;
     transaction.commit()?;
     Ok(())
 }
