@@ -92,12 +92,28 @@ pub(crate) fn lock(dir: &Path) -> Result<File, String> {
         |error| format!("cannot open {}: {error}{}", path.display(), owner_advice(dir, &error)),
     )?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
+        Ok(()) => protect_stored_data(dir).map(|()| file),
         Err(TryLockError::WouldBlock) => Err(format!(
             "data_dir {shown} is in use by another process; stop it or choose another -data-dir"
         )),
         Err(TryLockError::Error(error)) => Err(format!("cannot lock {}: {error}", path.display())),
     }
+}
+
+/// Takes the permissions of other users from what the agent has stored. The directory itself, and the
+/// operator's files in it, stay as they are.
+fn protect_stored_data(dir: &Path) -> Result<(), String> {
+    let entries =
+        fs::read_dir(dir).map_err(|error| format!("cannot read {}: {error}", dir.display()))?;
+    let is_stored_data =
+        |name: &str| matches!(name, "raft" | "local.redb") || name.starts_with("raft.reset-");
+
+    for entry in entries.flatten().filter(|it| it.file_name().to_str().is_some_and(is_stored_data))
+    {
+        // Some file systems have no permissions.
+        _ = os::make_private(&entry.path());
+    }
+    Ok(())
 }
 
 /// Returns the command that gives the directory to this user, if a missing permission is the error.

@@ -35,6 +35,7 @@ mod outage;
 mod outage_large;
 mod parked;
 mod peers;
+mod private_data;
 mod problems;
 mod proxy;
 mod reads;

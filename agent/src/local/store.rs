@@ -433,6 +433,7 @@ fn create(path: &Path) -> Result<(), redb::Error> {
         }
         _ => {}
     }
+    rt::os::create_new(&fresh, rt::os::PRIVATE).map_err(redb::Error::Io)?;
     let database = builder().create(&fresh)?;
     let write = database.begin_write()?;
     {

@@ -71,9 +71,10 @@ pub fn private_folder_permissions() -> Option<Permissions> {
     Some(Permissions::from_mode(PRIVATE_FOLDER))
 }
 
-/// Lets only the owner read and write an existing file.
+/// Lets only the owner use an existing file or folder.
 pub fn make_private(path: &Path) -> io::Result<()> {
-    fs::set_permissions(path, Permissions::from_mode(PRIVATE))
+    let mode = if path.is_dir() { PRIVATE_FOLDER } else { PRIVATE };
+    fs::set_permissions(path, Permissions::from_mode(mode))
 }
 
 /// Gives a new file exactly this mode, whatever the umask is.

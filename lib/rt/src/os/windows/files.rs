@@ -141,9 +141,17 @@ pub fn private_folder_permissions() -> Option<Permissions> {
     None
 }
 
-/// Replaces the access control list of an existing file.
+/// Replaces the access control list of an existing file, or those of a folder and all that is in it.
 pub fn make_private(path: &Path) -> io::Result<()> {
-    let (path, access) = (long_path(path)?, PrivateAccess::for_file()?);
+    let access = if fs::symlink_metadata(path)?.is_dir() {
+        // Windows lets users open a file without any permission for its folder.
+        fs::read_dir(path)?.try_for_each(|entry| make_private(&entry?.path()))?;
+        PrivateAccess::for_folder()?
+    } else {
+        PrivateAccess::for_file()?
+    };
+
+    let path = long_path(path)?;
     // SAFETY: the path ends with a zero, and `access` outlives the call.
     checked(unsafe { SetFileSecurityW(path.as_ptr(), DACL_SECURITY_INFORMATION, access.0) })
 }

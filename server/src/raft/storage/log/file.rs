@@ -225,7 +225,9 @@ fn create(data_dir: &Path, owner: NodeId) -> Result<(), StartError> {
         return Err(StartError::io("remove", &unfinished, cause));
     }
     let snapshots = unfinished.join("snapshots");
-    fs::create_dir_all(&snapshots).map_err(|e| StartError::io("make", &snapshots, e))?;
+    for folder in [&unfinished, &snapshots] {
+        rt::os::create_private_folder(folder).map_err(|e| StartError::io("make", folder, e))?;
+    }
     let path = unfinished.join(FILE);
     let db = builder().create(&path).map_err(|cause| refusal(&path, cause))?;
     initialise(&db, &path, owner, create_journal_file(&unfinished)?)?;

@@ -106,7 +106,7 @@ impl SnapshotStore {
         match data_dir {
             Some(data_dir) => {
                 let raft = raft_directory(data_dir);
-                std::fs::create_dir_all(&raft).map_err(io_error("make", &raft))?;
+                rt::os::create_private_folders(&raft).map_err(io_error("make", &raft))?;
                 let directory = raft.join("snapshots");
                 Self::open_on(Arc::new(SystemFiles), directory)
             }
