@@ -1,6 +1,7 @@
 //! Templates in a real agent, and `muster template`.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -196,6 +197,7 @@ fn templates_obey_tokens_namespaces_and_grey_rules_and_hide_secrets() {
                  "check_cmd": "cat {{.src}}; false"},
                 {"contents": "{{ range service `consul` }}{{ .Name }}{{ end }}", "destination": at("c"), "token": READER},
                 {"contents": "{{ range service `consul` }}{{ .Name }}{{ end }}", "destination": at("d")},
+                {"contents": "{{ appconfig `shop/password` }}", "destination": at("e"), "token": ROOT},
             ],
         }),
     );
@@ -239,6 +241,12 @@ fn templates_obey_tokens_namespaces_and_grey_rules_and_hide_secrets() {
     let status = until_error(1, "the check command has failed").to_string();
     let log = fs::read_to_string(&dev.log).expect("the log");
     assert!(!status.contains("hunter2") && !log.contains("hunter2"), "{status}{log}");
+    until_file(&at("e"), "hunter2");
+    let secret = write(dir.path(), "secret.tpl", "{{ appconfig `shop/password` }}");
+    let by_hand = at("f").display().to_string();
+    assert_eq!(run(&dev, &["template", "render"], &[&token, &secret, &by_hand]).0, 0);
+    let mode = |name| fs::metadata(at(name)).expect("it exists").permissions().mode() & 0o777;
+    assert_eq!(["a", "e", "f"].map(mode), [0o644, 0o600, 0o600]);
 
     let policy = send("PUT", "/v1/acl/policy", r#"{"Name": "reader", "Rules": ""}"#);
     send(

@@ -15,6 +15,10 @@ use crate::config::TemplateDestination;
 /// Permissions of a new file, unless its template names others.
 const DEFAULT_MODE: u32 = 0o644;
 
+/// The permissions of the file's group, and those of all other users.
+const GROUP_READS: u32 = 0o040;
+const OTHER_USERS: u32 = 0o007;
+
 /// Most symbolic links that are followed.
 const LINKS_MAX: usize = 16;
 
@@ -25,6 +29,8 @@ pub(super) struct StagedFile {
     /// Whether the file stays when this value is dropped.
     pub(super) is_kept: bool,
     target: PathBuf,
+    /// The mode of a secret whose template names none.
+    secret_mode: Option<u32>,
 }
 
 impl Drop for StagedFile {
@@ -84,18 +90,31 @@ fn create(path: &Path) -> io::Result<File> {
     os::create_new(path, os::PRIVATE)
 }
 
+/// Returns the mode with which other users cannot read a secret. A template that names a group lets
+/// that read it.
+fn secret_mode(destination: &TemplateDestination, old: Option<&Metadata>) -> Option<u32> {
+    match old {
+        Some(old) => os::access_of(old).map(|it| it.mode & !OTHER_USERS),
+        None if destination.group.is_some() => Some(os::PRIVATE | GROUP_READS),
+        None => Some(os::PRIVATE),
+    }
+}
+
 /// Writes the content to a new file next to the destination, whose name ends with `purpose`.
 /// Returns `None` if the destination has this content, mode and owner already.
 pub(super) fn stage(
     destination: &TemplateDestination,
     content: &[u8],
+    is_secret: bool,
     purpose: &str,
 ) -> io::Result<Option<StagedFile>> {
     let (target, old) = resolve(&destination.path)?;
     let access = old.as_ref().and_then(os::access_of);
+    let secret_mode =
+        secret_mode(destination, old.as_ref()).filter(|_| is_secret && destination.mode.is_none());
+    let usual_mode = access.map(|it| it.mode).or(old.is_none().then_some(DEFAULT_MODE));
     // The mode stays unknown only for an old file on Windows, which has other permissions.
-    let mode =
-        destination.mode.or(access.map(|it| it.mode)).or(old.is_none().then_some(DEFAULT_MODE));
+    let mode = destination.mode.or(secret_mode).or(usual_mode);
     let has_attributes = access.is_none_or(|old| {
         mode == Some(old.mode)
             && destination.user.is_none_or(|user| user == old.user)
@@ -110,7 +129,8 @@ pub(super) fn stage(
     if destination.creates_folders {
         fs::create_dir_all(folder(&target))?;
     }
-    let staged = StagedFile { path: hidden_sibling(&target, purpose), is_kept: false, target };
+    let staged =
+        StagedFile { path: hidden_sibling(&target, purpose), is_kept: false, target, secret_mode };
     if_exists(fs::remove_file(&staged.path))?;
     let mut file = os::create_draft(&staged.path, mode.unwrap_or(os::PRIVATE))?;
     file.write_all(content)?;
@@ -164,13 +184,16 @@ impl StagedFile {
         let Some(mut old) = if_exists(File::open(&self.target))? else { return Ok(()) };
         let mut backup = create(&self.target.with_added_extension("bak"))?;
         io::copy(&mut old, &mut backup)?;
-        os::copy_permissions(&old, &backup)
+        match self.secret_mode {
+            Some(mode) => os::set_mode(&backup, mode),
+            None => os::copy_permissions(&old, &backup),
+        }
     }
 
     fn overwrite(&self, destination: &TemplateDestination) -> io::Result<()> {
         // The file is shortened afterwards, so that readers never find it empty.
         let mut file = OpenOptions::new().write(true).open(&self.target)?;
-        set_attributes(&file, destination, destination.mode)?;
+        set_attributes(&file, destination, destination.mode.or(self.secret_mode))?;
         io::copy(&mut File::open(&self.path)?, &mut file)?;
         let length = file.stream_position()?;
         file.set_len(length)?;
@@ -196,7 +219,7 @@ mod tests {
 
     /// Returns whether the file has changed.
     fn write(destination: &TemplateDestination, content: &str) -> io::Result<bool> {
-        let staged = stage(destination, content.as_bytes(), "new")?;
+        let staged = stage(destination, content.as_bytes(), false, "new")?;
         staged
             .map(|staged| staged.commit(destination, false))
             .transpose()
@@ -234,12 +257,36 @@ mod tests {
             "1",
             "a reader keeps the old file"
         );
-        drop(stage(&destination, b"3", "new").expect("staged"));
+        drop(stage(&destination, b"3", false, "new").expect("staged"));
         assert_eq!(
             fs::read_dir(folder(&path)).expect("a folder").count(),
             2,
             "nothing is left behind"
         );
+    }
+
+    #[test]
+    fn other_users_cannot_read_a_secret_unless_the_template_says_so() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let at = |name: &str| TemplateDestination {
+            path: dir.path().join(name),
+            keeps_backup: true,
+            ..TemplateDestination::default()
+        };
+        let mode_of_secret = |destination: &TemplateDestination| {
+            let staged = stage(destination, b"secret", true, "new").expect("staged");
+            staged.expect("changed").commit(destination, false).expect("written");
+            state(&destination.path).1
+        };
+
+        assert_eq!(mode_of_secret(&at("new")), 0o600);
+        let group = os::own_account(AccountKind::Group);
+        assert_eq!(mode_of_secret(&TemplateDestination { group, ..at("shared") }), 0o640);
+        assert_eq!(mode_of_secret(&TemplateDestination { mode: Some(0o644), ..at("open") }), 0o644);
+
+        write(&at("old"), "secret").expect("written");
+        assert_eq!(mode_of_secret(&at("old")), 0o640);
+        assert_eq!(state(&at("old.bak").path), ("secret".into(), 0o640));
     }
 
     #[test]
@@ -268,7 +315,7 @@ mod tests {
             TemplateDestination { path: dir.path().join("a"), ..TemplateDestination::default() };
         write(&destination, "a longer text").expect("written");
         let reader = File::open(&destination.path).expect("opened");
-        let staged = stage(&destination, b"short", "new").expect("staged").expect("changed");
+        let staged = stage(&destination, b"short", false, "new").expect("staged").expect("changed");
         staged.overwrite(&destination).expect("written");
         assert_eq!(io::read_to_string(reader).expect("readable"), "short");
     }

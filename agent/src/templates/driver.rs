@@ -391,6 +391,7 @@ impl Driver {
         status.renderings += 1;
         status.rendered_ms = Some(self.sources.clock.wall_ms());
         let options = FileInstallOptions {
+            is_secret,
             runs_commands: true,
             keeps_rejected: false,
             staged_suffix: "new".into(),

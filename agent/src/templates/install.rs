@@ -25,6 +25,8 @@ pub type AddressVariables = Vec<(&'static str, String)>;
 /// How a file is installed.
 #[derive(Debug, Clone)]
 pub struct FileInstallOptions {
+    /// Whether the content has a secret, which other users may not read by default.
+    pub is_secret: bool,
     /// Whether the check command runs, and the reload command is expected to follow.
     pub runs_commands: bool,
     /// Whether a file that fails its check stays for inspection.
@@ -75,9 +77,10 @@ pub async fn install(
     content: Vec<u8>,
     options: FileInstallOptions,
 ) -> Result<InstallResult, String> {
-    let FileInstallOptions { runs_commands, keeps_rejected, staged_suffix, addresses } = options;
+    let FileInstallOptions { is_secret, runs_commands, keeps_rejected, staged_suffix, addresses } =
+        options;
     let staged = with_files(definition, move |it| {
-        destination::stage(&it.destination, &content, &staged_suffix)
+        destination::stage(&it.destination, &content, is_secret, &staged_suffix)
     });
     let Some(mut staged) = staged.await? else {
         let needs_reload = runs_commands && needs_reload(definition).await;

@@ -91,7 +91,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         vault: VaultSession::new(vault.clone(), Clock::system(), &Tasks::new()),
         file: has_destination.then_some(&definition.destination.path),
     };
-    let content = render(&definition, &source, &mut host, wait)?;
+    let (content, is_secret) = render(&definition, &source, &mut host, wait)?;
     if is_printed {
         out::raw(&content);
         return Ok(());
@@ -104,6 +104,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let mut addresses = vec![("CONSUL_HTTP_ADDR", address)];
     addresses.extend(vault.iter().flat_map(|vault| vault.variables.clone()));
     let options = FileInstallOptions {
+        is_secret,
         runs_commands: !given.is("sync-only"),
         keeps_rejected: given.is("keep-stage-file"),
         staged_suffix: std::process::id().to_string(),
@@ -174,12 +175,13 @@ fn ask_for_names(agent: &BlockingClient, host: &mut HostFacts) -> ApiResult<()> 
     Ok(())
 }
 
+/// Returns the content, and whether it has a secret.
 fn render(
     definition: &TemplateDefinition,
     source: &AnswerSource<'_>,
     host: &mut HostFacts,
     wait: Duration,
-) -> Result<Vec<u8>, String> {
+) -> Result<(Vec<u8>, bool), String> {
     let clock = Clock::system();
     let (start, mut answers, mut passes) = (clock.now(), KnownAnswers::new(), 0);
     let mut has_names = false;
@@ -193,7 +195,7 @@ fn render(
         };
         let rendering = definition.template.render(inputs);
         match rendering.outcome {
-            RenderOutcome::Done(content) => return Ok(content),
+            RenderOutcome::Done(content) => return Ok((content, rendering.is_secret)),
             RenderOutcome::Waiting(_) if clock.now() - start < wait => {
                 // Vault is asked again only while the runtime runs.
                 source.agent.run(async { tokio::time::sleep(PAUSE).await });
