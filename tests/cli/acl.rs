@@ -504,8 +504,7 @@ fn a_user_logs_in_with_a_password_and_is_named_as_author() {
     assert!(log_in(&first).is_err() && log_in(&second).is_ok_and(|new| new != secret));
     assert_eq!(object(&dev, &["user", "list"], &[]), json!([user]));
     assert_eq!(object(&dev, &["user", "read"], &["-name=ANN"]), user);
-    let (code, _, err) = acl(&dev, &["user", "delete"], &["-name=ann"]);
-    assert!(code == 0 && err.contains("stays critical after its next failure"), "{err}");
+    done(&dev, &["user", "delete"], &["-name=ann"]);
     assert_eq!(done(&dev, &["user", "list"], &[]), "");
     assert!(log_in(&second).is_err());
 }

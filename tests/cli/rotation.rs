@@ -159,7 +159,7 @@ fn the_authority_of_two_datacenters_is_replaced_in_three_rounds() {
 }
 
 #[test]
-fn service_whose_token_was_replaced_says_why_it_stays_critical() {
+fn service_whose_token_was_replaced_fails_and_recovers() {
     let mut cluster = SmallCluster::start();
     cluster.add("muster-cluster/clients", 2);
     let at_client = format!("-http-addr={}", cluster.agents[1].2.address());
@@ -172,24 +172,14 @@ fn service_whose_token_was_replaced_says_why_it_stays_critical() {
     cluster.wait_for(&register, "Registered");
     cluster.wait_for(doctor, "1 of 1");
 
-    assert!(
-        cluster
-            .run("muster init -rotate-tokens")
-            .expect("replaced")
-            .contains("register them again")
-    );
+    cluster.run("muster init -rotate-tokens").expect("replaced");
     cluster.install_and_reload(0);
     cluster.install_and_reload(1);
-    let said = cluster.run("muster init -delete-old-tokens 2>&1").expect("deleted");
-    assert!(said.contains("stays critical after its next failure"), "{said}");
+    cluster.run("muster init -delete-old-tokens").expect("deleted");
 
     drop(program);
     cluster.wait_for(doctor, "connection refused");
     let _program = TcpListener::bind(address).expect("the same socket");
-    cluster.wait_for(doctor, "the token with which it was registered was deleted");
-    cluster.wait_for("muster doctor || true", "checks to the catalog. Nodes (1): app");
-
-    cluster.wait_for(&register, "Registered");
     cluster.wait_for(doctor, "1 of 1");
 }
 

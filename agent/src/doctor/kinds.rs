@@ -453,12 +453,6 @@ pub(super) static CHECK_FAILING: FindingKind = problem(
     "{instance} on {node} fails the check {check}: {output}",
     "Repair the instance, or correct the check.",
 );
-pub(super) static CHECK_TOKEN_REFUSED: FindingKind = problem(
-    ("check-token-refused", Warning, "checks"),
-    "{instance} on {node} passes the check {check}, but the token with which it was registered was \
-     deleted or is refused.",
-    "Register it again on that node, with a valid token. Until then, the check counts as failing.",
-);
 pub(super) static IN_MAINTENANCE: FindingKind = problem(
     ("in-maintenance", Warning, "maintenance"),
     "{instance} on {node} is taken out: {reason}",

@@ -16,7 +16,6 @@ use model::text::case;
 use super::finding::{Finding, FindingKind, listed};
 use super::kinds::*;
 use super::trials::{AgentTrials, judge_trials};
-use crate::local::PASSES_WITHOUT_TOKEN;
 
 /// Maximum number of instances that get a finding of their own.
 const NAMED_MAX: usize = 20;
@@ -153,9 +152,6 @@ fn problem(instance: &InstanceEvidence, route: &str) -> Option<Finding> {
         return Some(about(&IN_MAINTENANCE).with("reason", or(&check.notes, &check.name)));
     }
     if let Some(check) = failing().max_by_key(|check| check.status) {
-        if &*check.output == PASSES_WITHOUT_TOKEN {
-            return Some(about(&CHECK_TOKEN_REFUSED).with("check", or(&check.name, &check.id)));
-        }
         let output = or(&check.output, &"it has no output".into());
         let finding = about(&CHECK_FAILING).with("check", or(&check.name, &check.id));
         return Some(finding.with("output", output));

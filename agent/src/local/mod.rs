@@ -50,5 +50,4 @@ pub(crate) use entry::CheckJob;
 pub(crate) use load::{SyncWaiters, load};
 pub(crate) use merge::namespaces_in_files;
 pub(crate) use sync::CatalogSyncer;
-pub(crate) use sync::refused_checks::PASSES_WITHOUT_TOKEN;
 pub(crate) use unplaced::UnplacedRegistration;

@@ -166,14 +166,6 @@ fn set_texts(object: &mut Map<String, Value>, given: &ParsedArgs, fields: &[(&st
     }
 }
 
-/// Warns after the deletion of a token. No list says which services were registered with it.
-pub(crate) fn warn_of_registrations(owner: &str) {
-    out::error(format!(
-        "warning: a service that was registered at an agent with {owner} stays critical after its \
-         next failure. Register it again with a valid token."
-    ));
-}
-
 /// Encodes an object as the body of a request.
 fn body(object: Map<String, Value>) -> Option<Vec<u8>> {
     Some(Value::Object(object).to_string().into_bytes())

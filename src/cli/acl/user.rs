@@ -9,7 +9,7 @@ use super::object::USER;
 use super::permissions::{self, OF_TOKENS, SHARED};
 use super::{
     Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, password,
-    print_list, required, set_texts, show, warn_of_registrations,
+    print_list, required, set_texts, show,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
@@ -91,7 +91,6 @@ The user's token gets a new secret, which ends all earlier logins.
         run: |given| {
             no_arguments(given)?;
             USER.delete(&BlockingClient::new(given)?, given, required(given, "name")?)?;
-            warn_of_registrations("the token of this user");
             Ok(())
         },
     },

@@ -106,9 +106,7 @@ pub(super) fn after_new_tokens(dir: &str, cluster: &ClusterPlan) -> String {
         steps.push(update_of_others(dir));
     }
     steps.push(format!(
-        "The old tokens are still valid. If you have registered services with the old management token,
-register them again with another one. Otherwise they stay critical after their next failure.
-Then delete the old tokens:\n\n    muster init -delete-old-tokens{}",
+        "The old tokens are still valid. Delete them:\n\n    muster init -delete-old-tokens{}",
         dir_option(dir)
     ));
     numbered(dir, &steps)

@@ -13,7 +13,6 @@ use super::folders::{self, CA_KEY_FILE, MANAGEMENT_FILE};
 use super::gossip_key::{ClusterKeyring, running_key};
 use super::probe::{self, ServerReaction};
 use super::{authority, steps, tokens};
-use crate::acl::warn_of_registrations;
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
 use crate::{CommandResult, doctor};
@@ -59,7 +58,6 @@ pub(super) fn run(given: &ParsedArgs, dir: &str, adapters: &[AdapterPort]) -> Co
         cluster.old_secrets.revoked.append(&mut cluster.old_secrets.replaced);
         folders::write_all(directory.path, &cluster)?;
         finish::run(&directory, WAIT)?;
-        warn_of_registrations("an old token");
         doctor::warn_of(&server, "deleted-token-configured");
         String::new()
     } else if given.is("rotate-gossip-key") {

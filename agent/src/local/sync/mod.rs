@@ -7,7 +7,7 @@
 //! | `diff` | compares the local state with the catalog and builds the writes (no I/O) |
 //! | `new_check` | keeps healthy services in use while they get new checks (no I/O) |
 //! | `node_checks` | keeps a new service out of use while a check of its node fails (no I/O) |
-//! | `refused_checks` | reports failures of checks whose tokens the servers refuse (no I/O) |
+//! | `refused_checks` | reports the health of checks whose tokens the servers refuse (no I/O) |
 //! | `copy` | reads the catalog for a namespace other than `default` |
 //! | `everywhere` | services that a client has deregistered everywhere |
 //! | `schedule` | schedule of full comparisons and retries (no I/O) |
@@ -270,9 +270,9 @@ impl CatalogSyncer {
         loop {
             let pushes = self.local.state().pending(&failed);
             if pushes.is_empty() {
-                if let Err(error) = self.report_failures(&unreported).await {
+                if let Err(error) = self.report_health(&unreported).await {
                     tracing::warn!(namespace = self.local.logged_namespace(), %error,
-                        "cannot report failing checks with the agent's token; retrying");
+                        "cannot report the health of checks with the agent's token; retrying");
                 }
                 return first_error.map_or(Ok(permitted), Err);
             }
@@ -299,9 +299,9 @@ impl CatalogSyncer {
         }
     }
 
-    /// Writes the failures of checks whose own tokens were refused, see [`self::refused_checks`].
+    /// Writes the health of checks whose own tokens were refused, see [`self::refused_checks`].
     /// If this fails, the next full comparison finds these checks again.
-    async fn report_failures(&self, refused: &BTreeSet<Name>) -> Result<(), RpcError> {
+    async fn report_health(&self, refused: &BTreeSet<Name>) -> Result<(), RpcError> {
         if refused.is_empty() {
             return Ok(());
         }
@@ -314,17 +314,16 @@ impl CatalogSyncer {
             (self.local.read_copies(&*self.backend).await?.checks, false)
         };
 
-        let reports = self.local.state().failure_reports(refused, &catalog, is_filtered);
+        let reports = self.local.state().health_reports(refused, &catalog, is_filtered);
         for batch in reports.chunks(BATCH_OPS_MAX) {
             for (report, result) in batch.iter().zip(self.send(batch).await?) {
                 let check = written_checks(report).next().unwrap_or_default();
                 match result {
-                    Ok(()) => tracing::warn!(namespace = self.local.logged_namespace(), %check,
-                        "failing check reported with the agent's token, because its own token is \
-                         refused; it stays failing until it is registered with a valid token"),
+                    Ok(()) => tracing::debug!(namespace = self.local.logged_namespace(), %check,
+                        "check reported with the agent's token, because its own token is refused"),
                     Err(error) => tracing::debug!(namespace = self.local.logged_namespace(),
                         %check, %error,
-                        "failing check not reported with the agent's token"),
+                        "check not reported with the agent's token"),
                 }
             }
         }

@@ -149,8 +149,8 @@ export const say = texts({
   ttlHint: { en: 'The program must report its status within this time.', zh: '程序必须在此时间内上报状态。' },
   ttlKind: { en: 'TTL: the program reports its status', zh: 'TTL：由程序上报状态' },
   tokenHint: {
-    en: 'The agent keeps using your token for this instance. When the token is deleted or expires, the catalog no longer learns about the health of the instance.',
-    zh: 'Agent 会继续使用您的令牌来更新此实例。令牌失效后，目录将无法再获知其健康状态。',
+    en: 'The agent keeps using your token for this instance. When the token is deleted or expires, the agent can report only the health of the instance.',
+    zh: 'Agent 会继续使用您的令牌来更新此实例。令牌失效后，Agent 只能继续上报其健康状态。',
   },
 
   // Deregistration

@@ -266,7 +266,7 @@ impl Endpoint {
         let need = match op {
             Op::Register(asked)
                 if frame.agent.is_some()
-                    && register::only_reports_failures(asked, &state, frame.namespace) =>
+                    && register::only_reports_health(asked, &state, frame.namespace) =>
             {
                 RequiredPermission::WriteOnNode(Resource::Node, &asked.node.name)
             }

@@ -11,12 +11,12 @@ use model::rpc::{Op, RpcError};
 use model::{DEFAULT_NAMESPACE, NodeId};
 use state::State;
 
-use super::register::only_reports_failures;
+use super::register::only_reports_health;
 use crate::acl::{AclSubject, RequiredPermission};
 use crate::endpoint::table::need;
 
 /// Fails unless the token may send this operation. `node:write` in `default` is enough to remove
-/// something from the node, and to report a failure.
+/// something from the node, and to report the health of its checks.
 pub(super) fn permit(
     subject: &AclSubject,
     state: &State,
@@ -31,7 +31,7 @@ pub(super) fn permit(
     let needed = match op {
         Op::Deregister { node, .. } if is_agent_of(node) => return Ok(()),
         Op::Register(asked)
-            if only_reports_failures(asked, state, namespace) && is_agent_of(&asked.node.name) =>
+            if only_reports_health(asked, state, namespace) && is_agent_of(&asked.node.name) =>
         {
             return Ok(());
         }

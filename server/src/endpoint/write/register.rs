@@ -119,23 +119,32 @@ pub(super) fn check_sizes(asked: &Registration) -> Result<(), RpcError> {
         .map_err(rejected)
 }
 
-/// Returns whether a registration only concerns checks that the catalog has, and leaves them failing
-/// at least as badly.
+/// Returns whether a registration only changes the status and output of checks that the catalog has. A
+/// check that fails at least as badly as before may have another definition too.
 ///
-/// An agent needs only the permission for its node to write this, so that it can report the failure
-/// of a service whose token no longer exists. That permission also allows it to remove the service.
-pub(super) fn only_reports_failures(asked: &Registration, state: &State, namespace: &str) -> bool {
-    let is_no_better = |check: &CheckV1| {
+/// An agent needs only the permission for its node to write this, so that it can report the health of a
+/// service whose token no longer exists. That permission also allows it to remove these checks.
+pub(super) fn only_reports_health(asked: &Registration, state: &State, namespace: &str) -> bool {
+    let is_report = |check: &CheckV1| {
         state.check(namespace, &asked.node.name, &check.id).is_some_and(|known| {
-            check.status != Status::Passing
-                && check.status >= known.status
-                && check.service_id == known.service_id
+            let is_failure = check.status != Status::Passing && check.status >= known.status;
+            check.service_id == known.service_id && (is_failure || is_defined_alike(check, &known))
         })
     };
     asked.skip_node_update
         && asked.services.is_empty()
         && !asked.checks.is_empty()
-        && asked.checks.iter().all(is_no_better)
+        && asked.checks.iter().all(is_report)
+}
+
+fn is_defined_alike(one: &CheckV1, other: &CheckV1) -> bool {
+    one.name == other.name
+        && one.notes == other.notes
+        && one.kind == other.kind
+        && one.interval == other.interval
+        && one.timeout == other.timeout
+        && one.exposed_port == other.exposed_port
+        && one.definition_json == other.definition_json
 }
 
 /// Validates an instance of a service, and fills in defaults.
@@ -193,8 +202,11 @@ fn unspecified(address: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use model::LogIndex;
+    use model::command::Command;
+
     use super::*;
-    use crate::endpoint::fake::rows;
+    use crate::endpoint::fake::{envelope, rows};
 
     fn asked() -> Registration {
         Registration {
@@ -207,6 +219,29 @@ mod tests {
 
     fn refusal(asked: &Registration) -> Option<String> {
         check(asked, &State::default(), "default").err().map(|error| error.to_string())
+    }
+
+    #[test]
+    fn report_of_health_may_improve_a_status_but_not_together_with_its_definition() {
+        let failing = CheckV1 { status: Status::Critical, ..rows::check("n1", "alive", "web") };
+        let known = Registration { checks: vec![failing.clone()], ..asked() };
+        let mut state = State::default();
+        let command = Command::RegisterV1(check(&known, &state, "default").expect("valid"));
+        state::apply(&mut state, &[(LogIndex(1), envelope(command))]);
+
+        let passing = CheckV1 { status: Status::Passing, output: "fine".into(), ..failing.clone() };
+        for (reported, is_report) in [
+            (passing.clone(), true),
+            (CheckV1 { notes: "new".into(), ..failing }, true),
+            (CheckV1 { notes: "new".into(), ..passing.clone() }, false),
+            (CheckV1 { service_id: "".into(), ..passing.clone() }, false),
+            (CheckV1 { id: "other".into(), ..passing }, false),
+        ] {
+            let checks = vec![reported];
+            let report =
+                Registration { skip_node_update: true, services: vec![], checks, ..asked() };
+            assert_eq!(only_reports_health(&report, &state, "default"), is_report, "{report:?}");
+        }
     }
 
     type Spoil = fn(&mut Registration);

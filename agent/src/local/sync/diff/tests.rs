@@ -158,7 +158,7 @@ fn new_service_waits_for_a_new_check_of_the_node() {
 }
 
 #[test]
-fn only_failures_of_checks_in_the_catalog_are_reported_with_the_agents_token() {
+fn only_changes_of_checks_in_the_catalog_are_reported_with_the_agents_token() {
     let mut state = state(false);
     state.tokens.agent = SecretV1("agent".into());
     let check = |id| json!({"CheckID": id, "TTL": "1h", "Status": "passing"});
@@ -167,11 +167,11 @@ fn only_failures_of_checks_in_the_catalog_are_reported_with_the_agents_token() {
     state.ttl_heartbeat("a", Status::Critical, "", now(), 0.0).expect("a TTL check");
     with_check(&mut state, json!({"Name": "new", "TTL": "1h"}), "gone");
     let refused = ["a", "b", "new"].map(Name::from).into();
-    let reports = state.failure_reports(&refused, &catalog, false);
+    let reports = state.health_reports(&refused, &catalog, false);
     assert_eq!((words(&reports), &*reports[0].token), (vec!["+/a".to_owned()], "agent"));
-    assert!(state.failure_reports(&refused, &mirror(&state).checks, false).is_empty());
-    assert!(state.failure_reports(&refused, &[], false).is_empty());
-    assert_eq!(words(&state.failure_reports(&refused, &[], true)), ["+/a"]);
+    assert!(state.health_reports(&refused, &mirror(&state).checks, false).is_empty());
+    assert!(state.health_reports(&refused, &[], false).is_empty());
+    assert_eq!(words(&state.health_reports(&refused, &[], true)), ["+/a", "+/b"]);
 }
 
 #[test]
@@ -536,31 +536,4 @@ fn cost_of_a_registration_does_not_grow_with_the_number_of_services() {
     }
     let [few, many] = fastest;
     assert!(many < few * 10, "{few:?} with 100 services, {many:?} with 10,000");
-}
-
-#[test]
-fn check_that_passes_again_without_its_token_gives_that_as_its_output() {
-    let mut state = state(false);
-    let service = json!({"Name": "web", "Check": {"CheckID": "a", "TTL": "1h"}});
-    with_service(&mut state, service, "gone");
-    let mut catalog = mirror(&state).checks;
-    let refused = [Name::from("a")].into();
-
-    for (status, output, wanted) in [
-        (Status::Passing, "fine", Some(crate::local::PASSES_WITHOUT_TOKEN)),
-        (Status::Passing, "still fine", None),
-        (Status::Warning, "slow", Some("slow")),
-        (Status::Critical, "down", None),
-    ] {
-        state.ttl_heartbeat("a", status, output, now(), 0.0).expect("a TTL check");
-        let written = state.failure_reports(&refused, &catalog, false).pop().map(|report| {
-            let Op::Register(mut registration) = report.op else { panic!("no registration") };
-            registration.checks.remove(0)
-        });
-        assert_eq!(written.as_ref().map(|check| &*check.output), wanted);
-        if let Some(check) = written {
-            assert_eq!(check.status, Status::Critical);
-            catalog = vec![check.into()];
-        }
-    }
 }
