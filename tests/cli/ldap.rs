@@ -98,6 +98,13 @@ fn groups_give_permissions_and_names_stay_text() {
     let as_ann = format!("-token-file={token}");
     let own = run(&company.agent, &["acl", "token", "read"], &[&as_ann, "-self"]).1;
     assert!(own.contains("ann via company") && own.contains("ops"), "{own}");
+    let json =
+        run(&company.agent, &["acl", "token", "read"], &[&as_ann, "-self", "-format=json"]).1;
+    let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
+    let hour =
+        |field: &str| json[field].as_str().and_then(|time| time.get(11..13)?.parse::<u8>().ok());
+    assert_eq!(hour("ExpirationTime"), hour("CreateTime").map(|hour| (hour + 8) % 24), "{json}");
+    assert!(hour("CreateTime").is_some(), "{json}");
     let method =
         run(&company.agent, &["acl", "auth-method", "read"], &[&as_ann, "-name=company"]).1;
     assert!(method.contains("cn=muster") && !method.contains("search-secret"), "{method}");

@@ -20,7 +20,11 @@ static TYPE: Flag =
 static CONTENT: [Flag; 8] = [
     flag("display-name", Kind::Value, "Name for display."),
     flag("description", Kind::Value, "Description of the auth method."),
-    flag("max-token-ttl", Kind::Value, "Lifetime of the tokens, such as 1h. Default: no limit."),
+    flag(
+        "max-token-ttl",
+        Kind::Value,
+        "Lifetime of the tokens, such as 1h. Default: 8h for ldap and oidc, otherwise no limit.",
+    ),
     flag("token-locality", Kind::Value, "Where the tokens are valid: local or global."),
     flag("kubernetes-host", Kind::Value, "URL of the Kubernetes API server."),
     flag(

@@ -29,7 +29,7 @@ export const say = texts({
   tokensExpire: { en: 'Tokens expire', zh: '令牌过期' },
   after: (/** @type {string} */ duration) => ({ en: `After ${duration}`, zh: `${duration} 后` }),
   tokensExpireAfter: { en: 'Tokens expire after', zh: '令牌有效期' },
-  durationHint: { en: 'Such as 30m or 8h', zh: '例如 30m 或 8h' },
+  durationHint: { en: 'Such as 30m. Default: 8h for LDAP and OIDC, otherwise never', zh: '例如 30m。默认值：LDAP 和 OIDC 为 8h，其他类型永不过期' },
   methodNameHint: { en: 'Letters, digits, - and _', zh: '字母、数字、- 和 _' },
   config: { en: 'Configuration', zh: '配置' },
   configHint: { en: 'A JSON object that says which credentials are valid', zh: '以 JSON 描述哪些凭据有效' },

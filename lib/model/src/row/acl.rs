@@ -141,7 +141,7 @@ pub struct AclAuthMethodV1 {
     pub display_name: Name,
     /// Description for operators.
     pub description: Name,
-    /// Lifetime of the tokens in nanoseconds; 0 if they do not expire.
+    /// Lifetime of the tokens in nanoseconds; 0 for the default of the method's type.
     pub max_token_ttl_ns: u64,
     /// Where the tokens are valid: only in this datacenter (`local` or empty), or in all
     /// datacenters (`global`).

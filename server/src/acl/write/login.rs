@@ -12,6 +12,10 @@ use super::{AclChange, WriteContext, empty_token, new_secret};
 use crate::acl::login::{BoundPermissions, LoginAttributes, bind};
 use crate::acl::{PERMISSION_DENIED, rejected};
 
+/// Default lifetime of a person's token. A token keeps its permissions when its person leaves a group
+/// or the company.
+const PERSONS_LOGIN_MS: u64 = 8 * 3_600_000;
+
 /// Verified credentials.
 pub(crate) struct VerifiedLogin<'a> {
     /// The auth method that has verified them.
@@ -67,7 +71,7 @@ pub(crate) fn log_in(
         Some(person) => state::accessor_of_person(context.new_id, person),
         None => context.new_id,
     };
-    let ttl_ms = method.max_token_ttl_ns.div_ceil(1_000_000);
+    let ttl_ms = lifetime_ms(method);
     Ok(AclChange::create(AclRowV1::Token(Box::new(AclTokenV1 {
         secret: SecretV1(new_secret(context.rng)),
         description: description(&text, meta)?,
@@ -82,6 +86,14 @@ pub(crate) fn log_in(
         created_ms: context.now_ms,
         ..empty_token(accessor)
     }))))
+}
+
+/// Returns the lifetime of a method's tokens, or 0 if they do not expire.
+fn lifetime_ms(method: &AclAuthMethodV1) -> u64 {
+    match (method.max_token_ttl_ns, &*method.kind) {
+        (0, "ldap" | "oidc") => PERSONS_LOGIN_MS,
+        (nanoseconds, _) => nanoseconds.div_ceil(1_000_000),
+    }
 }
 
 /// Returns the ids of the objects with these names, each once. Leaves out names without an object.

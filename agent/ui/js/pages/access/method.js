@@ -73,7 +73,7 @@ export default accessPage((page) => {
     card(access.details, pairs([
       [say.type, say.methodType(method.Type)],
       [say.displayName, method.DisplayName],
-      [say.tokensExpire, lifetimeText(method.MaxTokenTTL)],
+      [say.tokensExpire, lifetimeText(method)],
       [access.validIn, method.TokenLocality === 'global' ? access.everywhere : page.datacenter],
       [parts.tokens, count() > 0 && h('a', { href: `${page.link('acls', 'tokens')}?${new URLSearchParams({ q: name })}` }, number(count()))],
     ])),

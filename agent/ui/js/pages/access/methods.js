@@ -21,7 +21,7 @@ export default accessPage((page) => {
     columns: [
       { name: 'name', title: () => say.method, width: 'minmax(0, 2fr)', cell: nameCell, compare: (a, b) => compareNames(a.Name, b.Name) },
       { name: 'type', title: () => say.type, width: '8rem', cell: ({ Type }) => say.methodType(Type), narrow: 'side' },
-      { name: 'lifetime', title: () => say.tokensExpire, width: '12rem', cell: ({ MaxTokenTTL }) => lifetimeText(MaxTokenTTL), narrow: 'hidden' },
+      { name: 'lifetime', title: () => say.tokensExpire, width: '12rem', cell: (method) => lifetimeText(method), narrow: 'hidden' },
       { name: 'description', title: () => access.description, width: 'minmax(0, 2fr)', cell: ({ Description }) => h('span.muted', { title: Description }, Description), narrow: 'below' },
     ],
   });
@@ -40,8 +40,10 @@ function nameCell({ Name, DisplayName }) {
 /**
  * Says when tokens of a method expire.
  *
- * @param {string} [duration] as the API writes it, such as `1h0m0s`
+ * @param {Pick<AuthMethod, 'Type' | 'MaxTokenTTL'>} method
  */
-export function lifetimeText(duration) {
+export function lifetimeText({ Type, MaxTokenTTL }) {
+  // The API writes durations such as `1h0m0s`.
+  const duration = MaxTokenTTL || (['ldap', 'oidc'].includes(Type) ? '8h' : '');
   return duration ? say.after(duration.replace(/(?<!\d)0[hms]/g, '')) : access.never;
 }

@@ -78,7 +78,7 @@ export async function editMethod(page, method, watch) {
 function methodFields(form, { Description, MaxTokenTTL, Config }) {
   return [
     field(form, { name: 'description', label: access.description, value: Description, class: 'half' }),
-    field(form, { name: 'lifetime', label: say.tokensExpireAfter, value: MaxTokenTTL, placeholder: access.never, hint: say.durationHint, isCode: true, class: 'half' }),
+    field(form, { name: 'lifetime', label: say.tokensExpireAfter, value: MaxTokenTTL, hint: say.durationHint, isCode: true, class: 'half' }),
     field(form, { name: 'config', label: say.config, type: 'textarea', value: JSON.stringify(Config, null, 2), hint: say.configHint, isCode: true, class: 'tall' }),
   ];
 }
