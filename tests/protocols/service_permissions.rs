@@ -48,7 +48,8 @@ fn registration(service: &str) -> Value {
 
 #[test]
 fn the_names_of_another_service_cannot_be_taken_over() {
-    let agent = DevAgent::start(&format!("{PORTS} {ACL}"));
+    let lenient = ACL.replacen('{', "{ strict_service_permissions = false\n", 1);
+    let agent = DevAgent::start(&format!("{PORTS} {lenient}"));
     let [a, b, grouped] = ["a--pay", "b", "a@@pay"].map(|name| Team::new(&agent, name));
     assert_eq!(a.eureka("A--PAY", "vipAddress", "pay.example"), 204);
     for field in ["vipAddress", "secureVipAddress"] {
@@ -75,9 +76,8 @@ fn the_dns_label_of_another_service_cannot_be_taken_over() {
 }
 
 #[test]
-fn strict_permissions_cover_unused_names_and_quota() {
-    let strict = ACL.replacen('{', "{ strict_service_permissions = true\n", 1);
-    let agent = DevAgent::start(&format!("{PORTS} {strict}"));
+fn default_permissions_cover_unused_names_and_quota() {
+    let agent = DevAgent::start(&format!("{PORTS} {ACL}"));
     let [owner, other] = ["web", "Web"].map(|name| Team::new(&agent, name));
     assert_eq!(["free", "WEB"].map(|name| owner.eureka("WEB", "vipAddress", name)), [403, 204]);
     let rules = json!({"Limits": [{"Name": "all", "Rate": 100, "Period": "1h"}]});

@@ -97,7 +97,7 @@ impl Default for AclSettings {
             down_policy: DownPolicy::ExtendCache,
             token_ttl: Duration::from_secs(30),
             persist_tokens: false,
-            strict_service_permissions: false,
+            strict_service_permissions: true,
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn read(tree: &SettingsTree) -> Result<AclSettings, String> {
         default_allow,
         down_policy,
         token_ttl: ttl(tree),
-        strict_service_permissions: tree.is_on("acl.strict_service_permissions"),
+        strict_service_permissions: tree.bool("acl.strict_service_permissions").unwrap_or(true),
         persist_tokens: tree.is_on("acl.enable_token_persistence"),
     })
 }
@@ -72,14 +72,21 @@ fn secret(tree: &SettingsTree, name: &str) -> SecretV1 {
 
 /// Reads the settings of a server, except `tokens`, which the process sets when it starts.
 pub(super) fn server(tree: &SettingsTree, node: &NodeSettings) -> Result<AclConfig, String> {
-    let AclSettings { enabled, default_allow, token_ttl, down_policy, .. } = read(tree)?;
+    let AclSettings {
+        enabled,
+        default_allow,
+        token_ttl,
+        down_policy,
+        strict_service_permissions,
+        ..
+    } = read(tree)?;
     let primary = tree.text("primary_datacenter").unwrap_or_default().to_lowercase();
     Ok(AclConfig {
         enabled,
         default_allow,
         default_intention_allow: super::connect::allows_by_default(tree)?,
         key_list_policy: tree.is_on("acl.enable_key_list_policy"),
-        strict_service_permissions: tree.is_on("acl.strict_service_permissions"),
+        strict_service_permissions,
         initial_management: secret(tree, "initial_management"),
         next_management: Default::default(),
         primary_datacenter: if primary == node.datacenter { String::new() } else { primary },
@@ -140,7 +147,7 @@ mod tests {
             let tree = tree(object);
             assert_eq!(tree.warnings.len(), warnings, "{:?}", tree.warnings);
             let expected = AclSettings {
-                strict_service_permissions: false,
+                strict_service_permissions: true,
                 enabled: true,
                 default_allow: false,
                 down_policy: DownPolicy::AsyncCache,

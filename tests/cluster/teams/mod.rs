@@ -53,7 +53,7 @@ impl TeamCluster {
         let acl = |tokens: String| {
             format!(
                 "-hcl=acl {{ enabled = true {settings} \
-                 strict_service_permissions = true tokens {{ {tokens} }} }}"
+                 tokens {{ {tokens} }} }}"
             )
         };
 

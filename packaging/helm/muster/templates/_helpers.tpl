@@ -64,9 +64,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $_ := set $config "acl" (dict "enabled" true "default_policy" .Values.acl.defaultPolicy) }}
 {{- /* An upgrade keeps what the installation has, because the setting can refuse running programs. */}}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "agent.json" "{}" | fromJson }}
-{{- if or .Release.IsInstall (dig "acl" "strict_service_permissions" false $installed) }}
-{{- $_ := set $config.acl "strict_service_permissions" true }}
-{{- end }}
+{{- $_ := set $config.acl "strict_service_permissions" (or .Release.IsInstall (dig "acl" "strict_service_permissions" false $installed)) }}
 {{- end }}
 {{- toJson (mergeOverwrite $config .Values.extraConfig) }}
 {{- end }}
