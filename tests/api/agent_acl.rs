@@ -41,8 +41,7 @@ fn send(agent: &Muster, method: &str, path: &str, token: &str, body: &str) -> An
 
 /// Starts a server with ACLs and creates the tokens above.
 fn server(dir: &Path, network: &Network) -> Muster {
-    let acl = json!({"enable_token_persistence": true,
-        "tokens": {"initial_management": ROOT, "agent": ROOT}});
+    let acl = json!({"tokens": {"initial_management": ROOT, "agent": ROOT}});
     let file = settings(dir, "server.json", acl);
     let server = Muster::member(dir, network, 1, "s1", &["-server", "-bootstrap", &file]);
     server.wait_for_leader();

@@ -83,8 +83,9 @@ pub struct AclSettings {
     pub down_policy: DownPolicy,
     /// How long a client agent uses what it knows about a token before it asks the servers again.
     pub token_ttl: Duration,
-    /// Whether tokens that were set over HTTP are stored on disk.
-    pub persist_tokens: bool,
+    /// The setting `enable_token_persistence`. Tokens that were set over HTTP are stored on disk unless it
+    /// is false. If it is true, they also outlast changes of the configured ones.
+    pub persist_tokens: Option<bool>,
     /// Whether taking quota needs `service:write`.
     pub strict_service_permissions: bool,
 }
@@ -96,7 +97,7 @@ impl Default for AclSettings {
             default_allow: true,
             down_policy: DownPolicy::ExtendCache,
             token_ttl: Duration::from_secs(30),
-            persist_tokens: false,
+            persist_tokens: None,
             strict_service_permissions: true,
         }
     }

@@ -21,7 +21,7 @@ pub(super) const COMMAND: Command = Command {
     name: "acl set-agent-token",
     summary: "Changes a token that the agent uses for its own requests.
 The token is an argument, @file, or - for stdin. An empty argument removes the token. The agent keeps
-the new token after a restart only with acl.enable_token_persistence.
+the new token after a restart, until the one in its configuration changes.
 
     default      for requests that have no token
     agent        for the agent's own work, such as anti-entropy
@@ -55,8 +55,8 @@ fn set(given: &ParsedArgs) -> CommandResult {
     let myself: Value = agent.get("/v1/agent/self", &[]).unwrap_or_default();
     if myself["DebugConfig"]["ACLTokens"]["EnablePersistence"] != true {
         out::error(format!(
-            "warning: without acl.enable_token_persistence, the agent loses this change when it \
-             restarts. Also set acl.tokens.{name} in its configuration."
+            "warning: the agent stores no tokens, so it loses this change when it restarts. \
+             Also set acl.tokens.{name} in its configuration."
         ));
     }
     Ok(())

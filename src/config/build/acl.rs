@@ -42,7 +42,7 @@ pub(super) fn read(tree: &SettingsTree) -> Result<AclSettings, String> {
         down_policy,
         token_ttl: ttl(tree),
         strict_service_permissions: tree.bool("acl.strict_service_permissions").unwrap_or(true),
-        persist_tokens: tree.is_on("acl.enable_token_persistence"),
+        persist_tokens: tree.bool("acl.enable_token_persistence"),
     })
 }
 
@@ -152,7 +152,7 @@ mod tests {
                 default_allow: false,
                 down_policy: DownPolicy::AsyncCache,
                 token_ttl: Duration::from_secs(20),
-                persist_tokens: false,
+                persist_tokens: None,
             };
             assert_eq!(read(&tree), Ok(expected));
             let tokens = tokens(&tree);

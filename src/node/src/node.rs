@@ -9,7 +9,7 @@ use agent::config::Config;
 use agent::http::{AgentCommand, LogSource};
 use agent::telemetry::Telemetry;
 use agent::{Agent, AgentDependencies};
-use cluster::acl::TokenStore;
+use cluster::acl::{TokenStorage, TokenStore};
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, GossipError};
 use model::NodeId;
@@ -278,6 +278,9 @@ async fn start_wan(
 
 /// Reads the tokens of the agent. Blocks the thread.
 fn open_tokens(config: &Config) -> Arc<TokenStore> {
-    let folder = config.data_dir.clone().filter(|_| config.acl.persist_tokens);
-    Arc::new(TokenStore::open(config.reloadable.tokens.clone(), folder))
+    let setting = config.acl.persist_tokens;
+    let data_dir = config.data_dir.clone().filter(|_| setting != Some(false));
+    let outlasts_configuration = setting == Some(true);
+    let storage = data_dir.map(|data_dir| TokenStorage { data_dir, outlasts_configuration });
+    Arc::new(TokenStore::open(config.reloadable.tokens.clone(), storage))
 }

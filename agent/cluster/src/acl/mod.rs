@@ -52,5 +52,5 @@ pub(crate) use origin::OriginCluster;
 pub(crate) use other_namespaces::FILE as NAMESPACES_FILE;
 pub use restore_guard::RestoreGuard;
 pub(crate) use shared::SharedTokens;
-pub use tokens::{TokenError, TokenKind, TokenStore};
+pub use tokens::{TokenError, TokenKind, TokenStorage, TokenStore};
 pub use writers::WriterTokens;

@@ -19,7 +19,7 @@ use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResul
 use rt::{Clock, Tasks};
 use tokio::time::{sleep, timeout};
 
-use super::{AclError, Authorizer, TokenFile, TokenKind, TokenStore};
+use super::{AclError, Authorizer, TokenFile, TokenKind, TokenStorage, TokenStore};
 use crate::fake::{self, FakeServers, identity};
 use crate::settings::{AclSettings, ClusterSettings};
 
@@ -368,7 +368,8 @@ fn stored_tokens_survive_a_restart_and_take_precedence() {
         agent: SecretV1("a1".into()),
         ..AgentTokens::default()
     };
-    let open = |stored: bool| TokenStore::open(configured(), stored.then(|| dir.path().to_owned()));
+    let storage = || TokenStorage { data_dir: dir.path().to_owned(), outlasts_configuration: true };
+    let open = |stored: bool| TokenStore::open(configured(), stored.then(storage));
     let store = open(true);
     let mut changes = store.subscribe();
     changes.mark_unchanged();
@@ -382,7 +383,7 @@ fn stored_tokens_survive_a_restart_and_take_precedence() {
     assert_eq!(secrets(&store), ["d2", "a1", "n2"]);
     assert_eq!(store.default_token().as_deref(), Some("d2"));
     let text = std::fs::read_to_string(&path).expect("a file");
-    assert_eq!(text, r#"{"default":"d2","dns":"n2"}"#);
+    assert!(text.contains(r#""default":"d2""#) && text.contains(r#""dns":"n2""#), "{text}");
     let mode = std::fs::metadata(&path).expect("a file").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     assert_eq!(secrets(&open(true)), ["d2", "a1", "n2"]);
@@ -401,6 +402,23 @@ fn stored_tokens_survive_a_restart_and_take_precedence() {
     assert_eq!((&*old.agent_recovery.0, &*old.agent.0), ("r", "a3"));
     std::fs::write(&path, "{").expect("written");
     assert_eq!(secrets(&open(true)), ["d1", "a1", ""]);
+}
+
+#[test]
+fn stored_token_outlasts_restarts_until_the_configured_one_changes() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let open = |dns: &str, outlasts_configuration| {
+        let storage = TokenStorage { data_dir: dir.path().to_owned(), outlasts_configuration };
+        let configured = AgentTokens { dns: SecretV1(dns.into()), ..AgentTokens::default() };
+        TokenStore::open(configured, Some(storage))
+    };
+    let used = |dns: &str, outlasts| open(dns, outlasts).current().dns.0.to_string();
+
+    open("first", false).set(TokenKind::Dns, SecretV1("set".into())).expect("written");
+    assert_eq!(used("first", false), "set");
+    assert_eq!(used("second", true), "set");
+    assert_eq!(used("second", false), "second");
+    assert_eq!(used("first", false), "first", "a token that has ended does not come back");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use model::acl::AgentTokens;
 use model::row::SecretV1;
 use tokio::sync::watch;
 
-use super::file;
+use super::file::{self, SetToken, fingerprint};
 
 /// Name of the file with the tokens that were set over HTTP. It is in the data directory.
 const FILE: &str = "acl-tokens.json";
@@ -80,13 +80,20 @@ impl TokenKind {
 #[error("the token is in use, but it could not be stored and will be lost at the next start: {0}")]
 pub struct TokenError(#[from] io::Error);
 
+/// Where the tokens that were set over HTTP are stored.
+#[derive(Debug)]
+pub struct TokenStorage {
+    /// The agent's data directory.
+    pub data_dir: PathBuf,
+    /// Whether such a token stays in use when the configured one changes.
+    pub outlasts_configuration: bool,
+}
+
 /// The current tokens of the agent.
 ///
-/// A token that was set over HTTP takes precedence over the configured one. If such tokens are
-/// stored on disk, they keep this precedence after reloads and restarts. Otherwise, the configured
-/// token applies again after a restart, or after a reload that changes the configured token. An
-/// empty token that was set over HTTP replaces the configured one only until the next reload or
-/// restart.
+/// A token that was set over HTTP takes precedence over the configured one, until that changes. It
+/// outlasts a restart if there is a [`TokenStorage`]. An empty token that was set over HTTP replaces the
+/// configured one only until the next reload or restart.
 #[derive(Debug)]
 pub struct TokenStore {
     current: watch::Sender<AgentTokens>,
@@ -96,31 +103,33 @@ pub struct TokenStore {
     sources: Mutex<TokenSources>,
     /// File for the tokens that were set over HTTP. `None` if they are not stored.
     path: Option<PathBuf>,
+    /// See [`TokenStorage::outlasts_configuration`].
+    outlasts_configuration: bool,
 }
 
 #[derive(Debug, Default)]
 struct TokenSources {
     configured: AgentTokens,
     /// Tokens that were set over HTTP.
-    set: BTreeMap<TokenKind, SecretV1>,
+    set: BTreeMap<TokenKind, SetToken>,
 }
 
 impl TokenSources {
     fn combined(&self) -> AgentTokens {
         let mut tokens = self.configured.clone();
-        for (kind, secret) in &self.set {
-            kind.of(&mut tokens).clone_from(secret);
+        for (kind, token) in &self.set {
+            kind.of(&mut tokens).clone_from(&token.secret);
         }
         tokens
     }
 }
 
 impl TokenStore {
-    /// Creates a store with the configured tokens, and with those that earlier runs have stored in
-    /// `data_dir`. `data_dir` is `None` if tokens that are set over HTTP are not stored. Blocks the
-    /// thread.
-    pub fn open(configured: AgentTokens, data_dir: Option<PathBuf>) -> Self {
-        let path = data_dir.map(|folder| folder.join(FILE));
+    /// Creates a store with the configured tokens, and with those that earlier runs have stored. Blocks
+    /// the thread.
+    pub fn open(configured: AgentTokens, storage: Option<TokenStorage>) -> Self {
+        let outlasts_configuration = storage.as_ref().is_some_and(|it| it.outlasts_configuration);
+        let path = storage.map(|it| it.data_dir.join(FILE));
         let stored = path.as_deref().map(file::read).transpose();
         // A damaged file does not prevent the start: without it, the agent can still serve its
         // node.
@@ -135,21 +144,30 @@ impl TokenStore {
             has_default: AtomicBool::new(false),
             sources: Mutex::default(),
             path,
+            outlasts_configuration,
         };
         rt::lock(&store.sources).set = set.unwrap_or_default();
         store.configure(configured);
         store
     }
 
-    /// Replaces the configured tokens, after a reload.
+    /// Replaces the configured tokens, after a reload. Writes to disk if that ends a stored token.
     pub fn configure(&self, mut new: AgentTokens) {
         let mut sources = rt::lock(&self.sources);
         let TokenSources { configured, set } = &mut *sources;
         // An empty token replaces the configured one only until the next reload.
-        set.retain(|_, secret| !secret.0.is_empty());
-        if self.path.is_none() {
-            set.retain(|kind, _| kind.of(&mut new) == kind.of(configured));
+        set.retain(|_, token| !token.secret.0.is_empty());
+
+        let count = set.len();
+        set.retain(|kind, token| {
+            self.outlasts_configuration || token.replaces == Some(fingerprint(kind.of(&mut new)))
+        });
+        if set.len() < count
+            && let Some(Err(error)) = self.path.as_deref().map(|path| file::write(path, set))
+        {
+            tracing::warn!(file = FILE, %error, "cannot remove ACL tokens that are no longer used");
         }
+
         for kind in TokenKind::ALL.into_iter().filter(|kind| set.contains_key(kind)) {
             if !kind.of(&mut new).0.is_empty() {
                 tracing::warn!(
@@ -167,7 +185,8 @@ impl TokenStore {
     /// agent has no such token. Blocks the thread while it writes to disk.
     pub fn set(&self, kind: TokenKind, secret: SecretV1) -> Result<(), TokenError> {
         let mut sources = rt::lock(&self.sources);
-        sources.set.insert(kind, secret);
+        let replaces = Some(fingerprint(kind.of(&mut sources.configured)));
+        sources.set.insert(kind, SetToken { secret, replaces });
         self.publish(&sources);
         match &self.path {
             Some(path) => Ok(file::write(path, &sources.set)?),

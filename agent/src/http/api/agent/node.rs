@@ -79,7 +79,8 @@ async fn myself(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse, Ap
             listeners(fields, "GRPCTLS", &[]);
             fields.name("ProtocolAdapters").texts(&config.adapters);
             fields.name("ACLTokens").object(|tokens| {
-                tokens.bool("EnablePersistence", config.acl.persist_tokens);
+                let is_on = config.acl.persist_tokens.unwrap_or(config.data_dir.is_some());
+                tokens.bool("EnablePersistence", is_on);
             });
             fields.bool("ConnectEnabled", config.connect_enabled);
             fields.bool("EnableScriptChecks", config.enable_script_checks);
