@@ -80,7 +80,7 @@ pub(crate) async fn run(program: &Program, size: AvalancheSize, dir: &Path) -> R
     for event in Event::ALL {
         let report = avalanche.play(event).await?;
         println!("{report}");
-        report.evidence().for_each(|evidence| eprintln!("{evidence}"));
+        report.evidence().for_each(|evidence| println!("{evidence}"));
         faults.extend(report.faults());
     }
     avalanche.cluster.stop();
