@@ -111,6 +111,7 @@ fn agent_does_not_return_to_the_servers_that_a_recovery_has_left_out() {
     wait_for_value(&cluster.servers[1], "", "lost");
     agent.start();
     agent.wait_for_log("a recovery with peers.json has replaced its history");
+    doctor_shows(&agent, &["use a server that a recovery has left out"]);
     assert_ne!(agent.http("PUT", "/v1/kv/db", "wrong").status, 200);
     assert_ne!(read(&agent, "").as_deref(), Ok("lost"));
 

@@ -81,7 +81,7 @@ pub use message::{
 };
 pub use old_members::OldMembers;
 pub use pool::Pool;
-pub use problems::{HANDSHAKE, OLD_MEMBERS, node_problems};
+pub use problems::{HANDSHAKE, OLD_MEMBERS, REPLACED_HISTORY, node_problems};
 pub use retry_pause::retry_pause;
 pub use socket::listen;
 

@@ -376,6 +376,8 @@ impl PoolInner {
         }
         if let Some(old) = lineage.filter(|it| self.replaced_histories.contains(it.id)) {
             let text = format!("a recovery with peers.json has replaced its history {}", old.id);
+            tracing::warn!(%address, "not using a server, because {text}");
+            problems::REPLACED_HISTORY.fail(address, format!("{address}: {text}"));
             return refuse(io::ErrorKind::ConnectionRefused, text);
         }
         Ok(())
@@ -529,6 +531,9 @@ impl PoolInner {
             }
             Ok((outbound, connection)) => {
                 problems::HANDSHAKE.succeed(address);
+                if channel.is_for_requests() {
+                    problems::REPLACED_HISTORY.succeed(address);
+                }
                 tracing::debug!(%address, %channel, node = %outbound.node_id,
                     "connected to a server");
                 slot.send_replace(State::Ready(Arc::clone(&outbound)));

@@ -22,6 +22,16 @@ pub static OLD_MEMBERS: ProblemKind = ProblemKind::new(
 .severe()
 .at_once();
 
+/// The error names the history.
+pub static REPLACED_HISTORY: ProblemKind = ProblemKind::new(
+    "replaced-history",
+    "use a server that a recovery has left out",
+    "Start the recovered servers, or recover again from this one if you prefer its data. The manual has \
+     the steps under \"Disaster recovery\".",
+)
+.at_once()
+.lapsing(90);
+
 /// Returns the problems of this process, except those for which `muster doctor` has a finding of its own.
 pub fn node_problems(node: &str) -> Vec<NodeProblem> {
     let general = rt::problems::current().into_iter().filter(|it| !it.kind.has_own_finding);

@@ -52,6 +52,7 @@ export const CHINESE_TASKS = {
   'reach-servers': ['连接任何 Server，尽管 Gossip 可以到达它们', '请检查各 Server 的 8300 端口，以及该 Agent 的证书、时钟和令牌。'],
   'registration-file': ['保存其服务和检查', '请检查其数据目录的剩余空间和权限。'],
   'reload': ['重新加载设置', '旧设置仍然有效，但下次启动可能失败。请修正文件后重新加载。'],
+  'replaced-history': ['使用未被纳入恢复的 Server', '请启动已恢复的 Server；如果更需要此 Server 的数据，请从它重新恢复。步骤见手册中的“Disaster recovery”。'],
   'restart': ['在不重启的情况下应用已更改的设置', '请重启 Agent，Server 需逐台重启；或撤销更改并重新加载。'],
   'scheduled-snapshots': ['保存定时快照', '请将 snapshot_schedule.path 设为有剩余空间的可写目录。'],
   'server-handshake': ['建立 Server 可接受的连接', '请检查两个节点的证书、时钟和数据中心。'],

@@ -25,6 +25,4 @@ mod survey;
 pub(super) use self::guard::{HistoryGuard, HistoryStanding};
 pub(super) use self::record::{HistoryV1, RECOVERY_TERM_GAP, StoredHistoryV1};
 pub(super) use self::stamp::StampingTransport;
-#[cfg(test)]
-pub(super) use self::stamp::stamped;
 pub(super) use self::survey::{HistorySurvey, require_same_history};

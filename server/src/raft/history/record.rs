@@ -208,6 +208,8 @@ mod tests {
             StoredHistoryV1 { replaced_by: Some(recovered(&first, &[1], 7)), own: Some(first) };
         let bytes = model::wire::encode(model::wire::WireKind::RaftRecord, &stored);
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(hex, "RECORDED");
+        let recorded = "04010191908da6939cd19a410002000001e1bbb7fb939f8dd99f010191908da6939cd19a41\
+                        02070101010101010101010101010101010101";
+        assert_eq!(hex, recorded);
     }
 }

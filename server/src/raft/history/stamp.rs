@@ -79,7 +79,7 @@ impl RaftTransport for StampingTransport {
 }
 
 /// Returns the message with the history of this log in front.
-pub(in crate::raft) fn stamped(log: &LogHandle, message: Bytes) -> Bytes {
+fn stamped(log: &LogHandle, message: Bytes) -> Bytes {
     match &log.history().own {
         Some(history) => [&wire::encode(STAMP_KIND, history)[..], &message].concat().into(),
         None => message,

@@ -175,7 +175,6 @@ async fn send_in_part(from: &Raft, to: (NodeId, SocketAddr), bytes: u64) -> u64 
         outline: stored.outline().expect("read"),
     };
     let open = message(&AddressedRequestV1 { to: to.0, request });
-    let open = crate::raft::history::stamped(&from.0.log, open);
     let mut part = Vec::new();
     stored.read().expect("open").take(bytes).read_to_end(&mut part).expect("read");
     let parts: Vec<_> = part.chunks(100_000).map(|part| Ok(Bytes::copy_from_slice(part))).collect();
