@@ -338,9 +338,6 @@ impl AclCommandV1 {
     /// keeps the index of the earlier one. If a token already has this secret, the command changes
     /// nothing. So each new leader can propose it.
     pub const INITIAL_MANAGEMENT: LogIndex = LogIndex(u64::MAX);
-
-    /// Version of the replicated state's format that introduced users.
-    pub const USERS_STATE_VERSION: u32 = 9;
 }
 
 /// Condition of [`AclCommandV1::Put`].

@@ -113,11 +113,4 @@ impl RpcError {
         use FailureKind::{Broken, NoLeader, NotReady, Overloaded};
         matches!(self.kind(), NoLeader | NotReady | Overloaded | Broken)
     }
-
-    /// Whether the server that handled the request runs a release that does not know the operation.
-    /// That server has done nothing. The comments of [`Op`](super::Op) name the operations to use
-    /// instead.
-    pub fn is_foreign(&self) -> bool {
-        matches!(self, RpcError::Protocol(_))
-    }
 }

@@ -261,7 +261,7 @@ async fn unfinished_and_invalid_handshakes_are_closed_in_time() {
 }
 
 #[tokio::test]
-async fn a_server_of_an_old_release_closes_connections_with_tls() {
+async fn a_server_that_closes_the_connection_at_the_start_of_tls_is_reported() {
     let made = Certificates::new();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
@@ -275,7 +275,7 @@ async fn a_server_of_an_old_release_closes_connections_with_tls() {
         assert_eq!(socket.read_u8().await.expect("a byte"), b'T');
     });
     let text = failed.expect_err("closed").to_string();
-    assert!(text.contains("old release, which does not support TLS"), "{text}");
+    assert!(text.contains("closed the connection when TLS started"), "{text}");
 }
 
 #[tokio::test]

@@ -50,6 +50,10 @@ fn caught_up(list: &[Arc<Member>]) -> State {
 fn said(plan: &[Command]) -> Vec<String> {
     plan.iter()
         .map(|command| match command {
+            Command::NodeWriteV1(guarded) => guarded.write.clone().into(),
+            other => other.clone(),
+        })
+        .map(|command| match command {
             Command::RegisterV1(r) => format!("{} {}", r.node.name, r.checks[0].status.as_str()),
             Command::DeregisterV1(d) => format!("{} gone", d.node),
             other => format!("{other:?}"),

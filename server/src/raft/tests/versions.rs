@@ -45,15 +45,14 @@ async fn a_cluster_that_loses_a_server_at_its_birth_has_the_newest_version() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_raises_the_version_to_the_minimum_without_a_silent_voter() {
     let hub = Hub::default();
-    let servers = cluster(&hub, 3).await;
+    let servers = mixed_cluster(&hub).await;
     hub.cut(address(3));
-    // Only the creator of a cluster knows more than the minimum.
-    servers[0].raft.0.first_version.set(STATE_VERSION_MIN);
 
     let leading = &servers[leader(&servers).await];
     leading.set("k", "v").await.expect("the first write waits for the version");
     assert_eq!(leading.raft.state().version(), STATE_VERSION_MIN);
 
+    hub.announce(address(3), STATE_VERSION);
     hub.heal(address(3));
     until_version(leading, STATE_VERSION).await;
 }
