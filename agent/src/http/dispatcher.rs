@@ -41,6 +41,7 @@ use super::request::{body, path};
 use super::response::ApiResponse;
 use super::response::finish::{self, BodyFormat};
 use super::route::{Route, RouteMatch, RouteTable};
+use super::web_pages;
 
 /// A request that takes longer than this is counted as slow, unless it waited for a change. If the
 /// request cannot block, it is also logged.
@@ -276,6 +277,12 @@ impl HttpDispatcher {
         let writes = !self.table.route(route).route.only_reads;
         if writes && !access.may_write(self.client) {
             return Err(refused("Access is restricted"));
+        }
+        if parts.method == Method::POST {
+            let settings = self.context.reloadable.borrow();
+            if web_pages::is_from_foreign_page(&parts.headers, &settings.http_response_headers) {
+                return Err(refused(web_pages::REFUSAL));
+            }
         }
         let rest = Bytes::copy_from_slice(decoded.get(rest_at..).unwrap_or(&[]));
         Ok(Target { route, rest, params })

@@ -11,6 +11,7 @@
 //! | `response`, `error` | results of handlers, and their encoding |
 //! | `home_namespace` | lets the token choose the namespace of a request that names none |
 //! | `namespace_errors` | the errors for requests that name a namespace |
+//! | `web_pages` | refuses the requests of web pages of other origins |
 //! | `api` | the endpoints, one file per family |
 //! | `openapi` | describes the endpoints, and serves the OpenAPI document |
 //! | `ui` | serves the files of the web UI |
@@ -37,6 +38,7 @@ mod request;
 mod response;
 mod route;
 mod ui;
+mod web_pages;
 
 use std::sync::Arc;
 

@@ -183,7 +183,8 @@ function target(path, { name = '', query = {}, token = secret() }) {
   const parameters = new URLSearchParams(values);
   const url = `${path}${encodeURIComponent(name)}${values.length > 0 ? `?${parameters}` : ''}`;
   /** @type {Record<string, string>} */
-  const headers = {};
+  // With this header, the agent accepts a POST also if a proxy has changed its host.
+  const headers = { 'X-Requested-With': 'muster' };
   if (token) headers['X-Consul-Token'] = token;
   return { url, headers };
 }
