@@ -193,6 +193,25 @@ fn marking_a_file_secret_offers_to_remove_its_plain_releases() {
 }
 
 #[test]
+fn marking_a_file_secret_covers_its_variants_unless_one_is_named() {
+    let (_keys, _dir, dev) = dev_with_master_key();
+    let variants = ["", "eu", "us"];
+    for variant in variants {
+        publish(&dev, &format!("a/f?variant={variant}"), "password");
+    }
+    publish(&dev, "a/other", "open");
+    let is_secret =
+        |file: &str| dev.json(&format!("/v1/appconfig/history/{file}"))[0]["Secret"] == true;
+    let secrets = || variants.map(|variant| is_secret(&format!("a/f?variant={variant}")));
+
+    done(&dev, "appconfig secret", &["-variant=eu", "a/f"]);
+    assert_eq!(secrets(), [false, true, false]);
+    let said = done(&dev, "appconfig secret", &["a/f"]);
+    assert_eq!(secrets(), [true; 3]);
+    assert!(!is_secret("a/other") && !said.contains("is not secret"), "{said}");
+}
+
+#[test]
 fn restored_releases_and_new_variants_of_a_secret_file_are_encrypted() {
     let (_keys, _dir, dev) = dev_with_master_key();
     publish(&dev, "a/f", "one");
@@ -286,10 +305,17 @@ fn an_import_reproduces_an_export() {
     files.iter().for_each(|(file, content)| publish(&dev, file, content));
     dev.put("/v1/namespace", r#"{"Name": "prod"}"#);
     let folder = dir.path().join("files");
-    assert!(done(&dev, "appconfig export", &[text(&folder)]).contains("1 secret file"));
+    assert!(refused(&dev, "appconfig export", &[text(&folder)]).contains("-no-secrets=false"));
+    assert!(!folder.exists());
+    let open = dir.path().join("open");
+    let said = done(&dev, "appconfig export", &["-no-secrets", text(&open)]);
+    assert!(said.contains("Left out 1 secret file") && !open.join("b").exists(), "{said}");
+
+    let whole = ["-no-secrets=false", text(&folder)];
+    assert!(done(&dev, "appconfig export", &whole).contains("1 secret file"));
     let mode = fs::metadata(folder.join("b/password")).expect("a file").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    assert!(refused(&dev, "appconfig export", &[text(&folder)]).contains("not empty"));
+    assert!(refused(&dev, "appconfig export", &whole).contains("not empty"));
 
     let target = ["-namespace=prod", text(&folder)];
     fs::write(folder.join("b/wrong.json"), "[").expect("written");

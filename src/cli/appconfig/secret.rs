@@ -20,6 +20,7 @@ pub(super) const COMMANDS: [Command; 5] = [
     Command {
         name: "appconfig secret",
         summary: "Marks a file as secret, and publishes its content again, encrypted.
+Without -variant, it does so for all variants of the file.
 Earlier releases stay unencrypted. On a terminal, the command offers to remove them.",
         arguments: FILE,
         flags: || {
@@ -74,20 +75,34 @@ It refuses if a running server lacks that key.",
 fn mark_secret(given: &ParsedArgs) -> CommandResult {
     let file = only_file(given)?;
     let api = AppConfigApi::new(given)?;
-    let release = api.existing(&file)?.live_release();
-    if release == 0 {
+    let mut variants = api.files(&file.app)?;
+    variants.retain(|found| match given.get("variant") {
+        Some(_) => found.file == file,
+        None => found.file.name == file.name,
+    });
+    variants.retain(|found| found.live_release() != 0);
+    if variants.is_empty() {
+        api.existing(&file)?;
         let publish = api.advice("publish -secret", &file);
         return Err(format!("{file} has no current release; use {publish} <content>").into());
     }
-    if api.releases(&file)?.iter().any(|found| found.release == release && found.secret) {
+
+    variants.iter().try_for_each(|found| encrypt(&api, &found.file, found.release))?;
+    variants.iter().try_for_each(|found| offer_removal(&api, &found.file))
+}
+
+/// Publishes the current release of a file again as a secret, unless it is one.
+fn encrypt(api: &AppConfigApi, file: &FileName, release: u64) -> CommandResult {
+    if api.releases(file)?.iter().any(|found| found.release == release && found.secret) {
         out::line(format!("The current release of {file} is encrypted already"));
-    } else {
-        let query = [("secret", ""), ("force", ""), ("cas", &*release.to_string())];
-        let content = api.content(&file, release)?;
-        let response = api.call_file(Method::PUT, ("file", &file), &query, Some(content))?;
-        display::outcome(&file, &api.outcome(response, &file, "")?, &format!("Encrypted {file}"));
+        return Ok(());
     }
-    offer_removal(&api, &file)
+
+    let query = [("secret", ""), ("force", ""), ("cas", &*release.to_string())];
+    let content = api.content(file, release)?;
+    let response = api.call_file(Method::PUT, ("file", file), &query, Some(content))?;
+    display::outcome(file, &api.outcome(response, file, "")?, &format!("Encrypted {file}"));
+    Ok(())
 }
 
 /// Warns of the variants of a file that are not secret.

@@ -26,7 +26,11 @@ const APP: Flag =
     flag("app", Kind::Value, "Put all files into this app, with their paths as names.");
 const ENVIRONMENT: Flag =
     flag("env", Kind::Value, "The environment to take from an export of Apollo.");
-const NO_SECRETS: Flag = flag("no-secrets", Kind::Bool, "Leave out secret files.");
+const NO_SECRETS: Flag = flag(
+    "no-secrets",
+    Kind::Bool,
+    "Leave out secret files. With =false, write them unencrypted, with mode 0600.",
+);
 const SPLIT: Flag =
     flag("split", Kind::Bool, "Publish in several steps if the changes are too large for one.");
 
@@ -35,7 +39,7 @@ pub(super) const COMMANDS: [Command; 2] = [
         name: "appconfig export",
         summary: "Writes the current files of some or all apps into a new folder.
 A file is at <app>/<name>, or at <app>+<variant>/<name>. The file .muster.json records formats,
-descriptions, labels, and which files are secret. Secret files are written unencrypted, with mode 0600.",
+descriptions, labels, and which files are secret. If there are secret files, it needs -no-secrets or -no-secrets=false.",
         arguments: "<folder> [<app>...]",
         flags: || vec![NO_SECRETS],
         client: true,
@@ -76,8 +80,8 @@ fn export(given: &ParsedArgs) -> CommandResult {
     if files.is_empty() && api.is_filtered.get() {
         return Err("the token may read no file; nothing was exported".into());
     }
-    files.retain(|file| file.live_release() != 0 && !(file.secret && given.is("no-secrets")));
-    let secrets = files.iter().filter(|file| file.secret).count();
+    files.retain(|file| file.live_release() != 0);
+    let secrets_note = choose_secrets(given, &mut files)?;
     let failed = |error: std::io::Error| Failure::from(format!("cannot export to {root}: {error}"));
     let mut writer = FolderWriter::create(Path::new(root)).map_err(failed)?;
     let written = files.into_iter().try_for_each(|found| {
@@ -91,13 +95,37 @@ fn export(given: &ParsedArgs) -> CommandResult {
     });
     // Also an incomplete folder needs its manifest, which says which files are secret.
     let count = writer.finish().map_err(failed)?;
-    if secrets > 0 {
-        let secrets = display::count(secrets, "secret file");
-        out::error(format!("warning: the export has {secrets}, unencrypted; see -no-secrets"));
+    if let Some(note) = secrets_note {
+        out::error(note);
     }
     written.inspect_err(|_| out::error(format!("The export in {root} is incomplete.")))?;
     out::line(format!("Exported {} to {root}", display::count(count, "file")));
     Ok(())
+}
+
+/// Removes the secret files if the user wants that, and returns what to say about them. Fails if the
+/// user has not decided: a folder with them easily ends up in git, and one without them is no backup.
+fn choose_secrets(
+    given: &ParsedArgs,
+    files: &mut Vec<FileDescription>,
+) -> Result<Option<String>, String> {
+    let count = files.iter().filter(|file| file.secret).count();
+    let secrets = display::count(count, "secret file");
+    if count == 0 {
+        return Ok(None);
+    }
+    if given.get("no-secrets").is_none() {
+        return Err(format!(
+            "the export would have {secrets}; -no-secrets leaves them out, and -no-secrets=false \
+             writes them unencrypted"
+        ));
+    }
+    if !given.is("no-secrets") {
+        return Ok(Some(format!("warning: the export has {secrets}, unencrypted")));
+    }
+
+    files.retain(|file| !file.secret);
+    Ok(Some(format!("Left out {secrets}")))
 }
 
 /// A file that an import will publish.
