@@ -98,7 +98,7 @@ pub enum Command {
     /// the current tables stay in use.
     RestoreChunkV1(RestoreChunkV1),
     /// Replace the tables by the snapshot whose pieces were collected. The catalog keeps the nodes
-    /// that are alive and the services with a lease (see [`RestoreCommitV1::KEEPS_LIVE_NODES`]).
+    /// that are alive and the services with a lease.
     RestoreCommitV1(RestoreCommitV1),
     /// Drop the pieces collected for the restore with this id.
     RestoreAbortV1(RestoreId),
