@@ -80,3 +80,23 @@ async fn without_a_majority_no_replica_stops() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert!(faults.lock().expect("not poisoned").is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_difference_in_an_idle_cluster_becomes_a_problem() {
+    let (hub, _faults) = Hub::watching();
+    let servers = cluster(&hub, 2).await;
+    write(&servers, 10, "good").await;
+    corrupt_state(&servers[(leader(&servers).await + 1) % 2]).await;
+    write(&servers, 1, "bad").await;
+
+    let last = servers[0].raft.0.published.applied().expect("it has entries").index;
+    let text = format!("after log entry {last}, these servers differ");
+    let is_reported =
+        |it: &rt::problems::Problem| it.kind.task == "states-differ" && it.error.contains(&text);
+    let mut found = false;
+    for _ in 0..10 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        found |= rt::problems::current().iter().any(is_reported);
+    }
+    assert!(found, "{:?}", rt::problems::current());
+}
