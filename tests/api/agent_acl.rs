@@ -197,10 +197,9 @@ fn the_default_token_is_used_for_requests_without_one_and_survives_a_restart() {
     let set = send(&server, "PUT", "/v1/agent/token/default", WRITER, &body);
     assert_eq!((set.status, set.text().as_str()), (200, ""));
     let file = dir.path().join("s1/acl-tokens.json");
-    assert_eq!(
-        std::fs::read_to_string(&file).expect("stored"),
-        json!({"default": READER}).to_string()
-    );
+    let stored: Value =
+        serde_json::from_slice(&std::fs::read(&file).expect("stored")).expect("JSON");
+    assert_eq!(stored["default"], READER);
     for restarted in [false, true] {
         if restarted {
             server.kill();

@@ -36,11 +36,12 @@ impl AnswerSource<'_> {
                 let path = client::path("/v1/appconfig/file", &file.path());
                 self.get(&path, vec![("variant", &file.variant)], namespace).map(|response| {
                     let is_properties = response.header("X-Muster-Format") == Some("properties");
-                    // The user of this command may read the content, so errors may quote it.
+                    // The agent forbids caching only for secret files.
+                    let is_secret = response.header("Cache-Control") == Some("no-store");
                     let file = AppFile {
                         content: response.body.into(),
                         is_properties,
-                        is_secret: false,
+                        is_secret,
                         origin: None,
                     };
                     DataAnswer::AppFile((response.status == StatusCode::OK).then_some(file))
