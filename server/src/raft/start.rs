@@ -96,6 +96,7 @@ impl Raft {
         let core = context
             .start_core(network.clone(), store, machine, may_campaign, runtime.as_ref())
             .await?;
+        await_configuration(&core, &log).await?;
         let inbound = context
             .start_inbound(core.clone(), log, snapshots, published, runtime, &network)
             .await?;
@@ -230,12 +231,7 @@ impl StartContext {
             }
             None => core.await,
         };
-        let core = core.map_err(failed)?;
-
-        // The metrics lack the stored configuration until the core's task has run. A server that saw no other
-        // servers there would not wait for their leader, and would answer from its old data.
-        core.with_raft_state(|_| ()).await.map_err(failed)?;
-        Ok(core)
+        core.map_err(failed)
     }
 
     /// Creates the handler for requests from other servers, and starts the tasks that belong to it.
@@ -342,4 +338,16 @@ impl StartContext {
 
 fn failed(cause: impl Display) -> StartError {
     StartError::Raft(cause.to_string())
+}
+
+/// Waits until the metrics have the stored configuration, which they lack until the core's task has run. A
+/// server that saw no other servers there would not wait for their leader, and would answer from its old data.
+async fn await_configuration(core: &Core, log: &LogHandle) -> Result<(), StartError> {
+    let mut is_full = log.watch_full();
+    tokio::select! {
+        biased;
+        asked = core.with_raft_state(|_| ()) => asked.map_err(failed),
+        // The core may now wait for its vote to be stored, and the server must start all the same.
+        _ = is_full.until(|is_full| *is_full) => Ok(()),
+    }
 }
