@@ -201,7 +201,7 @@ fn rules_belong_to_their_namespace_and_reach_only_tokens_that_may_read_them() {
     const ROOT: &str = "11111111-1111-1111-1111-111111111111";
     const READER: &str = "22222222-2222-2222-2222-222222222222";
     let acl = format!(
-        "-hcl=acl {{ enabled = true default_policy = \"deny\" \
+        "-hcl=acl {{ enabled = true default_policy = \"deny\" strict_service_permissions = false \
          tokens {{ initial_management = \"{ROOT}\" dns = \"{READER}\" }} }}"
     );
     let (dev, _dir) = dev(&[&acl]);

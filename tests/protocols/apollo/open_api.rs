@@ -285,7 +285,7 @@ fn a_new_variant_of_a_secret_file_is_secret() {
     publish("");
     publish("variant=early");
     let (address, secret) = (format!("-http-addr={}", agent.address()), format!("-token={ROOT}"));
-    let (code, _, error) = cli(&["appconfig", "secret", &address, &secret, file]);
+    let (code, _, error) = cli(&["appconfig", "secret", &address, &secret, "-variant=", file]);
     assert!(code == 0 && error.contains(r#"-variant="early", the file is not secret"#), "{error}");
 
     api.ok("POST", "/envs/DEV/apps/shop/clusters", json!({"name": "eu", "appId": "shop"}));
