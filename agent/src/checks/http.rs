@@ -56,6 +56,8 @@ pub(super) struct RequestTemplate<'a> {
     pub(super) headers: &'a [(String, String)],
     pub(super) body: &'a str,
     pub(super) disable_redirects: bool,
+    /// Whether the output has the body only of a failed response, because its readers may not reach the page.
+    pub(super) hides_page: bool,
     pub(super) tls: TlsVerification<'a>,
 }
 
@@ -113,6 +115,9 @@ impl HttpProber {
                 429 => Status::Warning,
                 _ => Status::Critical,
             };
+            if template.hides_page && status == Status::Passing {
+                body.clear();
+            }
             let text = format!(
                 "HTTP {} {}: {} Output: {}",
                 template.method,

@@ -72,6 +72,7 @@ impl InstanceProber for InstanceProbes {
                         headers: &header_pairs(headers),
                         body: "",
                         disable_redirects: true,
+                        hides_page: false,
                         tls: TlsVerification::default(),
                     };
                     self.http.probe(&template, TIMEOUT, OUTPUT_BYTES).await

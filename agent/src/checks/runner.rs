@@ -47,6 +47,8 @@ struct ActiveCheck {
     definition: Arc<CheckDefinition>,
     threshold: CheckThreshold,
     output_bytes_max: usize,
+    /// See [`http::RequestTemplate::hides_page`].
+    hides_page: bool,
     class: QueueClass,
     status: Status,
     first_runs: FirstRunPauses,
@@ -211,7 +213,8 @@ impl Runner {
                 self.clients.docker.forget(&id);
                 continue;
             };
-            let CheckJob { generation, definition, deadline, status, restored: has_status } = job;
+            let CheckJob { generation, definition, source, deadline, status, restored: has_status } =
+                job;
             let uses = match &definition.probe {
                 Probe::Maintenance | Probe::Container => continue,
                 Probe::Alias { .. } => {
@@ -272,6 +275,7 @@ impl Runner {
                 definition,
                 threshold,
                 output_bytes_max,
+                hides_page: self.local.is_from_team(source),
                 class,
                 status,
                 first_runs,
@@ -302,7 +306,8 @@ impl Runner {
         let (abort, registration) = AbortHandle::new_pair();
         let key = (start.class == QueueClass::INTERRUPTIBLE)
             .then(|| self.interruptions.add(start.generation, self.clock.now(), usual, abort));
-        let job = job.map(|job| (Arc::clone(&job.definition), job.output_bytes_max));
+        let job =
+            job.map(|job| (Arc::clone(&job.definition), job.output_bytes_max, job.hides_page));
         let tls = self.local.check_tls();
         if !Arc::ptr_eq(self.clients.http.tls(), &tls) {
             // A reload has changed the TLS settings.
@@ -312,12 +317,13 @@ impl Runner {
         let (clients, clock) = (self.clients.clone(), self.clock.clone());
         let files = Arc::clone(&self.files.shared);
         async move {
-            let Some((definition, limit)) = job else {
+            let Some((definition, limit, hides_page)) = job else {
                 return EndedProbe { start, result: None, took: Duration::ZERO, key };
             };
             let _file = files.acquire().await;
             let began = clock.now();
-            let result = Abortable::new(clients.probe(&definition, limit), registration).await.ok();
+            let probing = clients.probe(&definition, limit, hides_page);
+            let result = Abortable::new(probing, registration).await.ok();
             EndedProbe { start, result, took: clock.now() - began, key }
         }
     }
@@ -381,7 +387,12 @@ impl Runner {
 }
 
 impl ProbeClients {
-    async fn probe(&self, definition: &CheckDefinition, limit: usize) -> ProbeResult {
+    async fn probe(
+        &self,
+        definition: &CheckDefinition,
+        limit: usize,
+        hides_page: bool,
+    ) -> ProbeResult {
         let Self { dialer, http, databases, docker } = self;
         let (id, shared, timeout) = (&definition.check.id, &**http.tls(), definition.timeout);
         match &definition.probe {
@@ -407,6 +418,7 @@ impl ProbeClients {
                     headers,
                     body,
                     disable_redirects: *disable_redirects,
+                    hides_page,
                     tls: TlsVerification {
                         skip_verify: *tls_skip_verify,
                         server_name: tls_server_name,

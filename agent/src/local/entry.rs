@@ -76,6 +76,7 @@ impl CheckEntry {
 pub(crate) struct CheckJob {
     pub(crate) generation: u64,
     pub(crate) definition: Arc<CheckDefinition>,
+    pub(crate) source: DefinitionSource,
     /// When a TTL check expires; `None` for other checks.
     pub(crate) deadline: Option<Instant>,
     pub(crate) status: Status,

@@ -5,7 +5,7 @@ use model::catalog::node_copy::is_copied_check;
 use model::text::duration::quote;
 
 use super::{DefinitionSource, LocalError};
-use crate::definition::{CheckDefinition, ServiceDefinition};
+use crate::definition::{CheckDefinition, Probe, ServiceDefinition};
 
 /// Fails if a namespace cannot have this service. A sidecar needs intentions and certificates, which
 /// exist only in `default`.
@@ -32,5 +32,17 @@ pub fn permit_check(
         Err(LocalError::OnlyInDefault(format!("a check with the id {}", quote(id))))
     } else {
         Ok(())
+    }
+}
+
+/// Fails if a team's check could change something. It reaches whatever the agent reaches, which the team
+/// itself may not.
+pub(super) fn permit_teams_check(check: &CheckDefinition) -> Result<(), LocalError> {
+    match &check.probe {
+        Probe::Http { method, .. } if !matches!(&**method, "GET" | "HEAD") => {
+            let what = "over HTTP, a check with another method than GET or HEAD";
+            Err(LocalError::OnlyInDefault(what.to_owned()))
+        }
+        _ => Ok(()),
     }
 }

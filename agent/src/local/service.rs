@@ -17,7 +17,7 @@ use super::merge::{
     remove_absent_file_entries,
 };
 use super::paused::SyncPause;
-use super::restrictions::{permit_check, permit_service};
+use super::restrictions::{permit_check, permit_service, permit_teams_check};
 use super::state::LocalState;
 use super::store::{ChangeNumber, RegistrationStore, RowEdit, StatusRecord, StoreContents};
 use super::{CheckJob, DefinitionSource, LocalError};
@@ -183,7 +183,7 @@ impl LocalRegistry {
         permit_service(&self.namespace, &definition)?;
         let of_sidecar = definition.sidecar.iter().flat_map(|sidecar| &sidecar.checks);
         for check in definition.checks.iter().chain(of_sidecar) {
-            self.permit(check, source)?;
+            self.permit_new(check, source)?;
         }
         let now = self.shared.clock.now();
         self.edit(|state| {
@@ -221,7 +221,7 @@ impl LocalRegistry {
         if !service.is_empty() && self.service(service).is_none() {
             return Err(LocalError::MissingService(service.to_string()));
         }
-        self.permit(&definition, source)?;
+        self.permit_new(&definition, source)?;
         let now = self.shared.clock.now();
         self.edit(|state| state.add_check(definition, source, now)).await
     }
@@ -580,6 +580,24 @@ impl LocalRegistry {
             expires_wall_ms: self.shared.clock.wall_ms().saturating_add(rt::millis(valid)),
         };
         Some(RowEdit::PutStatus(Arc::clone(&entry.row.id), record))
+    }
+
+    /// Whether a definition from this source is a team's, and so not that of the machine's operator.
+    pub(crate) fn is_from_team(&self, source: DefinitionSource) -> bool {
+        self.shared.has_acls && !self.is_default() && source == DefinitionSource::Api
+    }
+
+    /// Like [`Self::permit`], for a check that is not stored yet. A stored check of a team keeps its method,
+    /// because its service would otherwise go out of use.
+    fn permit_new(
+        &self,
+        check: &CheckDefinition,
+        source: DefinitionSource,
+    ) -> Result<(), LocalError> {
+        if self.is_from_team(source) {
+            permit_teams_check(check)?;
+        }
+        self.permit(check, source)
     }
 
     pub(super) fn permit(

@@ -393,6 +393,7 @@ impl LocalState {
                 let job = runs.map(|entry| CheckJob {
                     generation: entry.generation,
                     definition: Arc::clone(&entry.definition),
+                    source: entry.source,
                     deadline: entry.ttl.as_ref().map(TtlCheck::next_deadline),
                     status: entry.row.status,
                     restored: entry.restored,

@@ -149,6 +149,35 @@ fn only_files_give_a_team_checks_that_run_programs() {
 }
 
 #[test]
+fn http_check_of_a_team_neither_writes_nor_shows_a_page() {
+    let cluster = TeamCluster::start();
+    let check = |path: &str, method: &str| {
+        let url = format!("http://{}{path}", cluster.server.address());
+        json!({"Name": "page", "HTTP": url, "Method": method, "Interval": "1s"})
+    };
+    let output = |caller: &Caller, path: &str| {
+        caller.put("/v1/agent/check/register", check(path, "GET"));
+        support::eventually("a result", || {
+            let checks = caller.get("/v1/agent/checks").json();
+            let output = checks["page"]["Output"].as_str().filter(|text| text.contains(path));
+            output.map(str::to_owned).ok_or_else(|| checks.to_string())
+        })
+    };
+
+    let leader = "/v1/status/leader";
+    assert!(output(&cluster.root, leader).contains(":8300"));
+    assert!(output(&cluster.shop, leader).ends_with("200 OK Output: "));
+    assert!(output(&cluster.shop, "/v1/missing").contains("Invalid URL path"));
+
+    let writing = check("/v1/kv/a", "PUT");
+    let service = json!({"Name": "cart", "Check": writing});
+    for (path, body) in [("/v1/agent/check/register", &writing), (REGISTER, &service)] {
+        assert_refused(cluster.shop.send("PUT", path, body), "another method than GET or HEAD");
+    }
+    cluster.root.put(REGISTER, service);
+}
+
+#[test]
 fn a_team_cannot_change_the_node_of_an_agent_or_its_health() {
     let cluster = TeamCluster::start();
     let shop = &cluster.shop;

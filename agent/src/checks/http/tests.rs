@@ -56,7 +56,15 @@ fn direct() -> HttpProber {
 
 fn template(url: &str) -> RequestTemplate<'_> {
     let tls = TlsVerification::default();
-    RequestTemplate { url, method: "GET", headers: &[], body: "", disable_redirects: false, tls }
+    RequestTemplate {
+        url,
+        method: "GET",
+        headers: &[],
+        body: "",
+        disable_redirects: false,
+        hides_page: false,
+        tls,
+    }
 }
 
 const TIMEOUT: Duration = Duration::from_secs(20);
