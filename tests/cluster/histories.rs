@@ -5,7 +5,12 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use support::process::Cluster;
-use support::{Muster, eventually, http};
+use support::{Muster, Network, eventually, http};
+
+/// Each server has the addresses of all others, because it may be killed before it has saved them.
+fn start_cluster() -> Cluster {
+    Cluster::start_as(3, Network::new(), |_, server| server)
+}
 
 fn data_dir(cluster: &Cluster, server: usize) -> PathBuf {
     cluster.dir.path().join(format!("s{}", server + 1))
@@ -70,7 +75,7 @@ fn lose_all_servers(mut cluster: Cluster) -> Cluster {
 
 #[test]
 fn lost_server_that_returns_after_a_recovery_stays_out_until_it_is_reset() {
-    let mut cluster = lose_all_servers(Cluster::start());
+    let mut cluster = lose_all_servers(start_cluster());
     recover(&mut cluster, 0);
     for _ in 0..30 {
         write(&cluster.servers[0], "recovered");
@@ -93,8 +98,10 @@ fn lost_server_that_returns_after_a_recovery_stays_out_until_it_is_reset() {
 
 #[test]
 fn agent_does_not_return_to_the_servers_that_a_recovery_has_left_out() {
-    let cluster = Cluster::start();
-    let mut agent = cluster.client_with(9, &[r#"-hcl=performance { rpc_hold_timeout = "1s" }"#]);
+    let cluster = start_cluster();
+    let join = format!("-retry-join={}", cluster.servers[1].ip);
+    let mut agent =
+        cluster.client_with(9, &[&join, r#"-hcl=performance { rpc_hold_timeout = "1s" }"#]);
     let mut cluster = lose_all_servers(cluster);
     recover(&mut cluster, 0);
     write(&agent, "recovered");
@@ -124,7 +131,7 @@ fn agent_does_not_return_to_the_servers_that_a_recovery_has_left_out() {
 
 #[test]
 fn servers_return_from_volumes_that_were_not_mounted() {
-    let mut cluster = Cluster::start();
+    let mut cluster = start_cluster();
     write(&cluster.servers[0], "real");
     let aside = |cluster: &Cluster, server| data_dir(cluster, server).with_extension("real");
     for server in 0..3 {
@@ -154,7 +161,7 @@ fn servers_return_from_volumes_that_were_not_mounted() {
 
 #[test]
 fn messages_name_the_server_that_still_has_the_data() {
-    let mut cluster = Cluster::start();
+    let mut cluster = start_cluster();
     write(&cluster.servers[0], "kept");
     wait_for_value(&cluster.servers[0], "&stale", "kept");
     for server in [1, 2] {

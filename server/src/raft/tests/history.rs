@@ -265,3 +265,16 @@ async fn the_id_arrives_during_writes_without_a_failed_one_or_an_election() {
     assert!(servers.iter().all(|server| history(server) == history(leading)));
     assert_eq!(leading.raft.leadership().get().term, term);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_without_a_majority_gives_an_empty_server_no_entries() {
+    let hub = Hub::default();
+    let mut servers = cluster(&hub, 3).await;
+    write(&servers, 5, "kept").await;
+    let leading = servers.remove(leader(&servers).await);
+    crash_all(servers).await;
+
+    let empty = Server::start(&hub, 4).await;
+    let added = leading.raft.add_server(empty.id, "node4".into(), empty.address).await;
+    assert!(added.is_err() && empty.raft.is_uninitialized(), "{added:?}");
+}
