@@ -65,23 +65,14 @@ pub async fn start(
         return Err(GossipError::Advertise { address, flag });
     }
     let peers_path = config.data_dir.as_deref().map(|dir| config.pool.peers_path(dir));
-    let StartState {
-        generation,
-        known,
-        manual_entries,
-        former,
-        coordinate,
-        unwritten,
-        last_address,
-        may_have_moved,
-    } = begin_run(&config, peers_path.as_ref(), &clock).await?;
+    let run = begin_run(&config, peers_path.as_ref(), &clock).await?;
     let path = peers_path.as_ref().filter(|_| config.pool == PoolKind::Lan);
     let former =
-        FormerMembers { members: former, path: path.map(|path| path.with_extension("join")) };
+        FormerMembers { members: run.former, path: path.map(|path| path.with_extension("join")) };
     config.security.keys = begin_keys(&config).await?;
 
     let link = Arc::new(SharedState::default());
-    link.add_manual_entries(manual_entries);
+    link.add_manual_entries(run.manual_entries);
     let (commands, receive_commands) = mpsc::channel(COMMANDS_MAX);
     let (timing, receive_timing) = watch::channel(config.timing);
     let (remembered, receive_remembered) = watch::channel(None);
@@ -101,10 +92,10 @@ pub async fn start(
         events: events.clone(),
         link: Arc::clone(&link),
         peers_path,
-        coordinate,
-        unwritten,
-        last_address,
-        may_have_moved,
+        coordinate: run.coordinate,
+        unwritten: run.unwritten,
+        last_address: run.last_address,
+        may_have_moved: run.may_have_moved,
         clock,
         stop: tasks.token(),
     };
@@ -112,7 +103,7 @@ pub async fn start(
     let (pool, advertised) = (config.pool, config.advertise.ip());
     let is_server = config.is_server();
     let driver_rng = rng.clone();
-    spawn(pool, move || drive(config, generation, driver_rng, parts, ready), tasks)?;
+    spawn(pool, move || drive(config, run.generation, driver_rng, parts, ready), tasks)?;
     is_ready.await.map_err(|_| GossipError::Thread(io::Error::other("it ended at once")))?;
     Ok(Arc::new(Gossip {
         link,
@@ -126,7 +117,7 @@ pub async fn start(
         address,
         advertised,
         is_server,
-        peers: known,
+        peers: run.known,
         former,
         rng,
     }))

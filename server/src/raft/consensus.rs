@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use model::backend::{BoxFuture, ByteStream};
 use model::command::{DataGrowth, Outcome};
 use model::rpc::{RaftServer, RpcError};
@@ -16,7 +17,7 @@ use super::membership::leadership;
 use super::storage::machine::PublishedState;
 use super::timing::RaftTiming;
 use super::types::LogId;
-use super::{Core, Raft, errors, metrics};
+use super::{Core, Node, Raft, errors, metrics};
 use crate::consensus::{Consensus, Leadership, PeerStats, Proposal};
 use crate::delays::RecentDelays;
 use crate::planted::{Bug, planted};
@@ -49,6 +50,18 @@ pub(super) async fn linearize(
     // stopped responding.
     let limit = timing.read_timeout() * 2 + CORE_GRACE;
     tokio::time::timeout(limit, asking).await.unwrap_or(Err(RpcError::NotReady))
+}
+
+impl Node {
+    /// Fails unless a majority of the voters follows this server now. Returns the entry up to which a read
+    /// must see the log.
+    pub(super) fn confirm_quorum(&self) -> impl Future<Output = Result<LogId, RpcError>> + use<> {
+        // The heartbeats would keep the others from electing a leader with free space.
+        if self.log.is_full() {
+            return std::future::ready(Err(RpcError::NoLeader)).left_future();
+        }
+        linearize(self.core.clone(), ReadPolicy::ReadIndex.into(), self.timing_now()).right_future()
+    }
 }
 
 pub(super) async fn wait_applied(
@@ -151,18 +164,11 @@ impl Consensus for Raft {
     }
 
     fn read_index(&self) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
-        // The heartbeats for these reads would keep the others from electing a new leader.
-        if self.0.log.is_full() {
-            return Box::pin(std::future::ready(Err(RpcError::NoLeader)));
-        }
-        let core = self.0.core.clone();
-        let timing = self.0.timing_now();
         let read_index = self.0.read_index.clone();
-        Box::pin(async move {
-            let last = linearize(core, ReadPolicy::ReadIndex.into(), timing).await?;
+        Box::pin(self.0.confirm_quorum().map_ok(move |last| {
             read_index.set_if_new(last.index);
-            Ok(LogIndex(last.index))
-        })
+            LogIndex(last.index)
+        }))
     }
 
     fn applied(&self, index: LogIndex) -> BoxFuture<'static, Result<(), RpcError>> {

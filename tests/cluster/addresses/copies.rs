@@ -56,7 +56,8 @@ fn copies_stop_joining_and_do_not_take_the_place_of_their_originals() {
         });
         wait_for_doctor(copy, STOPPED);
     }
-    let (original, copy) = (&web.ip, &copies[0].ip);
+    let original = &web.ip;
+    let copy = &copies[0].ip;
     let both =
         format!("at {original}:8301 and at {copy}:8301; the one at {copy}:8301 has started later");
     wait_for_doctor(&copies[0], &both);

@@ -46,7 +46,8 @@ fn authority_of(leader: &LeaderContext) -> Arc<ServiceCaV1> {
 
 #[tokio::test(start_paused = true)]
 async fn a_replaced_root_is_removed_when_its_time_is_over() {
-    let (wall_ms, tasks) = (wall_clock(), Tasks::new());
+    let wall_ms = wall_clock();
+    let tasks = Tasks::new();
     let leader = leader(&wall_ms, fake::no_datacenters()).await;
     let context = leader.clone();
     tasks.spawn_until_stop("authority", async move { remove_old_roots(&context).await });
@@ -97,7 +98,8 @@ impl Datacenters for PrimaryDatacenter {
 
 #[tokio::test(start_paused = true)]
 async fn a_secondary_datacenter_renews_its_intermediate_before_it_ends() {
-    let (wall_ms, tasks) = (wall_clock(), Tasks::new());
+    let wall_ms = wall_clock();
+    let tasks = Tasks::new();
     let primary = PrimaryDatacenter(leader(&wall_ms, fake::no_datacenters()).await);
     let leader = leader(&wall_ms, Arc::new(primary)).await;
     let context = leader.clone();
@@ -119,7 +121,8 @@ async fn a_secondary_datacenter_renews_its_intermediate_before_it_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn a_secondary_datacenter_keeps_the_roots_while_the_primary_one_is_a_new_cluster() {
-    let (wall_ms, tasks) = (wall_clock(), Tasks::new());
+    let wall_ms = wall_clock();
+    let tasks = Tasks::new();
     let follow = |context: &LeaderContext, tasks: &Tasks| {
         let context = context.clone();
         let copying = async move { secondary::run(&context, &settings(), &"primary".into()).await };

@@ -23,9 +23,8 @@ use model::command::Rejection;
 use model::rpc::{RaftServer, RpcError};
 use model::{Name, NodeId};
 use net::HISTORY_STATE_VERSION;
-use openraft::{ChangeMembers, ReadPolicy};
+use openraft::ChangeMembers;
 
-use super::consensus::linearize;
 use super::history::require_same_history;
 use super::metrics::{self, RaftMetrics};
 use super::types::{RaftId, RaftNode, StoredMembership};
@@ -156,22 +155,12 @@ impl Node {
             Some(known) if known == node => Ok(()),
             Some(_) => self.change(ChangeMembers::SetNodes(nodes), true).await,
             None => {
-                self.require_quorum().await?;
+                // Without a majority, a server that replaces a lost disk would get a part of the log, and
+                // look like one from which the cluster can be recovered.
+                self.confirm_quorum().await?;
                 self.change(ChangeMembers::AddNodes(nodes), true).await
             }
         }
-    }
-
-    /// Fails unless a majority of the voters follows this server now. Otherwise a server that replaces a
-    /// lost disk would get a part of the log, and look like one from which the cluster can be recovered.
-    async fn require_quorum(&self) -> Result<(), RpcError> {
-        // The heartbeats would keep the others from electing a leader with free space.
-        if self.log.is_full() {
-            return Err(RpcError::NoLeader);
-        }
-        linearize(self.core.clone(), ReadPolicy::ReadIndex.into(), self.timing_now())
-            .await
-            .map(|_| ())
     }
 
     fn known(&self, id: &RaftId) -> Option<RaftNode> {

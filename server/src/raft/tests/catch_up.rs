@@ -36,7 +36,8 @@ async fn a_restarted_server_is_ready_when_it_has_what_it_missed() {
     let mut servers = cluster(&hub, 3).await;
     let at = leader(&servers).await;
     let stopped = servers.remove((at + 1) % 3);
-    let (number, address) = (stopped.id.0[0], stopped.address);
+    let number = stopped.id.0[0];
+    let address = stopped.address;
     let directory = stopped.crash().await;
     write(&servers[leader(&servers).await], 300).await;
     let back = Server::start_at(&hub, number, address, directory).await;

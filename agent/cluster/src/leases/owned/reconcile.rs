@@ -63,7 +63,8 @@ type Answering = BoxFuture<'static, Result<CatalogAnswer, RpcError>>;
 /// Runs until the agent stops.
 pub(super) async fn run(owned: Arc<OwnedInstances>) {
     // The registrations that lack this agent as an owner. They are compared again later.
-    let (mut unowned, mut pause) = (BTreeSet::new(), UNOWNED_PAUSE.first);
+    let mut unowned = BTreeSet::new();
+    let mut pause = UNOWNED_PAUSE.first;
     let mut problem = SERVER_REQUESTS.handle();
     loop {
         owned.contact.until(|status| status.link.leader_known && !status.phase.is_outage()).await;
@@ -191,7 +192,8 @@ fn hear(
     lease: LeaseKeyV1,
 ) -> Answering {
     let Some(owner) = owned.owner.clone() else {
-        let (owned, scope) = (Arc::clone(owned), scope.clone());
+        let owned = Arc::clone(owned);
+        let scope = scope.clone();
         return Box::pin(async move {
             read_lease(&owned, &scope, service, lease).await.map(CatalogAnswer::Unowned)
         });

@@ -94,8 +94,13 @@ impl CopyOrigin {
         let newest = self.roots.iter().flatten().last().map(note);
         let news = newest.filter(|json| noted.is_none_or(|noted| noted.json != *json));
         if let (Some(kind), Some(json)) = (row_kind, news) {
-            let (create_index, modify_index) = (LogIndex::ZERO, LogIndex::ZERO);
-            let row = ConfigEntryV1 { kind, name, json, create_index, modify_index };
+            let row = ConfigEntryV1 {
+                kind,
+                name,
+                json,
+                create_index: LogIndex::ZERO,
+                modify_index: LogIndex::ZERO,
+            };
             let command = ConfigEntryCommandV1::Put(Box::new(row), None);
             context.propose("copy-origin", Command::ConfigEntryV1(command)).await?;
         }
