@@ -10,6 +10,7 @@ use model::acl::DownPolicy;
 use model::diagnosis::AgentFactsSource;
 use model::row::{AutopilotV1, SecretV1};
 use model::{Name, NodeId};
+use net::PeerPolicy;
 use rt::Tunable;
 use tls::RpcTlsSource;
 
@@ -88,6 +89,8 @@ pub struct Config {
     pub config_entries: ConfigEntrySource,
     /// TLS for RPC. A reload changes it.
     pub tls: RpcTlsSource,
+    /// The other rules for the peers of RPC.
+    pub peer_policy: PeerPolicy,
     /// Gets the lines of the audit log. `None` turns it off.
     pub audit: Option<Arc<dyn AuditSink>>,
     /// The facts of this process for `muster doctor`.

@@ -17,6 +17,7 @@
 //! | `client_limits` | rates of requests and number of connections, which a reload can change |
 //! | `master_keys` | the keys that encrypt the data keys of secret files |
 //! | `endpoint` | handles requests |
+//! | `open_port` | whether the RPC port lets any machine get around the ACLs |
 //! | `peers` | requests to other servers, apart from Raft messages |
 //! | `datacenters` | the interface for requests to other datacenters |
 //! | [`delays`] | what made requests slow |
@@ -60,6 +61,7 @@ mod leader_search;
 mod leaderless;
 mod lists;
 mod master_keys;
+mod open_port;
 mod peers;
 pub mod planted;
 mod problems;

@@ -40,6 +40,15 @@ pub(crate) static BOOTSTRAP: ProblemKind = ProblemKind::new(
     "Give all servers the same bootstrap_expect, and check their port 8300.",
 );
 
+pub(crate) static OPEN_PORT: ProblemKind = ProblemKind::new(
+    "open-port",
+    "enforce its ACLs, because nothing protects its RPC port",
+    "Give all agents a gossip key, or require certificates. To accept the open port, name the \
+     network of the agents in trusted_networks.",
+)
+.severe()
+.at_once();
+
 /// The subject is the duty that proposes. Most duties try again within 30 s.
 pub(crate) static LEADER_WRITE: ProblemKind = ProblemKind::new(
     "leader-write",

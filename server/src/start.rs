@@ -9,7 +9,7 @@ use model::command::STATE_VERSION;
 use model::gossip::members::{Member, MemberState, Membership};
 use model::instance::checker::InstanceProber;
 use model::{Name, NodeId};
-use net::{Handler, Identity, Limits, NodeRole, OldMembers, Pool};
+use net::{Handler, Identity, Limits, NodeRole, Pool};
 use rt::{Clock, Rng, Tasks};
 
 use crate::config::Config;
@@ -20,7 +20,7 @@ use crate::leader::{self, LeaderState};
 use crate::leader_search::{LeaderSearch, SearchContext};
 use crate::peers::NetPeers;
 use crate::raft::{self, Raft, RaftConfig, RaftTransport};
-use crate::{backups, bootstrap, flood_join, gauges, leaderless};
+use crate::{backups, bootstrap, flood_join, gauges, leaderless, open_port};
 
 /// Why a server does not start. Each text is one line with the problem, the cause and a remedy.
 #[derive(Debug, thiserror::Error)]
@@ -99,8 +99,7 @@ async fn start_server(
     let members = Arc::clone(&gossip);
     pool.find_datacenters_with(move |address| other_datacenter(members.as_ref(), address));
     pool.connect_from(address.ip());
-    let old_members = OldMembers::follow(Arc::clone(&gossip), NodeRole::Server, tasks);
-    pool.refuse_old_members(old_members.clone());
+    pool.set_policy(config.peer_policy.clone());
     let raft = start_raft(&config, boot_id, pool.clone(), clock.clone(), tasks).await?;
     let (members, running) = (Arc::clone(&gossip), Arc::downgrade(&raft));
     pool.recognize_servers_with(move |node| {
@@ -131,6 +130,7 @@ async fn start_server(
     tasks.spawn_until_stop("snapshot gauges", backups::measure(schedule, consensus, clock.clone()));
     let (identity, limits) = (identity(&config), limits(&config));
     let connections = config.client_limits.connections();
+    tasks.spawn_until_stop("open port", open_port::report(Arc::clone(&config)));
     tasks.spawn_until_stop("probe hints", hint(pool.clone(), Arc::clone(&gossip)));
     let locating = locate(Arc::clone(&raft), Arc::clone(&gossip), config.datacenter.clone());
     tasks.spawn_until_stop("raft addresses", locating);
@@ -145,7 +145,7 @@ async fn start_server(
         rng,
     };
     let (backend, handler) = assemble(components, boot_id, tasks);
-    let handler = Arc::new(handler.refusing(old_members));
+    let handler = Arc::new(handler);
     let accepting = tasks.clone();
     tasks.spawn("rpc listener", async move {
         net::serve(listener, identity, handler, limits, connections, tls, &accepting).await;

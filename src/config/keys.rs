@@ -200,6 +200,7 @@ static KEYS: &[SettingKey] = &[
     key("encrypt_verify_incoming", Bool, Built),
     key("encrypt_verify_outgoing", Bool, Built),
     key("disable_keyring_file", Bool, Built),
+    key("trusted_networks", Texts, Built),
     key("serf_lan_allowed_cidrs", Texts, Built),
     key("serf_wan_allowed_cidrs", Texts, Built),
     // Settings for TLS. Those of `tls.grpc` have no effect, because nothing listens for gRPC yet.

@@ -119,7 +119,7 @@ static SETTINGS: &[SettingFlag] = &[
         Bool,
         "Allow command checks from files and over HTTP.",
     ),
-    ("encrypt", "encrypt", Text, "Key to encrypt gossip with, from muster keygen."),
+    ("encrypt", "encrypt", Text, "Gossip key from muster keygen, which protects gossip and RPC."),
     (
         "grpc-port",
         "ports.grpc",
@@ -230,6 +230,12 @@ static SETTINGS: &[SettingFlag] = &[
     ("server", "server", Bool, "Also run as a server."),
     ("server-port", "ports.server", Int, "Port for server RPC. Default 8300."),
     ("syslog", "enable_syslog", Bool, "Log to syslog too."),
+    (
+        "trusted-networks",
+        "trusted_networks",
+        List,
+        "Public networks that may use the ports that nothing protects.",
+    ),
     ("ui", "ui_config.enabled", Bool, "Serve the web UI. On by default with -dev."),
     ("ui-content-path", "ui_config.content_path", Text, "Path of the web UI. Default /ui/."),
     ("ui-dir", "ui_config.dir", Text, "Serve the files of this directory as the web UI."),

@@ -4,6 +4,7 @@ mod absence;
 mod addresses;
 mod appconfig;
 mod archive;
+mod closed;
 mod connect;
 mod coordinates;
 mod crash;

@@ -176,6 +176,7 @@ class Cluster:
             config["performance"] = {"raft_multiplier": 3}
         if self.scenario.has("acl"):
             config["acl"] = self.acl_settings(role, datacenter)
+            config["encrypt"] = self.gossip_key
         if self.scenario.has("tls"):
             config |= self.tls_settings(role, datacenter)
         if "template" in self.scenario.callers and name == ("caller" if self.scenario.has("clients") else "s1"):

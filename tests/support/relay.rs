@@ -4,6 +4,7 @@
 //! server pass the relay, while gossip is not disturbed.
 
 use std::io;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -19,11 +20,15 @@ const CHUNK_BYTES_MAX: usize = 64 * 1_024;
 /// Maximum number of chunks in flight in one direction. Beyond it, the relay stops reading.
 const CHUNKS_MAX: usize = 1_024;
 
+/// The bytes that have passed in both directions. `None` while nothing is recorded.
+type Recording = Arc<Mutex<Option<Vec<u8>>>>;
+
 /// A running relay. Its port and its connections are closed on drop.
 #[derive(Debug)]
 pub struct Relay {
     /// Size of the largest chunk that passes.
     size_limit: watch::Sender<usize>,
+    recording: Recording,
 }
 
 impl Relay {
@@ -33,15 +38,27 @@ impl Relay {
         listener.set_nonblocking(true).expect("an option");
 
         let size_limit = watch::Sender::new(CHUNK_BYTES_MAX);
-        let link =
-            Link { target: bound.to_owned(), round_trip, size_limit: size_limit.subscribe() };
+        let recording = Recording::default();
+        let link = Link {
+            target: bound.to_owned(),
+            round_trip,
+            size_limit: size_limit.subscribe(),
+            recording: Arc::clone(&recording),
+        };
         // The thread ends when the sender is dropped.
         drop(crate::thread(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.expect("a runtime").block_on(link.serve(listener));
         }));
 
-        Self { size_limit }
+        Self { size_limit, recording }
+    }
+
+    /// Returns all bytes that pass while `work` runs.
+    pub fn record(&self, work: impl FnOnce()) -> Vec<u8> {
+        *self.recording.lock().expect("no panic") = Some(Vec::new());
+        work();
+        self.recording.lock().expect("no panic").take().unwrap_or_default()
     }
 
     /// Stalls each connection at its first chunk of more than this size, as a wrong MTU does.
@@ -66,6 +83,7 @@ struct Link {
     target: String,
     round_trip: Duration,
     size_limit: watch::Receiver<usize>,
+    recording: Recording,
 }
 
 impl Link {
@@ -105,6 +123,9 @@ impl Link {
         let reading = async move {
             let mut buffer = vec![0; CHUNK_BYTES_MAX];
             while let Ok(length @ 1..) = from.read(&mut buffer).await {
+                if let Some(recorded) = &mut *self.recording.lock().expect("no panic") {
+                    recorded.extend_from_slice(&buffer[..length]);
+                }
                 let arrival = Instant::now() + self.round_trip / 2;
                 sender
                     .send((arrival, buffer[..length].to_vec()))

@@ -21,11 +21,13 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -48,6 +50,7 @@ WRITERS, WRITES = 8, 10
 # Seconds after which an instance of Nacos or Eureka is gone unless it is renewed. The longest lease
 # has 45 s, and a new leader adds up to 10 s.
 LEASE_TIME = 60
+GOSSIP_KEY = base64.b64encode(os.urandom(32)).decode()
 # DNS types.
 A, PTR = 1, 12
 
@@ -554,12 +557,34 @@ def servers_first(cluster):
 
 
 def agents_first(cluster):
-    """Upgrades the agents, then the servers in another order."""
+    """Upgrades the agents, then the servers in another order. The last upgrade closes plain RPC."""
     agents_only(cluster)
+    first, last, upgraded = cluster.servers
     with Load(cluster, cluster.clients):
-        for n in [2, 0, 1]:
-            cluster.upgrade(cluster.servers[n])
+        cluster.upgrade(upgraded)
+        cluster.upgrade(first)
+        eventually("doctor names the old server", lambda: last.name in plain_members(upgraded))
+        assert accepts_plain_rpc(upgraded, last)
+
+        cluster.upgrade(last)
+        eventually("plain RPC is refused", lambda: not any(accepts_plain_rpc(it, last) for it in cluster.servers))
+        eventually("doctor names no member", lambda: not plain_members(upgraded))
         cluster.check(cluster.servers)
+
+
+def plain_members(agent: Agent) -> str:
+    """Returns what the doctor says about members that cannot prove the gossip key."""
+    messages = (finding["Message"] for finding in get(agent.ip, "/v1/doctor/cluster")["Findings"])
+    return " ".join(message for message in messages if "cannot prove" in message)
+
+
+def accepts_plain_rpc(server: Agent, member: Agent) -> bool:
+    """Introduces itself as a member of the old release, without the gossip key."""
+    node_id = uuid.UUID(get(member.ip, "/v1/agent/self")["Config"]["NodeID"]).bytes
+    hello = b"\x08\x01" + node_id + b"\x00\x00\x03dc1\x0c\x00"
+    with socket.create_connection((server.ip, 8300), REQUEST_MAX) as connection:
+        connection.sendall(b"MSTR\x02\x02" + len(hello).to_bytes(2, "big") + hello)
+        return connection.recv(5)[2:] == b"\x08\x01\x00"
 
 
 def agents_only(cluster):
@@ -651,7 +676,8 @@ def outages(cluster: Cluster) -> None:
 # Each scenario with the settings of its agents.
 SCENARIOS = {
     "servers_first": (servers_first, {}),
-    "agents_first": (agents_first, {"encrypt": "pUqJrVyVRj5jsiYEkM/tFQ=="}),
+    "servers_first_with_key": (servers_first, {"encrypt": GOSSIP_KEY}),
+    "agents_first": (agents_first, {"encrypt": GOSSIP_KEY}),
     "snapshots": (snapshots, {"raft_snapshot_threshold": 50, "raft_trailing_logs": 10}),
     "outages": (outages, {"ports": {name: PORTS[name] for name in ["nacos", "eureka"]}}),
 }

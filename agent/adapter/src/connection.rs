@@ -10,6 +10,7 @@ use cluster::{Waiter, WaiterLimit, WaiterPermit};
 use model::Name;
 use model::backend::BoxFuture;
 use model::rpc::RpcError;
+use rt::net::PortKind;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -35,7 +36,8 @@ pub trait ConnectionHandler: Send + Sync {
         true
     }
 
-    /// Serves one connection. Must return soon after [`ClientConnection::closing`].
+    /// Serves one connection. Must return soon after [`ClientConnection::closing`], and must serve
+    /// only what [`ClientConnection::admit`] allows.
     fn serve(
         self: Arc<Self>,
         stream: Box<dyn ClientStream>,
@@ -54,6 +56,8 @@ pub struct ClientConnection {
     pub common_name: Option<String>,
     /// The whole subject of that certificate, in the form of RFC 2253.
     pub subject: Option<String>,
+    /// Whether the client may only probe this agent, because of its address.
+    is_public: bool,
     /// The memory of its unfinished requests.
     pub(crate) incoming: Arc<MemoryAccount>,
     /// The memory of its unsent responses.
@@ -82,6 +86,7 @@ impl ClientConnection {
             peer: SocketAddr::new(address, peer.port()),
             common_name: certificate.and_then(tls::common_name),
             subject: certificate.and_then(tls::subject_name),
+            is_public: certificate.is_none() && !context.agent.sources.admits(address),
             incoming: MemoryAccount::new(&context.agent.memory, address),
             outgoing: MemoryAccount::new(&context.agent.memory, address),
             closing: context.tasks.token().child_token(),
@@ -89,6 +94,19 @@ impl ClientConnection {
             waiters: context.agent.waiters.for_new_connection(),
             last_poll: Mutex::default(),
         }
+    }
+
+    /// Refuses a client with a public address at a port that nothing protects, unless its request is
+    /// the probe of a load balancer. The error is for the client.
+    pub fn admit(
+        &self,
+        context: &AdapterContext,
+        is_probe: impl FnOnce() -> bool,
+    ) -> Result<(), String> {
+        if self.is_public && !is_probe() {
+            return Err(context.agent.sources.refusal(self.peer.ip(), PortKind::Client));
+        }
+        Ok(())
     }
 
     /// Closes the connection. Running requests get three seconds to finish.

@@ -20,6 +20,7 @@ use model::gossip::members::Membership;
 use model::history::TopicV1;
 use model::rpc::{ClientProtocol, Op, Request, RpcError, RpcResult};
 use model::text::network::IpNetwork;
+use rt::net::SourceFilter;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 
 use crate::{AdapterSettings, ErrorKind, ListenerSettings, MemoryBudget, Setting, SettingKind};
@@ -52,6 +53,8 @@ pub struct AgentServices {
     pub hold_ms: u64,
     /// Networks of the proxies whose header `X-Forwarded-For` counts.
     pub trusted_proxies: Vec<IpNetwork>,
+    /// The addresses of the clients that need no certificate.
+    pub sources: SourceFilter,
 }
 
 /// Everything that an adapter needs to serve one listener.

@@ -28,6 +28,7 @@ impl AdapterContext {
             acl_enabled: false,
             hold_ms: 7_000,
             trusted_proxies: Vec::new(),
+            sources: Default::default(),
         };
         let listener = ListenerSettings {
             addresses: vec![own],

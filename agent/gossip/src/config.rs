@@ -9,6 +9,7 @@ use std::time::Duration;
 use model::gossip::keyring::GossipKey;
 use model::text::network::IpNetwork;
 use model::{Name, NodeId};
+use rt::net::SourceFilter;
 
 use crate::io::keyfile;
 use crate::pool::PoolKind;
@@ -68,6 +69,9 @@ pub struct PoolSecurity {
     pub verify_outgoing: bool,
     /// Networks in which the addresses of members must lie. An empty list allows all addresses.
     pub allowed: Vec<IpNetwork>,
+    /// The addresses from which unencrypted traffic is accepted. The pool adds its members and the
+    /// addresses that it joins.
+    pub sources: SourceFilter,
 }
 
 impl Default for PoolSecurity {
@@ -78,6 +82,7 @@ impl Default for PoolSecurity {
             verify_incoming: true,
             verify_outgoing: true,
             allowed: Vec::new(),
+            sources: SourceFilter::default(),
         }
     }
 }

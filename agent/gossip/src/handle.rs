@@ -15,7 +15,8 @@ use model::gossip::members::{FailureKind, Member, Members, Membership, Membershi
 use model::row::CoordinateV1;
 use model::{Name, NodeId};
 use rt::Rng;
-use rt::net::TcpStream;
+use rt::net::{SourceFilter, TcpStream};
+use tls::{KeyTls, KeyTlsSource};
 use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -72,6 +73,8 @@ pub struct Gossip {
     /// the configuration says to rejoin.
     pub(crate) peers: KnownPeers,
     pub(crate) former: FormerMembers,
+    /// See [`PoolSecurity::sources`](crate::PoolSecurity::sources).
+    pub(crate) sources: SourceFilter,
     pub(crate) rng: Rng,
 }
 
@@ -104,6 +107,8 @@ pub(crate) struct SharedState {
     wrong_keys: Mutex<BTreeMap<IpAddr, Instant>>,
     /// The keys that the pool uses.
     ring: Mutex<Arc<KeyList>>,
+    /// The same keys, for RPC.
+    rpc_keys: watch::Sender<Arc<KeyTls>>,
     /// The WAN pool that uses the keys of this pool. Set only in the LAN pool of a server.
     wan: OnceLock<Arc<Gossip>>,
     /// The queue of requests to the LAN pool of the same server. Set only in a WAN pool.
@@ -150,6 +155,7 @@ impl SharedState {
     pub(crate) fn set_ring(&self, ring: Arc<KeyList>) {
         let mut held = rt::lock(&self.ring);
         *held = ring;
+        self.rpc_keys.send_replace(Arc::new(held.rpc_tls()));
         if let Some(wan) = self.wan.get() {
             wan.ring.send_replace(Arc::clone(&held));
         }
@@ -246,6 +252,11 @@ impl Gossip {
     /// Returns the public ids by which datagrams name our keys, first that of the primary key.
     pub fn key_ids(&self) -> Vec<u32> {
         rt::lock(&self.link.key_ids).clone()
+    }
+
+    /// Returns the keys in the form in which RPC proves them.
+    pub fn rpc_keys(&self) -> KeyTlsSource {
+        self.link.rpc_keys.subscribe()
     }
 
     /// Connects the LAN pool of a server with the WAN pool of the same server. The WAN pool then
@@ -380,6 +391,7 @@ impl Gossip {
             )));
         }
 
+        self.sources.add_join_address(address.ip());
         let answer = self.ask(|done| DriverCommand::Join { address, expected, done }).await?;
         if let Ok(AnsweringNode::Member(_)) | Err(MembershipError::IdTaken(_)) = answer {
             self.link.is_id_refused.store(answer.is_err(), Ordering::Relaxed);

@@ -71,6 +71,10 @@ pub async fn start(
         FormerMembers { members: run.former, path: path.map(|path| path.with_extension("join")) };
     config.security.keys = begin_keys(&config).await?;
 
+    // The members of the last run may send packets before this node has contacted them.
+    let sources = config.security.sources.clone();
+    run.known.members.iter().for_each(|member| sources.add_join_address(member.ip()));
+
     let link = Arc::new(SharedState::default());
     link.add_manual_entries(run.manual_entries);
     let (commands, receive_commands) = mpsc::channel(COMMANDS_MAX);
@@ -119,6 +123,7 @@ pub async fn start(
         is_server,
         peers: run.known,
         former,
+        sources,
         rng,
     }))
 }

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use listener::SocketFile;
 use model::text::network::IpNetwork;
+use rt::net::SourceFilter;
 
 /// Limits the use of the HTTP API: blocked paths, clients that may write, and number of
 /// connections.
@@ -16,6 +17,9 @@ pub struct HttpAccess {
     pub allow_write_from: Vec<IpNetwork>,
     /// Networks of the proxies whose header `X-Forwarded-For` counts for grey rules.
     pub trusted_proxies: Vec<IpNetwork>,
+    /// The addresses of the clients that need no certificate, at the HTTP API and at the adapters. If
+    /// ACLs deny by default, it admits all.
+    pub sources: SourceFilter,
     /// Owner and permissions of socket files.
     pub socket: SocketFile,
     /// Maximum number of connections, of all clients together.
@@ -28,6 +32,7 @@ impl Default for HttpAccess {
             block_endpoints: Vec::new(),
             allow_write_from: Vec::new(),
             trusted_proxies: Vec::new(),
+            sources: SourceFilter::default(),
             socket: SocketFile::default(),
             connections_max: usize::MAX,
         }

@@ -27,6 +27,12 @@ impl ReportingAgent<'_> {
     fn is_off(&self, name: &str) -> bool {
         self.setting(name) == Some("false")
     }
+
+    fn enforces_key(&self) -> bool {
+        let is_lax =
+            self.is_off("encrypt_verify_incoming") || self.is_off("encrypt_verify_outgoing");
+        !self.facts.gossip_keys.is_empty() && !is_lax
+    }
 }
 
 pub(super) fn is_dev(facts: &AgentFacts) -> bool {
@@ -107,17 +113,16 @@ fn security(agents: &[ReportingAgent<'_>]) -> Vec<Finding> {
     check(&HTTP_EXPOSED, &|it| it.facts.has_exposed_http);
     // This finding stands for the following ones, which every such agent would have.
     check(&DEV_MODE, &|it| is_dev(it.facts));
-    check(&GOSSIP_PLAIN, &|it| {
-        let is_lax = it.is_off("encrypt_verify_incoming") || it.is_off("encrypt_verify_outgoing");
-        !is_dev(it.facts) && (it.facts.gossip_keys.is_empty() || is_lax)
-    });
+    check(&GOSSIP_PLAIN, &|it| !is_dev(it.facts) && !it.enforces_key());
     let primary: BTreeSet<&u32> =
         agents.iter().filter_map(|it| it.facts.gossip_keys.first()).collect();
     check(&GOSSIP_ROTATION, &|it| it.facts.gossip_keys.len() > 1 || primary.len() > 1);
     check(&AUDIT_OFF, &|it| !is_dev(it.facts) && it.is_off("audit.enabled"));
 
     let mut lacking: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for agent in agents.iter().filter(|agent| !is_dev(agent.facts)) {
+    // Without ACLs, members may change everything anyway, so certificates add nothing to the key.
+    let needs_tls = |it: &ReportingAgent<'_>| !(it.enforces_key() && it.is_off("acl.enabled"));
+    for agent in agents.iter().filter(|agent| !is_dev(agent.facts) && needs_tls(agent)) {
         // Client agents accept no RPC connections.
         let incoming = agent.is_server.then_some("verify_incoming");
         let needed = incoming.into_iter().chain(["verify_outgoing", "verify_server_hostname"]);

@@ -133,8 +133,9 @@ pub(super) static ACLS_ALLOW: FindingKind = problem(
 );
 pub(super) static TLS_INCOMPLETE: FindingKind = problem(
     ("tls-incomplete", Warning, "security"),
-    "RPC of {nodes} is not fully protected by TLS. These settings are off: {settings}",
-    "Turn them on in tls.internal_rpc. `muster tls` creates the certificates.",
+    "RPC of {nodes} does not check certificates fully, so any member can pose as a server. These \
+     settings are off: {settings}",
+    "Turn them on in tls.internal_rpc, as `muster init` does. `muster tls` creates the certificates.",
 );
 pub(super) static HTTP_EXPOSED: FindingKind = problem(
     ("http-exposed", Warning, "security"),

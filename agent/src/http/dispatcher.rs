@@ -25,6 +25,7 @@ use hyper::body::Body as _;
 use model::backend::BoxFuture;
 use model::rpc::RpcError;
 use model::{DEFAULT_NAMESPACE, Name};
+use rt::net::PortKind;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::Level;
@@ -34,6 +35,7 @@ use super::context::{ApiContext, RoutePermission};
 use super::error::ApiError;
 use super::home_namespace;
 use super::namespace_errors;
+use super::public_clients;
 use super::reads::watch_groups::{WatchGroupRef, WatchGroups};
 use super::request::namespace::{self, NamespaceUse};
 use super::request::params::QueryParams;
@@ -64,6 +66,8 @@ pub(crate) struct HttpDispatcher {
     table: Arc<RouteTable>,
     /// Address of the client; `None` for a client of a Unix socket.
     client: Option<IpAddr>,
+    /// Whether the client may only probe this agent, because of its address.
+    is_public: bool,
     /// The next [`Call::trace_id`].
     trace: AtomicU64,
     watch_groups: Arc<WatchGroups>,
@@ -144,6 +148,7 @@ impl HttpDispatcher {
             context: Arc::new(context),
             table: Arc::new(RouteTable::new(routes)),
             client: None,
+            is_public: false,
             trace: AtomicU64::new(0),
             watch_groups: Arc::default(),
             computing: Arc::new(Semaphore::new(COMPUTING_MAX)),
@@ -153,11 +158,17 @@ impl HttpDispatcher {
 
     /// Creates the handler for a new connection. `client` is the address of the client, if it has
     /// one.
-    pub(crate) fn connection(&self, client: Option<IpAddr>) -> ConnectionHandler {
+    pub(crate) fn connection(
+        &self,
+        client: Option<IpAddr>,
+        has_certificate: bool,
+    ) -> ConnectionHandler {
+        let sources = &self.context.config.http_access.sources;
         ConnectionHandler(Arc::new(Self {
             context: Arc::clone(&self.context),
             table: Arc::clone(&self.table),
             client,
+            is_public: !has_certificate && client.is_some_and(|it| !sources.admits(it)),
             trace: AtomicU64::new(self.context.rng.u64()),
             watch_groups: Arc::clone(&self.watch_groups),
             waiters: self.waiters.for_new_connection(),
@@ -250,7 +261,8 @@ impl HttpDispatcher {
         {
             return Err(finish::bare(StatusCode::BAD_REQUEST));
         }
-        let query = parts.uri.query();
+        let probe_query = self.admit_public(parts, &decoded)?;
+        let query = probe_query.as_deref().or(parts.uri.query());
         if let Some(clean) = path::cleaned(raw) {
             return Err(finish::moved(&parts.method, &clean, query));
         }
@@ -286,6 +298,17 @@ impl HttpDispatcher {
         }
         let rest = Bytes::copy_from_slice(decoded.get(rest_at..).unwrap_or(&[]));
         Ok(Target { route, rest, params })
+    }
+
+    /// Refuses a client with a public address, unless it sends a probe. Returns the query of that probe.
+    #[expect(clippy::result_large_err, reason = "both are what the caller goes on with")]
+    fn admit_public(&self, parts: &Parts, path: &[u8]) -> Result<Option<String>, Response> {
+        let Some(client) = self.client.filter(|_| self.is_public) else { return Ok(None) };
+
+        let query = public_clients::probe_query(&parts.method, path, parts.uri.query());
+        query.map(Some).ok_or_else(|| {
+            refused(&self.context.config.http_access.sources.refusal(client, PortKind::Client))
+        })
     }
 
     /// Returns the response to a path without a route. `/` leads to the web UI.
@@ -619,7 +642,7 @@ fn too_many_waiters(version: Version) -> Response {
     response
 }
 
-fn refused(text: &'static str) -> Response {
+fn refused(text: &str) -> Response {
     finish::response(Err(ApiError::Forbidden(text.to_owned())), BodyFormat::default())
 }
 

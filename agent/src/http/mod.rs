@@ -12,6 +12,7 @@
 //! | `home_namespace` | lets the token choose the namespace of a request that names none |
 //! | `namespace_errors` | the errors for requests that name a namespace |
 //! | `web_pages` | refuses the requests of web pages of other origins |
+//! | `public_clients` | what an unprotected port tells clients with public addresses |
 //! | `api` | the endpoints, one file per family |
 //! | `openapi` | describes the endpoints, and serves the OpenAPI document |
 //! | `ui` | serves the files of the web UI |
@@ -33,6 +34,7 @@ pub mod fuzz;
 mod home_namespace;
 mod namespace_errors;
 mod openapi;
+mod public_clients;
 mod reads;
 mod request;
 mod response;
@@ -85,6 +87,7 @@ pub fn start(
         dispatcher,
         head_bytes_max: config.http_max_header_bytes,
         tasks: tasks.clone(),
+        has_certificate: false,
     };
     for listener in listeners {
         let accept = listener::accept(

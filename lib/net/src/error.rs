@@ -146,12 +146,19 @@ pub enum HandshakeRefusal {
         /// The name that the certificate must have.
         name: String,
     },
+    /// The peer has shown neither a certificate nor a gossip key. The connection stays open, so that
+    /// a peer with a key can prove it.
+    #[error("the server accepts only nodes that have its gossip key; set `encrypt`")]
+    KeyRequired,
+    /// Nothing protects the port, and the peer has a public address. The text names the remedies.
+    #[error("{0}")]
+    PublicSource(String),
 }
 
 impl HandshakeRefusal {
     /// Whether the connection was rejected because of TLS. Another server may still accept it,
     /// because clusters are switched to TLS one node at a time.
     pub(crate) fn is_tls(&self) -> bool {
-        matches!(self, Self::TlsRequired | Self::ServerCertificate { .. })
+        matches!(self, Self::TlsRequired | Self::ServerCertificate { .. } | Self::KeyRequired)
     }
 }

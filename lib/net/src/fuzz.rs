@@ -44,7 +44,7 @@ pub fn handshake(bytes: &[u8]) {
     runtime.block_on(async {
         // Any result is fine, but nothing may panic or wait for more input.
         let mut socket = tokio::io::join(bytes, tokio::io::sink());
-        let _ = handshake::accept(&mut socket, &us, None, |_| Ok(())).await;
+        let _ = handshake::accept(&mut socket, &us, None).await;
         let mut socket = tokio::io::join(bytes, tokio::io::sink());
         let _ = handshake::open(&mut socket, &us, Channel::Rpc).await;
     });

@@ -25,6 +25,9 @@ const MAGIC: [u8; 3] = *b"STR";
 /// First byte of a connection with TLS for [`Channel::Certificate`], on which the client shows no
 /// certificate. The bytes that follow are the same as after [`PROTOCOL_TLS`].
 pub(crate) const PROTOCOL_CERTIFICATE: u8 = b'C';
+/// First byte of TLS with the key pairs of the gossip keys. The bytes that follow are the same as
+/// after [`PROTOCOL_TLS`].
+pub(crate) const PROTOCOL_KEY: u8 = b'K';
 /// Version of the protocol. A new operation does not need a new one.
 const VERSION: u8 = 2;
 /// The refusal of a peer whose protocol or release is too old or too new.
@@ -80,7 +83,7 @@ pub(crate) enum HandshakeError {
     #[error("TLS failed: {0}")]
     Tls(String),
     #[error("{0}")]
-    Refused(HandshakeRefusal),
+    Refused(#[from] HandshakeRefusal),
 }
 
 /// Result of a successful handshake for the connecting side, taken from the [`HelloResponse`].
@@ -124,26 +127,24 @@ pub(crate) async fn open(
     }
 }
 
-/// Reads the peer's [`Hello`], checks it and sends the [`HelloResponse`]. `admit` performs the checks
-/// that depend on TLS. There is no time limit here, so the caller must set one.
+/// Reads the peer's [`Hello`], checks it and sends the [`HelloResponse`], on a connection that needs no
+/// protection. There is no time limit here, so the caller must set one.
+#[cfg(any(test, fuzzing, feature = "sim"))]
 pub(crate) async fn accept(
     socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
     us: &Identity,
     lineage: Option<LineageV1>,
-    admit: impl FnOnce(&Hello) -> Result<(), HandshakeRefusal>,
 ) -> Result<Hello, HandshakeError> {
-    match socket.read_u8().await? {
-        PROTOCOL_PLAIN => accept_rest(socket, us, lineage, admit).await,
+    let hello = match socket.read_u8().await? {
+        PROTOCOL_PLAIN => read_hello(socket).await,
         other => Err(HandshakeError::Protocol(other)),
-    }
+    };
+    respond(socket, us, lineage, hello).await
 }
 
-/// Like [`accept`], after the first byte was read.
-pub(crate) async fn accept_rest(
-    socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    us: &Identity,
-    lineage: Option<LineageV1>,
-    admit: impl FnOnce(&Hello) -> Result<(), HandshakeRefusal>,
+/// Reads the peer's [`Hello`], after its first byte was read.
+pub(crate) async fn read_hello(
+    socket: &mut (impl AsyncRead + Unpin),
 ) -> Result<Hello, HandshakeError> {
     let mut head = [0; 5];
     socket.read_exact(&mut head).await?;
@@ -151,12 +152,27 @@ pub(crate) async fn accept_rest(
     if magic != MAGIC {
         return Err(HandshakeError::Garbage);
     }
-    let judged = if !(min..=max).contains(&VERSION) {
-        Err(WRONG_VERSION)
-    } else {
-        let hello = get::<Hello>(socket).await?.ok_or(HandshakeRefusal::Malformed);
-        hello.and_then(|hello| admit(&hello).and_then(|()| judge(us, &hello)).map(|()| hello))
+    if !(min..=max).contains(&VERSION) {
+        return Err(WRONG_VERSION.into());
+    }
+
+    get(socket).await?.ok_or(HandshakeRefusal::Malformed.into())
+}
+
+/// Accepts or refuses a peer. `admitted` is the result of the caller's checks. A peer gets no response
+/// if that is an error other than a refusal.
+pub(crate) async fn respond(
+    socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    us: &Identity,
+    lineage: Option<LineageV1>,
+    admitted: Result<Hello, HandshakeError>,
+) -> Result<Hello, HandshakeError> {
+    let judged = match admitted {
+        Ok(hello) => judge(us, &hello).map(|()| hello),
+        Err(HandshakeError::Refused(refusal)) => Err(refusal),
+        Err(other) => return Err(other),
     };
+
     let Identity { node_id, role, state_version, .. } = *us;
     let verdict = match (&judged, lineage) {
         (Ok(hello), Some(lineage)) if hello.state_version >= HISTORY_STATE_VERSION => {
@@ -165,14 +181,23 @@ pub(crate) async fn accept_rest(
         (Ok(_), _) => HelloResponse::Accepted { version: VERSION, node_id, role, state_version },
         (Err(refusal), _) => HelloResponse::Refused(refusal.clone()),
     };
-    let mut bytes = Vec::new();
-    put(&mut bytes, &verdict);
-    socket.write_all(&bytes).await?;
-    socket.flush().await?;
+    send(socket, &verdict).await?;
+
     if judged.is_err() {
         finish(socket).await;
     }
-    judged.map_err(HandshakeError::Refused)
+    Ok(judged?)
+}
+
+/// Sends the response to a [`Hello`].
+pub(crate) async fn send(
+    socket: &mut (impl AsyncWrite + Unpin),
+    response: &HelloResponse,
+) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    put(&mut bytes, response);
+    socket.write_all(&bytes).await?;
+    socket.flush().await
 }
 
 /// Ends a connection whose handshake has failed. Reads the remaining bytes until the peer closes

@@ -9,9 +9,10 @@
 //! |---|---|
 //! | `frame` | encodes and decodes frames (no I/O) |
 //! | `handshake` | the first bytes of a connection; decides who may connect |
-//! | [`OldMembers`] (`old_members`) | finds the members whose release is too old |
+//! | [`PeerPolicy`] (`policy`) | what peers must prove, and for how long that counts |
+//! | `old_members`, `plain_members`, `releases` | find the members whose release is too old, or cannot prove the gossip key |
 //! | [`ReplacedHistories`] (`history`) | the histories of a cluster that a recovery has replaced |
-//! | `secure` | starts a connection as either side, with TLS if it is configured |
+//! | `secure` | starts a connection as either side, with a certificate or the gossip key |
 //! | `connection` | an open connection, with or without TLS |
 //! | `socket` | opens the port; socket options that detect an unresponsive host |
 //! | `outbox` | queue of frames to write, combined into few writes |
@@ -28,7 +29,7 @@
 //!
 //! The crate `tls` decides which connections use TLS and which certificates are trusted. A new
 //! connection uses the current settings. An open connection keeps the settings with which it
-//! started.
+//! started, but ends when the gossip key of its peer is removed.
 
 mod answer;
 mod call_load;
@@ -50,8 +51,11 @@ mod message;
 mod old_members;
 mod outbound;
 mod outbox;
+mod plain_members;
+mod policy;
 mod pool;
 mod problems;
+mod releases;
 mod retry_pause;
 mod secure;
 #[cfg(any(test, feature = "sim"))]
@@ -79,9 +83,9 @@ pub use message::{
     ReceivedRequest, decode_answer, decode_any_answer, decode_request, encode_answer,
     encode_any_answer, encode_request,
 };
-pub use old_members::OldMembers;
+pub use policy::{KeySettings, PeerPolicy};
 pub use pool::Pool;
-pub use problems::{HANDSHAKE, OLD_MEMBERS, REPLACED_HISTORY, node_problems};
+pub use problems::{HANDSHAKE, OLD_MEMBERS, PLAIN_MEMBERS, REPLACED_HISTORY, node_problems};
 pub use retry_pause::retry_pause;
 pub use socket::listen;
 
@@ -189,9 +193,9 @@ pub trait Handler: Send + Sync + 'static {
         None
     }
 
-    /// Returns the members whose connections are refused.
-    fn old_members(&self) -> OldMembers {
-        OldMembers::default()
+    /// Returns the rules for the peers that connect.
+    fn policy(&self) -> PeerPolicy {
+        PeerPolicy::default()
     }
 
     /// Called after `peer` has closed its connection to this process, or the connection broke. The

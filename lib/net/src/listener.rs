@@ -13,7 +13,11 @@ use tokio_util::sync::CancellationToken;
 use crate::connection::Connection;
 use crate::handshake::HandshakeError;
 use crate::inbound::CloseReason;
-use crate::{Channel, Handler, Identity, Limits, OldMembers, Peer, inbound, secure, socket};
+use crate::policy::PeerProof;
+use crate::secure::AcceptRules;
+use crate::{
+    Channel, Handler, HandshakeRefusal, Identity, Limits, Peer, PeerPolicy, inbound, secure, socket,
+};
 
 /// Pause after a failed attempt to accept a connection. For example, there may be no free file
 /// descriptors. Without the pause, the loop would use a whole processor.
@@ -31,8 +35,8 @@ pub async fn serve(
     tls: RpcTlsSource,
     tasks: &Tasks,
 ) {
-    let old_members = handler.old_members();
-    let shared = Arc::new(ListenerState { identity, handler, limits, tls, old_members });
+    let policy = handler.policy();
+    let shared = Arc::new(ListenerState { identity, handler, limits, tls, policy });
     let accepted_counter = metrics::counter!("rpc.accept_conn");
     let stop = tasks.token();
     loop {
@@ -76,7 +80,7 @@ struct ListenerState {
     handler: Arc<dyn Handler>,
     limits: Limits,
     tls: RpcTlsSource,
-    old_members: OldMembers,
+    policy: PeerPolicy,
 }
 
 /// Counts an open connection, for the metrics and the limits, until this value is dropped.
@@ -120,16 +124,22 @@ async fn connection(
     }
     let handshaken = {
         let tls = Arc::clone(&shared.tls.borrow());
-        let lineage = shared.handler.lineage();
-        let accepting =
-            secure::accept(socket, &shared.identity, lineage, &tls, &shared.old_members);
+        let rules = AcceptRules {
+            us: &shared.identity,
+            lineage: shared.handler.lineage(),
+            tls: &tls,
+            policy: &shared.policy,
+            source: address.ip(),
+        };
+        // The state of a handshake is large, and is needed only at the start.
+        let accepting = Box::pin(secure::accept(socket, rules));
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
             handshaken = timeout(shared.limits.handshake_timeout, accepting) => handshaken,
         }
     };
-    let (hello, connection) = match handshaken {
+    let (hello, proof, connection) = match handshaken {
         Ok(Ok(accepted)) => accepted,
         Ok(Err(error)) => return log_refusal(address, &error),
         Err(_) => {
@@ -157,7 +167,7 @@ async fn connection(
     }
     tracing::debug!(%address, node = %peer.node_id, %channel, "RPC connection accepted");
     let Some(threads) = shared.handler.threads(channel) else {
-        return serve_connection(shared, connection, peer, channel, stop, open).await;
+        return serve_connection(shared, connection, peer, proof, channel, stop, open).await;
     };
     let connection = match connection.move_to(&threads) {
         Ok(connection) => connection,
@@ -169,7 +179,7 @@ async fn connection(
     let shared = Arc::clone(shared);
     let _runtime = threads.enter();
     tasks.spawn("rpc connection", async move {
-        serve_connection(&shared, connection, peer, channel, stop, open).await;
+        serve_connection(&shared, connection, peer, proof, channel, stop, open).await;
     });
 }
 
@@ -178,15 +188,17 @@ async fn serve_connection(
     shared: &ListenerState,
     connection: Connection,
     peer: Peer,
+    proof: PeerProof,
     channel: Channel,
     stop: CancellationToken,
     _open: OpenConnection,
 ) {
-    let ListenerState { handler, limits, old_members, .. } = shared;
+    let ListenerState { handler, limits, policy, .. } = shared;
+    let revoked = policy.until_revoked(peer.node_id, peer.state_version, &proof);
     let end = tokio::select! {
         biased;
         end = inbound::run(connection, peer.clone(), channel, handler, limits, stop) => end,
-        () = old_members.until_listed(peer.node_id, peer.state_version) => CloseReason::Stopped,
+        () = rt::only_when_woken(Box::pin(revoked)) => CloseReason::Stopped,
     };
     tracing::debug!(address = %peer.address, %channel, reason = %end, "RPC connection ended");
     if !matches!(end, CloseReason::Stopped) {
@@ -203,6 +215,8 @@ fn log_refusal(address: SocketAddr, error: &HandshakeError) {
     };
     refused(reason);
     match error {
+        // The filter has logged this.
+        HandshakeError::Refused(HandshakeRefusal::PublicSource(_)) => {}
         // Log the refusal on this side too, because the peer probably has a wrong setting and the
         // operators of both sides should see it.
         HandshakeError::Refused(refusal) => {

@@ -6,16 +6,15 @@ use std::sync::Arc;
 
 use model::NodeId;
 use model::command::STATE_VERSION_MIN;
-use model::gossip::members::{Member, Members, Membership};
+use model::gossip::members::{Member, MemberState, Membership};
 use rt::Tasks;
 use tokio::sync::watch;
 
+use crate::releases::{GossipPools, release_of, summary};
 use crate::{NodeRole, problems};
 
 /// Major and minor version of the oldest release that works together with this one.
 const OLDEST_RELEASE: (u64, u64) = (0, 5);
-/// Maximum number of members that the problem names.
-const NAMED_MAX: usize = 10;
 
 /// The name and the release of each old member, as one text.
 type Descriptions = BTreeMap<NodeId, String>;
@@ -23,7 +22,7 @@ type Descriptions = BTreeMap<NodeId, String>;
 /// The live members whose gossip tag `build` names a release that is too old. A member whose release
 /// is unknown is not among them. The default value is always empty.
 #[derive(Debug, Clone)]
-pub struct OldMembers(watch::Receiver<Descriptions>);
+pub(crate) struct OldMembers(watch::Receiver<Descriptions>);
 
 impl Default for OldMembers {
     fn default() -> Self {
@@ -34,7 +33,7 @@ impl Default for OldMembers {
 impl OldMembers {
     /// Starts a task that follows gossip, and reports the old members with which a node of this role has
     /// connections.
-    pub fn follow(gossip: Arc<dyn Membership>, role: NodeRole, tasks: &Tasks) -> Self {
+    pub(crate) fn follow(gossip: Arc<dyn Membership>, role: NodeRole, tasks: &Tasks) -> Self {
         let (publish, current) = watch::channel(Descriptions::new());
         tasks.spawn_until_stop("old members", run(gossip, role, publish));
         Self(current)
@@ -64,88 +63,25 @@ fn may_be_old(state_version: u32) -> bool {
 
 async fn run(gossip: Arc<dyn Membership>, role: NodeRole, publish: watch::Sender<Descriptions>) {
     let mut problem = problems::OLD_MEMBERS.handle();
-    let wan_pool = gossip.wan();
     loop {
-        let lan = gossip.members();
-        let wan = gossip.wan_members();
-        let found = describe([&wan, &lan], role);
+        let pools = GossipPools::of(&*gossip);
+        let alive = pools.peers(role).filter(|member| member.state == MemberState::Alive);
+        let found: Descriptions =
+            alive.filter_map(|member| Some((member.id, describe_if_old(member)?))).collect();
 
         if found != *publish.borrow() {
             for (_, member) in found.iter().filter(|(id, _)| !publish.borrow().contains_key(id)) {
                 tracing::error!(%member,
                     "refusing RPC with a member whose release is too old; {}", problems::OLD_MEMBERS.remedy);
             }
-            problem.set(summary(&found));
+            problem.set(summary(found.values().map(String::as_str)));
             publish.send_replace(found);
         }
-
-        let wan_changed = async {
-            match &wan_pool {
-                Some(pool) => pool.changed(wan.sequence).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            biased;
-            _ = gossip.changed(lan.sequence) => {}
-            _ = wan_changed => {}
-        }
+        pools.changed(&*gossip).await;
     }
-}
-
-fn describe(pools: [&Members; 2], role: NodeRole) -> Descriptions {
-    let alive = pools.into_iter().flat_map(Members::alive);
-    let peers = alive.filter(|member| role == NodeRole::Server || member.is_server());
-    peers.filter_map(|member| Some((member.id, describe_if_old(member)?))).collect()
 }
 
 fn describe_if_old(member: &Member) -> Option<String> {
-    let (major, minor) = release(&member.tag("build")).filter(|it| *it < OLDEST_RELEASE)?;
+    let (major, minor) = release_of(member).filter(|it| *it < OLDEST_RELEASE)?;
     Some(format!("{} runs {major}.{minor}", member.name))
-}
-
-/// Returns Muster's major and minor version from a tag such as `1.21.4:0.6.0`.
-fn release(build: &str) -> Option<(u64, u64)> {
-    let (_, version) = build.split_once(':')?;
-    let mut numbers = version.split('.').map(str::parse);
-    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
-}
-
-fn summary(members: &Descriptions) -> Option<String> {
-    let named: Vec<&str> = members.values().take(NAMED_MAX).map(String::as_str).collect();
-    match members.len() - named.len() {
-        _ if named.is_empty() => None,
-        0 => Some(named.join(", ")),
-        more => Some(format!("{}, and {more} more", named.join(", "))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_known_release_before_the_previous_one_is_old() {
-        let own = format!("{}:{}", model::CONSUL_VERSION, model::MUSTER_VERSION);
-        for (build, is_old) in [
-            ("1.21.4:0.4.9", true),
-            ("1.21.4:0.1.0", true),
-            (&*own, false),
-            ("1.21.4:0.5.0", false),
-            ("1.21.4:0.10.0", false),
-            ("1.21.4:1.0.0-rc1", false),
-            ("1.21.4:0a1b2c3d", false),
-            ("", false),
-        ] {
-            assert_eq!(release(build).is_some_and(|it| it < OLDEST_RELEASE), is_old, "{build}");
-        }
-    }
-
-    #[test]
-    fn summary_names_the_first_members() {
-        let members = |count: u8| (0..count).map(|n| (NodeId([n; 16]), n.to_string())).collect();
-        assert_eq!(summary(&members(0)), None);
-        assert_eq!(summary(&members(2)).as_deref(), Some("0, 1"));
-        assert!(summary(&members(12)).is_some_and(|text| text.ends_with("9, and 2 more")));
-    }
 }

@@ -26,7 +26,9 @@ use crate::flow::{IncomingStream, SendCredit, StreamInbox, decode_error, pump};
 use crate::frame::{Frame, FrameDecoder, HEADER_BYTES_MAX, read_bytes};
 use crate::handshake::HandshakeError;
 use crate::outbox::{ConnectionClosed, Outbox};
-use crate::{Channel, Identity, Limits, LineageV1, NetError, secure, socket};
+use crate::policy::PeerProof;
+use crate::secure::{OpenedConnection, ServerTarget};
+use crate::{Channel, Identity, Limits, LineageV1, NetError, PeerPolicy, secure, socket};
 
 /// Number of open calls from which further ones are likely to start at the same time, and can share a
 /// write.
@@ -43,6 +45,7 @@ pub(crate) struct OutboundConnection {
     pub(crate) state_version: u32,
     /// The history of the server when the connection was opened.
     pub(crate) lineage: Option<LineageV1>,
+    pub(crate) proof: PeerProof,
     /// Set if the connection leads through another agent.
     pub(crate) detour: Option<Detour>,
     outbox: Arc<Outbox>,
@@ -102,43 +105,48 @@ impl Waiter {
     }
 }
 
-/// Opens a connection to a server of `datacenter` and performs the handshake within
+/// Opens a connection to a server and performs the handshake within
 /// `connect_timeout`. The caller must then pass the returned connection to [`OutboundConnection::run`].
 pub(crate) async fn connect(
-    address: SocketAddr,
-    channel: Channel,
-    datacenter: &str,
+    target: ServerTarget<'_>,
     us: &Identity,
     limits: &Limits,
     tls: &RpcTls,
+    policy: &PeerPolicy,
     routes: Routes<'_>,
 ) -> Result<(Arc<OutboundConnection>, Connection), NetError> {
+    let ServerTarget { address, channel, .. } = target;
     let failed = |cause: io::Error| NetError::Connect { address, cause: Arc::new(cause) };
     let mut detour = None;
     let connecting = async {
         #[cfg(any(test, feature = "sim"))]
         if let Some(network) = crate::sim::network() {
-            return crate::sim::open(&*network, address, us, channel).await.map_err(failed);
+            let opened = crate::sim::open(&*network, address, us, channel).await;
+            let (accepted, connection) = opened.map_err(failed)?;
+            return Ok(OpenedConnection { accepted, proof: PeerProof::Lasting, connection });
         }
         let socket;
         (socket, detour) = detour::connect(address, channel, routes).await.map_err(failed)?;
         let keepalive = limits.keepalive(channel, us.role);
         socket::prepare(&socket, limits.silence(channel), keepalive).map_err(failed)?;
-        match secure::open(socket, us, channel, datacenter, tls).await {
+        // The state of a handshake is large, and is needed only at the start.
+        match Box::pin(secure::open(socket, us, target, tls, policy)).await {
             Ok(opened) => Ok(opened),
             Err(HandshakeError::Refused(reason)) => Err(NetError::Refused { address, reason }),
             Err(HandshakeError::Io(cause)) => Err(failed(cause)),
             Err(error) => Err(failed(io::Error::new(io::ErrorKind::InvalidData, error))),
         }
     };
-    let (accepted, connection) = timeout(limits.connect_timeout, connecting)
-        .await
-        .unwrap_or_else(|_| Err(failed(io::ErrorKind::TimedOut.into())))?;
+    let OpenedConnection { accepted, proof, connection } =
+        timeout(limits.connect_timeout, connecting)
+            .await
+            .unwrap_or_else(|_| Err(failed(io::ErrorKind::TimedOut.into())))?;
     let outbound = OutboundConnection {
         address,
         node_id: accepted.node_id,
         state_version: accepted.state_version,
         lineage: accepted.lineage,
+        proof,
         detour,
         outbox: Arc::new(Outbox::new(limits.unwritten_bytes_max)),
         pending: Mutex::default(),

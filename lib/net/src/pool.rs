@@ -16,13 +16,14 @@ use rt::{Backoff, Clock, Rng, Tasks};
 use tls::RpcTlsSource;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, broadcast, watch};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::detour::{self, Detour, FindDetours, Routes, SilenceSignals};
 use crate::outbound::{CleanClose, OutboundConnection, connect};
 use crate::problems;
+use crate::secure::ServerTarget;
 use crate::{
-    Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, OldMembers, ReplacedHistories,
+    Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, PeerPolicy, ReplacedHistories,
 };
 
 /// Pause after the first failed attempt to connect. The pause doubles with each further failed
@@ -56,6 +57,10 @@ const BROKEN_WAITING_MAX: usize = 64;
 /// Maximum number of connections that are passed on for other agents. They count against a server's
 /// limit for this agent's address, which is 100 by default.
 const CARRIED_MAX: usize = 64;
+/// Time over which the connections of all agents are replaced after a change of the primary gossip key.
+const ROTATION_SPREAD: Duration = Duration::from_secs(30);
+/// Interval at which a replaced connection is checked for open calls.
+const DRAIN_CHECK: Duration = Duration::from_secs(1);
 
 /// Opens connections on demand and shares them between callers. Clones refer to the same pool.
 ///
@@ -84,8 +89,8 @@ struct PoolInner {
     source: OnceLock<IpAddr>,
     /// Set by [`Pool::recognize_servers_with`].
     is_known_server: OnceLock<Box<IsKnownServer>>,
-    /// Set by [`Pool::refuse_old_members`].
-    old_members: OnceLock<OldMembers>,
+    /// Set by [`Pool::set_policy`].
+    policy: OnceLock<PeerPolicy>,
     replaced_histories: ReplacedHistories,
     /// A permit for each connection that is passed on.
     carried: Semaphore,
@@ -153,7 +158,7 @@ impl Pool {
             find_detours: OnceLock::new(),
             source: OnceLock::new(),
             is_known_server: OnceLock::new(),
-            old_members: OnceLock::new(),
+            policy: OnceLock::new(),
             replaced_histories: ReplacedHistories::default(),
             carried: Semaphore::new(CARRIED_MAX),
             silence: SilenceSignals::default(),
@@ -195,9 +200,9 @@ impl Pool {
         let _ = self.0.is_known_server.set(Box::new(is_known));
     }
 
-    /// Sets the members to which no connection is kept. Call this once, before the first connection.
-    pub fn refuse_old_members(&self, members: OldMembers) {
-        let _ = self.0.old_members.set(members);
+    /// Sets the rules for servers. Call this once, before the first connection.
+    pub fn set_policy(&self, policy: PeerPolicy) {
+        let _ = self.0.policy.set(policy);
     }
 
     /// Returns the histories whose servers get no requests. The pool learns them from handshakes.
@@ -345,8 +350,8 @@ impl PoolInner {
         self.source.get().copied().unwrap_or(Ipv4Addr::UNSPECIFIED.into())
     }
 
-    fn old_members(&self) -> &OldMembers {
-        self.old_members.get_or_init(OldMembers::default)
+    fn policy(&self) -> &PeerPolicy {
+        self.policy.get_or_init(PeerPolicy::default)
     }
 
     /// Returns an error if a connection has reached a server whose release is too old. One for requests
@@ -358,7 +363,7 @@ impl PoolInner {
             Err(NetError::Connect { address, cause: Arc::new(io::Error::new(kind, text)) })
         };
 
-        if self.old_members().contains(node_id, NodeRole::Server, state_version) {
+        if self.policy().old_members.contains(node_id, NodeRole::Server, state_version) {
             let text = "the release of that server is too old; see `muster doctor`";
             return refuse(io::ErrorKind::Unsupported, text.to_owned());
         }
@@ -496,7 +501,7 @@ impl PoolInner {
     }
 
     /// Connects and serves the connection until it ends.
-    async fn run(&self, slot: &Slot, address: SocketAddr, channel: Channel) {
+    async fn run(self: &Arc<Self>, slot: &Slot, address: SocketAddr, channel: Channel) {
         // Waiting callers must get an error even if this task panics, so set up a guard.
         let mut unless = PanicGuard { inner: self, slot, address, armed: true };
         let failures = match &*slot.borrow() {
@@ -510,7 +515,8 @@ impl PoolInner {
         let routes = Routes { source: self.source(), detours };
         let connected = {
             let tls = Arc::clone(&self.tls.borrow());
-            connect(address, channel, &datacenter, &self.identity, &self.limits, &tls, routes).await
+            let target = ServerTarget { address, channel, datacenter: &datacenter };
+            connect(target, &self.identity, &self.limits, &tls, self.policy(), routes).await
         };
         let connected = connected.and_then(|it| self.check_identity(&it.0).map(|()| it));
 
@@ -542,11 +548,14 @@ impl PoolInner {
                     tracing::warn!(%address, %channel, "cannot reach a server directly; connected through \
                         another agent. Check the network and firewalls");
                 }
+                let refused = rt::only_when_woken(Box::pin(self.until_refused(&outbound)));
+                let replaced = rt::only_when_woken(Box::pin(self.until_replaced(slot, &outbound)));
                 let end = tokio::select! {
                     biased;
                     end = outbound.run(connection) => end,
                     () = self.until_better_way(&outbound, routes) => Ok(CleanClose::Closed),
-                    () = self.until_refused(&outbound) => Ok(CleanClose::Closed),
+                    () = refused => Ok(CleanClose::Closed),
+                    () = replaced => Ok(CleanClose::Idle),
                 };
                 let reason = match &end {
                     Ok(CleanClose::Closed) => "closed by the server".to_owned(),
@@ -554,8 +563,8 @@ impl PoolInner {
                     Err(cause) => cause.to_string(),
                 };
                 tracing::debug!(%address, %channel, %reason, "connection to a server closed");
-                self.fail(slot, 0, NetError::Closed(address));
-                if !matches!(end, Ok(CleanClose::Idle)) {
+                let was_current = self.vacate(slot, &outbound);
+                if was_current && !matches!(end, Ok(CleanClose::Idle)) {
                     metrics::counter!("muster.rpc.connections_lost").increment(1);
                     // Ignore the error, because there may be no receivers.
                     let _ = self.broken.send(address);
@@ -570,9 +579,33 @@ impl PoolInner {
         let history = outbound.lineage.as_ref().map(|lineage| lineage.id);
         tokio::select! {
             biased;
-            () = self.old_members().until_listed(outbound.node_id, outbound.state_version) => {}
+            () = self.policy().until_revoked(outbound.node_id, outbound.state_version, &outbound.proof) => {}
             () = self.replaced_histories.until_doubtful(history), if outbound.channel.is_for_requests() => {}
         }
+    }
+
+    /// After a change of the primary gossip key, gives new calls a new connection, so that the removal
+    /// of the old key breaks few of them. Returns when the old connection has no calls left.
+    async fn until_replaced(self: &Arc<Self>, slot: &Slot, outbound: &Arc<OutboundConnection>) {
+        self.policy().until_rotated(&outbound.proof).await;
+        sleep(self.rng.jitter(ROTATION_SPREAD)).await;
+
+        self.vacate(slot, outbound);
+        self.start(slot, outbound.address, outbound.channel);
+
+        sleep(DRAIN_CHECK).await;
+        while outbound.has_open_calls() {
+            sleep(DRAIN_CHECK).await;
+        }
+    }
+
+    /// Takes a connection out of its slot. Returns false if it has been replaced already.
+    fn vacate(&self, slot: &Slot, outbound: &Arc<OutboundConnection>) -> bool {
+        let is_current = matches!(&*slot.borrow(), State::Ready(it) if Arc::ptr_eq(it, outbound));
+        if is_current {
+            self.fail(slot, 0, NetError::Closed(outbound.address));
+        }
+        is_current
     }
 
     /// Returns when a connection should be replaced: a direct one by a detour, or the other way round.

@@ -8,7 +8,7 @@ use rt::problems::Problem;
 pub static HANDSHAKE: ProblemKind = ProblemKind::new(
     "server-handshake",
     "open a connection that a server accepts",
-    "Check the certificates, the clocks and the datacenter of both nodes.",
+    "Check the gossip key, the certificates, the clocks and the datacenter of both nodes.",
 )
 .if_repeated()
 .lapsing(90);
@@ -20,6 +20,14 @@ pub static OLD_MEMBERS: ProblemKind = ProblemKind::new(
     "Upgrade them to 0.5.0 or later, or stop them.",
 )
 .severe()
+.at_once();
+
+/// The error names the members.
+pub static PLAIN_MEMBERS: ProblemKind = ProblemKind::new(
+    "plain-members",
+    "require the gossip key from all nodes, because members of release 0.5.0 cannot prove it",
+    "Upgrade these members, or stop them. Until then, their RPC is not protected by the key.",
+)
 .at_once();
 
 /// The error names the history.

@@ -58,7 +58,7 @@ pub async fn serve(
     limits: &Limits,
     stop: CancellationToken,
 ) {
-    let Ok(hello) = handshake::accept(&mut stream, us, handler.lineage(), |_| Ok(())).await else {
+    let Ok(hello) = handshake::accept(&mut stream, us, handler.lineage()).await else {
         return;
     };
     let (channel, connection) = (hello.channel, Connection::Memory(stream));

@@ -17,6 +17,7 @@
 //! | [`authority`] | the cluster's own authority, for services and agents |
 //! | `auto_encrypt` | certificates that servers issue to agents |
 //! | [`RpcTls`] (`rpc`) | which RPC connections use TLS, and which certificates they need |
+//! | [`KeyTls`] (`gossip_key`) | TLS for RPC with key pairs that are derived from the gossip keys |
 //! | [`TlsError`] (`error`) | errors in settings and files |
 //! | [`explain`](fn@explain) | says why a handshake failed |
 //! | [`has_signed`] (`signed_text`) | verifies the signatures of requests |
@@ -30,6 +31,7 @@ mod error;
 mod expiry;
 mod explain;
 mod files;
+mod gossip_key;
 pub mod http;
 mod issuer;
 mod names;
@@ -47,6 +49,7 @@ pub use credentials::Credentials;
 pub use error::TlsError;
 pub use expiry::{CertificateLifetime, CertificateRole};
 pub use explain::{explain, explain_server, find_error};
+pub use gossip_key::{KeySeed, KeyTls, KeyTlsSource, PublicKey};
 pub use issuer::CertificateIssuer;
 pub use names::{common_name, service_identity};
 pub use provider::{is_obsolete_suite, provider};

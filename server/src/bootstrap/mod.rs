@@ -18,7 +18,7 @@ use self::plan::{BootstrapCandidate, BootstrapDecision, BootstrapReadiness, deci
 use crate::config::{BootstrapMode, Config};
 use crate::consensus::Consensus;
 use crate::peers::{Peers, ServerInfoRequest};
-use crate::problems;
+use crate::{open_port, problems};
 
 /// Maximum pause before this server checks again whether it can create the cluster. A change in
 /// gossip ends the pause early. But gossip does not report when another server becomes ready to
@@ -44,6 +44,12 @@ pub(crate) async fn run(context: BootstrapContext) {
     if !context.consensus.is_uninitialized() {
         return;
     }
+    if context.config.bootstrap != BootstrapMode::Wait && open_port::bypasses_acls(&context.config)
+    {
+        let reason = open_port::explanation(&context.config);
+        tracing::error!("this server can join a cluster, but creates no new one: {reason}");
+    }
+
     match context.config.bootstrap {
         BootstrapMode::Wait => {}
         BootstrapMode::Alone => context.alone().await,
@@ -54,6 +60,10 @@ pub(crate) async fn run(context: BootstrapContext) {
 impl BootstrapContext {
     async fn alone(&self) {
         let config = &self.config;
+        while open_port::bypasses_acls(config) {
+            sleep(LOOK_EVERY).await;
+        }
+
         let us = (config.node_id, Name::from(config.node_name.as_str()), config.rpc_advertise);
         match self.consensus.initialize(vec![us]).await {
             Ok(()) => tracing::info!("created a new cluster of one server"),
@@ -65,6 +75,7 @@ impl BootstrapContext {
     async fn expect(&self, number: u32) {
         let (us, datacenter) = (self.config.node_id, &self.config.datacenter);
         let mut said = BootstrapReadiness::Known(usize::MAX);
+        let mut last_reason = String::new();
         let mut problem = problems::BOOTSTRAP.handle();
         while self.consensus.is_uninitialized() {
             let members = self.gossip.members();
@@ -84,8 +95,11 @@ impl BootstrapContext {
                         return;
                     }
                     BootstrapDecision::Later(reason) => {
-                        tracing::info!(%reason, "not bootstrapping yet; trying again");
-                        problem.fail(reason);
+                        if reason != last_reason {
+                            tracing::info!(%reason, "not bootstrapping yet; trying again");
+                        }
+                        problem.fail(&reason);
+                        last_reason = reason;
                     }
                 },
                 BootstrapReadiness::Contradiction { server, theirs } => {
@@ -116,6 +130,10 @@ impl BootstrapContext {
             (candidate.clone(), self.peers.info(candidate.address, question).await)
         }));
         let decision = decide(number, &answers.await);
+        let is_joined = matches!(decision, BootstrapDecision::Joined(_));
+        if !is_joined && open_port::bypasses_acls(&self.config) {
+            return BootstrapDecision::Later(open_port::explanation(&self.config));
+        }
         if decision != BootstrapDecision::Initialize {
             return decision;
         }

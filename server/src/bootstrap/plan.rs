@@ -142,7 +142,8 @@ pub(super) fn decide(
             }
             Ok(info) if !info.bootstrap_promised => {
                 return BootstrapDecision::Later(format!(
-                    "{name} has promised another server to let it bootstrap"
+                    "{name} has promised another server to let it bootstrap, or its log names \
+                     another obstacle"
                 ));
             }
             Ok(_) => {}

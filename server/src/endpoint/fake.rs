@@ -65,6 +65,7 @@ pub(crate) fn config() -> Config {
         acl: crate::config::AclConfig::default(),
         config_entries: crate::config::ConfigEntrySource::default(),
         tls: tls::RpcTls::off(),
+        peer_policy: Default::default(),
         audit: None,
         master_keys: Default::default(),
     }

@@ -13,7 +13,7 @@ use model::etcd_auth::EtcdAuthOp;
 use model::rpc::{Consistency, Op, Request, RpcError, RpcResult};
 use model::{DEFAULT_NAMESPACE, LogIndex, NodeId};
 use net::{
-    Channel, Handler, LineageV1, NetError, NodeRole, OldMembers, Peer, ReceivedRequest,
+    Channel, Handler, LineageV1, NetError, NodeRole, Peer, PeerPolicy, ReceivedRequest,
     decode_request, encode_answer, encode_any_answer, method,
 };
 use rt::{Rate, RateLimit};
@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 use super::{Caller, Endpoint, ReadConfirmation};
 use crate::config::BootstrapMode;
+use crate::open_port;
 use crate::peers::{ServerInfo, ServerInfoRequest, message, read_message};
 
 /// Time for which a bootstrap promise is valid. During this time, a server gives no other server
@@ -40,7 +41,6 @@ const CERTIFICATES_ONLY: &str = "this connection is only for requesting a certif
 pub(crate) struct RpcHandler {
     shared: Arc<HandlerState>,
     raft: Arc<dyn Handler>,
-    old_members: OldMembers,
 }
 
 struct HandlerState {
@@ -63,13 +63,7 @@ impl RpcHandler {
                 sent_bytes,
             }),
             raft,
-            old_members: OldMembers::default(),
         }
-    }
-
-    /// Refuses the connections of these members.
-    pub(crate) fn refusing(self, old_members: OldMembers) -> Self {
-        Self { old_members, ..self }
     }
 }
 
@@ -222,6 +216,7 @@ impl HandlerState {
             bootstrap_promised: question.bootstrap_promise
                 && is_uninitialized
                 && asker.role == NodeRole::Server
+                && !open_port::bypasses_acls(&parts.config)
                 && self.promise_bootstrap(asker.node_id),
             leader: parts.consensus.leadership().get().leader.map(|(_, at)| at),
             ready: parts.consensus.ready() && !self.endpoint.is_lagging(),
@@ -294,8 +289,8 @@ impl Handler for RpcHandler {
         self.raft.lineage()
     }
 
-    fn old_members(&self) -> OldMembers {
-        self.old_members.clone()
+    fn policy(&self) -> PeerPolicy {
+        self.shared.endpoint.parts.config.peer_policy.clone()
     }
 
     /// Called when the connection to a peer breaks. The peer may have crashed. Gossip therefore

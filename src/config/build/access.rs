@@ -4,16 +4,22 @@
 use agent::OpenFileLimits;
 use agent::config::HttpAccess;
 use listener::SocketFile;
+use rt::net::SourceFilter;
 use rt::os::{self, AccountKind};
 
 use crate::config::tree::SettingsTree;
 
 /// Reads the settings that control access to HTTP.
-pub(super) fn read(tree: &SettingsTree, open_files: usize) -> Result<HttpAccess, String> {
+pub(super) fn read(
+    tree: &SettingsTree,
+    sources: SourceFilter,
+    open_files: usize,
+) -> Result<HttpAccess, String> {
     Ok(HttpAccess {
         block_endpoints: tree.words("http_config.block_endpoints"),
         allow_write_from: tree.networks("http_config.allow_write_http_from")?,
         trusted_proxies: tree.networks("http_config.trusted_proxies")?,
+        sources,
         socket: SocketFile {
             user: id(tree, "unix_sockets.user", AccountKind::User)?,
             group: id(tree, "unix_sockets.group", AccountKind::Group)?,

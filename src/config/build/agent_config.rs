@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ::gossip::PoolSecurity;
 use agent::config::{AnswerLimits, JoinSettings, LastKnownSettings, TlsListeners};
+use rt::net::SourceFilter;
 use server::BootstrapMode;
 
 use super::node::{self, NodeSettings};
@@ -54,6 +55,9 @@ pub(super) fn read(
     let acl = acl::read(tree)?;
     acl::warn_not_enabled(tree, warnings);
     acl::warn_open(&acl, &addresses.http, warnings);
+    let gossip_security = gossip_security(tree, node, warnings)?;
+    let denies = acl.enabled && !acl.default_allow;
+    let sources = if denies { SourceFilter::default() } else { gossip_security.sources.clone() };
     Ok(agent::Config {
         node_id: node::UNKNOWN_ID,
         node_name: node.name.clone(),
@@ -67,7 +71,7 @@ pub(super) fn read(
         serf_lan_bind: SocketAddr::new(addresses.serf_lan, ports.serf_lan),
         serf_lan_advertise: SocketAddr::new(addresses.advertise, ports.serf_lan),
         cluster_label: gossip::label(tree)?,
-        gossip_security: gossip_security(tree, node, warnings)?,
+        gossip_security,
         serf_wan_port: ports.serf_wan.filter(|_| role.server),
         federation: wan::read(tree, node, &machine.interfaces, warnings)?,
         server_port: ports.server,
@@ -108,7 +112,7 @@ pub(super) fn read(
         txn_body_bytes_max: limits.txn_body_bytes,
         http_max_header_bytes: tree
             .positive_or_default("http_config.max_header_bytes", HTTP_HEADER_BYTES)?,
-        http_access: access::read(tree, machine.open_files)?,
+        http_access: access::read(tree, sources, machine.open_files)?,
         rpc_handshake_timeout: limits.rpc_handshake_timeout,
         discovery_max_stale: tree.seconds("discovery_max_stale", 0),
         last_known_good_max_age: tree.seconds("last_known_good_max_age", LAST_KNOWN_GOOD_SECONDS),
@@ -193,9 +197,10 @@ fn gossip_security(
     warnings: &mut Vec<String>,
 ) -> Result<PoolSecurity, String> {
     let security = gossip::read(tree, node.dev)?;
-    let encrypted = gossip::is_encrypted(&security, node.data_dir.as_deref());
-    let rpc_protected = node.role.server.then(|| tls::protects_rpc(tree));
-    gossip::warn_unprotected(node.addresses.bind, encrypted, rpc_protected, warnings);
+    if !gossip::is_encrypted(&security, node.data_dir.as_deref()) {
+        let is_rpc_open = node.role.server && !tls::protects_rpc(tree);
+        gossip::warn_unprotected(node.addresses.bind, is_rpc_open, warnings);
+    }
     gossip::warn(&security, node.addresses.advertise, warnings);
     Ok(security)
 }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use gossip::{PoolSecurity, keyring_path};
+use rt::net::SourceFilter;
 
 use crate::config::tree::SettingsTree;
 
@@ -33,6 +34,7 @@ pub(super) fn read(tree: &SettingsTree, dev: bool) -> Result<PoolSecurity, Strin
         verify_incoming: on("encrypt_verify_incoming"),
         verify_outgoing: on("encrypt_verify_outgoing"),
         allowed: tree.networks("serf_lan_allowed_cidrs")?,
+        sources: SourceFilter::new(tree.networks("trusted_networks")?),
     })
 }
 
@@ -43,38 +45,20 @@ pub(super) fn is_encrypted(security: &PoolSecurity, data_dir: Option<&Path>) -> 
     !security.keys.is_empty() || kept.is_some_and(|dir| keyring_path(dir).exists())
 }
 
-/// Warns if other machines can reach unprotected ports for gossip or RPC. RPC is protected if
-/// clients need a certificate.
-/// `rpc_protected` is `None` for a client agent, which has no port for RPC.
-pub(super) fn warn_unprotected(
-    bind: IpAddr,
-    gossip_encrypted: bool,
-    rpc_protected: Option<bool>,
-    warnings: &mut Vec<String>,
-) {
+/// Warns if other machines can reach gossip without a key. `is_rpc_open` says whether they can also use
+/// an RPC port without a certificate.
+pub(super) fn warn_unprotected(bind: IpAddr, is_rpc_open: bool, warnings: &mut Vec<String>) {
     if bind.is_loopback() {
         return;
     }
-    warnings.push(match (gossip_encrypted, rpc_protected) {
-        (true, Some(true) | None) => return,
-        (false, None) => format!(
-            "gossip on {bind} is neither encrypted nor authenticated: anyone who can reach it can \
-             join; keep it on a trusted network, or set encrypt"
-        ),
-        (true, Some(false)) => format!(
-            "RPC on {bind} is neither encrypted nor authenticated, only gossip is; keep it on a \
-             trusted network, or set tls.internal_rpc.verify_incoming"
-        ),
-        (false, Some(true)) => format!(
-            "gossip on {bind} is neither encrypted nor authenticated, only RPC is; keep it on a \
-             trusted network, or set encrypt"
-        ),
-        (false, Some(false)) => format!(
-            "gossip and RPC on {bind} are neither encrypted nor authenticated: anyone who can \
-             reach them can join; keep them on a trusted network, or set encrypt and \
-             tls.internal_rpc.verify_incoming"
-        ),
-    });
+    let ports = match is_rpc_open {
+        true => format!("gossip and RPC on {bind} are"),
+        false => format!("gossip on {bind} is"),
+    };
+    warnings.push(format!(
+        "{ports} neither encrypted nor authenticated: any machine of a private network can join; \
+         set encrypt to a key from muster keygen"
+    ));
 }
 
 /// Warns if members may refuse this agent, or if gossip is not fully protected.
@@ -88,8 +72,8 @@ pub(super) fn warn(security: &PoolSecurity, advertise: IpAddr, warnings: &mut Ve
     let strict = security.verify_incoming && security.verify_outgoing;
     if !strict && !security.keys.is_empty() {
         warnings.push(
-            "encrypt_verify_incoming or encrypt_verify_outgoing is off: gossip is not protected \
-             until both are on"
+            "encrypt_verify_incoming or encrypt_verify_outgoing is off: gossip and RPC are not \
+             protected by the key until both are on"
                 .to_owned(),
         );
     }
@@ -109,7 +93,8 @@ mod tests {
 
     #[test]
     fn gossip_is_unprotected_by_default() {
-        assert_eq!(read(&SettingsTree::default(), false), Ok(PoolSecurity::default()));
+        let default = read(&SettingsTree::default(), false).expect("valid");
+        assert!(default.keys.is_empty() && !default.sources.admits([203, 0, 113, 1].into()));
         let security = read(
             &tree(json!({
                 "encrypt": "pUqJrVyVRj5jsiYEkM/tFQ==", "encrypt_verify_outgoing": false,
@@ -137,6 +122,7 @@ mod tests {
             (json!({"encrypt": "short"}), "encrypt has invalid key: "),
             (json!({"encrypt": "AQE="}), "key size must be 16, 24 or 32 bytes"),
             (json!({"serf_lan_allowed_cidrs": ["10.0.0.0"]}), "serf_lan_allowed_cidrs: "),
+            (json!({"trusted_networks": ["all"]}), "trusted_networks: "),
         ] {
             let error = read(&tree(object), false).expect_err(said);
             assert!(error.contains(said), "{error}");

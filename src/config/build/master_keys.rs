@@ -16,12 +16,12 @@ pub(super) fn read(tree: &SettingsTree) -> Result<MasterKeys, String> {
     read_file(path).map_err(|why| format!("{SETTING} {path}: {why}"))
 }
 
-/// Returns a warning if this server has master keys, and accepts connections without TLS.
+/// Returns a warning if a server without a gossip key has master keys, and accepts connections without TLS.
 pub(super) fn plain_rpc_warning(tree: &SettingsTree, rpc: &tls::RpcTls) -> Option<String> {
     (tree.filled(SETTING).is_some() && !rpc.rejects_plain()).then(|| {
         format!(
             "{SETTING} is set, but RPC does not require TLS, so secret files can travel between \
-             agents and servers as plain text; set tls.internal_rpc.verify_incoming"
+             agents and servers as plain text; set encrypt, or tls.internal_rpc.verify_incoming"
         )
     })
 }

@@ -220,7 +220,8 @@ fn read(
     addresses::check_collisions(tree, &mut agent, server.as_ref(), &adapters, &mut warnings)?;
     let (rpc_tls_sender, rpc_tls) = watch::channel(Arc::clone(&node.rpc_tls));
     tls::warn_of_expiry(&rpc_tls.borrow(), &agent.reloadable, &mut warnings);
-    if server.is_some() && !dev {
+    let has_key = gossip::is_encrypted(&agent.gossip_security, node.data_dir.as_deref());
+    if server.is_some() && !dev && !has_key {
         warnings.extend(master_keys::plain_rpc_warning(tree, &rpc_tls.borrow()));
     }
     let (config_entries, entry_source) = watch::channel(bootstrap_entries(tree, &mut warnings)?);

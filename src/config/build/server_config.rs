@@ -74,6 +74,7 @@ pub(super) fn read(
         config_entries: server::ConfigEntrySource::default(),
         // Placeholders. The process replaces them when it starts.
         tls: tls::RpcTls::off(),
+        peer_policy: Default::default(),
         audit: None,
         agent_facts: Default::default(),
     }))

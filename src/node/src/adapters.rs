@@ -70,6 +70,7 @@ impl BoundAdapters {
             acl_enabled: config.acl.enabled,
             hold_ms: rt::millis(config.rpc_hold_timeout),
             trusted_proxies: config.http_access.trusted_proxies.clone(),
+            sources: config.http_access.sources.clone(),
         };
 
         let tls = agent.tls();

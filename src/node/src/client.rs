@@ -18,7 +18,7 @@ use crate::{detours, histories};
 /// pool of the connections.
 pub(crate) async fn start(
     config: &Config,
-    rpc_tls: tls::RpcTlsSource,
+    (rpc_tls, peer_policy): (tls::RpcTlsSource, net::PeerPolicy),
     certificate: Option<(CertificateNames, Arc<TokenStore>)>,
     gossip: &Arc<Gossip>,
     clock: &Clock,
@@ -42,6 +42,7 @@ pub(crate) async fn start(
     if let Some(folder) = &data_dir {
         histories::keep_saved(pool.replaced_histories(), folder, tasks);
     }
+    pool.set_policy(peer_policy);
     pool.connect_from(config.serf_lan_bind.ip());
     let members = Arc::clone(gossip);
     pool.recognize_servers_with(move |node| members.members().list.iter().any(|it| it.id == node));
@@ -49,11 +50,6 @@ pub(crate) async fn start(
         detours::start(&pool, gossip, rng, tasks);
     }
     let cluster = Arc::clone(gossip) as Arc<dyn Membership>;
-    pool.refuse_old_members(net::OldMembers::follow(
-        Arc::clone(&cluster),
-        net::NodeRole::Client,
-        tasks,
-    ));
     let boot_id = NodeId::from_random(rng.bytes16());
     let (gossip, shared) = (Arc::clone(&cluster), pool.clone());
     let backend = net::Client::start(cluster, pool, boot_id, rng.clone(), clock.clone(), tasks);

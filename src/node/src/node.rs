@@ -15,6 +15,7 @@ use gossip::{Gossip, GossipError};
 use model::NodeId;
 use model::backend::{Backend, BackendControl, BoxFuture};
 use model::gossip::members::Membership;
+use net::{KeySettings, NodeRole, PeerPolicy};
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use server::TokenSource;
 use tls::{CertificateLifetime, RpcTlsSource};
@@ -128,6 +129,7 @@ impl Node {
         let agent_facts =
             facts::source(&config, &gossip, rpc_tls, listener_lifetimes, clock.clone());
 
+        let peer_policy = peer_policy(&config, &gossip, &settings.rpc_tls, server_tasks);
         let boot_id = NodeId::from_random(rng.bytes16());
         let mut certificate_pool = None;
         let (backend, backend_control) = match server {
@@ -135,6 +137,7 @@ impl Node {
                 let running = server::start(
                     server::Config {
                         tls: settings.rpc_tls,
+                        peer_policy,
                         agent_facts: agent_facts.clone(),
                         ..server
                     },
@@ -157,7 +160,7 @@ impl Node {
                 let requests_certificate = wanted.is_some();
                 let (client, pool) = client::start(
                     &config,
-                    settings.rpc_tls,
+                    (settings.rpc_tls, peer_policy),
                     wanted,
                     &gossip,
                     &clock,
@@ -274,6 +277,25 @@ async fn start_wan(
         }
         Err(error) => Err(one_line(&error)),
     }
+}
+
+/// Returns the rules for the peers of RPC, which follow those of gossip.
+fn peer_policy(
+    config: &Config,
+    gossip: &Arc<Gossip>,
+    tls: &RpcTlsSource,
+    tasks: &Tasks,
+) -> PeerPolicy {
+    let security = &config.gossip_security;
+    let key = KeySettings {
+        keys: gossip.rpc_keys(),
+        verify_incoming: security.verify_incoming,
+        verify_outgoing: security.verify_outgoing,
+    };
+
+    let role = if config.server { NodeRole::Server } else { NodeRole::Client };
+    let members = Arc::clone(gossip) as Arc<dyn Membership>;
+    PeerPolicy::follow(&members, role, key, security.sources.clone(), tls, tasks)
 }
 
 /// Reads the tokens of the agent. Blocks the thread.

@@ -311,6 +311,7 @@ impl World {
             acl: server::AclConfig::default(),
             config_entries: server::ConfigEntrySource::default(),
             tls: tls::RpcTls::off(),
+            peer_policy: Default::default(),
             audit: None,
             master_keys: Default::default(),
             snapshot_schedule: None,

@@ -12,6 +12,7 @@ use super::{
     HeaderValue, HttpError, HttpProtocol, HttpRequest, HttpResponse, Method, StatusCode, header,
     text,
 };
+use crate::AdapterContext;
 use crate::grpc::{self, GrpcCode, GrpcStatus};
 use crate::memory::EXHAUSTED;
 
@@ -71,6 +72,32 @@ pub(super) fn refuse_web_pages(mut next: impl HttpService) -> impl HttpService {
             true => future::ok(text(StatusCode::FORBIDDEN, why)).boxed(),
             false => next.call(request),
         }
+    })
+}
+
+/// Answers only the probes of clients with public addresses, if nothing protects the port.
+pub(super) fn refuse_public_clients(
+    mut next: impl HttpService,
+    context: &AdapterContext,
+    api: &dyn HttpProtocol,
+) -> impl HttpService {
+    service_fn(move |request: HttpRequest| {
+        let is_probe = || {
+            if grpc::is_grpc(&request) {
+                return api.probe_paths().contains(&request.path());
+            }
+            matches!(request.method, Method::GET | Method::HEAD)
+                && api.route_path(&request).is_ok_and(|path| api.probe_paths().contains(&&*path))
+        };
+
+        let refusal = match request.connection.admit(context, is_probe) {
+            Ok(()) => return next.call(request),
+            Err(why) if grpc::is_grpc(&request) => {
+                grpc::unary(Err(GrpcStatus::new(GrpcCode::PermissionDenied, why)))
+            }
+            Err(why) => text(StatusCode::FORBIDDEN, why + "\n"),
+        };
+        future::ok(refusal).boxed()
     })
 }
 

@@ -24,6 +24,11 @@ pub trait HttpProtocol: Send + Sync + 'static {
     /// Returns the path as the routes spell it. Clients have several spellings, such as prefixes.
     fn route_path(&self, request: &HttpRequest) -> HttpResult<String>;
 
+    /// Returns the paths that load balancers probe, as the routes spell them. Any address may read them.
+    fn probe_paths(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Whether the client should log in if it lacks a permission. It then gets 401 instead of 403.
     fn is_anonymous(&self, _request: &HttpRequest) -> bool {
         false

@@ -127,6 +127,7 @@ impl HttpServer {
         let mut service = ServiceBuilder::new()
             .layer_fn(|next| layers::metrics(next, &self.requests, &self.failures))
             .layer_fn(|next| layers::limit_memory(next, activity.is_none()))
+            .layer_fn(|next| layers::refuse_public_clients(next, &self.context, &*self.api))
             .layer_fn(layers::refuse_web_pages)
             .service_fn(|request: HttpRequest| match &self.grpc {
                 Some(grpc) if is_grpc(&request) => grpc(request).never_error().boxed(),

@@ -45,13 +45,18 @@ pub(crate) struct PeerStream {
 }
 
 impl PeerStream {
+    /// Wraps a connection that is not encrypted, and so needs no handshake.
+    pub(crate) fn plain(stream: TcpStream) -> Self {
+        Self { stream, session: None }
+    }
+
     /// Connects to an address and performs the handshake.
     pub(crate) async fn connect(to: SocketAddr, params: &HandshakeParams) -> io::Result<Self> {
         let mut stream = rt::net::connect_from(params.source, to).await?;
         stream.set_nodelay(true)?;
         let ring = &params.terms.ring;
         if params.terms.seals_with().is_none() {
-            return Ok(Self { stream, session: None });
+            return Ok(Self::plain(stream));
         }
         let offer = handshake::offer(ring, params.nonce);
         stream.write_all(&offer).await?;
@@ -77,7 +82,7 @@ impl PeerStream {
             return Err(io::Error::other(HandshakeError::Foreign));
         }
         if first != [MAGIC] {
-            let mut channel = Self { stream, session: None };
+            let mut channel = Self::plain(stream);
             if params.terms.takes_plain() {
                 return Ok(channel);
             }

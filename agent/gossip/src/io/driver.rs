@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use model::gossip::members::{Members, MembershipError};
 use model::row::CoordinateV1;
 use rt::net::{
-    DetachedListener, DetachedUdpSocket, ReceivedDatagram, TcpListener, TcpStream, UdpSocket,
+    DetachedListener, DetachedUdpSocket, PortKind, ReceivedDatagram, TcpListener, TcpStream,
+    UdpSocket,
 };
 use rt::{Clock, ConnectionLimit};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
@@ -259,7 +260,8 @@ impl Driver {
         for _ in 0..DATAGRAMS_PER_TURN {
             match rt::net::try_receive(&self.udp, &mut self.buffer) {
                 Ok(ReceivedDatagram { from, .. })
-                    if !self.core.context.config.security.allows(from.ip()) =>
+                    if !self.core.context.config.security.allows(from.ip())
+                        || self.refuses_public(from.ip()) =>
                 {
                     dropped("network");
                 }
@@ -303,10 +305,23 @@ impl Driver {
         match self.connection_limit.admit(from.ip()) {
             Ok(permit) => {
                 let from = IncomingPeer { address: from, _permit: permit };
+                if self.refuses_public(from.address.ip()) {
+                    let sources = &self.core.context.config.security.sources;
+                    let text = sources.refusal(from.address.ip(), PortKind::Cluster);
+                    let refusal = vec![HelloRefusal::new(RefusalKind::Network, text).encode()];
+                    let stream = PeerStream::plain(stream);
+                    return self.steps.push(stream::answer(stream, from, refusal, limit));
+                }
                 self.steps.push(stream::accept(stream, from, handshake_params(&self.core), limit));
             }
             Err(_) => dropped("stream of a busy address"),
         }
+    }
+
+    /// Whether an address is refused because no key protects this pool.
+    fn refuses_public(&self, address: IpAddr) -> bool {
+        let context = &self.core.context;
+        context.seal.terms().takes_plain() && !context.config.security.sources.admits(address)
     }
 
     fn log_refused_source(&mut self, from: SocketAddr) {
@@ -532,6 +547,9 @@ impl Driver {
                 }),
                 DriverAction::Joined { token, result } => self.joined.push_back((token, result)),
                 DriverAction::Publish(members) => {
+                    let config = &self.core.context.config;
+                    let addresses = members.list.iter().map(|member| member.address.ip());
+                    config.security.sources.set_members(config.pool.thread_name(), addresses);
                     self.members.send_replace(members);
                 }
                 DriverAction::Persist(peers) => self.write_peers(peers),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use aws_lc_rs::aead::{AES_256_GCM, LessSafeKey, UnboundKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
 use model::gossip::keyring::GossipKey;
+use tls::{KeySeed, KeyTls};
 
 /// Maximum number of keys. Replacing a key needs only two keys, and 32 keys fit into one answer.
 pub(crate) const KEYS_MAX: usize = 32;
@@ -59,6 +60,14 @@ impl EncryptionKey {
     pub(crate) fn cipher(&self, purpose: &[&[u8]]) -> LessSafeKey {
         let derived = self.root.expand(purpose, &AES_256_GCM);
         LessSafeKey::new(UnboundKey::from(derived.expect("HKDF gives more than 32 bytes")))
+    }
+
+    /// Derives the secret of the key pair with which RPC proves this key.
+    fn rpc_seed(&self) -> KeySeed {
+        let mut seed = KeySeed::default();
+        let derived = self.root.expand(&[b"key pair of RPC"], HKDF_SHA256);
+        derived.and_then(|bytes| bytes.fill(&mut seed)).expect("SHA-256 has 32 bytes");
+        seed
     }
 }
 
@@ -114,6 +123,11 @@ impl KeyList {
     /// Returns the primary key, which encrypts.
     pub(crate) fn primary(&self) -> Option<&EncryptionKey> {
         self.iter().next()
+    }
+
+    /// Returns the TLS settings with which RPC proves these keys.
+    pub(crate) fn rpc_tls(&self) -> KeyTls {
+        KeyTls::new(&self.iter().map(EncryptionKey::rpc_seed).collect::<Vec<_>>())
     }
 
     /// Finds a key by the short form of its fingerprint.
@@ -212,6 +226,13 @@ mod tests {
             assert_eq!(found, wanted.map_err(str::to_owned), "{change:?}");
             assert!(KeyList::default().changed(&change).is_err(), "nothing is encrypted");
         }
+    }
+
+    /// Another derivation would split a cluster during its upgrade.
+    #[test]
+    fn the_key_pair_of_rpc_never_changes() {
+        let seed = EncryptionKey::new(key(1)).rpc_seed();
+        assert_eq!(seed[..4], [49, 119, 156, 195]);
     }
 
     #[test]

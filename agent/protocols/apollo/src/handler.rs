@@ -60,6 +60,10 @@ impl HttpProtocol for ApolloHandler {
         })
     }
 
+    fn probe_paths(&self) -> &'static [&'static str] {
+        &["/health"]
+    }
+
     fn is_anonymous(&self, request: &HttpRequest) -> bool {
         authorization(&self.reader.context, request).is_none()
     }

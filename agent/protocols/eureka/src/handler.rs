@@ -85,6 +85,10 @@ impl HttpProtocol for EurekaHandler {
         Ok(rest.map_or_else(|| request.path().to_owned(), |rest| ["/eureka", &rest].concat()))
     }
 
+    fn probe_paths(&self) -> &'static [&'static str] {
+        &["/actuator/health", "/actuator/health/liveness", "/actuator/health/readiness"]
+    }
+
     fn is_anonymous(&self, request: &HttpRequest) -> bool {
         self.context.agent.acl_enabled && token(request).is_none() && request.basic_auth().is_none()
     }

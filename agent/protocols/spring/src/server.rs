@@ -69,6 +69,10 @@ impl HttpProtocol for ConfigServer {
         request.path_below(&prefix).or_else(health).ok_or_else(outside)
     }
 
+    fn probe_paths(&self) -> &'static [&'static str] {
+        &["/actuator/health"]
+    }
+
     fn is_anonymous(&self, request: &HttpRequest) -> bool {
         request.header("authorization").or(config_token(request)).is_none()
     }

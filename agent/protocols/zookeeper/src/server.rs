@@ -39,11 +39,22 @@ impl ConnectionHandler for ListenerState {
                     matches!(read, Ok(Ok(_)))
                 }
             };
+            if !has_started {
+                return;
+            }
+
+            let is_word = first.iter().all(u8::is_ascii_lowercase);
+            let is_probe = || matches!(&first, b"ruok" | b"isro");
             let last = match str::from_utf8(&first) {
-                _ if !has_started => return,
-                Ok(word) if word.bytes().all(|letter| letter.is_ascii_lowercase()) => {
-                    Box::pin(words::answer(&self, word)).await.into_bytes()
+                // The protocol of sessions has no place for a text.
+                _ if let Err(why) = connection.admit(&self.context, is_probe) => {
+                    if is_word {
+                        (why + "\n").into_bytes()
+                    } else {
+                        Vec::new()
+                    }
                 }
+                Ok(word) if is_word => Box::pin(words::answer(&self, word)).await.into_bytes(),
                 _ if rt::wrong_port::is_http(&first) => {
                     rt::wrong_port::response("ZooKeeper's clients").into_bytes()
                 }

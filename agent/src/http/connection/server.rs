@@ -69,9 +69,15 @@ pub(crate) struct ApiServer {
     /// Maximum size of the head of a request, in bytes.
     pub(crate) head_bytes_max: usize,
     pub(crate) tasks: Tasks,
+    /// Whether the client has shown a trusted certificate.
+    pub(crate) has_certificate: bool,
 }
 
 impl ConnectionServer for ApiServer {
+    fn set_certificate(&mut self, _: &[u8]) {
+        self.has_certificate = true;
+    }
+
     fn serve<S>(
         self,
         stream: S,
@@ -81,7 +87,8 @@ impl ConnectionServer for ApiServer {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        serve(stream, self.dispatcher.connection(client), self.head_bytes_max, self.tasks, permit)
+        let handler = self.dispatcher.connection(client, self.has_certificate);
+        serve(stream, handler, self.head_bytes_max, self.tasks, permit)
     }
 }
 

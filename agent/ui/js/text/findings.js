@@ -49,7 +49,7 @@ const CHINESE = {
   'dev-mode': ['{nodes} 以 -dev 模式运行：没有加密，数据仅保存在内存中。', '生产环境请用 `muster init` 创建集群。'],
   'acls-off': ['{nodes} 未启用访问控制：任何客户端都可以读取和更改所有内容。', '请设置 acl.enabled，并使用 default_policy = "deny"。'],
   'acls-allow': ['{nodes} 的访问控制默认允许所有未被规则禁止的操作。', '请先为客户端分配令牌，再设置 acl.default_policy = "deny"。'],
-  'tls-incomplete': ['{nodes} 的 RPC 未受 TLS 完整保护。以下设置未开启：{settings}', '请在 tls.internal_rpc 中开启。`muster tls` 可创建证书。'],
+  'tls-incomplete': ['{nodes} 的 RPC 未完整校验证书，任何成员都可以冒充 Server。以下设置未开启：{settings}', '请像 `muster init` 那样在 tls.internal_rpc 中开启。`muster tls` 可创建证书。'],
   'http-exposed': ['{nodes} 接受来自其他机器的明文 HTTP，令牌可能被窃听。', '请使用 HTTPS，并让 HTTP 只监听 127.0.0.1。'],
   'gossip-plain': ['{nodes} 的 Gossip 会发送或接受未加密的消息。', '请将 encrypt 设为 `muster keygen` 生成的密钥，并保持 encrypt_verify_incoming 和 encrypt_verify_outgoing 开启。'],
   'gossip-rotation': ['{nodes} 的 Gossip 密钥更换尚未完成。', '请查看 `muster keyring -list`，统一使用一个密钥并删除其余密钥。'],

@@ -31,6 +31,12 @@ impl IpNetwork {
     }
 }
 
+impl From<IpNetwork> for IpNet {
+    fn from(network: IpNetwork) -> Self {
+        network.0
+    }
+}
+
 impl FromStr for IpNetwork {
     type Err = ParseNetworkError;
 

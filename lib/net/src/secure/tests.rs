@@ -3,10 +3,14 @@
 
 use model::NodeId;
 use support::certificates::Authority;
-use tls::Settings;
-use tokio::net::TcpListener;
+use tls::{RpcTls, Settings};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsConnector;
 
 use super::*;
+use crate::handshake::{self, PROTOCOL_CERTIFICATE, PROTOCOL_TLS};
+use crate::{Channel, Identity, NodeRole, PeerPolicy};
 
 /// Opens a connection for `channel`, with `protocol` as its first byte and without a certificate.
 /// Returns the results of the server and of the client.
@@ -26,10 +30,11 @@ async fn open_as_newcomer(
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
     let accepting = async {
-        let (socket, _) = listener.accept().await?;
-        let (hello, connection) =
-            accept(socket, &identity(NodeRole::Server), None, server, &OldMembers::default())
-                .await?;
+        let (socket, source) = listener.accept().await?;
+        let us = &identity(NodeRole::Server);
+        let policy = &PeerPolicy::default();
+        let rules = AcceptRules { us, lineage: None, tls: server, policy, source: source.ip() };
+        let (hello, _, connection) = accept(socket, rules).await?;
         drop(connection);
         Ok(hello.channel)
     };

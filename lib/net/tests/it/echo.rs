@@ -2,18 +2,18 @@
 
 use bytes::Bytes;
 use model::backend::{BoxFuture, ByteStream};
-use net::{Channel, Handler, LineageV1, NetError, OldMembers, Peer};
+use net::{Channel, Handler, LineageV1, NetError, Peer, PeerPolicy};
 
 /// Answers each call with its body.
 #[derive(Default)]
 pub(crate) struct Echo {
-    pub(crate) old_members: OldMembers,
+    pub(crate) policy: PeerPolicy,
     pub(crate) lineage: Option<LineageV1>,
 }
 
 impl Handler for Echo {
-    fn old_members(&self) -> OldMembers {
-        self.old_members.clone()
+    fn policy(&self) -> PeerPolicy {
+        self.policy.clone()
     }
 
     fn lineage(&self) -> Option<LineageV1> {

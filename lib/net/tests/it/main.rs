@@ -5,6 +5,7 @@ mod client;
 mod detours;
 mod echo;
 mod fake;
+mod gossip_key;
 mod handshake;
 mod histories;
 mod old_members;

@@ -5,9 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use fake_gossip::{FakeMembership, member};
 use model::command::{STATE_VERSION, STATE_VERSION_MIN};
-use model::gossip::members::{Member, MemberState};
-use net::{Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, OldMembers, Pool};
+use model::gossip::members::{Member, MemberState, Membership};
+use net::{
+    Channel, HandshakeRefusal, Identity, KeySettings, Limits, NetError, NodeRole, PeerPolicy, Pool,
+};
 use rt::Tasks;
+use rt::net::SourceFilter;
+use tls::RpcTls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
@@ -21,6 +25,11 @@ fn server_with_release(id: u8, release: &str) -> Arc<Member> {
         .map(|(name, value)| (name.into(), value.into()))
         .into();
     Arc::new(server)
+}
+
+fn policy(gossip: Arc<dyn Membership>, role: NodeRole, tasks: &Tasks) -> PeerPolicy {
+    let key = KeySettings::default();
+    PeerPolicy::follow(&gossip, role, key, SourceFilter::default(), &RpcTls::off(), tasks)
 }
 
 fn pool(id: u8, role: NodeRole, state_version: u32, tasks: &Tasks) -> Pool {
@@ -39,8 +48,8 @@ async fn is_refused(pool: &Pool, server: &Server) -> bool {
 async fn a_server_refuses_old_members_as_soon_as_it_knows_their_release() {
     let tasks = Tasks::new();
     let gossip = FakeMembership::new(vec![server_with_release(5, "0.5.0")]);
-    let old_members = OldMembers::follow(gossip.clone(), NodeRole::Server, &tasks);
-    let server = Server::start(Arc::new(Echo { old_members, lineage: None })).await;
+    let policy = policy(gossip.clone(), NodeRole::Server, &tasks);
+    let server = Server::start(Arc::new(Echo { policy, lineage: None })).await;
 
     let old_server = pool(3, NodeRole::Server, STATE_VERSION_MIN - 1, &tasks);
     assert!(is_refused(&old_server, &server).await, "its handshake shows it");
@@ -62,12 +71,12 @@ async fn a_server_refuses_old_members_as_soon_as_it_knows_their_release() {
 async fn an_agent_refuses_an_old_server() {
     let tasks = Tasks::new();
     let gossip = FakeMembership::new(vec![server_with_release(1, "0.4.0")]);
-    let old_members = OldMembers::follow(gossip, NodeRole::Client, &tasks);
+    let policy = policy(gossip, NodeRole::Client, &tasks);
 
     // Late builds of 0.4.0 have the state version of 0.5.0.
     for (id, state_version, is_old) in [(2, 11, true), (1, 12, true), (2, 12, false)] {
         let agent = pool(9, NodeRole::Client, STATE_VERSION, &tasks);
-        agent.refuse_old_members(old_members.clone());
+        agent.set_policy(policy.clone());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let connecting = agent.connect(listener.local_addr().expect("bound"), Channel::Rpc, LONG);
 

@@ -6,6 +6,7 @@
 #[cfg(feature = "sim")]
 pub mod simulated;
 mod source;
+mod source_filter;
 pub mod system;
 
 use std::net::SocketAddr;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 #[cfg(all(feature = "sim", tokio_unstable))]
 pub use self::simulated::sockets::*;
+pub use self::source_filter::{PortKind, SourceFilter};
 #[cfg(not(all(feature = "sim", tokio_unstable)))]
 pub use self::system::*;
 

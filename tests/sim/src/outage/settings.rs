@@ -230,6 +230,7 @@ fn server_config(agent: &agent::Config, tokens: TokenPlan, is_first_start: bool)
         },
         config_entries: Default::default(),
         tls: tls::RpcTls::off(),
+        peer_policy: Default::default(),
         audit: None,
         master_keys: Default::default(),
         snapshot_schedule: None,

@@ -73,4 +73,8 @@ impl HttpProtocol for Dispatcher {
             None => ["/", &path.trim_start_matches('/').replace('%', "%25")].concat(),
         })
     }
+
+    fn probe_paths(&self) -> &'static [&'static str] {
+        &["/health", "/livez", "/readyz", "/grpc.health.v1.Health/Check"]
+    }
 }

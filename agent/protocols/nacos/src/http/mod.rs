@@ -164,6 +164,18 @@ impl HttpProtocol for HttpApi {
         let unknown = || HttpError::not_found(no_route(request.path()).message);
         Ok(["/", split_path(request.path()).ok_or_else(unknown)?.1].concat())
     }
+
+    fn probe_paths(&self) -> &'static [&'static str] {
+        &[
+            "/console/health/liveness",
+            "/console/health/readiness",
+            "/core/state/liveness",
+            "/core/state/readiness",
+            "/cs/health",
+            "/core/cluster/node/self/health",
+            "/actuator/health",
+        ]
+    }
 }
 
 /// Serves the HTTP requests of a listener.

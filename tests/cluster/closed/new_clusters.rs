@@ -1,0 +1,66 @@
+//! ACLs protect nothing while the RPC port is open, so no such cluster is created by mistake.
+
+use support::{Muster, Network, PATIENCE, eventually};
+
+use super::{ALIVE, KEY, Machines, ONLY_SERVER};
+
+const DENY: &str = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" default = "root" } }"#;
+const ACCEPT: &str = "-trusted-networks=10.99.0.0/24";
+
+fn restart(server: &mut Muster, old: &str, new: &str) {
+    server.kill();
+    server.replace_argument(old, new);
+    server.start();
+}
+
+fn has_open_port(server: &Muster) -> bool {
+    let (code, report, _) = server.command(&["doctor"], &[]);
+    code == 2 && report.contains("nothing protects its RPC port")
+}
+
+#[test]
+fn a_server_alone_creates_a_cluster_only_with_a_key_or_an_accepted_network() {
+    let Some(machines) = Machines::new(2) else { return };
+    let all_addresses = "-trusted-networks=0.0.0.0/0";
+
+    for (n, remedy) in [(1, KEY), (2, ACCEPT)] {
+        let mut server = machines.start(n, &[&ONLY_SERVER[..], &[DENY, all_addresses]].concat());
+        let log = server.wait_for_log("creates no new one");
+        assert!(log.contains("encrypt = ") && log.contains(r#"["10.99.0.0/24"]"#), "{log}");
+        server.wait_for_log("Node ID");
+        assert_eq!(server.get("/v1/status/leader").text().trim(), "\"\"");
+
+        restart(&mut server, all_addresses, remedy);
+        server.wait_for_log("created a new cluster");
+        server.wait_for_leader();
+        assert!(!has_open_port(&server));
+    }
+}
+
+#[test]
+fn an_existing_cluster_with_an_open_port_goes_on_and_takes_new_servers() {
+    let Some(machines) = Machines::new(3) else { return };
+    let join = format!("-retry-join={}", Network::apart().ip(2));
+    let flags = |last| ["-server", "-bootstrap-expect=2", DENY, &join, last];
+    let nothing = "-log-level=info";
+
+    let mut first = machines.start(1, &flags(ACCEPT));
+    let mut second = machines.start(2, &flags(nothing));
+    second.wait_for_log("creates no new one");
+    eventually("the bootstrap is put off", || {
+        let logs = first.tail() + &second.tail();
+        if logs.contains("not bootstrapping yet; trying again") { Ok(()) } else { Err(logs) }
+    });
+
+    restart(&mut second, nothing, ACCEPT);
+    second.wait_for_leader();
+    first.wait_for_node("n2");
+    for server in [&mut first, &mut second] {
+        restart(server, ACCEPT, nothing);
+    }
+
+    let third = machines.start(3, &flags(nothing));
+    third.wait_for_leader();
+    first.wait_for_members(PATIENCE, ALIVE, &["n1", "n2", "n3"]);
+    eventually("doctor fails", || has_open_port(&third).then_some(()).ok_or_else(|| third.tail()));
+}
