@@ -6,7 +6,7 @@ x-agent: &agent
   restart: unless-stopped
   environment:
     CONSUL_BIND_INTERFACE: eth0
-    CONSUL_LOCAL_CONFIG: '{"retry_join": ["server1", "server2", "server3"]}'
+    CONSUL_LOCAL_CONFIG: '{"retry_join": ["server1", "server2", "server3"], "encrypt": "${GOSSIP_KEY:?create one with muster keygen}"}'
   healthcheck:
     test: ["CMD", "consul", "catalog", "nodes"]
     interval: 10s

@@ -1,6 +1,8 @@
 """Uses the image that image.py has built in the place of Consul's."""
 
+import base64
 import json
+import os
 import shlex
 import subprocess
 from pathlib import Path
@@ -9,6 +11,7 @@ from podman import HOME, LIMITS, PODMAN, SOCKET, IsolatedPodman
 from support import PATIENCE, Machine, Program, eventually
 
 EXAMPLE = Path("docs/examples/compose.yaml").resolve()
+GOSSIP_KEY = base64.b64encode(os.urandom(32)).decode()
 NODES = ["client", "server1", "server2", "server3"]
 SERVER = "agent -server -bootstrap-expect=1 -ui"
 # Compose passes no limits, and Podman's own can be higher than this machine allows.
@@ -37,7 +40,8 @@ class ConsulScenarios(IsolatedPodman):
         return done.stdout + done.stderr
 
     def compose(self, words: str) -> str:
-        return self.run("docker-compose", f"--host={SOCKET}", f"--file={EXAMPLE}", "-p", "example", *words.split())
+        flags = [f"--host={SOCKET}", f"--file={EXAMPLE}", "-p", "example"]
+        return self.run("env", f"GOSSIP_KEY={GOSSIP_KEY}", "docker-compose", *flags, *words.split())
 
     def expect_cluster(self) -> None:
         def has_three_voters() -> bool:

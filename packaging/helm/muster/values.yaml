@@ -13,7 +13,8 @@ clusterLabel: ""
 
 # The Service through which programs reach the servers.
 service:
-  # ClusterIP, NodePort or LoadBalancer. Turn on "acl" before you let other networks in.
+  # ClusterIP, NodePort or LoadBalancer. Turn on "acl" before you let other networks in. Without it, the last two
+  # refuse the public addresses that extraConfig.trusted_networks does not name.
   type: ClusterIP
   loadBalancerSourceRanges: []
   annotations: {}
@@ -62,6 +63,8 @@ server:
   # "required": two servers never run on the same machine. "preferred": two servers run on the same
   # machine only if no other machine is free.
   antiAffinity: required
+  # Secret with configuration files that only the servers get, such as acl { tokens { initial_management = "…" } }.
+  configSecretName: ""
   # Secret with the file of "muster appconfig key create" under the key "master.keys". Secret files
   # need it. Keep a copy apart from your backups.
   masterKeySecretName: ""
@@ -143,8 +146,8 @@ tls:
   # name of the servers.
   clientSecretName: ""
 
-# Secret with more configuration files (.hcl or .json) for all agents, such as tokens and the key of
-# gossip: acl { tokens { initial_management = "…" agent = "…" } } and encrypt = "…".
+# Secret with more configuration files (.hcl or .json) for all agents, such as the gossip key and
+# their token: encrypt = "…" and acl { tokens { agent = "…" } }. Without the key, any pod can join.
 configSecretName: ""
 
 # More settings for all agents, as in a configuration file. Pods have them in an annotation, so put tokens and

@@ -51,6 +51,14 @@ spec:
             {{- if .Values.configSecretName }}
             - -config-dir=/etc/muster-secret
             {{- end }}
+            {{- if .Values.server.configSecretName }}
+            - -config-dir=/etc/muster-server-secret
+            {{- end }}
+            {{- if eq ((.Values.service).type | default "ClusterIP") "ClusterIP" }}
+            # Only the cluster reaches these ports, and its pods may have public addresses. With ACLs that deny,
+            # a new cluster still needs a gossip key or certificates.
+            - -trusted-networks=0.0.0.0/0,::/0
+            {{- end }}
             {{- if .Values.server.masterKeySecretName }}
             - -hcl=appconfig { master_key_file = "/etc/muster-keys/master.keys" }
             {{- end }}
@@ -84,10 +92,17 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/muster}
             {{- include "muster.configMounts" . | nindent 12 }}
+            {{- if .Values.server.configSecretName }}
+            - {name: server-secret, mountPath: /etc/muster-server-secret, readOnly: true}
+            {{- end }}
             {{- if .Values.server.masterKeySecretName }}
             - {name: master-key, mountPath: /etc/muster-keys, readOnly: true}
             {{- end }}
       volumes:
+        {{- with .Values.server.configSecretName }}
+        - name: server-secret
+          secret: {secretName: {{ include "muster.text" . | quote }}}
+        {{- end }}
         {{- with .Values.server.masterKeySecretName }}
         # The mode is 0440: a server refuses a file that others than its own group can read.
         - name: master-key
