@@ -49,6 +49,8 @@ fn namespaces_are_created_changed_and_deleted() {
     let body = json!({"Name": "Dev", "Meta": {"a": "b"}, "Limits": {"AppConfigBytes": 1000}});
     let created = dev.http("PUT", "/v1/namespace", body.to_string()).json();
     assert_eq!(created, dev.json("/v1/namespace/dev"));
+    // Terraform's provider reads these lists without a test.
+    assert_eq!(created["ACLs"], json!({"PolicyDefaults": [], "RoleDefaults": []}));
     assert_eq!(created["Limits"], json!({"AppConfigBytes": 1000, "AppConfigFileBytes": 1 << 20}));
     refused(&dev.http("PUT", "/v1/namespace", body.to_string()), 400, "already exists");
     let changed = dev.http("PUT", "/v1/namespace/dev", r#"{"Description": "d"}"#).json();

@@ -16,6 +16,11 @@ pub fn namespace(json: &mut Json, row: &NamespaceV1) {
     json.object(|fields| {
         fields.text("Name", &row.name);
         fields.text_unless_empty("Description", &row.description);
+        // Terraform's provider crashes without this field.
+        fields.name("ACLs").object(|fields| {
+            fields.name("PolicyDefaults").texts([""; 0]);
+            fields.name("RoleDefaults").texts([""; 0]);
+        });
         if !row.meta.is_empty() {
             name_map_or_null(fields.name("Meta"), Some(&row.meta));
         }
