@@ -243,9 +243,9 @@ fn from_argument(argument: &str) -> Result<Vec<Value>, Failure> {
 /// command writes many definitions.
 #[derive(Debug, Default)]
 struct KnownQueries {
-    /// Name of each query by its id. May be empty.
-    names: BTreeMap<String, String>,
-    /// Id of each query that has a name, by its name.
+    /// The [`unique_name`] of each query, by its id.
+    names: BTreeMap<String, Option<String>>,
+    /// Id of each query that has such a name, by that name.
     ids: BTreeMap<String, String>,
 }
 
@@ -257,18 +257,18 @@ impl KnownQueries {
     fn new(definitions: &[Value]) -> Self {
         let mut known = Self::default();
         for definition in definitions {
-            known.insert(text(definition, "ID"), text(definition, "Name"));
+            known.insert(text(definition, "ID"), unique_name(definition));
         }
         known
     }
 
     /// Adds a query, or changes the name of a known one.
-    fn insert(&mut self, id: &str, name: &str) {
-        let (id, name) = (id.to_lowercase(), name.to_lowercase());
-        if let Some(old) = self.names.insert(id.clone(), name.clone()) {
+    fn insert(&mut self, id: &str, name: Option<String>) {
+        let id = id.to_lowercase();
+        if let Some(Some(old)) = self.names.insert(id.clone(), name.clone()) {
             self.ids.remove(&old);
         }
-        if !name.is_empty() {
+        if let Some(name) = name {
             self.ids.insert(name, id);
         }
     }
@@ -280,8 +280,16 @@ impl KnownQueries {
         if self.names.contains_key(&id) {
             return Some(id);
         }
-        self.ids.get(&text(definition, "Name").to_lowercase()).cloned()
+        self.ids.get(&unique_name(definition)?).cloned()
     }
+}
+
+/// Returns the name of a query in lower case, if no other query can have it. Many plain queries can have the
+/// empty name, but only one template.
+fn unique_name(definition: &Value) -> Option<String> {
+    let name = text(definition, "Name");
+    let is_template = !text(field(definition, "Template"), "Type").is_empty();
+    (is_template || !name.is_empty()).then(|| name.to_lowercase())
 }
 
 /// Creates a query, or replaces the one with the same id or name. Returns its id.
@@ -290,7 +298,7 @@ fn write(
     known: &mut KnownQueries,
     mut definition: Value,
 ) -> Result<String, String> {
-    let name = text(&definition, "Name").to_owned();
+    let name = unique_name(&definition);
     let replaced = known.replaced_by(&definition);
     if let Some(fields) = definition.as_object_mut() {
         // Remove the id, because the definition may come from another cluster.
@@ -304,7 +312,7 @@ fn write(
         }
         None => client::created_id(&agent.ok(Method::POST, "/v1/query", &[], body)?)?,
     };
-    known.insert(&id, &name);
+    known.insert(&id, name);
     Ok(id)
 }
 
@@ -435,8 +443,8 @@ mod tests {
             assert_eq!(known.replaced_by(&definition).as_deref(), replaced, "{definition}");
         }
         // Queries that were written after the list was read are found too, by their new names.
-        known.insert("a1", "db");
-        known.insert("c3", "web");
+        known.insert("a1", Some("db".into()));
+        known.insert("c3", Some("web".into()));
         assert_eq!(known.replaced_by(&json!({"Name": "DB"})).as_deref(), Some("a1"));
         assert_eq!(known.replaced_by(&json!({"Name": "web"})).as_deref(), Some("c3"));
     }

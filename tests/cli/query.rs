@@ -86,3 +86,18 @@ fn mistakes_are_explained(namespace: Option<&str>) {
         assert!(err.contains(said), "{err}");
     }
 }
+
+#[test]
+fn template_without_a_name_is_replaced() {
+    let (_dir, dev) = dev_in(None);
+    let put = |definition: Value| {
+        let (code, id, err) = run(&dev, &["query", "put"], &[&definition.to_string()]);
+        assert_eq!(code, 0, "{err}");
+        id
+    };
+    let template = |service: &str| json!({"Name": "", "Template": {"Type": "name_prefix_match"}, "Service": {"Service": service}});
+
+    assert_eq!(put(template("a")), put(template("b")));
+    let all = dev.json("/v1/query");
+    assert_eq!((&all[0]["Service"]["Service"], &all[1]), (&json!("b"), &Value::Null));
+}
