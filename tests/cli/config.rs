@@ -127,3 +127,14 @@ fn mistakes_are_explained() {
         assert!(code == 1 && error.contains(said), "{command} {rest:?}: {error}");
     }
 }
+
+#[test]
+fn service_ttl_applies_to_a_name_with_capitals() {
+    let (_dir, dev) = crate::dev_with(&[r#"-hcl=dns_config { service_ttl { "DB" = "7s" } }"#]);
+    dev.put("/v1/agent/service/register", r#"{"Name": "DB"}"#);
+
+    crate::eventually("the record has the TTL", || {
+        let answer = support::dns::dig(&dev.ip, &["+noall", "+answer", "DB.service.consul"]);
+        if answer.split_whitespace().nth(1) == Some("7") { Ok(()) } else { Err(answer) }
+    });
+}

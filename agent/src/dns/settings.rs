@@ -118,16 +118,19 @@ impl AnswerSettings {
     }
 
     /// Returns the TTL of a service's records in seconds. An exact name takes precedence over
-    /// prefixes (`web*`), and a longer prefix over a shorter one.
+    /// prefixes (`web*`), and a longer prefix over a shorter one. Case does not matter, as everywhere
+    /// in DNS.
     pub(crate) fn service_ttl(&self, service: &str) -> u32 {
-        let ttls = &self.dns.service_ttl;
-        let by_prefix = || {
-            let prefixes = ttls.iter().filter_map(|(key, ttl)| Some((key.strip_suffix('*')?, ttl)));
-            let matching = prefixes.filter(|(prefix, _)| service.starts_with(prefix));
-            matching.max_by_key(|(prefix, _)| prefix.len()).map(|(_, ttl)| ttl)
+        let precedence = |key: &str| match key.strip_suffix('*') {
+            Some(prefix) => {
+                let start = service.get(..prefix.len())?;
+                start.eq_ignore_ascii_case(prefix).then_some(prefix.len())
+            }
+            None => key.eq_ignore_ascii_case(service).then_some(usize::MAX),
         };
-        let exact = ttls.get(service).filter(|_| !service.ends_with('*'));
-        exact.or_else(by_prefix).map_or(0, |ttl| seconds(*ttl))
+        let ttls = self.dns.service_ttl.iter();
+        let matching = ttls.filter_map(|(key, ttl)| Some((precedence(key)?, *ttl)));
+        matching.max_by_key(|(precedence, _)| *precedence).map_or(0, |(_, ttl)| seconds(ttl))
     }
 }
 
@@ -184,7 +187,7 @@ mod tests {
     fn an_exact_ttl_beats_prefixes_and_the_longest_prefix_wins() {
         let ttl = |ms| Duration::from_millis(ms);
         let service_ttl = [
-            ("db".to_owned(), ttl(10_900)),
+            ("DB".to_owned(), ttl(10_900)),
             ("db*".to_owned(), ttl(20_000)),
             ("d*".to_owned(), ttl(30_000)),
             ("*".to_owned(), ttl(900)),
@@ -193,7 +196,7 @@ mod tests {
         let dns = DnsSettings { service_ttl: service_ttl.into(), ..DnsSettings::default() };
         let settings = settings("consul", "", &dns);
         for (service, seconds) in
-            [("db", 10), ("dbx", 20), ("dx", 30), ("web", 0), ("a*b", 7), ("axb", 0)]
+            [("db", 10), ("dbx", 20), ("DBX", 20), ("dx", 30), ("web", 0), ("a*b", 7), ("axb", 0)]
         {
             assert_eq!(settings.service_ttl(service), seconds, "{service}");
         }
