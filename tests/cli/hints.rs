@@ -242,3 +242,12 @@ fn members_shows_the_release_of_muster_only_on_a_terminal() {
     assert!(screen.trim_end().ends_with(model::MUSTER_VERSION), "{screen}");
     assert!(run(&dev, &["members"], &[]).1.trim_end().ends_with("<all>"));
 }
+
+#[test]
+fn carriage_return_in_a_name_is_named() {
+    let (_dir, dev) = crate::dev();
+    for (words, argument) in [(["kv", "get"], "a\r"), (["services", "deregister"], "-id=web\r")] {
+        let (code, _, err) = dev.command(&words, &[argument]);
+        assert!(code == 1 && err.contains(r"unprintable character '\r'"), "{err}");
+    }
+}

@@ -7,6 +7,8 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
+use model::api::json::is_printable;
+use percent_encoding::percent_decode_str;
 use reqwest::{Body, Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 use tls::http::{ResponseBodyError, limited_body};
@@ -240,12 +242,29 @@ impl<'a> ApiRequest<'a> {
                 return Err(connections.on_failure(agent, &error).await);
             }
         };
+        // As in Consul, the agent gives no reason for this refusal.
+        if response.status() == StatusCode::BAD_REQUEST
+            && body.is_empty()
+            && let Some(why) = self.unprintable_character()
+        {
+            return Err(ApiError::Refused(StatusCode::BAD_REQUEST, why));
+        }
+
         let response = ApiResponse::new(response.status(), response.headers().clone(), body);
         if response.is_unavailable() {
             connections.leave(agent);
         }
         response.hint_at_namespaces();
         Ok(response)
+    }
+
+    /// Describes the first character in the path that agents refuse, if there is one.
+    fn unprintable_character(&self) -> Option<String> {
+        let path = percent_decode_str(self.target.split('?').next()?).decode_utf8_lossy();
+        let found = path.chars().find(|character| !is_printable(*character))?;
+
+        let advice = if found == '\r' { "; does the script have Windows line ends?" } else { "" };
+        Some(format!("the agent refuses the unprintable character {found:?} in {path:?}{advice}"))
     }
 }
 
