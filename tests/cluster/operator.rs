@@ -471,3 +471,21 @@ fn five_servers_survive_the_loss_of_two_and_one_server_works_alone() {
         if answer.status == 200 { Ok(()) } else { Err(answer.text()) }
     });
 }
+
+#[test]
+fn peers_json_may_have_a_host_name() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let network = support::Network::new();
+    let mut server = Muster::server(dir.path(), &network, 1, 1);
+    server.wait_for_leader();
+    server.kill();
+
+    // The system's resolver knows this name for the server's address without a name server.
+    let ip: std::net::Ipv4Addr = server.ip.parse().expect("an address");
+    let file = dir.path().join("s1/raft/peers.json");
+    std::fs::write(&file, format!(r#"["{:#x}:8300"]"#, ip.to_bits())).expect("written");
+    server.start();
+
+    assert!(server.wait_for_leader().contains(&format!("{ip}:8300")));
+    assert!(!file.exists());
+}

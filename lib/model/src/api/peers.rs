@@ -20,14 +20,20 @@ pub struct PeersFileEntry {
     pub non_voter: bool,
 }
 
-/// Parses the file: `[{"id": "…", "address": "ip:port", "non_voter": false}, …]`, or the old format
-/// `["ip:port", …]`. The error describes what is wrong.
-pub fn parse(text: &[u8]) -> Result<Vec<PeersFileEntry>, String> {
+/// Returns the addresses of `host:port`, or why there are none.
+pub type HostResolver<'a> = &'a dyn Fn(&str) -> Result<Vec<SocketAddr>, String>;
+
+/// Parses the file: `[{"id": "…", "address": "host:port", "non_voter": false}, …]`, or the old
+/// format `["host:port", …]`. The error describes what is wrong.
+pub fn parse(text: &[u8], resolve: HostResolver<'_>) -> Result<Vec<PeersFileEntry>, String> {
     let text = decode(text)?;
     let value =
         input::first_value(text.as_bytes()).map_err(|error| format!("it is not JSON: {error}"))?;
     let Value::Array(items) = value else { return Err("it is not a list of servers".to_owned()) };
-    let peers = items.iter().map(peer).collect::<Result<Vec<PeersFileEntry>, String>>()?;
+    let peers = items
+        .iter()
+        .map(|item| peer(item, resolve))
+        .collect::<Result<Vec<PeersFileEntry>, String>>()?;
     if peers.iter().all(|peer| peer.non_voter) {
         return Err("it names no server that votes".to_owned());
     }
@@ -40,9 +46,9 @@ pub fn parse(text: &[u8]) -> Result<Vec<PeersFileEntry>, String> {
     Ok(peers)
 }
 
-fn peer(item: &Value) -> Result<PeersFileEntry, String> {
+fn peer(item: &Value, resolve: HostResolver<'_>) -> Result<PeersFileEntry, String> {
     if let Value::String(text) = item {
-        return Ok(PeersFileEntry { id: None, address: address(text)?, non_voter: false });
+        return Ok(PeersFileEntry { id: None, address: address(text, resolve)?, non_voter: false });
     }
     let read = || {
         let mut fields = ObjectReader::new(item, "peer")?;
@@ -53,11 +59,25 @@ fn peer(item: &Value) -> Result<PeersFileEntry, String> {
     };
     let (id, at, non_voter) = read().map_err(|error: input::InputError| error.to_string())?;
     let id = id.parse().map_err(|error| format!("id \"{id}\" is {error}"))?;
-    Ok(PeersFileEntry { id: Some(id), address: address(at)?, non_voter })
+    Ok(PeersFileEntry { id: Some(id), address: address(at, resolve)?, non_voter })
 }
 
-fn address(text: &str) -> Result<SocketAddr, String> {
-    text.parse().map_err(|_| format!("address \"{text}\" is not of the form ip:port"))
+/// Returns the one address that a text stands for. As in Consul, IPv4 takes precedence.
+fn address(text: &str, resolve: HostResolver<'_>) -> Result<SocketAddr, String> {
+    if let Ok(address) = text.parse() {
+        return Ok(address);
+    }
+    if text.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
+        return Err(format!("address \"{text}\" is not of the form host:port"));
+    }
+
+    let found = resolve(text).map_err(|cause| format!("cannot resolve \"{text}\": {cause}"))?;
+    let has_ipv4 = found.iter().any(SocketAddr::is_ipv4);
+    let found: BTreeSet<_> = found.into_iter().filter(|it| it.is_ipv4() == has_ipv4).collect();
+    match found.first() {
+        Some(address) if found.len() == 1 => Ok(*address),
+        _ => Err(format!("\"{text}\" has the addresses {found:?}; write the one of the server")),
+    }
 }
 
 #[cfg(test)]
@@ -65,6 +85,23 @@ mod tests {
     use super::*;
 
     const ID: &str = "40e4a748-2192-161a-0510-9bf59fe950b5";
+
+    fn parse(text: &[u8]) -> Result<Vec<PeersFileEntry>, String> {
+        super::parse(text, &|name| {
+            let addresses = match name {
+                "one:8300" => ["[::7]:8300", "10.0.0.7:8300"],
+                "two:8300" => ["10.0.0.7:8300", "10.0.0.8:8300"],
+                _ => return Err("no such host".to_owned()),
+            };
+            Ok(addresses.map(|address| address.parse().expect("an address")).into())
+        })
+    }
+
+    #[test]
+    fn host_name_stands_for_its_ipv4_address() {
+        let peers = parse(br#"["one:8300"]"#).expect("resolved");
+        assert_eq!(peers[0].address, SocketAddr::from(([10, 0, 0, 7], 8300)));
+    }
 
     #[test]
     fn both_forms_are_read() {
@@ -99,6 +136,9 @@ mod tests {
             (object(r#""address": "10.0.0.1:1", "voter": true"#), "voter"),
             (object(r#""address": 1"#), "peer.address"),
             ("[1]".to_owned(), "peer"),
+            (r#"["none:8300"]"#.to_owned(), "cannot resolve \"none:8300\": no such host"),
+            (r#"["two:8300"]"#.to_owned(), "has the addresses {10.0.0.7:8300, 10.0.0.8:8300}"),
+            (r#"["one:8300", "10.0.0.7:8300"]"#.to_owned(), "10.0.0.7:8300 twice"),
         ] {
             let error = parse(text.as_bytes()).expect_err(&text);
             assert!(error.contains(said), "{error}");

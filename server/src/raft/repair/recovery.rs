@@ -16,6 +16,7 @@
 //! does not exist, `peers.json` may be outdated and is ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::ToSocketAddrs as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -99,7 +100,10 @@ fn read_in(directory: &Path) -> Result<Option<PeersFile>, StartError> {
         return Err(refused(format!("{length} bytes are more than {FILE_BYTES_MAX}")));
     }
     let text = fs::read(&path).map_err(|cause| StartError::io("read", &path, cause))?;
-    let peers = peers::parse(&text).map_err(refused)?;
+    let resolve = |name: &str| {
+        name.to_socket_addrs().map(Iterator::collect).map_err(|cause| cause.to_string())
+    };
+    let peers = peers::parse(&text, &resolve).map_err(refused)?;
     Ok(Some(PeersFile { path, peers }))
 }
 
