@@ -155,3 +155,20 @@ fn a_few_keys_with_large_values_are_read_one_by_one() {
         assert_eq!((code, out.lines().count(), err.as_str()), (0, 19, ""));
     }
 }
+
+#[test]
+fn snapshot_that_was_packed_again_can_be_restored() {
+    let (dir, dev) = crate::dev();
+    let archive = dir.path().join("x.snap").display().to_string();
+    dev.put("/v1/kv/a", "saved");
+    assert_eq!(run(&dev, &["snapshot", "save"], &[&archive]).0, 0);
+    dev.put("/v1/kv/a", "later");
+
+    let script = "mkdir x && cd x && tar xzf ../x.snap && LC_ALL=C tar czf ../x.snap *";
+    let packed =
+        std::process::Command::new("sh").args(["-c", script]).current_dir(dir.path()).status();
+    assert!(packed.expect("a shell").success());
+
+    let (code, _, err) = run(&dev, &["snapshot", "restore"], &[&archive]);
+    assert_eq!((code, dev.get("/v1/kv/a?raw").text()), (0, "saved".to_owned()), "{err}");
+}

@@ -1,5 +1,6 @@
 //! Archives of the state that operators save and restore: a gzip-compressed tar file with
-//! `meta.json`, `state.bin` (a snapshot in our own format) and `SHA256SUMS`, in this order.
+//! `meta.json`, `state.bin` (a snapshot in our own format) and `SHA256SUMS`, in this order. When an archive
+//! is read, `SHA256SUMS` may have any place, because `tar` sorts it differently in each locale.
 //!
 //! An archive is untrusted input. The names in it are never used as paths, and each file in it has
 //! a size limit. The state is checked block by block while it is decompressed. A small invalid
@@ -165,8 +166,8 @@ impl ArchiveMeta {
     /// Reads the description from the first bytes of an archive, without verifying its checksum.
     pub fn from_beginning(beginning: &[u8]) -> Option<Self> {
         let mut tar = tar::Archive::new(GzDecoder::new(beginning));
-        let entry = tar.entries().ok()?.raw(true).next()?.ok()?;
-        let description = small(entry, META).ok()?;
+        let mut members = MemberReader::new(&mut tar).ok()?;
+        let description = small(members.next(META).ok()?, META).ok()?;
         Self::read(&description).ok()
     }
 
@@ -319,47 +320,80 @@ impl<R: Read> Read for UnpackingReader<R> {
     }
 }
 
+/// Reads the files of an archive, and keeps `SHA256SUMS` wherever it comes.
+struct MemberReader<'a, R: Read> {
+    entries: tar::Entries<'a, R>,
+    sums: Option<Vec<u8>>,
+}
+
+impl<'a, R: Read> MemberReader<'a, R> {
+    fn new(tar: &'a mut tar::Archive<R>) -> Result<Self, ArchiveError> {
+        // In raw mode, tar extensions such as those for long names appear as separate files. Their
+        // names are not among the expected ones, so they are rejected.
+        Ok(Self { entries: tar.entries().map_err(content)?.raw(true), sums: None })
+    }
+
+    /// Returns the next file, which must have this name.
+    fn next(&mut self, wanted: &str) -> Result<tar::Entry<'a, R>, ArchiveError> {
+        let entry = self.next_except_sums()?;
+        let entry = entry.ok_or_else(|| content(format!("it ends before {wanted}")))?;
+        if is_file(&entry, wanted) { Ok(entry) } else { Err(unexpected(&entry)) }
+    }
+
+    /// Returns the content of `SHA256SUMS`. No other file may follow.
+    fn finish(mut self) -> Result<Vec<u8>, ArchiveError> {
+        if let Some(entry) = self.next_except_sums()? {
+            return Err(unexpected(&entry));
+        }
+        self.sums.ok_or_else(|| content(format!("it ends before {SUMS}")))
+    }
+
+    fn next_except_sums(&mut self) -> Result<Option<tar::Entry<'a, R>>, ArchiveError> {
+        loop {
+            match self.entries.next().transpose().map_err(content)? {
+                Some(entry) if self.sums.is_none() && is_file(&entry, SUMS) => {
+                    self.sums = Some(small(entry, SUMS)?);
+                }
+                other => return Ok(other),
+            }
+        }
+    }
+}
+
+fn is_file(entry: &tar::Entry<'_, impl Read>, name: &str) -> bool {
+    entry.path_bytes() == name.as_bytes() && entry.header().entry_type().is_file()
+}
+
+fn unexpected(entry: &tar::Entry<'_, impl Read>) -> ArchiveError {
+    let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+    content(format!(
+        "unexpected file {name:?} in snapshot; pack it with \
+         `tar --format=ustar -czf FILE {META} {STATE} {SUMS}`"
+    ))
+}
+
 fn members<R: Read>(
     archive: &mut UnpackingReader<R>,
     block: &mut impl FnMut(Vec<u8>) -> Result<(), ArchiveError>,
 ) -> Result<ArchiveMeta, ArchiveError> {
     let mut tar = tar::Archive::new(&mut *archive);
-    // In raw mode, tar extensions such as those for long names appear as separate files. Their
-    // names are not among the expected ones, so they are rejected.
-    let mut entries = tar.entries().map_err(content)?.raw(true);
-    let mut next = |wanted: &'static str| {
-        let entry = entries.next().ok_or_else(|| content(format!("it ends before {wanted}")))?;
-        let entry = entry.map_err(content)?;
-        if entry.path_bytes() != wanted.as_bytes() || !entry.header().entry_type().is_file() {
-            let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-            return Err(content(format!("unexpected file {name:?} in snapshot, not {wanted}")));
-        }
-        Ok(entry)
-    };
-    let description = small(next(META)?, META)?;
+    let mut members = MemberReader::new(&mut tar)?;
+    let description = small(members.next(META)?, META)?;
     let meta = ArchiveMeta::read(&description)?;
-    let entry = next(STATE)?;
+    let entry = members.next(STATE)?;
     meta.must_fit(entry.size())?;
     let mut state = MeasuredStream { bytes: entry, sha256: Sha256::new() };
     let mut source = state_source(&mut state)?;
     source.meta().map_err(content)?;
     blocks(&mut source, block)?;
     let found = state.sha256.finalize();
-    let sums = small(next(SUMS)?, SUMS)?;
+    let sums = members.finish()?;
     let sums = std::str::from_utf8(&sums).map_err(content)?;
     for (name, found) in [(META, Sha256::digest(&description)), (STATE, found)] {
         let line = format!("{}  {name}", hex(&found));
         if !sums.lines().any(|said| said == line) {
             return Err(ArchiveError::Checksum(name));
         }
-    }
-    match entries.next() {
-        None => {}
-        Some(Ok(entry)) => {
-            let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-            return Err(content(format!("unexpected file {name:?} in snapshot")));
-        }
-        Some(Err(cause)) => return Err(content(cause)),
     }
     // Read the gzip data to its end, so that its checksum is verified too.
     io::copy(&mut archive.take(SMALL_BYTES_MAX), &mut io::sink()).map_err(content)?;

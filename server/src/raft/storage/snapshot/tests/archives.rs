@@ -132,6 +132,16 @@ fn members(archive: &[u8]) -> Vec<(String, Vec<u8>)> {
 }
 
 #[test]
+fn checksums_may_have_any_place() {
+    let whole = members(&archive(&filled(3)));
+    for order in [[2, 0, 1], [0, 2, 1]] {
+        let packed = tarred(&order.map(|at: usize| (&whole[at].0[..], &whole[at].1[..])));
+        archive::inspect(&packed[..], counter()).expect("whole");
+        assert!(archive::ArchiveMeta::from_beginning(&packed).is_some());
+    }
+}
+
+#[test]
 fn unexpected_members_and_contents_are_rejected() {
     let whole = members(&archive(&filled(3)));
     let [meta, state, sums] = &whole[..] else { panic!("three members") };
