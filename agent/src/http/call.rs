@@ -193,9 +193,13 @@ impl Call {
     /// Returns the datacenter that the request names, or an empty name if it is ours. An unknown
     /// datacenter is an error. The parameter `datacenter` takes precedence over `dc`.
     pub fn dc(&self) -> Result<Name, ApiError> {
+        self.known_dc(&self.named_dc())
+    }
+
+    /// Returns the datacenter as the query string has it; empty if it has none.
+    pub(crate) fn named_dc(&self) -> Cow<'_, str> {
         let alias = self.params.text("datacenter");
-        let dc = if alias.is_empty() { self.params.text("dc") } else { alias };
-        self.known_dc(&dc)
+        if alias.is_empty() { self.params.text("dc") } else { alias }
     }
 
     /// Like [`Call::dc`], for a name from another source, such as the body. Only servers know the

@@ -188,3 +188,33 @@ fn requests_and_responses_match_the_document() {
     wrong.extend(unsent.into_iter().map(|name| format!("{name}: no request was sent")));
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
+
+#[test]
+fn no_write_for_another_datacenter_changes_ours() {
+    let mut setup = Setup::start();
+    setup.create_objects();
+
+    let mut accepted = Vec::new();
+    for &(row, argument, body) in REQUESTS.iter().filter(|(row, ..)| !row.starts_with("GET ")) {
+        let (method, target) = setup.target(ROOT, row, argument);
+        let separator = if target.contains('?') { '&' } else { '?' };
+        let target = format!("{target}{separator}dc=nowhere");
+        let body = if body == "$archive" { String::new() } else { setup.fill(body, ROOT) };
+
+        let text = setup.send(ROOT, method, &target, body.as_bytes()).text();
+        if !text.contains("No path to datacenter") && !text.contains("send it to an agent in") {
+            accepted.push(row);
+        }
+    }
+    // These change nothing, and have their method only for their body.
+    let computations = [
+        "POST /v1/agent/connect/authorize",
+        "POST /v1/acl/templated-policy/preview/<name>",
+        "POST /v1/internal/acl/explain",
+        "POST /v1/internal/acl/check",
+        "POST /v1/appconfig/check",
+        "POST /v1/appconfig/properties",
+        "POST /v1/appconfig/unpack",
+    ];
+    assert_eq!(accepted, computations);
+}

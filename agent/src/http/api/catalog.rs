@@ -49,7 +49,7 @@ impl From<RegistrationError> for ApiError {
 /// string takes precedence over the one in the body.
 fn options_with_dc(call: &Call, body_dc: &str) -> Result<Options, ApiError> {
     let mut options = call.write_options()?;
-    if options.dc.is_empty() && !call.params.has("dc") && !call.params.has("datacenter") {
+    if call.named_dc().is_empty() {
         options.dc = call.known_dc(body_dc)?;
     }
     Ok(options)

@@ -29,8 +29,7 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 async fn put(call: Call) -> Result<ApiResponse, ApiError> {
-    // The primary datacenter owns all entries, so `dc` has no effect.
-    let options = call.own_options()?;
+    let options = call.write_options()?;
     let failed = |error: String| ApiError::BadRequest(format!("Request decoding failed: {error}"));
     let payload = input::first_value(&call.bytes()?).map_err(|error| failed(error.to_string()))?;
     ConfigEntry::decode(&payload).map_err(|error| failed(error.to_string()))?;
@@ -80,7 +79,7 @@ async fn get(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 async fn delete(call: Call) -> Result<ApiResponse, ApiError> {
-    let options = call.own_options()?;
+    let options = call.write_options()?;
     let (kind, name) = kind_and_name(&call);
     if kind.is_empty() || name.is_empty() {
         let text = "Must provide both a kind and name to delete";

@@ -91,7 +91,8 @@ async fn list(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 async fn change(call: Call, op: fn(GossipKey) -> KeyringOp) -> Result<ApiResponse, ApiError> {
-    call.own_options()?;
+    // The change reaches all datacenters, so `dc` only has to be one of them.
+    call.write_options()?;
     let body = call.json()?;
     let mut fields = ObjectReader::new(&body, "KeyringRequest").map_err(decode_failed)?;
     let key = fields.text(&["Key"]).map_err(decode_failed)?;

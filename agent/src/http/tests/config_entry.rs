@@ -113,11 +113,9 @@ async fn requests_reach_the_servers() {
     let (kind, name) = ("mesh".into(), "mesh".into());
     assert_eq!(asked.op, Op::ConfigEntryRead(ConfigEntryRead::One { kind, name }));
     assert_eq!((asked.min_index.0, &*asked.dc), (5, "dc2"));
-    // All entries belong to the primary datacenter, so the agent ignores the parameter `dc` of a
-    // write.
     server.put("/v1/config?cas=7&dc=dc2", r#"{"kind": "mesh"}"#).await;
     let asked = server.asked();
     let json = SecretV1(r#"{"kind":"mesh"}"#.into());
     let write = ConfigEntryWrite::Put { json, cas: Some(LogIndex(7)) };
-    assert_eq!((asked.op, &*asked.dc), (Op::ConfigEntryWrite(Box::new(write)), ""));
+    assert_eq!((asked.op, &*asked.dc), (Op::ConfigEntryWrite(Box::new(write)), "dc2"));
 }

@@ -183,7 +183,7 @@ async fn an_entry_that_contradicts_others_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_secondary_datacenter_forwards_changes_once() {
+async fn a_secondary_datacenter_forwards_changes_but_not_in_a_circle() {
     let peers = FakePeers::new(|_, _| {
         let meta = Meta::new(LogIndex(5), Consistency::Default);
         Box::pin(async move { Ok(Reply { meta, body: Body::Bool(true) }) })
@@ -199,9 +199,13 @@ async fn a_secondary_datacenter_forwards_changes_once() {
     let asked = || stage.peers.asked.lock().expect("no panic").clone();
     let (at, request) = asked().into_iter().next().expect("forwarded");
     assert_eq!((at, &*request.token, &*request.dc), (address(2), "secret", "dc2"));
-    // A change that another datacenter has forwarded is not forwarded again.
-    let request = Request { dc: "dc1".into(), ..Request::new(op) };
-    let answer = stage.endpoint.ask(request, Caller::Remote, || None).await;
-    assert_eq!(answer, Err(RpcError::NoPathToDatacenter));
-    assert_eq!((asked().len(), stage.consensus.proposed()), (1, 0));
+
+    // A change from another datacenter goes on with less time, until none is left.
+    let remote = |hold_ms| Request { dc: "dc1".into(), hold_ms, ..Request::new(op.clone()) };
+    stage.endpoint.ask(remote(4_000), Caller::Remote, || None).await.expect("forwarded");
+    assert!(asked()[1].1.hold_ms <= 2_000);
+    let error =
+        stage.endpoint.ask(remote(150), Caller::Remote, || None).await.expect_err("refused");
+    assert!(error.to_string().contains("the same primary_datacenter"), "{error}");
+    assert_eq!((asked().len(), stage.consensus.proposed()), (2, 0));
 }

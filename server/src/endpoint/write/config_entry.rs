@@ -3,12 +3,16 @@
 use model::Name;
 use model::command::Command;
 use model::config_entry::ConfigEntryWrite;
-use model::rpc::{Request, RpcError};
+use model::rpc::Request;
 
 use super::WriteScope;
 use crate::acl::primary_datacenter;
 use crate::config_entry::EntryChange;
-use crate::endpoint::{Endpoint, WriteResult};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
+
+/// Shortest time in milliseconds with which a change from another datacenter is passed on. With the
+/// default of `rpc_hold_timeout`, this allows six steps.
+const PASSED_ON_HOLD_MS_MIN: u64 = 100;
 
 impl Endpoint {
     /// Checks and stores a change, or has the primary datacenter do it.
@@ -35,12 +39,21 @@ impl Endpoint {
         primary: &Name,
         request: &Request,
     ) -> WriteResult {
-        // Requests of agents name no datacenter. A request that names one comes from another
-        // datacenter, which considers this datacenter the primary one. Forwarding it could create a
-        // loop.
-        if !request.dc.is_empty() {
-            return Err(RpcError::NoPathToDatacenter);
+        let rounds = Some(&self.parts.duties.config_rounds);
+        if request.dc.is_empty() {
+            return self.write_in_primary(primary, request, rounds).await;
         }
-        self.write_in_primary(primary, request, Some(&self.parts.duties.config_rounds)).await
+
+        // The request comes from another datacenter. That one may have passed it on too, because it takes
+        // ours for the primary one. Each step halves the time, which ends such a circle.
+        let hold_ms = request.hold_ms / 2;
+        if hold_ms < PASSED_ON_HOLD_MS_MIN {
+            return Err(rejected(format!(
+                "the change has not reached a primary datacenter: {} passes it on to {primary}; \
+                 check that all servers have the same primary_datacenter",
+                self.parts.config.datacenter
+            )));
+        }
+        self.write_in_primary(primary, &Request { hold_ms, ..request.clone() }, rounds).await
     }
 }

@@ -53,7 +53,33 @@ pub fn routes(local: &Arc<LocalRegistries>) -> Vec<Route> {
         namespaced(checks::routes(local)),
         namespaced(health::routes(local)),
     ]
-    .concat()
+    .into_iter()
+    .flatten()
+    .map(changes_only_own_datacenter)
+    .collect()
+}
+
+/// Makes a route that changes this agent refuse the requests that name another datacenter.
+fn changes_only_own_datacenter(mut route: Route) -> Route {
+    if route.only_reads {
+        return route;
+    }
+
+    let handler = Arc::clone(&route.handler);
+    route.handler = Arc::new(move |call| {
+        let own = &call.context.config.datacenter;
+        let named = call.named_dc().into_owned();
+        if named.is_empty() || named.eq_ignore_ascii_case(own) {
+            return handler(call);
+        }
+
+        let error = ApiError::BadRequest(format!(
+            "This request changes the agent that gets it, which is in {own}; send it to an agent in {:?}",
+            model::text::shortened(&named)
+        ));
+        Box::pin(std::future::ready(Err(error)))
+    });
+    route
 }
 
 /// Wraps a handler that needs this node's services and checks in addition to the call.

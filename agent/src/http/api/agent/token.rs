@@ -18,7 +18,7 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 
 pub(crate) fn routes() -> Vec<Route> {
     let route = Route::put("/v1/agent/token/", set).needs(RoutePermission::AgentWrite);
-    vec![route.body_max(BODY_BYTES_MAX)]
+    vec![super::changes_only_own_datacenter(route.body_max(BODY_BYTES_MAX))]
 }
 
 async fn set(call: Call) -> Result<ApiResponse, ApiError> {

@@ -228,11 +228,11 @@ fn intentions(
     Ok((Arc::clone(all), if denies { DefaultIntentionPolicy::Setting(false) } else { *default }))
 }
 
-/// Sends a change, and returns the id of a new intention. The primary datacenter owns all
-/// intentions, so `dc` has no effect.
+/// Sends a change, and returns the id of a new intention.
 async fn write(call: &Call, change: IntentionWrite) -> Result<Name, ApiError> {
-    let reply =
-        call.send(&call.own_options()?, ConnectOp::WriteIntention(Box::new(change)).into()).await?;
+    let reply = call
+        .send(&call.write_options()?, ConnectOp::WriteIntention(Box::new(change)).into())
+        .await?;
     match reply.body.connect() {
         Some(ConnectReply::Written(id)) => Ok(Name::clone(id)),
         _ => Err(unexpected_reply()),
