@@ -360,6 +360,11 @@ impl SessionV1 {
         }
     }
 
+    /// Whether the session has a TTL and no checks. Its node may then be in another datacenter.
+    pub fn lives_by_ttl(&self) -> bool {
+        self.ttl_ms > 0 && self.check_ids().next().is_none()
+    }
+
     /// Ids of all checks that the session depends on, from all three fields.
     pub fn check_ids(&self) -> impl Iterator<Item = &Name> {
         self.checks

@@ -30,3 +30,5 @@ pub(crate) const RESTORE_SETTLES_LOCKS: u32 = 13;
 pub(crate) const RESTORE_MARKS_NODES: u32 = 13;
 /// A secondary datacenter notes the origin of its copies among its config entries.
 pub(crate) const COPY_ORIGINS: u32 = 13;
+/// A session with a TTL and no checks needs no node in the catalog.
+pub(crate) const SESSIONS_WITHOUT_NODE: u32 = 13;

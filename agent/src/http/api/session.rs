@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use model::api::json::Json;
-use model::row::SessionV1;
-use model::rpc::{Op, Reply};
+use model::row::{SERF_HEALTH, SessionV1};
+use model::rpc::{NewSession, Op, Reply};
+use model::text::duration::GoDuration;
 use model::{SessionId, api};
 
 use crate::http::call::{Call, decode_failed};
@@ -29,13 +30,26 @@ async fn create(mut call: Call) -> Result<ApiResponse, ApiError> {
     call.use_namespace_of_body()?;
     let options = call.write_options()?;
     let body = if call.bytes()?.is_empty() { None } else { Some(call.json()?) };
-    let session = api::kv::new_session(body.as_ref(), &call.context.config.node_name)
+    let mut session = api::kv::new_session(body.as_ref(), &call.context.config.node_name)
         .map_err(decode_failed)?;
     if session.node.is_empty() {
         return Err(ApiError::Internal("Must provide Node".into()));
     }
+    if !options.dc.is_empty() && *session.node == *call.context.config.node_name {
+        leave_to_ttl(&mut session);
+    }
     let id: SessionId = call.send_for(&options, Op::SessionCreate(session)).await?;
     Ok(ApiResponse::json(Json::build_object(|fields| fields.name("ID").plain(id))))
+}
+
+/// Removes the default check from a session with a TTL. Another datacenter does not know the health of
+/// our node, and its own node of that name would be another machine.
+fn leave_to_ttl(session: &mut NewSession) {
+    if GoDuration::parse(&session.ttl).is_ok_and(|ttl| ttl.0 > 0)
+        && let Some(checks) = &mut session.node_checks
+    {
+        checks.retain(|check| **check != *SERF_HEALTH);
+    }
 }
 
 async fn destroy(call: Call) -> Result<ApiResponse, ApiError> {

@@ -57,6 +57,8 @@ pub(super) struct WriteScope<'a> {
     pub(super) retry: Option<RetryV1>,
     /// If an agent sent the write, the id of its node.
     agent: Option<NodeId>,
+    /// Whether the write comes from another datacenter.
+    is_remote: bool,
     /// Receives the index of the write's last log entry.
     last_entry: &'a AtomicU64,
 }
@@ -88,6 +90,7 @@ impl Endpoint {
             subject: &subject,
             retry: request.retry,
             agent: None,
+            is_remote: !request.dc.is_empty(),
             last_entry,
         };
         let (index, body) = match &request.op {
@@ -162,6 +165,9 @@ impl Endpoint {
                 let id = session::id(frame.retry, &self.parts.rng);
                 let row = session::check(new, id, config.session_ttl_min)?;
                 self.await_session_node(&row).await;
+                if row.lives_by_ttl() && !frame.is_remote {
+                    self.require_session_node(frame.namespace, &row.node).await?;
+                }
                 let created = self.propose(frame, Command::SessionCreateV1(row)).await;
                 let (index, _) = created.map_err(|error| {
                     let state = self.parts.consensus.state();

@@ -10,8 +10,9 @@
 
 use std::time::Duration;
 
+use model::command::Rejection;
 use model::row::{SERF_HEALTH, SessionV1, Status};
-use model::rpc::Op;
+use model::rpc::{Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use state::{State, watch_keys};
 use tokio::time::timeout;
@@ -31,6 +32,24 @@ impl Endpoint {
         // In all namespaces, the node of an agent follows the one in `default`.
         let is_there = |state: &State| is_there(state, DEFAULT_NAMESPACE, session);
         self.await_member(DEFAULT_NAMESPACE, &session.node, is_there).await;
+    }
+
+    /// Fails unless a session in this namespace can belong to the node. The state machine does not check
+    /// this for a session that lives by its TTL, because that may come from another datacenter.
+    pub(super) async fn require_session_node(
+        &self,
+        namespace: &str,
+        node: &Name,
+    ) -> Result<(), RpcError> {
+        // A new leader may not have applied the node yet.
+        self.parts.consensus.confirm_lease().await?;
+
+        let state = self.parts.consensus.state();
+        let has_agent = state.check(DEFAULT_NAMESPACE, node, SERF_HEALTH).is_some();
+        if has_agent || state.node(namespace, node).is_some() {
+            return Ok(());
+        }
+        Err(RpcError::Rejected(Rejection::SessionNode))
     }
 
     /// Waits until the catalog knows whether a node has an agent.

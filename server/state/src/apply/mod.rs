@@ -245,7 +245,7 @@ impl<'a> ApplyContext<'a> {
             Command::DeregisterV1(deregister) => self.deregister(deregister),
             Command::NodeWriteV1(write) => self.node_write(write),
             Command::KvV1(command) => self.kv(command),
-            Command::SessionCreateV1(session) => self.session_create(session),
+            Command::SessionCreateV1(session) => self.session_create(session, version),
             Command::SessionDestroyV1(id) => {
                 self.end_session(*id);
                 Ok(Outcome::Done)

@@ -10,18 +10,24 @@ use model::{Name, SessionId};
 
 use super::ApplyContext;
 use crate::fold::fold;
+use crate::versions;
 
 /// Maximum effective lock-delay in milliseconds. As in Consul, a session can be created with a
 /// longer lock-delay, but the delay is shortened to this maximum when it starts.
 pub(crate) const LOCK_DELAY_MS_MAX: u64 = 60_000;
 
 impl ApplyContext<'_> {
-    pub(super) fn session_create(&mut self, session: &SessionV1) -> Result<Outcome, Rejection> {
+    pub(super) fn session_create(
+        &mut self,
+        session: &SessionV1,
+        version: u32,
+    ) -> Result<Outcome, Rejection> {
         if self.space.sessions.get(session.id).is_some() {
             return Err(Rejection::Other(format!("session {} exists already", session.id)));
         }
         let node = fold(&session.node);
-        if self.space.nodes.get(&node).is_none() {
+        let needs_node = version < versions::SESSIONS_WITHOUT_NODE || !session.lives_by_ttl();
+        if needs_node && self.space.nodes.get(&node).is_none() {
             return Err(Rejection::SessionNode);
         }
         for id in session.check_ids() {

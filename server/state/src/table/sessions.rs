@@ -135,7 +135,7 @@ impl TableRecord for Arc<SessionV1> {
     }
 
     fn admit(&self, space: &Space) -> Result<(), &'static str> {
-        on_node(space, &self.node)
+        if self.lives_by_ttl() { Ok(()) } else { on_node(space, &self.node) }
     }
 
     fn put(self, space: &mut Space) -> bool {
@@ -146,13 +146,14 @@ impl TableRecord for Arc<SessionV1> {
         Box::new(space.sessions.rows.clone().into_iter().map(|(_, row)| row.into()))
     }
 
-    /// Invariant: the node and all checks of a session exist, and none of these checks is critical.
+    /// Invariant: all checks of a session exist, and none of them is critical. Its node exists too,
+    /// unless the session lives by its TTL.
     fn verify(space: &Space) -> Result<(), String> {
         space.sessions.verify()?;
         for row in space.sessions.iter() {
             space.indexes.verify_row(Table::Sessions, row.create_index, row.modify_index)?;
             let node = fold(&row.node);
-            if space.nodes.get(&node).is_none() {
+            if !row.lives_by_ttl() && space.nodes.get(&node).is_none() {
                 return Err(format!("session {} is on node {node}, which does not exist", row.id));
             }
             for id in row.check_ids() {

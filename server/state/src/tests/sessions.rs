@@ -203,3 +203,17 @@ fn reads_find_sessions_by_id_node_and_ttl() {
     machine.run(Command::SessionDestroyV1(sid(7)));
     assert_eq!(machine.changes, [], "an unknown session is success without effect");
 }
+
+#[test]
+fn session_that_lives_by_its_ttl_needs_no_node_from_version_13_on() {
+    let with_ttl = |id, checks| SessionV1 { ttl_ms: 15_000, ..session(id, "far", checks) };
+    let refused = Outcome::Rejected(Rejection::SessionNode);
+    let mut machine = Machine::default();
+    machine.run(Command::StateVersionV1(12));
+    assert_eq!(create(&mut machine, with_ttl(1, &[])), refused);
+
+    machine.run(Command::StateVersionV1(13));
+    assert_eq!(create(&mut machine, with_ttl(1, &["serfHealth"])), refused);
+    assert_eq!(create(&mut machine, SessionV1 { ttl_ms: 0, ..session(1, "far", &[]) }), refused);
+    assert_eq!(create(&mut machine, with_ttl(1, &[])), Outcome::Done);
+}
