@@ -28,6 +28,9 @@ const FILE_PAUSE: Duration = Duration::from_secs(2);
 /// datacenters.
 const POLL_PAUSE: Duration = Duration::from_secs(15);
 
+/// Pause between two runs of a prepared query. It is the time by which a failover is delayed.
+const QUERY_PAUSE: Duration = Duration::from_secs(1);
+
 /// Pauses after failed reads.
 const RETRY: Backoff = Backoff::from_millis(100, 5_000);
 
@@ -36,6 +39,32 @@ const OUTAGE_RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// Receives each answer, whether it has changed or not.
 type Report<'a> = &'a (dyn Fn(DataAnswer) + Sync);
+
+/// The state of one read that outlasts its failures.
+struct ReadProgress {
+    /// Pause before the next retry.
+    pause: Duration,
+    /// The last rows, unless the servers have refused the read since.
+    known: Option<DataAnswer>,
+}
+
+impl ReadProgress {
+    /// Returns the answer for an error.
+    fn on_error(&mut self, error: &ViewError) -> DataAnswer {
+        match (error, &self.known) {
+            // The datacenter has left. The other reads of the template must still reach its file.
+            (ViewError::Rpc(RpcError::NoPathToDatacenter), Some(known)) => {
+                let cause = format!("{error}, so its last known data is used");
+                DataAnswer::Outdated(Box::new(known.clone()), cause)
+            }
+            (ViewError::Rpc(refusal), _) if !refusal.kind().is_outage() => {
+                self.known = None;
+                DataAnswer::Failed(error.to_string())
+            }
+            _ => DataAnswer::Unavailable(error.to_string()),
+        }
+    }
+}
 
 /// Gets the answers for one template.
 pub(super) struct ReadFollower {
@@ -82,18 +111,13 @@ impl ReadFollower {
                 return poll(read, POLL_PAUSE, report).await;
             }
         };
-        let mut pause = RETRY.first;
+        let mut progress = ReadProgress { pause: RETRY.first, known: None };
         loop {
-            let error = self.follow_in_namespace(&question, report, &mut pause).await;
-            report(match &error {
-                ViewError::Rpc(refusal) if !refusal.kind().is_outage() => {
-                    DataAnswer::Failed(error.to_string())
-                }
-                _ => DataAnswer::Unavailable(error.to_string()),
-            });
-            sleep(pause).await;
+            let error = self.follow_in_namespace(&question, report, &mut progress).await;
+            report(progress.on_error(&error));
+            sleep(progress.pause).await;
             let longest = if error == ViewError::Outage { OUTAGE_RETRY_MAX } else { RETRY.longest };
-            pause = RETRY.after(pause).min(longest);
+            progress.pause = RETRY.after(progress.pause).min(longest);
         }
     }
 
@@ -134,15 +158,15 @@ impl ReadFollower {
         &self,
         question: &ViewQuery,
         report: Report<'_>,
-        pause: &mut Duration,
+        progress: &mut ReadProgress,
     ) -> ViewError {
         if !question.namespace.is_empty() {
-            return self.until_error(question, report, pause).await;
+            return self.until_error(question, report, progress).await;
         }
         let moved_to =
             |namespace: &str| ViewQuery { namespace: namespace.into(), ..question.clone() };
         if !self.token_chooses_namespace {
-            return self.until_error(&moved_to(DEFAULT_NAMESPACE), report, pause).await;
+            return self.until_error(&moved_to(DEFAULT_NAMESPACE), report, progress).await;
         }
 
         loop {
@@ -163,22 +187,27 @@ impl ReadFollower {
             tokio::select! {
                 biased;
                 _ = watch.moved_from(&question.namespace) => sleep(RETRY.first).await,
-                error = self.until_error(&question, report, pause) => return error,
+                error = self.until_error(&question, report, progress) => return error,
             }
         }
     }
 
-    /// Reports answers until the view has none. Each of them resets the `pause` for retries.
+    /// Reports answers until the view has none. Each of them resets the pause for retries.
     async fn until_error(
         &self,
         question: &ViewQuery,
         report: Report<'_>,
-        pause: &mut Duration,
+        progress: &mut ReadProgress,
     ) -> ViewError {
-        // The list of datacenters has no index, so a blocking read would not wait.
-        let mut subscription = match question.op {
-            Op::Datacenters => None,
-            _ => match ViewSubscription::new(&self.view, question.clone(), ASK_HOLD) {
+        // These reads have no index, so a blocking read would not wait.
+        let poll_pause = match question.op {
+            Op::Datacenters => Some(POLL_PAUSE),
+            Op::PreparedQueryExecute(_) => Some(QUERY_PAUSE),
+            _ => None,
+        };
+        let mut subscription = match poll_pause {
+            Some(_) => None,
+            None => match ViewSubscription::new(&self.view, question.clone(), ASK_HOLD) {
                 Ok(subscription) => Some(subscription),
                 Err(error) => return error,
             },
@@ -194,25 +223,39 @@ impl ReadFollower {
             };
             let mut answer = match answer {
                 Ok(answer) => self.answer(question, &answer.reply),
-                Err(error) => return error,
+                Err(error) => {
+                    // After a start or a reload, only the disk has the rows of a datacenter that has left.
+                    if error == RpcError::NoPathToDatacenter.into()
+                        && progress.known.is_none()
+                        && let Some(stored) = Box::pin(self.view.stored_reply(question)).await
+                    {
+                        progress.known = Some(self.answer(question, &stored));
+                    }
+                    return error;
+                }
             };
             // Servers do not tell a request without a token that they have left out rows.
             if self.token.is_empty()
                 && answer.is_empty_list()
-                && let Err(refusal) = self.require_some_rows(question).await
+                && let Err(refusal) = self.require_some_rows(question, &answer).await
             {
                 answer = DataAnswer::Failed(refusal.to_string());
             }
+            progress.known = matches!(answer, DataAnswer::Rows(_)).then(|| answer.clone());
+            progress.pause = RETRY.first;
             report(answer);
-            *pause = RETRY.first;
-            if subscription.is_none() {
-                sleep(POLL_PAUSE).await;
+            if let Some(pause) = poll_pause {
+                sleep(pause).await;
             }
         }
     }
 
     /// Fails if the token could see no row of a list, even if there were any.
-    async fn require_some_rows(&self, question: &ViewQuery) -> Result<(), AclError> {
+    async fn require_some_rows(
+        &self,
+        question: &ViewQuery,
+        answer: &DataAnswer,
+    ) -> Result<(), AclError> {
         let caller = self.authorizer.resolve(&self.token).await?.in_namespace(&question.namespace);
         let require = |resource, name: &str| caller.require(resource, Access::Read, Some(name));
         let require_some = |resource, prefix: &[u8]| {
@@ -221,10 +264,14 @@ impl ReadFollower {
             }
             require(resource, &String::from_utf8_lossy(prefix))
         };
+        let require_instances = |service: &Name| {
+            require(Resource::Service, service).and_then(|()| require_some(Resource::Node, b""))
+        };
         match question.op.unordered() {
             Op::KvList { prefix } => require_some(Resource::Key, prefix),
-            Op::HealthService { service, .. } => {
-                require(Resource::Service, service).and_then(|()| require_some(Resource::Node, b""))
+            Op::HealthService { service, .. } => require_instances(service),
+            Op::PreparedQueryExecute(_) => {
+                answer.queried_service().map_or(Ok(()), require_instances)
             }
             Op::Services { .. } => require_some(Resource::Service, b""),
             Op::Nodes { .. } => require_some(Resource::Node, b""),
@@ -254,7 +301,9 @@ impl ReadFollower {
             return DataAnswer::CaRoots(roots.collect());
         }
         let mut rows = reply.body.clone();
-        if self.translates_addresses && !question.dc.is_empty() {
+        let has_failed_over =
+            matches!(&rows, Body::PreparedQueryOutcome(outcome) if outcome.failovers > 0);
+        if self.translates_addresses && (has_failed_over || !question.dc.is_empty()) {
             wan_address::translate(&mut rows);
         }
         DataAnswer::of_rows(rows, reply.meta.filtered)

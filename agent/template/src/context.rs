@@ -132,7 +132,11 @@ impl<'a> RenderContext<'a> {
             self.reads.push((read, self.label(argument)));
         }
         self.is_unanswered |= answer.is_none();
-        Ok(answer)
+
+        let Some(DataAnswer::Outdated(last, cause)) = answer else { return Ok(answer) };
+        let cause = format!("{}: {cause}", self.label(argument));
+        self.outdated.get_or_insert((self.line, cause));
+        Ok(Some(last))
     }
 
     /// Records a read, and returns its data. Without data, the output will be discarded. The

@@ -21,7 +21,7 @@ use crate::vault::{VaultAnswer, VaultRequest};
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[expect(missing_docs, reason = "the line above each variant says what its fields are")]
 pub enum DataRequest {
-    /// Keys, services, nodes or datacenters. `dc` is empty for our datacenter, and `namespace` for that
+    /// Keys, services, nodes, datacenters or a prepared query. `dc` is empty for our datacenter, and `namespace` for that
     /// of the token.
     Cluster { op: Op, dc: Name, namespace: Name },
     /// A file of the configuration centre, with the content that this node should have.
@@ -47,6 +47,8 @@ pub enum DataRequest {
 pub enum DataAnswer {
     /// For [`DataRequest::Cluster`].
     Rows(Arc<Body>),
+    /// The last answer to a read that cannot be repeated now, for this reason. The template uses it.
+    Outdated(Box<DataAnswer>, String),
     /// For [`DataRequest::AppFile`]; `None` if the file does not exist.
     AppFile(Option<AppFile>),
     /// For [`DataRequest::Leaf`].
@@ -72,7 +74,12 @@ pub enum DataAnswer {
 impl DataAnswer {
     /// Returns the answer for rows from a server. `is_filtered` says whether rows were left out
     /// because the token may not read them. If that leaves none, the read has failed.
-    pub fn of_rows(rows: Body, is_filtered: bool) -> Self {
+    pub fn of_rows(mut rows: Body, is_filtered: bool) -> Self {
+        // Servers shuffle the result of a prepared query, which is no change.
+        if let Body::PreparedQueryOutcome(outcome) = &mut rows {
+            outcome.instances.sort_by_key(|row| (row.node.name.clone(), row.service.id.clone()));
+        }
+
         let answer = Self::Rows(Arc::new(rows));
         match answer.is_empty_list() && is_filtered {
             true => Self::Failed("the token may read none of the results".into()),
@@ -88,9 +95,17 @@ impl DataAnswer {
             Body::Nodes(rows) => rows.is_empty(),
             Body::Services(rows) => rows.is_empty(),
             Body::Instances(rows) => rows.is_empty(),
+            Body::PreparedQueryOutcome(outcome) => outcome.instances.is_empty(),
             Body::Node(node) => node.is_none(),
             _ => false,
         }
+    }
+
+    /// Returns the service whose instances a prepared query has looked for, if this is its result.
+    pub fn queried_service(&self) -> Option<&Name> {
+        let Self::Rows(rows) = self else { return None };
+        let Body::PreparedQueryOutcome(outcome) = &**rows else { return None };
+        Some(&outcome.service)
     }
 }
 

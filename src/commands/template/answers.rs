@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cli::client::{self, ApiError, ApiResponse, ApiResult, BlockingClient};
 use model::connect::LeafCertificate;
+use model::query::QueryOutcome;
 use model::row::{CheckV1, KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1};
 use model::rpc::{Body, Instance, Op};
 use model::{LogIndex, Name};
@@ -129,29 +130,41 @@ impl AnswerSource<'_> {
             Op::Nodes { .. } => ("/v1/catalog/nodes".into(), |json| {
                 Body::Nodes(items(json).iter().map(node).collect())
             }),
+            Op::PreparedQueryExecute(execution) => {
+                (client::path("/v1/query", &format!("{}/execute", execution.query)), outcome)
+            }
             Op::Datacenters => ("/v1/catalog/datacenters".into(), |json| Body::Names(names(json))),
             _ => return Err(malformed("this read has no HTTP request")),
         };
         let response = self.get(&path, query, namespace)?;
+        if matches!(op, Op::PreparedQueryExecute(_)) && response.status != StatusCode::OK {
+            return Err(response.error());
+        }
         let json = response.optional()?.unwrap_or_default();
         let is_filtered = response.header("X-Consul-Results-Filtered-By-ACLs").is_some();
         let answer = DataAnswer::of_rows(convert(&json), is_filtered);
         // A request without a token is not told that rows were left out.
         let may_deny = response.header("X-Consul-Default-Acl-Policy") == Some("deny");
         if answer.is_empty_list() && may_deny && !self.agent.has_token() {
-            self.require_read(op, dc, namespace)?;
+            self.require_read(op, &answer, dc, namespace)?;
         }
         Ok(answer)
     }
 
     /// Fails if the agent says that the subject of a list may not be read.
-    fn require_read(&self, op: &Op, dc: &str, namespace: &str) -> ApiResult<()> {
+    fn require_read(
+        &self,
+        op: &Op,
+        answer: &DataAnswer,
+        dc: &str,
+        namespace: &str,
+    ) -> ApiResult<()> {
         let (resource, name) = match op.unordered() {
             Op::KvList { prefix } => ("key", String::from_utf8_lossy(prefix).into_owned()),
             Op::HealthService { service, .. } => ("service", service.to_string()),
             Op::NodeServices { node } => ("node", node.to_string()),
             Op::Nodes { .. } => ("node", String::new()),
-            _ => ("service", String::new()),
+            _ => ("service", answer.queried_service().map(ToString::to_string).unwrap_or_default()),
         };
         if self.agent.denies_read(resource, &name, &[("dc", dc), ("ns", namespace)])? {
             return Err(ApiError::Refused(
@@ -288,4 +301,16 @@ fn check(json: &Value) -> Arc<CheckV1> {
 fn instance(json: &Value) -> Instance {
     let checks = items(&json["Checks"]).iter().map(check).collect();
     Instance { node: node(&json["Node"]), service: service(&json["Service"]), checks }
+}
+
+fn outcome(json: &Value) -> Body {
+    Body::PreparedQueryOutcome(Box::new(QueryOutcome {
+        service: name(&json["Service"]),
+        instances: items(&json["Nodes"]).iter().map(instance).collect(),
+        dns_ttl: name(&json["DNS"]["TTL"]),
+        datacenter: name(&json["Datacenter"]),
+        peer: name(&json["PeerName"]),
+        failovers: small_number(&json["Failovers"]).into(),
+        protected: false,
+    }))
 }

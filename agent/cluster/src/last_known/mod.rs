@@ -543,7 +543,7 @@ impl LastKnown {
     /// agent knows that the token is invalid.
     ///
     /// Callers box this future, because it is large, and nearly no request needs it.
-    async fn find(&self, read: &ReadKey, age_max: Option<Duration>) -> Option<Reply> {
+    pub(crate) async fn find(&self, read: &ReadKey, age_max: Option<Duration>) -> Option<Reply> {
         if self.acl && self.authorizer.is_invalid(&read.token) {
             return None;
         }

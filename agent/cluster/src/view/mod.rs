@@ -379,6 +379,12 @@ impl View {
         self.table.may_be_stored(question)
     }
 
+    /// Returns the last known answer to a question, without asking the servers.
+    pub async fn stored_reply(&self, question: &ViewQuery) -> Option<Reply> {
+        let (last_known, read) = self.table.stored_read(question)?;
+        last_known.find(&read, None).await
+    }
+
     /// Whether no answer may be used now, because of an outage and `acl.down_policy`.
     pub fn is_withheld(&self) -> bool {
         self.table.is_withheld()

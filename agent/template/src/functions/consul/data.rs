@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use model::Name;
 use model::catalog::protection::ProtectionDecision;
+use model::query::QueryExecution;
 use model::row::NameMap;
 use model::rpc::{Body, Instance, Op};
 use model::text::shortened;
@@ -35,6 +36,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("safeTree", 1..=1, |c, a| once(c, a, "", |c, text| some_pairs(c, text, is_leaf))),
     function("service", 0..=MANY, |c, a| once(c, a, "|", |c, text| service(c, text, false))),
     function("connect", 0..=MANY, |c, a| once(c, a, "|", |c, text| service(c, text, true))),
+    function("query", 1..=1, |c, a| once(c, a, "", prepared_query)),
     function("services", 0..=MANY, |c, a| once(c, a, "", services)),
     function("node", 0..=MANY, |c, a| once(c, a, "", node)),
     function("nodes", 0..=MANY, |c, a| once(c, a, "", nodes)),
@@ -158,6 +160,29 @@ fn service(context: &mut RenderContext<'_>, text: &str, connect: bool) -> Fallib
         rows.sort_by_key(|row| (&row.node.name, &row.service.id));
     }
     Ok(Value::list(rows.into_iter().map(records::health_service).collect()))
+}
+
+/// Lists the instances that a prepared query finds, also after a failover.
+fn prepared_query(context: &mut RenderContext<'_>, text: &str) -> Fallible<Value> {
+    if text.is_empty() {
+        return Ok(Value::list(Vec::new()));
+    }
+    let query = QueryArgument::parse(text, "")?;
+    if query.subject.is_empty() {
+        return Err(invalid(text));
+    }
+
+    let execution = QueryExecution {
+        query: query.subject.into(),
+        agent: context.inputs.host.node.as_str().into(),
+        ..QueryExecution::default()
+    };
+    let read = query.read(context, Op::PreparedQueryExecute(Box::new(execution)));
+    let rows: &[Instance] = match context.rows(read, text)? {
+        Some(Body::PreparedQueryOutcome(outcome)) => &outcome.instances,
+        _ => &[],
+    };
+    Ok(Value::list(rows.iter().map(records::health_service).collect()))
 }
 
 /// Parses a query that names no subject.
