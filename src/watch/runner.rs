@@ -10,7 +10,7 @@ use std::time::Duration;
 use agent::config::{Config, HttpListen};
 use agent::problems::process as problems;
 use bytes::Bytes;
-use cli::child::{self, Child, ChildInput, ChildOutput, OrphanPolicy};
+use cli::child::{self, Child, ChildInput, ChildOutput};
 use cli::client::escape;
 use cli::watch::{
     ANSWER_MAX, WAIT, WatchDefinition, WatchError, WatchHandler, WatchHttpCall, WatchSource,
@@ -318,7 +318,7 @@ async fn program(
     command.env("CONSUL_INDEX", index.to_string());
     let input = ChildInput::Bytes(Bytes::from([&encode(data)[..], b"\n"].concat()));
     let mut output = ChildOutput::of(&mut command, OUTPUT_BYTES_MAX)?;
-    let mut child = Child::start(command, input, OrphanPolicy::Loose)?;
+    let mut child = Child::start(command, input)?;
     let ended = tokio::select! {
         biased;
         () = stop.stopping() => {

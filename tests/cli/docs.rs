@@ -251,7 +251,7 @@ fn the_page_on_files_from_git_is_true() {
 
 #[test]
 fn the_page_on_locks_is_true() {
-    follow("docs/using/locks.md", 25);
+    follow("docs/using/locks.md", 40);
 }
 
 #[test]

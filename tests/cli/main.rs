@@ -16,6 +16,7 @@ mod image;
 mod imports;
 mod input;
 mod intention;
+mod jobs;
 mod kv;
 mod ldap;
 mod lease;

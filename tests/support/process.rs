@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
@@ -35,6 +36,18 @@ pub fn command_without_cloud(program: &str) -> Command {
         command.env_remove(name);
     }
     command.env("AWS_EC2_METADATA_DISABLED", "true");
+
+    // Tests that run under `nohup` or in the background ignore these signals, and commands would keep that.
+    // SAFETY: the hook runs between fork and exec, and only makes system calls.
+    #[expect(unsafe_code, reason = "the standard library cannot change the effect of a signal")]
+    unsafe {
+        command.pre_exec(|| {
+            for number in [libc::SIGHUP, libc::SIGINT, libc::SIGQUIT] {
+                libc::signal(number, libc::SIG_DFL);
+            }
+            Ok(())
+        });
+    }
     command
 }
 

@@ -72,6 +72,16 @@ pub(crate) async fn wait_for_exit(
     output: &mut OutputPipe,
     tail: &mut OutputTail,
 ) -> io::Result<ExitStatus> {
+    read_until_exit(group.0.wait(), output, tail).await
+}
+
+/// Like [`wait_for_exit`], for any way to wait for the program.
+pub(crate) async fn read_until_exit(
+    waiting: impl Future<Output = io::Result<ExitStatus>>,
+    output: &mut OutputPipe,
+    tail: &mut OutputTail,
+) -> io::Result<ExitStatus> {
+    let mut waiting = std::pin::pin!(waiting);
     let mut open = true;
     let exit = loop {
         let mut block = [0; 4096];
@@ -81,7 +91,7 @@ pub(crate) async fn wait_for_exit(
                 0 => open = false,
                 length => tail.push(&block[..length]),
             },
-            exit = group.0.wait() => break exit?,
+            exit = &mut waiting => break exit?,
         }
     };
     let rest = async {
@@ -118,7 +128,16 @@ fn start(
     argv: &[String],
     variables: Vec<(String, Option<String>)>,
 ) -> io::Result<(ProcessGroup, OutputPipe)> {
-    let mut command = os::command(argv)
+    let (command, output) = prepare(os::command(argv), variables)?;
+    Ok((ProcessGroup::start(command)?, output))
+}
+
+/// Gives a command its variables, no input, and a pipe for its output. Fails if there is no command.
+pub(crate) fn prepare(
+    command: Option<tokio::process::Command>,
+    variables: Vec<(String, Option<String>)>,
+) -> io::Result<(tokio::process::Command, OutputPipe)> {
+    let mut command = command
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no program is given"))?;
     for (name, value) in variables {
         match value {
@@ -127,7 +146,7 @@ fn start(
         };
     }
     let output = OutputPipe::attach(command.stdin(Stdio::null()))?;
-    Ok((ProcessGroup::start(command)?, output))
+    Ok((command, output))
 }
 
 #[cfg(test)]

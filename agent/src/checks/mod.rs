@@ -37,7 +37,7 @@ mod tcp;
 mod threshold;
 mod udp;
 
-pub(crate) use command::{start_aside, wait_for_exit};
+pub(crate) use command::{prepare, read_until_exit, start_aside, wait_for_exit};
 pub(crate) use docker::{DockerClient, DockerError, DockerStream};
 pub use instances::InstanceProbes;
 pub(crate) use queues::ProbeFiles;

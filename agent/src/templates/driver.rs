@@ -18,6 +18,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::follow::ReadFollower;
 use super::install::{self, AddressVariables, CommandRun, FileInstallOptions};
 use super::listing::{NOT_RENDERED, TemplateListing};
+use super::program::CommandParent;
 use super::schedule::RenderSchedule;
 use super::status::{LastCommand, TemplateState, TemplateStatus, TemplateStatuses};
 use super::vault::VaultSession;
@@ -235,7 +236,9 @@ impl Driver {
                     Some((_, run)) => run.clone(),
                     None => {
                         metrics::counter!("muster.template.reloads").increment(1);
-                        let run = install::run_reload(command, &self.addresses).await;
+                        let run =
+                            install::run_reload(command, &self.addresses, CommandParent::Agent)
+                                .await;
                         runs.push((command.clone(), run.clone()));
                         run
                     }
@@ -396,6 +399,7 @@ impl Driver {
             keeps_rejected: false,
             staged_suffix: "new".into(),
             addresses: self.addresses.clone(),
+            parent: CommandParent::Agent,
         };
         let installation =
             match install::install(&status.definition, &self.host, content, options).await {

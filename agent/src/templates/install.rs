@@ -9,7 +9,7 @@ use rt::os::{FileStamp, shell_words};
 use template::HostFacts;
 
 use super::destination;
-use crate::checks;
+use super::program::{CommandParent, RunningProgram};
 use crate::config::{CommandEnvironment, ReloadCommand, TemplateDefinition};
 use crate::local::status::output::OutputTail;
 
@@ -35,6 +35,8 @@ pub struct FileInstallOptions {
     pub staged_suffix: String,
     /// Variables for the check command.
     pub addresses: AddressVariables,
+    /// The kind of process that runs it.
+    pub parent: CommandParent,
 }
 
 /// The result of installing a rendered file.
@@ -77,8 +79,14 @@ pub async fn install(
     content: Vec<u8>,
     options: FileInstallOptions,
 ) -> Result<InstallResult, String> {
-    let FileInstallOptions { is_secret, runs_commands, keeps_rejected, staged_suffix, addresses } =
-        options;
+    let FileInstallOptions {
+        is_secret,
+        runs_commands,
+        keeps_rejected,
+        staged_suffix,
+        addresses,
+        parent,
+    } = options;
     let staged = with_files(definition, move |it| {
         destination::stage(&it.destination, &content, is_secret, &staged_suffix)
     });
@@ -90,9 +98,9 @@ pub async fn install(
     if let Some(command) = definition.check.as_ref().filter(|_| runs_commands) {
         let path = staged.path.display().to_string();
         let line = command.fill(host, &[("src", &path)]).map_err(|error| error.to_string())?;
+        let environment = CommandEnvironment::default();
         let checked =
-            run(&shell_words(&line), CHECK_TIME_MAX, &CommandEnvironment::default(), &addresses)
-                .await;
+            run(&shell_words(&line), CHECK_TIME_MAX, &environment, &addresses, parent).await;
         if checked.failure.is_some() {
             staged.is_kept = keeps_rejected;
             return Ok(InstallResult { check: Some(checked), ..InstallResult::default() });
@@ -120,8 +128,12 @@ pub(super) async fn stamp(definition: &Arc<TemplateDefinition>) -> Option<FileSt
 }
 
 /// Runs a reload command. After a success, call [`finish_reload`] for each of its templates.
-pub async fn run_reload(command: &ReloadCommand, addresses: &AddressVariables) -> CommandRun {
-    run(&command.words, command.timeout, &command.environment, addresses).await
+pub async fn run_reload(
+    command: &ReloadCommand,
+    addresses: &AddressVariables,
+    parent: CommandParent,
+) -> CommandRun {
+    run(&command.words, command.timeout, &command.environment, addresses, parent).await
 }
 
 /// Records that the reload command of a template has succeeded.
@@ -135,16 +147,16 @@ async fn run(
     timeout: Duration,
     environment: &CommandEnvironment,
     addresses: &AddressVariables,
+    parent: CommandParent,
 ) -> CommandRun {
     let mut variables: Vec<_> = environment.removed.iter().map(|it| (it.clone(), None)).collect();
     variables.extend(addresses.iter().map(|(name, it)| ((*name).to_owned(), Some(it.clone()))));
     variables
         .extend(environment.added.iter().map(|(name, it)| (name.clone(), Some(it.0.to_string()))));
     let mut tail = OutputTail::new(OUTPUT_TAIL_BYTES);
-    let ended = match checks::start_aside(words, variables).await {
-        Ok((mut group, mut output)) => {
-            let exit = checks::wait_for_exit(&mut group, &mut output, &mut tail);
-            let ended = tokio::time::timeout(timeout, exit).await;
+    let ended = match RunningProgram::start(parent, words, variables).await {
+        Ok((program, mut output)) => {
+            let ended = tokio::time::timeout(timeout, program.wait(&mut output, &mut tail)).await;
             if let Err(error) = output.discard_rest() {
                 tracing::warn!(%error, "cannot run cat; programs that a template's command has left running lose their output");
             }

@@ -12,7 +12,8 @@
 //! | `follow` | the tasks that keep the answer of one read current |
 //! | `local_reads`, `srv` | reads of files and of DNS |
 //! | `vault` | gets secrets from Vault, and keeps them valid |
-//! | `install` | checks a new file and puts it in place; runs commands |
+//! | `install` | checks a new file and puts it in place; runs its commands |
+//! | `program` | the process of one command, below the agent or in the foreground |
 //! | `destination` | replaces a file atomically, and remembers that its reload is still to run |
 //! | `pause` | keeps the files while this node leaves the catalog and returns to it |
 //! | `listing` | lists templates as subscribers of configuration files, with the installed releases |
@@ -25,6 +26,7 @@ mod install;
 mod listing;
 mod local_reads;
 pub(crate) mod pause;
+mod program;
 mod schedule;
 mod status;
 #[cfg(test)]
@@ -38,5 +40,6 @@ pub use self::install::{
     run_reload,
 };
 pub use self::local_reads::read_locally;
+pub use self::program::CommandParent;
 pub(crate) use self::status::TemplateStatuses;
 pub use self::vault::VaultSession;

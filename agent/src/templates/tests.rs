@@ -286,7 +286,7 @@ async fn command_is_killed_after_its_timeout() {
         timeout: Duration::from_millis(50),
         environment: Default::default(),
     };
-    let run = super::run_reload(&command, &Vec::new()).await;
+    let run = super::run_reload(&command, &Vec::new(), super::CommandParent::Agent).await;
     assert_eq!((run.exit_code, run.failure.as_deref()), (None, Some("it was killed after 50ms")));
 }
 

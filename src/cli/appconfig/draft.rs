@@ -240,7 +240,7 @@ fn private_folder() -> io::Result<tempfile::TempDir> {
 async fn run_editor(editor: &OsStr, path: &Path) -> CommandResult {
     // The terminal sends the last two to the editor as well, which decides what they mean.
     let listened = [Signal::Hangup, Signal::Terminate, Signal::Interrupt, Signal::Quit];
-    let mut signals = SignalListener::new(&listened)
+    let mut signals = SignalListener::unless_ignored(&listened)
         .map_err(|error| format!("cannot listen for signals: {error}"))?;
     let end =
         async { while !matches!(signals.next().await, Signal::Hangup | Signal::Terminate) {} };

@@ -1,23 +1,26 @@
-//! Runs programs for the user. Each program has its own process group. A signal to the group
-//! reaches all processes that the program has started, and Ctrl-C in the terminal reaches only the
-//! `muster` command.
+//! Runs programs for the user. The agent runs a [`Child`], which has its own process group and no terminal.
+//! A command runs a `Job`, which can use the terminal, and does not outlive the command.
 
+mod job;
 mod output;
 
+pub(crate) use job::{GRACE, Job, JobOutcome};
 pub use output::ChildOutput;
-pub use rt::os::OrphanPolicy;
 
+use std::pin::pin;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rt::os::{self, GroupHandle, Signal};
+use rt::os::{self, GroupHandle};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{ChildStdin, Command};
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Pause between two checks of whether a process group has ended.
 const LOOK: Duration = Duration::from_millis(20);
+
+const NO_PROGRAM: &str = "name a program to run";
 
 /// Standard input of a program.
 pub enum ChildInput {
@@ -29,12 +32,48 @@ pub enum ChildInput {
     Bytes(Bytes),
 }
 
+impl ChildInput {
+    fn stdio(&self) -> Stdio {
+        match self {
+            Self::Empty => Stdio::null(),
+            Self::Ours => Stdio::inherit(),
+            Self::Bytes(_) => Stdio::piped(),
+        }
+    }
+}
+
+/// Input that a program has not read yet, with the pipe to write it to.
+struct PendingInput(Option<(ChildStdin, Bytes)>);
+
+impl PendingInput {
+    fn new(input: ChildInput, pipe: Option<ChildStdin>) -> Self {
+        Self(match input {
+            ChildInput::Bytes(bytes) => pipe.map(|pipe| (pipe, bytes)),
+            ChildInput::Empty | ChildInput::Ours => None,
+        })
+    }
+
+    /// Writes input until `wait` has completed. Closes the pipe after the last byte.
+    async fn write_during<T>(&mut self, wait: impl Future<Output = T>) -> T {
+        let mut wait = pin!(wait);
+        if let Some((pipe, bytes)) = &mut self.0 {
+            tokio::select! {
+                biased;
+                result = &mut wait => return result,
+                // Ignore a write error, because a program need not read all of its input.
+                _ = pipe.write_all_buf(bytes) => {}
+            }
+            self.0 = None;
+        }
+        wait.await
+    }
+}
+
 /// A running program.
 pub struct Child {
     process: tokio::process::Child,
     group: GroupHandle,
-    /// Input that the program has not read yet, with the pipe to write it to.
-    input: Option<(ChildStdin, Bytes)>,
+    input: PendingInput,
 }
 
 /// How a program ended. `Err` describes a failure in the wording of Go's standard library.
@@ -43,28 +82,19 @@ pub type ChildExit = Result<(), String>;
 /// Builds a command from a program and its arguments. With `shell`, joins the words to one line
 /// that the shell runs.
 pub fn command(words: &[String], shell: bool) -> Result<Command, String> {
-    let words = if shell { &os::user_shell_words(&words.join(" ")) } else { words };
-    os::command(words).ok_or_else(|| "name a program to run".to_owned())
+    os::command(&program_words(words, shell)).ok_or_else(|| NO_PROGRAM.to_owned())
+}
+
+fn program_words(words: &[String], shell: bool) -> Vec<String> {
+    if shell { os::user_shell_words(&words.join(" ")) } else { words.to_vec() }
 }
 
 impl Child {
     /// Starts the program.
-    pub fn start(
-        mut command: Command,
-        input: ChildInput,
-        tie: OrphanPolicy,
-    ) -> Result<Self, String> {
-        let stdin = match &input {
-            ChildInput::Empty => Stdio::null(),
-            ChildInput::Ours => Stdio::inherit(),
-            ChildInput::Bytes(_) => Stdio::piped(),
-        };
-        let (mut process, group) = GroupHandle::spawn(command.stdin(stdin), tie)
+    pub fn start(mut command: Command, input: ChildInput) -> Result<Self, String> {
+        let (mut process, group) = GroupHandle::spawn(command.stdin(input.stdio()))
             .map_err(|error| format!("{}: {error}", command.as_std().get_program().display()))?;
-        let input = match (input, process.stdin.take()) {
-            (ChildInput::Bytes(bytes), Some(pipe)) => Some((pipe, bytes)),
-            _ => None,
-        };
+        let input = PendingInput::new(input, process.stdin.take());
         Ok(Self { process, group, input })
     }
 
@@ -76,21 +106,8 @@ impl Child {
     /// Waits until the program has ended. The caller may drop the returned future and call this
     /// function again.
     pub async fn wait(&mut self) -> ChildExit {
-        if let Some((pipe, bytes)) = &mut self.input {
-            tokio::select! {
-                biased;
-                ended = self.process.wait() => return outcome(ended),
-                // Ignore a write error, because a program need not read all of its input.
-                _ = pipe.write_all_buf(bytes) => {}
-            }
-            self.input = None;
-        }
-        outcome(self.process.wait().await)
-    }
-
-    /// Forwards a signal to the program, but not to the rest of its group.
-    pub(crate) fn forward(&self, signal: Signal) -> Result<(), String> {
-        self.group.signal_leader(signal).map_err(|error| error.to_string())
+        let ended = self.input.write_during(self.process.wait()).await;
+        outcome(ended.map_err(|error| error.to_string())?)
     }
 
     /// Asks the process group to end, on Unix with SIGTERM, and waits until all its processes have
@@ -107,7 +124,7 @@ impl Child {
     }
 
     /// Kills the process group, and waits until the program has ended.
-    pub(crate) async fn kill(&mut self) -> Result<(), String> {
+    async fn kill(&mut self) -> Result<(), String> {
         self.group.kill().map_err(|error| format!("cannot kill {}: {error}", self.id()))?;
         let _ = self.wait().await;
         Ok(())
@@ -122,8 +139,7 @@ impl Child {
     }
 }
 
-fn outcome(ended: std::io::Result<ExitStatus>) -> ChildExit {
-    let status = ended.map_err(|error| error.to_string())?;
+fn outcome(status: ExitStatus) -> ChildExit {
     match (status.code(), os::ending_signal(status)) {
         (Some(0), _) => Ok(()),
         (Some(code), _) => Err(format!("exit status {code}")),

@@ -1,5 +1,5 @@
 //! Receives the signals that end a command. For a command that runs a program, also receives those
-//! that are forwarded to the program.
+//! that are forwarded to the program. A signal that was ignored at the start stays ignored.
 
 use std::pin::pin;
 
@@ -8,8 +8,8 @@ use rt::os::{Signal, SignalListener};
 /// Signals that stop a command.
 const STOPPING: [Signal; 2] = [Signal::Interrupt, Signal::Terminate];
 
-/// Signals that are forwarded to the program, as in Consul. All other signals have their usual
-/// effect on the command.
+/// Signals that are forwarded to the program, as in Consul. SIGTSTP suspends the command too. All other
+/// signals have their usual effect on the command.
 const FORWARDED: [Signal; 8] = [
     Signal::Hangup,
     Signal::Quit,
@@ -24,7 +24,8 @@ const FORWARDED: [Signal; 8] = [
 /// Waits for SIGINT or SIGTERM, so that a command can finish its work before it ends. All other
 /// signals keep their usual effect.
 pub async fn interrupted() -> Result<(), String> {
-    SignalListener::new(&STOPPING).map_err(|error| format!("cannot listen: {error}"))?.next().await;
+    let listener = SignalListener::unless_ignored(&STOPPING);
+    listener.map_err(|error| format!("cannot listen: {error}"))?.next().await;
     Ok(())
 }
 
@@ -43,7 +44,7 @@ pub struct Signals(SignalListener);
 impl Signals {
     /// Installs the handlers of the signals.
     pub fn listen() -> Result<Self, String> {
-        let listener = SignalListener::new(&[&STOPPING[..], &FORWARDED].concat());
+        let listener = SignalListener::unless_ignored(&[&STOPPING[..], &FORWARDED].concat());
         listener.map(Self).map_err(|error| format!("cannot listen for signals: {error}"))
     }
 
@@ -57,16 +58,23 @@ impl Signals {
 
     /// Waits for a signal that stops the command. For use while no program is running. During that
     /// time, SIGHUP and SIGQUIT stop the command too, because there is no program to which they
-    /// could be forwarded.
+    /// could be forwarded. SIGTSTP suspends the command.
     pub async fn stop(&mut self) {
         loop {
             match self.next().await {
                 SignalMeaning::Stop | SignalMeaning::Forward(Signal::Hangup | Signal::Quit) => {
                     return;
                 }
+                SignalMeaning::Forward(Signal::Suspend) => rt::os::suspend_process(),
                 SignalMeaning::Forward(_) => {}
             }
         }
+    }
+
+    /// Waits for SIGINT or SIGTERM. For use while a command cleans up, which no other signal may cut short: a
+    /// terminal that is closed sends SIGHUP twice.
+    pub(crate) async fn interrupt(&mut self) {
+        while self.next().await != SignalMeaning::Stop {}
     }
 
     /// Waits for a request that creates something on the servers, such as a session. Returns `None`

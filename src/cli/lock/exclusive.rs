@@ -12,7 +12,7 @@ use super::{HeldLock, LEFT_ALONE, WAIT, remaining};
 const FLAGS: &str = "3304740253564472344";
 /// Pause before the next attempt if the lock is refused although no session holds it. The reason
 /// for the refusal is an active lock-delay.
-const REFUSED_PAUSE: Duration = Duration::from_secs(5);
+const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct ExclusiveLock<'a> {
     pub(super) client: KvClient<'a>,
@@ -92,8 +92,7 @@ impl ExclusiveLock<'_> {
     /// Returns the index from which to watch the lock, and the environment variables for the
     /// program. One of them is a number that is higher for each new holder of the lock.
     async fn held(&self, session: &str) -> Result<HeldLock, String> {
-        let (entry, index) =
-            self.read(ReadOptions { consistent: true, ..ReadOptions::NOW }).await?;
+        let (entry, index) = self.read(ReadOptions::CONFIRMED).await?;
         let Some(entry) = entry.filter(|entry| entry.session.as_deref() == Some(session)) else {
             return Err("the lock was lost immediately".to_owned());
         };
@@ -106,6 +105,12 @@ impl ExclusiveLock<'_> {
             ("MUSTER_LOCK_FENCE", entry.modify_index.to_string()),
         ];
         Ok(HeldLock { index, facts })
+    }
+
+    /// Returns whether this session holds the lock now.
+    pub(super) async fn is_held(&self, session: &str) -> Result<bool, String> {
+        let (entry, _) = self.read(ReadOptions::CONFIRMED).await?;
+        Ok(entry.is_some_and(|entry| entry.session.as_deref() == Some(session)))
     }
 
     /// Waits until this session no longer holds the lock, or until the command can no longer verify

@@ -42,6 +42,9 @@ impl ReadOptions {
     /// Parameters that read one key without waiting.
     pub(super) const NOW: ReadOptions =
         ReadOptions { recurse: false, consistent: false, index: 0, wait: Duration::ZERO };
+
+    /// Like [`ReadOptions::NOW`], for an answer that must not be outdated.
+    pub(super) const CONFIRMED: ReadOptions = ReadOptions { consistent: true, ..Self::NOW };
 }
 
 impl KvClient<'_> {

@@ -5,27 +5,29 @@
 //!
 //! The command watches its lock in two ways: a blocking read follows the lock's key, and renewals
 //! check the session. If it is no longer certain that the session holds the lock, the command ends
-//! the program within [`GRACE`]. That time is shorter than the session's lock-delay, during which
+//! the job within [`GRACE`](crate::child::GRACE). That time is shorter than the session's lock-delay, during which
 //! no other client can acquire the lock.
 
 mod exclusive;
 mod kv_client;
+mod once;
 mod options;
 mod semaphore;
 
 use std::pin::pin;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use self::exclusive::ExclusiveLock;
 use self::options::LockOptions;
 use self::semaphore::Semaphore;
+use super::child::{ChildExit, JobOutcome};
 use super::client::identity::greet;
 use super::client::{ApiClient, BlockingClient, Session, SessionEndBehavior, SessionSettings};
 use super::console::flags::ParsedArgs;
 use super::console::out;
-use super::console::signals::{SignalMeaning, Signals};
+use super::console::signals::Signals;
 use super::{Command, CommandResult, Failure, verbatim};
 
 pub(super) const COMMAND: Command = Command {
@@ -34,25 +36,24 @@ pub(super) const COMMAND: Command = Command {
 Waits until the lock below the prefix is free, acquires it, runs the program, and releases the lock.
 Keys have the layout that Consul's clients use, so both respect each other's locks.
 
-If the lock is lost, or this command can no longer verify that it holds the lock, the program gets
-SIGTERM, and SIGKILL 5 s later. The same happens when this command is stopped. The program's
-environment has CONSUL_LOCK_HELD, MUSTER_LOCK_KEY and MUSTER_LOCK_SESSION. Without -n it also has
-MUSTER_LOCK_INDEX and MUSTER_LOCK_FENCE, a number that grows with each holder.
+If the lock is lost, or this command can no longer verify that it holds the lock, the program and its
+descendants get SIGTERM, and SIGKILL 5 s later. The same happens when this command is stopped, or a
+signal ends the program. The program's environment has CONSUL_LOCK_HELD, MUSTER_LOCK_KEY and
+MUSTER_LOCK_SESSION. Without -n it also has MUSTER_LOCK_INDEX and MUSTER_LOCK_FENCE, a number that
+grows with each holder.
 
-    muster lock jobs/nightly /usr/local/bin/nightly
+    muster lock -once-per=24h jobs/nightly /usr/local/bin/nightly
     muster lock -queue deploy/web ./deploy
     muster lock -n=3 -timeout=10s -child-exit-code jobs/import 'cd /data && ./import'
 
-Exit code: 0; 1 if the lock could not be acquired or released; 2 with -child-exit-code if the
-program failed.",
+Exit code: 0, also if -once-per has skipped the program; 1 if the lock could not be acquired or
+released; 2 with -child-exit-code if the program failed; that of -busy-exit-code.",
     arguments: "<prefix> <program> [<argument>…]",
     flags: || options::FLAGS.to_vec(),
     client: true,
     run,
 };
 
-/// Time between SIGTERM and SIGKILL. Must be below the lock-delay of 15 s.
-const GRACE: Duration = Duration::from_secs(5);
 /// Longest wait of one blocking read.
 const WAIT: Duration = Duration::from_secs(15);
 /// Time limit of a request that does not block. While there is no leader, servers may hold a
@@ -69,6 +70,18 @@ struct HeldLock {
     facts: Vec<(&'static str, String)>,
 }
 
+/// The end of the wait for a lock.
+enum Turn {
+    /// The program may run.
+    Run(HeldLock),
+    /// The lock is held, but the program has already succeeded in the period of `-once-per`.
+    Done,
+    /// Another client has held the lock until the timeout.
+    Busy,
+    /// A signal has stopped the command.
+    Stopped,
+}
+
 enum Lock<'a> {
     Exclusive(ExclusiveLock<'a>),
     Semaphore(Semaphore<'a>),
@@ -83,6 +96,27 @@ impl Lock<'_> {
         match self {
             Lock::Exclusive(lock) => lock.acquire(session, by).await,
             Lock::Semaphore(lock) => lock.acquire(session, by).await,
+        }
+    }
+
+    /// Fails unless the servers say that the session holds the lock, and will for another TTL.
+    async fn confirm(&self, session: &Session) -> Result<(), String> {
+        let id = &session.id;
+        let asking = async {
+            Ok::<_, String>(
+                session.renew().await?
+                    && match self {
+                        Lock::Exclusive(lock) => lock.is_held(id).await?,
+                        Lock::Semaphore(lock) => lock.is_held(id).await?,
+                    },
+            )
+        };
+
+        match timeout(REQUEST_MAX, asking).await {
+            Ok(Ok(true)) => Ok(()),
+            Ok(Ok(false)) => Err(format!("session {id} no longer holds it")),
+            Ok(Err(error)) => Err(format!("it cannot be confirmed: {error}")),
+            Err(_) => Err("it cannot be confirmed: no response from the agent".to_owned()),
         }
     }
 
@@ -144,50 +178,91 @@ async fn hold(agent: &ApiClient, options: &LockOptions) -> CommandResult {
         return Err(verbatim(NOT_TAKEN));
     };
     let mut kept = pin!(session.keep());
-    let taken = tokio::select! {
-        biased;
-        () = signals.stop() => Ok(None),
-        why = &mut kept => Err(why),
-        taken = lock.acquire(&session.id, by) => taken,
+    let marker = options.marker(agent);
+    let acquiring = async {
+        let Some(held) = lock.acquire(&session.id, by).await? else { return Ok(Turn::Busy) };
+        if let Some(marker) = &marker
+            && marker.is_done().await?
+        {
+            return Ok(Turn::Done);
+        }
+        // The command may have been suspended since the lock was acquired.
+        if session.may_have_ended() {
+            lock.confirm(&session).await?;
+        }
+        Ok::<_, String>(Turn::Run(held))
     };
-    let held = match taken {
-        Ok(Some(held)) => held,
-        failed => {
-            // Release the lock before ending the session, in case the lock was acquired at the last
-            // moment. A session that ends while it holds a key starts a lock-delay, which would
-            // block the next holder.
-            if failed.is_ok() {
-                let _ = lock.release(&session.id).await;
-            }
+    let turn = tokio::select! {
+        biased;
+        () = signals.stop() => Ok(Turn::Stopped),
+        why = &mut kept => {
             let _ = session.destroy().await;
-            return Err(verbatim(match failed {
-                Err(error) => format!("Lock acquisition failed: {error}"),
-                Ok(_) => NOT_TAKEN.to_owned(),
-            }));
+            return Err(verbatim(format!("Lock acquisition failed: {why}")));
+        }
+        turn = acquiring => turn,
+    };
+
+    let has_failed = match turn {
+        Ok(Turn::Run(held)) => {
+            let lost = async {
+                tokio::select! {
+                    biased;
+                    why = &mut kept => why,
+                    why = lock.lost(&session.id, held.index) => why,
+                }
+            };
+            let confirm = async || lock.confirm(&session).await;
+            Some(supervise(options, &held, &mut signals, lost, confirm).await)
+        }
+        Ok(Turn::Done) => {
+            options.say("The program has already succeeded in this period");
+            None
+        }
+        Ok(Turn::Busy) => return give_up(&lock, &session, busy(options)).await,
+        Ok(Turn::Stopped) => return give_up(&lock, &session, verbatim(NOT_TAKEN)).await,
+        Err(error) => {
+            let failure = verbatim(format!("Lock acquisition failed: {error}"));
+            return give_up(&lock, &session, failure).await;
         }
     };
-    let failed = {
-        let mut lost = pin!(lock.lost(&session.id, held.index));
-        let lost = async {
-            tokio::select! {
-                biased;
-                why = &mut kept => why,
-                why = &mut lost => why,
-            }
+
+    let ending = async {
+        let recorded = match &marker {
+            Some(marker) if has_failed == Some(false) => marker.set_done().await,
+            _ => Ok(()),
         };
-        supervise(options, &held, &mut signals, lost).await
+        let ended = end(options, &lock, &session).await;
+        recorded.map_err(|error| {
+            verbatim(format!(
+                "The program has succeeded, but may run again in this period: {error}"
+            ))
+        })?;
+        ended
     };
     tokio::select! {
         biased;
         // Wait for a signal too, in case the agent does not respond.
-        () = signals.stop() => {
+        () = signals.interrupt() => {
             let id = &session.id;
             let text = format!("Lock release failed: interrupted; session {id} will expire");
             return Err(verbatim(text));
         }
-        ended = end(options, &lock, &session) => ended?,
+        ended = ending => ended?,
     }
-    if failed && options.child_exit_code { Err(Failure::Code(2)) } else { Ok(()) }
+    if has_failed == Some(true) && options.child_exit_code { Err(Failure::Code(2)) } else { Ok(()) }
+}
+
+fn busy(options: &LockOptions) -> Failure {
+    options.busy_exit_code.map_or_else(|| verbatim(NOT_TAKEN), Failure::Code)
+}
+
+/// Ends the session of a command that has not run its program, and returns the failure.
+async fn give_up(lock: &Lock<'_>, session: &Session, failure: Failure) -> CommandResult {
+    // The lock may have been acquired at the last moment. A session that ends while it holds a key starts a
+    // lock-delay, which would block the next holder.
+    let _ = lock.release(&session.id).await;
+    let _ = session.destroy().await;
+    Err(failure)
 }
 
 /// Creates the session for the lock. Returns `None` if a signal arrives meanwhile.
@@ -198,8 +273,9 @@ async fn create_session(
     signals: &mut Signals,
 ) -> Result<Option<Session>, Failure> {
     options.say("Attempting lock acquisition");
+    let settings = SessionSettings::of_command(&options.name, lock.behavior());
     let creating =
-        Session::create(agent, SessionSettings::of_command(&options.name, lock.behavior()));
+        Session::create(agent, SessionSettings { lock_delay: options.lock_delay, ..settings });
     let remove = async |session: Session| _ = session.destroy().await;
     signals.create_unless_stopped(creating, remove).await.map_err(|error| {
         verbatim(format!("Lock acquisition failed: failed to create session: {error}"))
@@ -225,64 +301,64 @@ async fn end(options: &LockOptions, lock: &Lock<'_>, session: &Session) -> Comma
     Ok(())
 }
 
-/// Runs the program until it ends. Ends the program on a signal, or when the lock is lost. Returns
-/// whether the program failed or had to be ended.
+/// Runs the job until it ends. Ends it on a signal, or when the lock is lost. Returns whether the program
+/// failed or had to be ended.
 async fn supervise(
     options: &LockOptions,
     held: &HeldLock,
     signals: &mut Signals,
     lost: impl Future<Output = String>,
+    confirm: impl AsyncFn() -> Result<(), String>,
 ) -> bool {
     options.say("Starting handler");
-    let mut child = match options.command(held) {
-        Ok(child) => child,
+    let mut job = match options.start_job(held).await {
+        Ok(job) => job,
         Err(error) => {
             out::error(format!("Error starting handler: {error}"));
             return true;
         }
     };
+
     let mut lost = pin!(lost);
-    loop {
-        tokio::select! {
-            biased;
-            signal = signals.next() => match signal {
-                SignalMeaning::Forward(signal) => {
-                    if let Err(error) = child.forward(signal) {
-                        out::error(format!("Warning, could not forward signal: {error}"));
-                    }
-                }
-                SignalMeaning::Stop => {
-                    options.say("Shutdown triggered, killing child");
-                    break;
-                }
-            },
-            why = &mut lost => {
-                out::error(format!("Lock lost, killing child: {why}"));
-                break;
-            }
-            ended = child.wait() => {
-                if let Err(error) = &ended {
-                    out::error(format!("Error running handler: {error}"));
-                }
-                options.say("Child terminated, releasing lock");
-                return ended.is_err();
+    let outcome = job.supervise(Some(signals), &mut lost, confirm).await;
+    let has_failed = match &outcome {
+        JobOutcome::Finished(exit) => {
+            job.release().await;
+            let has_failed = report(exit);
+            options.say("Child terminated, releasing lock");
+            return has_failed;
+        }
+        JobOutcome::Interrupted(exit) => report(exit),
+        JobOutcome::Stopped => {
+            options.say("Shutdown triggered, killing child");
+            true
+        }
+        JobOutcome::Revoked(why) => {
+            out::error(format!("Lock lost, killing child: {why}"));
+            true
+        }
+    };
+
+    options.say(format!("Terminating child pid {}", job.id()));
+    match job.end(Some(signals)).await {
+        Ok(()) => options.say("Child terminated"),
+        Err(error) if matches!(outcome, JobOutcome::Revoked(_)) => out::error(error),
+        Err(error) => {
+            out::error(format!("{error}. Keeping the lock until they have ended"));
+            tokio::select! {
+                biased;
+                () = signals.interrupt() => {}
+                why = lost => out::error(format!("Lock lost: {why}")),
+                () = job.wait_until_gone() => {}
             }
         }
     }
-    options.say(format!("Terminating child pid {}", child.id()));
-    let in_time = tokio::select! {
-        biased;
-        // A second signal kills the program immediately.
-        () = signals.stop() => None,
-        ended = child.end(GRACE) => Some(ended),
-    };
-    let ended = match in_time {
-        Some(ended) => ended,
-        None => child.kill().await,
-    };
-    match ended {
-        Ok(()) => options.say("Child terminated"),
-        Err(error) => out::error(error),
-    }
-    true
+    has_failed
+}
+
+/// Prints the failure of a program. Returns whether there was one.
+fn report(exit: &ChildExit) -> bool {
+    exit.as_ref()
+        .inspect_err(|error| out::error(format!("Error running handler: {error}")))
+        .is_err()
 }

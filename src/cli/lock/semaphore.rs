@@ -128,6 +128,13 @@ impl<'a> Semaphore<'a> {
         HeldLock { index: 0, facts }
     }
 
+    /// Returns whether this session holds a slot now.
+    pub(super) async fn is_held(&self, session: &str) -> Result<bool, String> {
+        let (slots, _) =
+            self.slots(ReadOptions { recurse: true, ..ReadOptions::CONFIRMED }).await?;
+        Ok(slots.holders.contains(session))
+    }
+
     /// Waits until this session no longer holds a slot, or until the command can no longer verify
     /// that the session holds one. Returns the reason.
     pub(super) async fn lost(&self, session: &str, mut index: u64) -> String {

@@ -7,12 +7,12 @@ use model::api::json::indented;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::child::{self, Child, ChildInput, OrphanPolicy};
+use crate::child::{ChildInput, Job};
 use crate::client::identity::greet;
 use crate::client::{ApiClient, BlockingClient};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use crate::console::out;
-use crate::console::signals::{SignalMeaning, Signals};
+use crate::console::signals::Signals;
 use crate::watch::{
     ANSWER_MAX, WAIT, WatchError, WatchParameters, WatchSource, WatchSpec, WatchState, encode,
     next_change,
@@ -68,8 +68,6 @@ each release that is made after the start, with its author, comment and differen
     run,
 };
 
-/// Time between SIGTERM and SIGKILL for a program that still runs when the watch is stopped.
-const GRACE: Duration = Duration::from_secs(5);
 /// Time limit of a request that does not block.
 const REQUEST_MAX: Duration = Duration::from_secs(12);
 
@@ -153,34 +151,19 @@ impl Watch {
         data: Vec<u8>,
         signals: &mut Signals,
     ) -> Result<HandlerOutcome, Failure> {
-        let mut command = child::command(&self.program, self.shell)?;
-        command.env("CONSUL_INDEX", index.to_string());
-        let mut child =
-            Child::start(command, ChildInput::Bytes(Bytes::from(data)), OrphanPolicy::Close)
-                .map_err(|error| Failure::Verbatim(format!("Error starting handler: {error}")))?;
-        loop {
-            tokio::select! {
-                biased;
-                signal = signals.next() => match signal {
-                    SignalMeaning::Forward(signal) => {
-                        if let Err(error) = child.forward(signal) {
-                            out::error(format!("Warning, could not forward signal: {error}"));
-                        }
-                    }
-                    SignalMeaning::Stop => break,
-                },
-                ended = child.wait() => {
-                    return match ended {
-                        Ok(()) => Ok(HandlerOutcome::Continue),
-                        Err(error) => {
-                            Err(Failure::Verbatim(format!("Error executing handler: {error}")))
-                        }
-                    };
-                }
-            }
+        let input = ChildInput::Bytes(Bytes::from(data));
+        let starting = Job::start(&self.program, self.shell, input, |command| {
+            command.env("CONSUL_INDEX", index.to_string());
+            Ok(())
+        });
+        let failed = |step, error| Failure::Verbatim(format!("Error {step} handler: {error}"));
+        let (job, ()) = starting.await.map_err(|error| failed("starting", error))?;
+
+        match job.run(Some(signals)).await {
+            Some(Ok(())) => Ok(HandlerOutcome::Continue),
+            Some(Err(error)) => Err(failed("executing", error)),
+            None => Ok(HandlerOutcome::Stop),
         }
-        child.end(GRACE).await?;
-        Ok(HandlerOutcome::Stop)
     }
 }
 

@@ -109,6 +109,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         keeps_rejected: given.is("keep-stage-file"),
         staged_suffix: std::process::id().to_string(),
         addresses,
+        parent: templates::CommandParent::Foreground,
     };
     Ok(agent.run(install(&definition, &host, content, options))?)
 }
@@ -242,7 +243,7 @@ async fn install(
         format!("{path} is up to date")
     });
     if let Some(command) = definition.reload.as_ref().filter(|_| installation.needs_reload) {
-        report("reload", templates::run_reload(command, &options.addresses).await)?;
+        report("reload", templates::run_reload(command, &options.addresses, options.parent).await)?;
         templates::finish_reload(definition).await?;
     }
     Ok(())

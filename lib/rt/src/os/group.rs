@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::process::{Child, Command};
 
-use super::{GroupHandle, OrphanPolicy};
+use super::GroupHandle;
 
 /// A program that leads a process group. Dropping this value kills the whole group, unless the
 /// program has already ended.
@@ -15,7 +15,7 @@ impl ProcessGroup {
     /// Starts the program. Consumes `command`, because it holds copies of the write ends of the
     /// output pipes. Reading the output only ends when all copies are closed.
     pub fn start(mut command: Command) -> io::Result<Self> {
-        let (leader, group) = GroupHandle::spawn(&mut command, OrphanPolicy::Loose)?;
+        let (leader, group) = GroupHandle::spawn(&mut command)?;
         Ok(Self(leader, group))
     }
 

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `files` | private files, syncs and renames, free space |
 //! | `process`, `open_files` | shells, process groups, pipes, and the limit of open files |
+//! | `job` | the program of a command in the foreground, with all its descendants and the terminal |
 //! | `signals`, `service` | signals and Ctrl-C; systemd and the services of Windows |
 //! | `sockets`, `datagram` | options of TCP and UDP sockets |
 //! | `refusal` | whether a closed port or a firewall has refused a connection |
@@ -38,6 +39,7 @@ pub use self::system::files::{
     open_or_create, position, private_folder_permissions, rename, reserve_space, set_mode,
     set_owner, stdin_file, sync_file, sync_folder, write_all_at,
 };
+pub use self::system::job::{JobHandle, job_command, suspend_process};
 pub use self::system::local_sockets::{
     DOCKER_SCHEME, DOCKER_SOCKET, SYSLOG_SOCKETS, SyslogSocket, UnixDatagram, UnixListener,
     UnixStream, check_unix_sockets, connect_docker, connect_unix_datagram, listen_unix,
@@ -61,8 +63,8 @@ pub(crate) use self::system::sockets::{
 };
 pub use self::system::terminal::{RawTerminal, can_draw, open_keyboard, read_hidden_line};
 pub use self::types::{
-    AccountKind, DiskSpace, FileAccess, MachineDescription, MachineMemory, OrphanPolicy,
-    ProcessUsage, ServiceState, Signal, ThreadTimes,
+    AccountKind, DiskSpace, FileAccess, JobEvent, MachineDescription, MachineMemory, ProcessUsage,
+    ServiceState, Signal, SuspendCause, ThreadTimes,
 };
 #[cfg(unix)]
 use self::unix as system;

@@ -1,6 +1,7 @@
 //! The values that the functions of all systems take and return.
 
 use std::collections::BTreeMap;
+use std::process::ExitStatus;
 use std::time::Duration;
 
 /// The permissions and the owner of a file on Unix.
@@ -32,17 +33,26 @@ pub struct DiskSpace {
     pub free: u64,
 }
 
-/// The effect of this process's death on a started program.
+/// A change of a job to which its command must react.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OrphanPolicy {
-    /// The kernel kills the program, so that it does not keep running without supervision. Linux
-    /// does not kill the processes that the program has started, and macOS kills nothing.
-    ///
-    /// Linux acts when the thread that started the program ends. So start the program from a
-    /// thread that lives as long as this process.
-    Close,
-    /// The program keeps running.
-    Loose,
+pub enum JobEvent {
+    /// The program has ended by itself.
+    Finished(ExitStatus),
+    /// The program has ended because of a signal, or may have.
+    Interrupted(ExitStatus),
+    /// The job and its command must be suspended.
+    Suspend(SuspendCause),
+}
+
+/// The reason for which a job is suspended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SuspendCause {
+    /// The command has got SIGTSTP.
+    SignalToCommand,
+    /// The job has got SIGTSTP, usually because it had the terminal when Ctrl-Z was typed.
+    SignalToJob,
+    /// The job needs the terminal, and its command runs in the background.
+    NeedsTerminal,
 }
 
 /// A signal that a process can handle. Windows has only the first three.

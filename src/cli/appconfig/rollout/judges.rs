@@ -8,7 +8,7 @@ use reqwest::redirect::Policy;
 use tokio::time::timeout;
 
 use super::options::RolloutOptions;
-use crate::child::{self, Child, ChildInput, ChildOutput, OrphanPolicy};
+use crate::child::{ChildInput, ChildOutput, Job};
 
 /// Time limit of a probe, until the head of its response.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(5);
@@ -68,18 +68,17 @@ impl<'a> Judges<'a> {
     async fn check(&self, addresses: &[IpAddr]) -> Result<(), String> {
         let Some(line) = &self.options.check else { return Ok(()) };
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-        let mut command = child::command(std::slice::from_ref(line), true)?;
-        command.env("MUSTER_ROLLOUT_ADDRESSES", addresses.join(" "));
-        let mut output = ChildOutput::of(&mut command, OUTPUT_BYTES_MAX)?;
+        let starting = Job::start(std::slice::from_ref(line), true, ChildInput::Empty, |command| {
+            command.env("MUSTER_ROLLOUT_ADDRESSES", addresses.join(" "));
+            ChildOutput::of(command, OUTPUT_BYTES_MAX)
+        });
+        let (job, mut output) = starting.await?;
 
-        let mut child = Child::start(command, ChildInput::Empty, OrphanPolicy::Close)?;
-        let why = match output.read_beside(timeout(CHECK_TIME_MAX, child.wait())).await {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(why)) => why,
-            Err(_) => {
-                child.kill().await?;
-                format!("no result in {CHECK_TIME_MAX:?}")
-            }
+        // The time limit drops the job, which kills it.
+        let why = match output.read_beside(timeout(CHECK_TIME_MAX, job.run(None))).await {
+            Ok(Some(Ok(()))) => return Ok(()),
+            Ok(Some(Err(why))) => why,
+            Ok(None) | Err(_) => format!("no result in {CHECK_TIME_MAX:?}"),
         };
 
         let output = output.text().replace('\n', " ");

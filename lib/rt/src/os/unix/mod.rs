@@ -3,6 +3,8 @@
 mod arrival;
 pub(super) mod datagram;
 pub(super) mod files;
+mod huge_pages;
+pub(super) mod job;
 pub(super) mod local_sockets;
 pub(super) mod machine;
 pub(super) mod open_files;

@@ -60,9 +60,6 @@ pub fn open_file_usage() -> Option<(u64, u64)> {
 ///
 /// A higher limit harms some programs. Programs that use select(2) break with file numbers above
 /// 1,023. Other programs close every file number up to the limit before they begin.
-///
-/// If this process has not raised its limit, the command is left unchanged. A hook before exec
-/// would make the standard library use fork(2) instead of the cheaper posix_spawn(3).
 pub(super) fn with_given_open_files(command: &mut Command) {
     let Some(given) = GIVEN.get() else { return };
     // SAFETY: the hook runs between fork and exec. It makes one system call, allocates no memory

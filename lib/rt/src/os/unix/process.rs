@@ -10,15 +10,14 @@ use std::task::{Context, Poll};
 
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal as RawSignal, getpid, getppid, kill_process, kill_process_group,
-    test_kill_process_group,
+    Pid, Signal as RawSignal, kill_process, kill_process_group, setsid, test_kill_process_group,
 };
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
 
+use super::huge_pages::with_given_huge_pages;
 use super::open_files::with_given_open_files;
-use crate::os::{OrphanPolicy, Signal};
 
 /// The editor of users who have not chosen one.
 pub const DEFAULT_EDITOR: &str = "vi";
@@ -61,6 +60,7 @@ pub fn editor_command(editor: &OsStr, file: &Path) -> Command {
     script.extend([editor, OsStr::new(" \"$1\"")]);
     let mut command = Command::new(SHELL);
     command.arg("-c").arg(script).arg("editor").arg(file);
+    with_given_settings(command.as_std_mut());
     command
 }
 
@@ -71,7 +71,13 @@ pub fn ask_to_end(child: &mut Child) {
     }
 }
 
-fn pid_of(child: &Child) -> Option<Pid> {
+/// Gives a program those settings of the process that were changed since its start, as they were then.
+pub(super) fn with_given_settings(command: &mut std::process::Command) {
+    with_given_open_files(command);
+    with_given_huge_pages(command);
+}
+
+pub(super) fn pid_of(child: &Child) -> Option<Pid> {
     Pid::from_raw(child.id()?.try_into().ok()?)
 }
 
@@ -80,9 +86,10 @@ pub fn replace_process(command: &mut std::process::Command) -> io::Result<ExitCo
     Err(command.exec())
 }
 
-/// Runs the main function of the program on a stack of the size that is usual on Linux.
+/// Runs the main function of the program on a stack of the size that is usual on Linux. On Unix,
+/// a process that was started as the guard of a job does only that.
 pub fn run_main(main: fn() -> ExitCode) -> ExitCode {
-    main()
+    super::job::run_if_guard().unwrap_or_else(main)
 }
 
 /// Lets the calling thread run before others, if the system allows it.
@@ -110,19 +117,23 @@ pub fn ending_signal(status: ExitStatus) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// A process group: a program, and all processes that it starts. Ctrl-C in the terminal does not
-/// reach it.
+/// A process group: a program, and all processes that it starts. It has no terminal, so Ctrl-C does not
+/// reach it, and a question for a password fails at once.
 #[derive(Debug)]
 pub struct GroupHandle(Pid);
 
 impl GroupHandle {
     /// Starts a program as the leader of a new group. Dropping the returned child kills the leader.
-    pub fn spawn(command: &mut Command, orphans: OrphanPolicy) -> io::Result<(Child, Self)> {
-        with_given_open_files(command.as_std_mut());
-        if orphans == OrphanPolicy::Close {
-            die_with_parent(command);
+    pub fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
+        with_given_settings(command.as_std_mut());
+        // SAFETY: the hook runs between fork and exec. It makes one system call, allocates no memory
+        // and takes no lock.
+        #[expect(unsafe_code, reason = "the standard library cannot start a session")]
+        unsafe {
+            command.pre_exec(|| Ok(setsid().map(drop)?));
         }
-        let leader = command.process_group(0).kill_on_drop(true).spawn()?;
+
+        let leader = command.kill_on_drop(true).spawn()?;
         let id = pid_of(&leader).ok_or_else(|| io::Error::other("it has no process id"))?;
         Ok((leader, Self(id)))
     }
@@ -130,11 +141,6 @@ impl GroupHandle {
     /// Returns the process id of the leader.
     pub fn id(&self) -> u32 {
         self.0.as_raw_nonzero().get().unsigned_abs()
-    }
-
-    /// Sends a signal to the leader, but not to the rest of the group.
-    pub fn signal_leader(&self, signal: Signal) -> io::Result<()> {
-        Ok(kill_process(self.0, super::signals::raw(signal))?)
     }
 
     /// Asks all processes to end.
@@ -157,21 +163,6 @@ impl GroupHandle {
             Ok(()) | Err(Errno::SRCH) => Ok(()),
             Err(error) => Err(error.into()),
         }
-    }
-}
-
-fn die_with_parent(command: &mut Command) {
-    let parent = getpid();
-    // SAFETY: the hook runs between fork and exec. It only makes two system calls, allocates no
-    // memory and takes no lock.
-    #[expect(unsafe_code, reason = "the standard library cannot tie a child to its parent")]
-    unsafe {
-        command.pre_exec(move || {
-            #[cfg(target_os = "linux")]
-            rustix::process::set_parent_process_death_signal(Some(RawSignal::KILL))?;
-            // The parent may have died before the signal was set up.
-            if getppid() == Some(parent) { Ok(()) } else { Err(Errno::SRCH.into()) }
-        });
     }
 }
 

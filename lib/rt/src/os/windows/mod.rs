@@ -3,6 +3,7 @@
 
 pub(super) mod datagram;
 pub(super) mod files;
+pub(super) mod job;
 pub(super) mod local_sockets;
 pub(super) mod machine;
 pub(super) mod open_files;

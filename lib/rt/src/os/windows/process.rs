@@ -36,9 +36,8 @@ use windows_sys::Win32::System::Threading::{
 };
 use windows_sys::core::BOOL;
 
-use super::{checked, owned, size, unsupported, wide};
+use super::{checked, owned, size, wide};
 use crate::Rng;
-use crate::os::{OrphanPolicy, Signal};
 
 /// The editor of users who have not chosen one.
 pub const DEFAULT_EDITOR: &str = "notepad";
@@ -163,7 +162,16 @@ pub struct GroupHandle {
 
 impl GroupHandle {
     /// Starts a program in a new job. Dropping the returned child kills the program.
-    pub fn spawn(command: &mut Command, orphans: OrphanPolicy) -> io::Result<(Child, Self)> {
+    pub fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
+        Self::spawn_with_limits(command, 0)
+    }
+
+    /// Like [`GroupHandle::spawn`], but the death of this process kills the job.
+    pub(super) fn spawn_tied(command: &mut Command) -> io::Result<(Child, Self)> {
+        Self::spawn_with_limits(command, JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE)
+    }
+
+    fn spawn_with_limits(command: &mut Command, limits: u32) -> io::Result<(Child, Self)> {
         // SAFETY: both arguments may be null, and the handle is new.
         let job = unsafe { owned(CreateJobObjectW(null(), null())) }?;
         // The program must not run before it is in the job. Otherwise its first children could
@@ -173,8 +181,8 @@ impl GroupHandle {
         let (leader, process) =
             child.id().zip(child.raw_handle()).ok_or(io::ErrorKind::NotFound)?;
         let group = Self { job, leader };
-        if orphans == OrphanPolicy::Close {
-            group.set_limits(JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE)?;
+        if limits != 0 {
+            group.set_limits(limits)?;
         }
         // SAFETY: both handles are open.
         checked(unsafe { AssignProcessToJobObject(group.job.as_raw_handle(), process) })?;
@@ -185,11 +193,6 @@ impl GroupHandle {
     /// Returns the process id of the program.
     pub fn id(&self) -> u32 {
         self.leader
-    }
-
-    /// Fails, because there are no signals.
-    pub fn signal_leader(&self, _signal: Signal) -> io::Result<()> {
-        Err(unsupported("Windows has no signals"))
     }
 
     /// Sends Ctrl-Break to all processes. Without a console, as in a service, kills them.

@@ -35,6 +35,11 @@ impl SignalListener {
         })
     }
 
+    /// Returns [`SignalListener::new`]. A process that ignores Ctrl-C does not get that event anyway.
+    pub fn unless_ignored(signals: &[Signal]) -> io::Result<Self> {
+        Self::new(signals)
+    }
+
     /// Waits for a signal.
     pub async fn next(&mut self) -> Signal {
         loop {
