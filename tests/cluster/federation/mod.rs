@@ -7,12 +7,18 @@
 //! | `restarts` | the leader of a datacenter, then all of its servers |
 //! | `addresses` | a server, which returns with another address |
 //! | `failover` | the instances of a service, in one datacenter after the other; a server that is asked for them |
+//! | `locks` | the link to the datacenter of a lock |
+//! | `templates` | the local instances of a prepared query; a datacenter that a template reads |
+//! | `writes` | nothing: writes must reach the datacenter that they name |
 
 mod addresses;
 mod clients;
 mod cut_off;
 mod failover;
+mod locks;
 mod restarts;
+mod templates;
+mod writes;
 
 use std::path::Path;
 
