@@ -333,7 +333,7 @@ static KEYS: &[SettingKey] = &[
     key("default_query_time", Duration, Built),
     key("max_query_time", Duration, Built),
     key("discovery_max_stale", Duration, Built),
-    // Consul does not have the next ten settings.
+    // Consul does not have the next settings, up to those of the web UI.
     key("discovery.protection_threshold", Number, Built),
     key("discovery.use_peers", Bool, Built),
     key("discovery.trust_peers", Bool, Built),
@@ -345,6 +345,7 @@ static KEYS: &[SettingKey] = &[
     key("appconfig.cache_key_prefixes", Texts, Built),
     key("appconfig.cache_secrets", Bool, Built),
     key("appconfig.master_key_file", Text, Built),
+    key("http_config.allowed_hosts", Texts, Built),
     key("http_config.trusted_proxies", Texts, Built),
     key("ui_config.enabled", Bool, Built),
     key("ui_config.dir", Text, Built),

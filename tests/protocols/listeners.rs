@@ -4,11 +4,13 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use serde_json::json;
 use support::certificates::Authority;
-use support::http::http;
+use support::http::{exchange, http};
 use support::process::cli;
-use support::{Network, eventually};
+use support::{Network, PATIENCE, eventually};
 
 use crate::harness::{ACL, DevAgent, PortClient, ROOT, admin};
 
@@ -106,4 +108,57 @@ fn a_port_that_is_in_use_prevents_the_start() {
     let (code, _, error) = cli(&["agent", "-dev", &bind, &client, "-nacos-port=8848"]);
     let said = format!("cannot listen for clients of Nacos on {ip}:9848");
     assert!(code == 1 && error.contains(&said) && error.contains("ports.nacos"), "{error}");
+}
+
+/// Returns whether a port refuses a request because of its header `Host`. `more` has further headers.
+fn refuses_host(agent: &DevAgent, port: u16, path: &str, host: &str, more: &str) -> bool {
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{more}\r\n");
+    let response = exchange(&format!("{}:{port}", agent.ip), request.as_bytes(), PATIENCE);
+    let response = String::from_utf8(response.expect("a response")).expect("text");
+    response.starts_with("HTTP/1.1 403 ") && response.contains("http_config.allowed_hosts")
+}
+
+const HTTP_PORTS: &str =
+    "ports { nacos = 8848, eureka = 8761, apollo = 8080, spring_config = 8888, etcd = 2379 }";
+
+#[test]
+fn ports_on_loopback_refuse_names_that_a_stranger_could_own() {
+    let allowed = r#"http_config { allowed_hosts = ["*.ours.test"] }"#;
+    let agent = DevAgent::start(&format!("{HTTP_PORTS} {allowed}"));
+    // Without ACLs, any text would count as a token.
+    let token = format!("Authorization: Bearer {ROOT}\r\n");
+
+    for port in [8500, 8848, 8761, 8080, 8888, 2379] {
+        assert!(refuses_host(&agent, port, "/", "page.test:8500", &token), "{port}");
+        for host in ["localhost:1", "ui.ours.test", "consul.service.consul", &rt::os::host_name()] {
+            assert!(!refuses_host(&agent, port, "/", host, ""), "{port} {host}");
+        }
+    }
+}
+
+#[test]
+fn only_a_valid_token_of_the_client_allows_any_name() {
+    let agent = DevAgent::start(&format!(
+        r#"{ACL} {HTTP_PORTS} acl {{ tokens {{ default = "{ROOT}" }} }}
+        nacos {{ token = "{ROOT}" }} etcd {{ token = "{ROOT}" }} eureka {{ token = "{ROOT}" }}"#
+    ));
+    let bearer = |secret: &str| format!("Authorization: Bearer {secret}\r\n");
+
+    for port in [8500, 8848, 8761, 8080, 8888, 2379] {
+        let refuses = |more: &str| refuses_host(&agent, port, "/", "page.test", more);
+        assert!(!refuses(&bearer(ROOT)), "{port}");
+        for more in [String::new(), bearer("anonymous"), bearer("guessed")] {
+            assert!(refuses(&more), "{port} {more}");
+        }
+    }
+
+    let basic = |password: &str| {
+        format!("Authorization: Basic {}\r\n", BASE64_STANDARD.encode(format!("any:{password}")))
+    };
+    for port in [8761, 8888] {
+        assert!(!refuses_host(&agent, port, "/", "page.test", &basic(ROOT)), "{port}");
+        assert!(refuses_host(&agent, port, "/", "page.test", &basic("guessed")), "{port}");
+    }
+    assert!(!refuses_host(&agent, 8500, &format!("/?token={ROOT}"), "page.test", ""));
+    assert!(!refuses_host(&agent, 8848, &format!("/?accessToken={ROOT}"), "page.test", ""));
 }

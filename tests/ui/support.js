@@ -166,8 +166,10 @@ let browser;
  */
 export async function open(test, agent, path, options = {}) {
   if (!browser) {
+    // Names below `.test` lead to the first agent.
+    const args = [...BROWSER_FLAGS, `--host-resolver-rules=MAP *.test ${NETWORK}.${first + 1}`];
     browser = await chromium.launch({
-      executablePath: CHROMIUM, args: BROWSER_FLAGS, timeout: PATIENCE, handleSIGINT: false, handleSIGTERM: false,
+      executablePath: CHROMIUM, args, timeout: PATIENCE, handleSIGINT: false, handleSIGTERM: false,
     });
     cleanups.push(() => browser.close());
   }

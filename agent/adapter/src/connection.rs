@@ -58,6 +58,8 @@ pub struct ClientConnection {
     pub subject: Option<String>,
     /// Whether the client may only probe this agent, because of its address.
     is_public: bool,
+    /// See [`listener::Listener::checks_host`].
+    pub(crate) checks_host: bool,
     /// The memory of its unfinished requests.
     pub(crate) incoming: Arc<MemoryAccount>,
     /// The memory of its unsent responses.
@@ -87,6 +89,7 @@ impl ClientConnection {
             common_name: certificate.and_then(tls::common_name),
             subject: certificate.and_then(tls::subject_name),
             is_public: certificate.is_none() && !context.agent.sources.admits(address),
+            checks_host: false,
             incoming: MemoryAccount::new(&context.agent.memory, address),
             outgoing: MemoryAccount::new(&context.agent.memory, address),
             closing: context.tasks.token().child_token(),

@@ -11,6 +11,7 @@ use cluster::appconfig::{FileAnswer, FileClient};
 use cluster::feed::{FeedClient, FeedScope};
 use cluster::leases::{ClientScope, HeartbeatAnswer};
 use cluster::view::{ASK_HOLD, ViewAnswer, ViewQuery};
+use listener::HostRule;
 use model::Name;
 use model::acl::{Access, Resource, UNKNOWN_SECRET};
 use model::appconfig::{AppClient, AppRead};
@@ -55,6 +56,8 @@ pub struct AgentServices {
     pub trusted_proxies: Vec<IpNetwork>,
     /// The addresses of the clients that need no certificate.
     pub sources: SourceFilter,
+    /// The names that plain listeners on loopback accept in the header `Host`.
+    pub hosts: HostRule,
 }
 
 /// Everything that an adapter needs to serve one listener.

@@ -29,6 +29,7 @@ impl AdapterContext {
             hold_ms: 7_000,
             trusted_proxies: Vec::new(),
             sources: Default::default(),
+            hosts: listener::HostRule::default(),
         };
         let listener = ListenerSettings {
             addresses: vec![own],

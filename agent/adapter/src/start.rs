@@ -87,11 +87,13 @@ impl BoundListener {
             context: Arc::clone(&context),
             peer: SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0),
             certificate: None,
+            checks_host: false,
         };
         for socket in self.sockets {
-            let (tls, server, tasks) = (tls.clone(), server.clone(), context.tasks.clone());
+            let server = AdapterServer { checks_host: socket.checks_host(), ..server.clone() };
+            let limit = context.agent.connections.clone();
             let accept =
-                listener::accept(socket, tls, server, context.agent.connections.clone(), tasks);
+                listener::accept(socket, tls.clone(), server, limit, context.tasks.clone());
             context.tasks.spawn("adapter.accept", accept);
         }
         Ok(())
@@ -106,6 +108,7 @@ struct AdapterServer {
     context: Arc<AdapterContext>,
     peer: SocketAddr,
     certificate: Option<Vec<u8>>,
+    checks_host: bool,
 }
 
 impl ConnectionServer for AdapterServer {
@@ -125,8 +128,11 @@ impl ConnectionServer for AdapterServer {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let connection =
-            Arc::new(ClientConnection::new(&self.context, self.peer, self.certificate.as_deref()));
+        let mut connection =
+            ClientConnection::new(&self.context, self.peer, self.certificate.as_deref());
+        connection.checks_host = self.checks_host;
+        let connection = Arc::new(connection);
+
         self.open.increment(1.0);
         self.handler.serve(Box::new(stream), Arc::clone(&connection)).await;
         self.open.decrement(1.0);

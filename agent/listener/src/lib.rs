@@ -11,15 +11,19 @@
 //! | `https` | the TLS handshake |
 //! | `guard` | closes slow or idle connections |
 //! | `closing` | closes connections that are not served, so that the client can read why |
+//! | `host_rule`, `hosts_file` | the names that a request may have in its header `Host` |
 
 mod accept;
 mod closing;
 mod guard;
+mod host_rule;
+mod hosts_file;
 mod https;
 mod listener;
 
 pub use self::accept::{ConnectionServer, OPEN_FILES, accept};
 pub use self::guard::{ConnectionActivity, GuardedStream, HEAD, RequestGuard};
+pub use self::host_rule::{HostRule, UnknownHost};
 pub use self::https::{HttpsAcceptor, HttpsTls};
 pub use self::listener::{
     AcceptedConnection, BindError, HttpListen, Listener, SocketFile, foreign_address, with_ipv6,

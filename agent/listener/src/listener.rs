@@ -131,6 +131,12 @@ impl Listener {
         }
     }
 
+    /// Whether the [`HostRule`](crate::HostRule) applies: the listener has a loopback address and no TLS.
+    /// Other listeners cannot know all names under which clients reach them.
+    pub fn checks_host(&self) -> bool {
+        !self.https && self.tcp_address().is_some_and(|it| it.ip().to_canonical().is_loopback())
+    }
+
     /// Waits for the next connection.
     pub async fn accept(&self) -> io::Result<AcceptedConnection> {
         match &self.socket {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use listener::SocketFile;
+use listener::{HostRule, SocketFile};
 use model::text::network::IpNetwork;
 use rt::net::SourceFilter;
 
@@ -20,6 +20,8 @@ pub struct HttpAccess {
     /// The addresses of the clients that need no certificate, at the HTTP API and at the adapters. If
     /// ACLs deny by default, it admits all.
     pub sources: SourceFilter,
+    /// The names that plain listeners on loopback accept in the header `Host`.
+    pub hosts: HostRule,
     /// Owner and permissions of socket files.
     pub socket: SocketFile,
     /// Maximum number of connections, of all clients together.
@@ -33,6 +35,7 @@ impl Default for HttpAccess {
             allow_write_from: Vec::new(),
             trusted_proxies: Vec::new(),
             sources: SourceFilter::default(),
+            hosts: HostRule::default(),
             socket: SocketFile::default(),
             connections_max: usize::MAX,
         }

@@ -22,6 +22,7 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode, Uri, Version};
 use hyper::body::Body as _;
+use listener::UnknownHost;
 use model::backend::BoxFuture;
 use model::rpc::RpcError;
 use model::{DEFAULT_NAMESPACE, Name};
@@ -39,7 +40,7 @@ use super::public_clients;
 use super::reads::watch_groups::{WatchGroupRef, WatchGroups};
 use super::request::namespace::{self, NamespaceUse};
 use super::request::params::QueryParams;
-use super::request::{body, path};
+use super::request::{body, options, path};
 use super::response::ApiResponse;
 use super::response::finish::{self, BodyFormat};
 use super::route::{Route, RouteMatch, RouteTable};
@@ -68,6 +69,8 @@ pub(crate) struct HttpDispatcher {
     client: Option<IpAddr>,
     /// Whether the client may only probe this agent, because of its address.
     is_public: bool,
+    /// See [`listener::Listener::checks_host`].
+    checks_host: bool,
     /// The next [`Call::trace_id`].
     trace: AtomicU64,
     watch_groups: Arc<WatchGroups>,
@@ -109,6 +112,12 @@ impl Handler<(), ()> for ConnectionHandler {
     type Future = BoxFuture<'static, Response>;
 
     fn call(self, request: Request, (): ()) -> Self::Future {
+        let rule = &self.0.context.config.http_access.hosts;
+        if self.0.checks_host
+            && let Some(host) = rule.unknown_host(request.version(), request.headers())
+        {
+            return Box::pin(self.0.answer_for_unknown_host(request, host));
+        }
         self.0.answer(request)
     }
 }
@@ -149,6 +158,7 @@ impl HttpDispatcher {
             table: Arc::new(RouteTable::new(routes)),
             client: None,
             is_public: false,
+            checks_host: false,
             trace: AtomicU64::new(0),
             watch_groups: Arc::default(),
             computing: Arc::new(Semaphore::new(COMPUTING_MAX)),
@@ -162,6 +172,7 @@ impl HttpDispatcher {
         &self,
         client: Option<IpAddr>,
         has_certificate: bool,
+        checks_host: bool,
     ) -> ConnectionHandler {
         let sources = &self.context.config.http_access.sources;
         ConnectionHandler(Arc::new(Self {
@@ -169,6 +180,7 @@ impl HttpDispatcher {
             table: Arc::clone(&self.table),
             client,
             is_public: !has_certificate && client.is_some_and(|it| !sources.admits(it)),
+            checks_host,
             trace: AtomicU64::new(self.context.rng.u64()),
             watch_groups: Arc::clone(&self.watch_groups),
             waiters: self.waiters.for_new_connection(),
@@ -192,6 +204,21 @@ impl HttpDispatcher {
                 Box::pin(work.map(|answered| answered.unwrap_or_else(panic_again)))
             }
         }
+    }
+
+    /// Answers a request only if the hosts file has its host, or if it has sent a valid token.
+    async fn answer_for_unknown_host(
+        self: Arc<Self>,
+        request: Request,
+        host: UnknownHost,
+    ) -> Response {
+        let params = QueryParams::parse(request.uri().query()).unwrap_or_default();
+        let secret = options::token(&params, request.headers());
+
+        if host.is_in_hosts_file().await || self.context.authorizer.is_valid_secret(&secret).await {
+            return self.answer(request).await;
+        }
+        self.finished(refused(UnknownHost::REFUSAL))
     }
 
     /// Adds the headers that every response has.

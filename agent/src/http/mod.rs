@@ -83,20 +83,16 @@ pub fn start(
         config.reloadable.http_max_conns_per_client,
     );
     let dispatcher = Arc::new(HttpDispatcher::new(context, routes, tasks.token()));
-    let server = ApiServer {
-        dispatcher,
-        head_bytes_max: config.http_max_header_bytes,
-        tasks: tasks.clone(),
-        has_certificate: false,
-    };
     for listener in listeners {
-        let accept = listener::accept(
-            listener,
-            tls.clone(),
-            server.clone(),
-            connections.clone(),
-            tasks.clone(),
-        );
+        let server = ApiServer {
+            dispatcher: Arc::clone(&dispatcher),
+            head_bytes_max: config.http_max_header_bytes,
+            checks_host: listener.checks_host(),
+            tasks: tasks.clone(),
+            has_certificate: false,
+        };
+        let accept =
+            listener::accept(listener, tls.clone(), server, connections.clone(), tasks.clone());
         tasks.spawn("http.accept", accept);
     }
     connections

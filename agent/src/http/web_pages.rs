@@ -2,6 +2,7 @@
 //!
 //! Before a browser sends a PUT or DELETE to another origin, it asks the server for its consent. It does
 //! not ask before a POST that a form could send too, so the agent must refuse those itself.
+//! A page that has the agent's own origin is the concern of [`listener::HostRule`].
 
 use std::collections::BTreeMap;
 

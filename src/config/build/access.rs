@@ -3,30 +3,49 @@
 
 use agent::OpenFileLimits;
 use agent::config::HttpAccess;
-use listener::SocketFile;
+use listener::{HostRule, SocketFile};
 use rt::net::SourceFilter;
 use rt::os::{self, AccountKind};
 
+use super::MachineFacts;
 use crate::config::tree::SettingsTree;
 
-/// Reads the settings that control access to HTTP.
+/// Reads the settings that control access to HTTP. `domains` are the cluster's DNS domains.
 pub(super) fn read(
     tree: &SettingsTree,
+    machine: &MachineFacts,
+    domains: [&str; 2],
     sources: SourceFilter,
-    open_files: usize,
 ) -> Result<HttpAccess, String> {
     Ok(HttpAccess {
         block_endpoints: tree.words("http_config.block_endpoints"),
         allow_write_from: tree.networks("http_config.allow_write_http_from")?,
         trusted_proxies: tree.networks("http_config.trusted_proxies")?,
         sources,
+        hosts: host_rule(tree, &machine.host_name, domains)?,
         socket: SocketFile {
             user: id(tree, "unix_sockets.user", AccountKind::User)?,
             group: id(tree, "unix_sockets.group", AccountKind::Group)?,
             mode: mode(tree)?,
         },
-        connections_max: OpenFileLimits::of(open_files).http,
+        connections_max: OpenFileLimits::of(machine.open_files).http,
     })
+}
+
+fn host_rule(tree: &SettingsTree, host_name: &str, domains: [&str; 2]) -> Result<HostRule, String> {
+    const SETTING: &str = "http_config.allowed_hosts";
+
+    let mut rule = HostRule::default();
+    for pattern in tree.words(SETTING) {
+        rule.allow(&pattern).map_err(|advice| format!("{SETTING} \"{pattern}\": {advice}"))?;
+    }
+
+    // No request can name an empty domain, or a machine whose name is not valid.
+    _ = rule.allow(host_name);
+    for domain in domains {
+        _ = rule.allow(&format!("*.{domain}"));
+    }
+    Ok(rule)
 }
 
 /// Returns the id of a user or group, given by name or number.

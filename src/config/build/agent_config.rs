@@ -39,6 +39,8 @@ pub(super) fn read(
 ) -> Result<agent::Config, String> {
     let NodeSettings { role, ports, addresses, limits, .. } = node;
     let reloadable = reload::reloadable(tree, node, warnings)?;
+    let domain = dns::domain(tree)?;
+    let alt_domain = dns::alt_domain(tree, &node.datacenter)?;
     if role.server && reloadable.advertise_reconnect_timeout.is_some() {
         return Err("advertise_reconnect_timeout can only be used on a client".to_owned());
     }
@@ -62,8 +64,8 @@ pub(super) fn read(
         node_id: node::UNKNOWN_ID,
         node_name: node.name.clone(),
         datacenter: node.datacenter.clone(),
-        domain: dns::domain(tree)?,
-        alt_domain: dns::alt_domain(tree, &node.datacenter)?,
+        domain: domain.clone(),
+        alt_domain: alt_domain.clone(),
         server: role.server,
         dev: node.dev,
         bind: addresses.bind,
@@ -112,7 +114,7 @@ pub(super) fn read(
         txn_body_bytes_max: limits.txn_body_bytes,
         http_max_header_bytes: tree
             .positive_or_default("http_config.max_header_bytes", HTTP_HEADER_BYTES)?,
-        http_access: access::read(tree, sources, machine.open_files)?,
+        http_access: access::read(tree, machine, [&domain, &alt_domain], sources)?,
         rpc_handshake_timeout: limits.rpc_handshake_timeout,
         discovery_max_stale: tree.seconds("discovery_max_stale", 0),
         last_known_good_max_age: tree.seconds("last_known_good_max_age", LAST_KNOWN_GOOD_SECONDS),

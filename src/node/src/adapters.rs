@@ -71,6 +71,7 @@ impl BoundAdapters {
             hold_ms: rt::millis(config.rpc_hold_timeout),
             trusted_proxies: config.http_access.trusted_proxies.clone(),
             sources: config.http_access.sources.clone(),
+            hosts: config.http_access.hosts.clone(),
         };
 
         let tls = agent.tls();

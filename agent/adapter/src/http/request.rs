@@ -15,6 +15,7 @@ use flate2::read::MultiGzDecoder;
 use http::{HeaderMap, Method, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
+use model::Name;
 use model::text::network::forwarded_client;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_decode_str};
 use tokio::time::timeout;
@@ -179,6 +180,13 @@ impl HttpRequest {
             .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect());
         let (user, password) = text.split_once(':')?;
         Some((user.to_owned(), password.to_owned()))
+    }
+
+    /// Returns the secret of the token for the header `Authorization: Basic`, if its password is right.
+    pub async fn token_of_password(&self, context: &AdapterContext) -> Option<Name> {
+        let (user, password) = self.basic_auth()?;
+        let sender = context.log_in(&user, &password, Some(self.client)).await.ok()?;
+        Some(sender.token)
     }
 
     /// Returns the token of the header `Authorization: Bearer`.

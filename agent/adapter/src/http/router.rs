@@ -9,6 +9,8 @@ use axum::handler::Handler;
 use axum::routing::{MethodFilter, on};
 use futures_util::{FutureExt as _, TryFutureExt as _, future};
 use http::Uri;
+use model::Name;
+use model::backend::BoxFuture;
 use tower::{Service as _, service_fn};
 
 use super::layers::HttpService;
@@ -32,6 +34,12 @@ pub trait HttpProtocol: Send + Sync + 'static {
     /// Whether the client should log in if it lacks a permission. It then gets 401 instead of 403.
     fn is_anonymous(&self, _request: &HttpRequest) -> bool {
         false
+    }
+
+    /// Returns the secret of the ACL token for which a client has sent credentials in the head of its
+    /// request; never that of the listener. With a valid one, the request may name any host.
+    fn own_token<'a>(&'a self, _request: &'a HttpRequest) -> BoxFuture<'a, Option<Name>> {
+        future::ready(None).boxed()
     }
 
     /// Whether the status 401 asks for a user and a password.

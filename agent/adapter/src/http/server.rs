@@ -1,5 +1,6 @@
 //! Serves the HTTP/1 or HTTP/2 of one connection.
 
+use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use listener::{ConnectionActivity, GuardedStream, HEAD};
+use listener::{ConnectionActivity, GuardedStream, HEAD, UnknownHost};
 use model::backend::BoxFuture;
 use rt::MemoryGauge;
 use tokio::io::AsyncReadExt as _;
@@ -23,7 +24,7 @@ use tower::{Service as _, ServiceBuilder};
 
 use super::connection_task::ConnectionTask;
 use super::router::routed;
-use super::{HttpProtocol, HttpRequest, HttpResponse, layers};
+use super::{HttpProtocol, HttpRequest, HttpResponse, layers, text};
 use crate::grpc::is_grpc;
 use crate::{AdapterContext, ClientConnection, ClientStream, ConnectionHandler};
 
@@ -114,30 +115,59 @@ impl ConnectionHandler for HttpServer {
 type GuardedClient = GuardedStream<Box<dyn ClientStream>>;
 
 impl HttpServer {
-    /// Passes a request through the layers. With HTTP/1, `activity` keeps the connection from
-    /// counting as idle until the response is sent.
-    fn answer(
-        &self,
-        request: http::Request<Incoming>,
-        connection: &Arc<ClientConnection>,
-        activity: Option<&Arc<ConnectionActivity>>,
-    ) -> layers::FutureResponse {
+    /// Passes a request through the layers.
+    fn call(&self, request: HttpRequest, is_http2: bool) -> layers::FutureResponse {
         let mut router = layers::errors(routed(&*self.api, &self.router), &self.api);
         // The layers only borrow their state, so they are cheap to build for each request.
         let mut service = ServiceBuilder::new()
             .layer_fn(|next| layers::metrics(next, &self.requests, &self.failures))
-            .layer_fn(|next| layers::limit_memory(next, activity.is_none()))
+            .layer_fn(|next| layers::limit_memory(next, is_http2))
             .layer_fn(|next| layers::refuse_public_clients(next, &self.context, &*self.api))
             .layer_fn(layers::refuse_web_pages)
             .service_fn(|request: HttpRequest| match &self.grpc {
                 Some(grpc) if is_grpc(&request) => grpc(request).never_error().boxed(),
                 _ => router.call(request),
             });
+        service.call(request)
+    }
+
+    /// Answers a request of HTTP/1 only if the hosts file has its host, or if its token is valid.
+    async fn call_for_unknown_host(
+        self: Arc<Self>,
+        request: HttpRequest,
+        host: UnknownHost,
+    ) -> Result<HttpResponse, Infallible> {
+        if host.is_in_hosts_file().await || self.has_valid_token(&request).await {
+            return self.call(request, false).await;
+        }
+        Ok(text(StatusCode::FORBIDDEN, UnknownHost::REFUSAL))
+    }
+
+    async fn has_valid_token(&self, request: &HttpRequest) -> bool {
+        let Some(secret) = self.api.own_token(request).await else { return false };
+        self.context.agent.cluster.authorizer.is_valid_secret(&secret).await
+    }
+
+    /// Answers a request. With HTTP/1, `activity` keeps the connection from counting as idle until the
+    /// response is sent.
+    fn answer(
+        self: &Arc<Self>,
+        request: http::Request<Incoming>,
+        connection: &Arc<ClientConnection>,
+        activity: Option<&Arc<ConnectionActivity>>,
+    ) -> layers::FutureResponse {
+        let rule = connection.checks_host.then_some(&self.context.agent.hosts);
+        let host = rule.and_then(|rule| rule.unknown_host(request.version(), request.headers()));
+
         let request = HttpRequest::new(&self.context, request.map(Body::new), connection.clone());
         let (busy, is_head) =
             (activity.map(ConnectionActivity::begin), request.method == http::Method::HEAD);
         let sends_away = busy.is_some() && self.context.agent.cluster.dismissal.is_active();
-        let answering = service.call(request).map_ok(move |mut response| {
+        let answering = match host {
+            Some(host) => Arc::clone(self).call_for_unknown_host(request, host).boxed(),
+            None => self.call(request, activity.is_none()),
+        };
+        let answering = answering.map_ok(move |mut response| {
             if sends_away && response.status() == StatusCode::SERVICE_UNAVAILABLE {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }

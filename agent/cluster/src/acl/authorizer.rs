@@ -168,6 +168,11 @@ impl Authorizer {
         }
     }
 
+    /// Whether ACLs are enabled, and this is the secret of a valid token other than the anonymous one.
+    pub async fn is_valid_secret(self: &Arc<Self>, secret: &Name) -> bool {
+        !secret.is_empty() && self.resolve(secret).await.is_ok_and(|it| it.is_authenticated())
+    }
+
     /// Returns the secret of the token for a user's name and password. The password can also be the
     /// secret of a token; the name is then ignored. While ACLs are disabled, every name and password
     /// is accepted, and the secret is empty.

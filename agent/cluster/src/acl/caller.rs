@@ -102,6 +102,11 @@ impl Caller {
         if let TokenName::Accessor(accessor) = self.token { Some(accessor) } else { None }
     }
 
+    /// Whether the caller has shown a secret that is known to be valid. The anonymous token has none.
+    pub fn is_authenticated(&self) -> bool {
+        matches!(self.token, TokenName::Accessor(_) | TokenName::Recovery)
+    }
+
     /// Whether a server has said what the token may do.
     pub fn is_checked(&self) -> bool {
         !matches!(self.token, TokenName::Unchecked | TokenName::UncheckedByServer)

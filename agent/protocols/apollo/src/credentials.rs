@@ -31,14 +31,22 @@ impl FromRequest<Arc<ApolloHandler>> for AuthenticatedRequest {
     async fn from_request(request: Request, api: &Arc<ApolloHandler>) -> ApolloResult<Self> {
         let request = HttpRequest::from_request(request, api).await?;
         let context = &api.reader.context;
-        let header = authorization(context, &request);
-        let token = match header.and_then(|header| header.strip_prefix("Apollo ")) {
-            Some(signature) => Some(Box::pin(signer(context, &request, signature)).await?),
-            None => header.map(|header| request.bearer_token().unwrap_or(header).into()),
-        };
+        let token = sent_token(context, &request).await?;
         let sender = context.in_team_namespace(context.sender(token, Some(request.client))).await?;
         Ok(Self { api: Arc::clone(api), query: request.query(), request, sender })
     }
+}
+
+/// Returns the token that a client has sent, or with whose secret it has signed its request.
+pub(crate) async fn sent_token(
+    context: &AdapterContext,
+    request: &HttpRequest,
+) -> ApolloResult<Option<Name>> {
+    let Some(header) = authorization(context, request) else { return Ok(None) };
+    Ok(Some(match header.strip_prefix("Apollo ") {
+        Some(signature) => Box::pin(signer(context, request, signature)).await?,
+        None => request.bearer_token().unwrap_or(header).into(),
+    }))
 }
 
 /// Returns the header with the credentials. Without ACLs, it makes no difference.

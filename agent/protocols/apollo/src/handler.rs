@@ -8,10 +8,12 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::Uri;
 use axum::routing::{any, get};
+use model::Name;
+use model::backend::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::configs::{ConfigRequest, ResponseForm, ValueCache};
-use crate::credentials::{AuthenticatedRequest, authorization};
+use crate::credentials::{AuthenticatedRequest, authorization, sent_token};
 use crate::error::{ApolloError, ApolloResult, JSON, date};
 use crate::notifications::LongPoll;
 use crate::openapi;
@@ -62,6 +64,10 @@ impl HttpProtocol for ApolloHandler {
 
     fn probe_paths(&self) -> &'static [&'static str] {
         &["/health"]
+    }
+
+    fn own_token<'a>(&'a self, request: &'a HttpRequest) -> BoxFuture<'a, Option<Name>> {
+        Box::pin(async move { sent_token(&self.reader.context, request).await.ok()? })
     }
 
     fn is_anonymous(&self, request: &HttpRequest) -> bool {

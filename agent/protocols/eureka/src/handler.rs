@@ -89,6 +89,13 @@ impl HttpProtocol for EurekaHandler {
         &["/actuator/health", "/actuator/health/liveness", "/actuator/health/readiness"]
     }
 
+    fn own_token<'a>(&'a self, request: &'a HttpRequest) -> BoxFuture<'a, Option<Name>> {
+        match token(request) {
+            Some(secret) => std::future::ready(Some(secret.into())).boxed(),
+            None => request.token_of_password(&self.context).boxed(),
+        }
+    }
+
     fn is_anonymous(&self, request: &HttpRequest) -> bool {
         self.context.agent.acl_enabled && token(request).is_none() && request.basic_auth().is_none()
     }

@@ -13,7 +13,9 @@ use axum::extract::State;
 use axum::http::Uri;
 use axum::routing::{get, post};
 use bytes::Bytes;
+use model::Name;
 use model::appconfig::AppClient;
+use model::backend::BoxFuture;
 use model::text::shortened;
 use rt::{BoundedCache, MemoryShare};
 use serde_json::{Value, json};
@@ -71,6 +73,13 @@ impl HttpProtocol for ConfigServer {
 
     fn probe_paths(&self) -> &'static [&'static str] {
         &["/actuator/health"]
+    }
+
+    fn own_token<'a>(&'a self, request: &'a HttpRequest) -> BoxFuture<'a, Option<Name>> {
+        match request.bearer_token().or(config_token(request)) {
+            Some(secret) => Box::pin(std::future::ready(Some(secret.into()))),
+            None => Box::pin(request.token_of_password(&self.context)),
+        }
     }
 
     fn is_anonymous(&self, request: &HttpRequest) -> bool {

@@ -68,6 +68,8 @@ pub(crate) struct ApiServer {
     pub(crate) dispatcher: Arc<HttpDispatcher>,
     /// Maximum size of the head of a request, in bytes.
     pub(crate) head_bytes_max: usize,
+    /// See [`listener::Listener::checks_host`].
+    pub(crate) checks_host: bool,
     pub(crate) tasks: Tasks,
     /// Whether the client has shown a trusted certificate.
     pub(crate) has_certificate: bool,
@@ -87,7 +89,7 @@ impl ConnectionServer for ApiServer {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let handler = self.dispatcher.connection(client, self.has_certificate);
+        let handler = self.dispatcher.connection(client, self.has_certificate, self.checks_host);
         serve(stream, handler, self.head_bytes_max, self.tasks, permit)
     }
 }

@@ -31,6 +31,12 @@ pub(crate) fn identify(member: &LocalMember, credentials: &Credentials<'_>) -> E
     caller_token(credentials, &member.context.listener.token)
 }
 
+/// Returns the secret of the ACL token in the token that a client has sent. It is empty if there is none.
+pub(crate) fn own_secret(token: Option<&str>) -> Option<Name> {
+    let caller = caller_token(&Credentials { token, common_name: None }, "").ok()?;
+    Some(EtcdCaller::secret_in(&caller).into())
+}
+
 fn caller_token(credentials: &Credentials<'_>, listener_token: &str) -> EtcdResult<Name> {
     let token = credentials.token.map(|text| text.strip_prefix("Bearer ").unwrap_or(text));
     let token = token.filter(|text| !text.is_empty());

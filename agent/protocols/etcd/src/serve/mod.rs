@@ -21,9 +21,11 @@ use adapter::{AdapterContext, ConnectionHandler};
 use axum::Router;
 use axum::routing::{any, get, post};
 use futures_util::FutureExt as _;
+use model::Name;
+use model::backend::BoxFuture;
 
 use self::dispatch::Dispatcher;
-use crate::methods;
+use crate::{auth, methods};
 
 /// `bytes_max` limits each message of a client.
 pub(crate) fn server(
@@ -60,6 +62,11 @@ impl HttpProtocol for Dispatcher {
             .method_not_allowed_fallback(wrong_method)
             .fallback(probes::not_found)
             .with_state(self)
+    }
+
+    fn own_token<'a>(&'a self, request: &'a HttpRequest) -> BoxFuture<'a, Option<Name>> {
+        let sent = request.header("token").or_else(|| request.header("authorization"));
+        std::future::ready(auth::own_secret(sent)).boxed()
     }
 
     fn route_path(&self, request: &HttpRequest) -> HttpResult<String> {

@@ -42,6 +42,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::routing::MethodFilter as M;
 use futures_util::{FutureExt as _, future};
+use model::Name;
 use model::backend::BoxFuture;
 use model::text::shortened;
 use rt::wrong_port::WHERE_HTTP_IS;
@@ -158,6 +159,19 @@ impl HttpProtocol for HttpApi {
             future::err(no_route(split_path(call.request.path()).map_or("", |it| it.1))).boxed()
         };
         router_of(table.into_iter(), handler(unknown, false)).with_state(self)
+    }
+
+    fn own_token<'a>(&'a self, request: &'a HttpRequest) -> BoxFuture<'a, Option<Name>> {
+        Box::pin(async move {
+            let context = &self.access.context;
+            let query = request.query();
+            let find = |name: &str| lookup(&request.headers, &query, name);
+
+            match Credentials::find(context, &find, RequestFields::Form(&query)).ok()? {
+                Credentials::None => request.token_of_password(context).await,
+                credentials => Some(credentials.sender(context, request.client).await.ok()?.token),
+            }
+        })
     }
 
     fn route_path(&self, request: &HttpRequest) -> HttpResult<String> {

@@ -10,6 +10,8 @@ use crate::os::{AccountKind, MachineDescription, MachineMemory, ProcessUsage, Th
 pub const HOME_VARIABLE: &str = "HOME";
 /// Names the origin of [`resolver_settings`] in messages.
 pub const RESOLVER_SOURCE: &str = "/etc/resolv.conf";
+/// The file with the names that the machine resolves without DNS.
+pub const HOSTS_FILE: &str = "/etc/hosts";
 
 /// The kernel reports processor time to programs in ticks of this many milliseconds.
 const TICK_MS: u64 = 10;

@@ -23,6 +23,8 @@ use crate::os::{AccountKind, MachineDescription, MachineMemory, ProcessUsage, Th
 pub const HOME_VARIABLE: &str = "USERPROFILE";
 /// Names the origin of [`resolver_settings`] in messages.
 pub const RESOLVER_SOURCE: &str = "the network configuration";
+/// The file with the names that the machine resolves without DNS, in the usual folder of Windows.
+pub const HOSTS_FILE: &str = r"C:\Windows\System32\drivers\etc\hosts";
 
 pub(super) const NO_ACCOUNT_IDS: &str =
     "the owner of a file cannot be set on Windows; give its folder the permissions instead";
