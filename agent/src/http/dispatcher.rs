@@ -144,6 +144,8 @@ struct Task {
     alone: bool,
     /// Whether the request waits for a change.
     parks: bool,
+    /// See [`Route::aborts_in_outage`].
+    aborts: bool,
     waiter: Option<WaiterPermit>,
     /// URI of the request, for logs. `None` if the logs do not need it.
     uri: Option<Uri>,
@@ -427,6 +429,7 @@ impl HttpDispatcher {
             watch,
         };
         let trace_id = call.trace_id;
+        let aborts = route.aborts_in_outage.is_some_and(|selects| selects(&call));
         let answering = match incoming {
             None => self.dispatch(target.route, call),
             Some((incoming, timing)) => {
@@ -441,6 +444,7 @@ impl HttpDispatcher {
             default_token,
             alone,
             parks,
+            aborts,
             waiter,
             uri,
         }
@@ -489,7 +493,18 @@ impl HttpDispatcher {
 
     async fn run(self: Arc<Self>, task: Task) -> Response {
         let served = self.table.route(task.route);
-        let Task { answering, form, trace_id, default_token, alone, parks, waiter, uri, .. } = task;
+        let Task {
+            answering,
+            form,
+            trace_id,
+            default_token,
+            alone,
+            parks,
+            aborts,
+            waiter,
+            uri,
+            ..
+        } = task;
         let route = &served.route;
         let started = self.context.clock.now();
         let result =
@@ -512,6 +527,9 @@ impl HttpDispatcher {
         if let Err(error) = &result {
             let status = error.status().as_u16();
             tracing::debug!(trace_id, path, status, %error, "HTTP request failed");
+        }
+        if aborts && matches!(&result, Err(ApiError::Rpc(it)) if it.kind().is_unanswered()) {
+            return finish::aborted();
         }
         let meta_missing = route.meta_always && matches!(result, Err(ApiError::Rpc(_)));
         let result = result.map(|answer| answer.until(&self.stop).holding(waiter));

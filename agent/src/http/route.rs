@@ -50,6 +50,9 @@ pub struct Route {
     /// Whether error responses also have the headers of a read, such as the index. In an error
     /// response, these headers say that the state of the servers is unknown.
     pub(crate) meta_always: bool,
+    /// Selects the requests that get no response if no server answers, because their clients would take
+    /// an error for an empty result.
+    pub(crate) aborts_in_outage: Option<fn(&Call) -> bool>,
     pub(crate) handler: RouteHandler,
 }
 
@@ -74,6 +77,7 @@ impl Route {
             compresses: true,
             uploads: false,
             meta_always: false,
+            aborts_in_outage: None,
             handler: Arc::new(move |call| Box::pin(handler(call))),
         }
     }
@@ -126,6 +130,11 @@ impl Route {
     pub fn meta_on_success(mut self) -> Self {
         self.meta_always = false;
         self
+    }
+
+    /// Closes the connection of the requests that `selects` chooses, if no server answers them.
+    pub(crate) fn aborting_in_outage(self, selects: fn(&Call) -> bool) -> Self {
+        Self { aborts_in_outage: Some(selects), ..self }
     }
 
     /// Lets requests choose a namespace, which the handler finds in [`Call::namespace`] and in its

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use support::dns::addresses;
-use support::http::Answer;
+use support::http::{Answer, exchange};
 use support::process::{Cluster, PATIENT};
-use support::{now, processor_waits};
+use support::{PATIENCE, now, processor_waits};
 
 use super::*;
-use crate::harness::{ACL, ServerAndClient, token};
+use crate::harness::{ACL, ROOT, ServerAndClient, token};
 
 #[test]
 fn health_pages_and_catalog_watches_work_without_servers() {
@@ -87,7 +87,7 @@ fn keys_with_configuration_outlast_the_servers_but_locks_do_not() {
     let read = |key: &str| text(&app, &format!("/v1/kv/{key}"));
     let kept =
         ["config/app/?recurse", "config/app/?keys", "config/app,live/?recurse", "bound/a?raw"];
-    let refused = ["other/a", "config/app/a?consistent", "config/job/a", "config/?recurse"];
+    let refused = ["other/a", "config/app/a?consistent", "config/job/a", "other/?recurse"];
     assert!(refused.map(read).iter().all(|body| body.contains("Value")));
     let before = kept.map(read);
     assert_eq!(before[2..], ["404", "1"]);
@@ -99,7 +99,18 @@ fn keys_with_configuration_outlast_the_servers_but_locks_do_not() {
     assert_eq!(kept.map(read), before);
     assert_eq!(app.get("/v1/kv/bound/a").header("X-Muster-Source"), "last-known-good");
     assert_eq!(refused.map(read), ["500"; 4]);
-    assert_eq!(text(&AppClient::of(&agents.client), "/v1/kv/config/app/?recurse"), "500");
+
+    // These would otherwise look like "no keys" to Spring Cloud Consul. The first has a lock among its keys.
+    let address = agents.client.address();
+    for (prefix, secret) in [("config/", &*secret), ("config/app/", ""), ("config/app/", ROOT)] {
+        let head = format!("GET /v1/kv/{prefix}?recurse&token={secret} HTTP/1.1\r\nHost: a\r\n");
+        // With this header, hyper handles the request.
+        for more in ["", "Connection: close\r\n"] {
+            let response = exchange(&address, format!("{head}{more}\r\n").as_bytes(), PATIENCE);
+            assert_eq!(response, Ok(Vec::new()), "{head}{more}");
+        }
+    }
+    assert_eq!(read("config/new/?recurse&stale"), "500");
 }
 
 /// Returns the checks of the node `c2` in a list, as `id=status`.

@@ -18,10 +18,21 @@ use crate::http::route::Route;
 
 pub(crate) fn routes(value_bytes_max: usize) -> Vec<Route> {
     vec![
-        Route::watch("/v1/kv/", get).meta_on_success(),
+        Route::watch("/v1/kv/", get).meta_on_success().aborting_in_outage(loads_configuration),
         Route::put("/v1/kv/", put).body_max(value_bytes_max),
         Route::delete("/v1/kv/", delete),
     ]
+}
+
+/// Whether a request is like those with which Spring Cloud Consul loads its configuration. Its version 5
+/// takes any error status for "no keys", but refuses to start after a broken connection.
+fn loads_configuration(call: &Call) -> bool {
+    let is_default = |options: Options| !options.mode_named && options.min_index == LogIndex::ZERO;
+
+    call.params.has("recurse")
+        && !["keys", "at-index"].iter().any(|name| call.params.has(name))
+        && call.has_cached_prefix()
+        && call.options().is_ok_and(is_default)
 }
 
 fn missing_key<T>() -> Result<T, ApiError> {

@@ -14,7 +14,6 @@
 //! never end: blocking queries, and responses without an end.
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::future::{poll_fn, ready};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -128,9 +127,10 @@ where
             }
         };
         loop {
-            let Some(mut response) = wait(answering, blocks, &mut stream).await else {
+            let Some(response) = wait(answering, blocks, &mut stream).await else {
                 return Ok(());
             };
+            let mut response = finish::unless_aborted(response)?;
             if stopping.load(Ordering::Relaxed) {
                 // The client must send its next request to another agent, or later.
                 let close = HeaderValue::from_static("close");
@@ -182,7 +182,7 @@ where
     let finished = move |response: Response<Body>, is_head: bool| {
         let is_endless = response.extensions().get::<EndlessBody>().is_some();
         may_never_end.store(is_endless && !is_head, Ordering::Relaxed);
-        Ok::<_, Infallible>(finish::with_length(response, is_head))
+        finish::unless_aborted(finish::with_length(response, is_head))
     };
     let service = service_fn(move |request: Request<Incoming>| {
         rt::lock(shared).part = RequestPart::body(request.body().size_hint().exact());

@@ -4,7 +4,6 @@
 //! few KiB of memory, including its connection. For this reason, a waiting read keeps no headers
 //! that it does not need, and the futures of later steps are boxed. `http1` waits without hyper.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -125,7 +124,7 @@ async fn serve<S>(
         let service = service_fn(move |request: Request<Incoming>| {
             let is_head = *request.method() == Method::HEAD;
             answer(request.map(Body::new))
-                .map(move |response| Ok::<_, Infallible>(finish::with_length(response, is_head)))
+                .map(move |response| finish::unless_aborted(finish::with_length(response, is_head)))
         });
         let connection = http2::Builder::new(Executor(tasks))
             .timer(TokioTimer::new())

@@ -28,13 +28,18 @@ impl Call {
         Ok((asking.await?, CacheStatus::Servers))
     }
 
+    /// Whether the path begins with one of `appconfig.cache_key_prefixes`.
+    pub(crate) fn has_cached_prefix(&self) -> bool {
+        let prefixes = &self.context.config.cache_key_prefixes;
+        prefixes.iter().any(|prefix| self.rest.starts_with(prefix.as_bytes()))
+    }
+
     async fn is_configuration(&self, options: &Options) -> bool {
         let (config, view) = (&self.context.config, &self.context.view);
         if options.consistency == Consistency::Consistent || config.cache_key_prefixes.is_empty() {
             return false;
         }
-        let is_listed = |prefix: &String| self.rest.starts_with(prefix.as_bytes());
-        if config.cache_key_prefixes.iter().any(is_listed) {
+        if self.has_cached_prefix() {
             return true;
         }
         // A server stores no answers, so it need not know the bound prefixes while it has a leader.

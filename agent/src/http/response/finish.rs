@@ -125,6 +125,26 @@ fn success(answer: ApiResponse, form: BodyFormat) -> Response {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct EndlessBody;
 
+/// Marks a response that is not sent. Its connection is closed, or its stream of HTTP/2 is reset.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("the request gets no response")]
+pub(crate) struct AbortedRequest;
+
+/// Returns a response with the mark [`AbortedRequest`].
+pub(crate) fn aborted() -> Response {
+    let mut response = bare(StatusCode::INTERNAL_SERVER_ERROR);
+    response.extensions_mut().insert(AbortedRequest);
+    response
+}
+
+/// Returns a response, unless it must not be sent.
+pub(crate) fn unless_aborted(response: Response) -> Result<Response, AbortedRequest> {
+    match response.extensions().get() {
+        Some(&AbortedRequest) => Err(AbortedRequest),
+        None => Ok(response),
+    }
+}
+
 /// A body in the form that a client asked for.
 #[derive(Debug, Clone)]
 pub(crate) struct FormattedBody {
