@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::acl::DownPolicy;
@@ -117,11 +117,9 @@ pub struct AclConfig {
     pub key_list_policy: bool,
     /// Whether all virtual addresses of Eureka, and taking quota, need `service:write`.
     pub strict_service_permissions: bool,
-    /// Secret of the token that the leader creates with all permissions. Empty if the leader
+    /// Secret of the token that the leader creates once, with all permissions. Empty if the leader
     /// creates no token.
     pub initial_management: SecretV1,
-    /// The same setting as the last reload has read it. It takes effect at the next start.
-    pub next_management: Arc<Mutex<SecretV1>>,
     /// The primary datacenter, which owns policies, roles and global tokens. Empty if this
     /// datacenter is the primary one.
     pub primary_datacenter: String,

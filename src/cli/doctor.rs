@@ -154,14 +154,6 @@ pub(crate) fn retry_refused_writes(agent: &BlockingClient) {
     let _ = agent.run(request.within(ANSWER_MAX / 4));
 }
 
-/// Prints the findings about the cluster that have this code, as warnings.
-pub(crate) fn warn_of(agent: &BlockingClient, code: &str) {
-    let report = DoctorReport::read(agent, CLUSTER, &[("consistent", "")]);
-    for finding in report.findings.iter().filter(|finding| finding.code == code) {
-        out::error(format!("warning: {} {}", finding.message, finding.advice));
-    }
-}
-
 /// Warns of each master key for which `is_wanted` is true, and that a server lacks. Returns whether
 /// all servers could be checked.
 pub fn warn_of_missing_master_keys(

@@ -4,13 +4,12 @@
 //! settings that need a restart keep their current values, and all others are applied.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cli::console::flags::ParsedArgs;
 use cli::console::input;
 use model::NodeId;
-use model::row::SecretV1;
 use rt::Clock;
 use tokio::time::Instant;
 
@@ -23,6 +22,8 @@ use crate::config::{
 /// write several files one after the other, such as a certificate and its key.
 const COLLECT: Duration = Duration::from_secs(1);
 
+const MANAGEMENT: &str = "acl.tokens.initial_management";
+
 /// Reads the configuration again.
 pub(crate) struct Reloader {
     given: ParsedArgs,
@@ -31,8 +32,6 @@ pub(crate) struct Reloader {
     /// do not change the agent's addresses.
     machine: MachineFacts,
     node_id: NodeId,
-    /// Tells the server which `initial_management` its next start will have.
-    next_management: Option<Arc<Mutex<SecretV1>>>,
     running: Mutex<CurrentConfig>,
 }
 
@@ -81,9 +80,7 @@ impl Reloader {
         let files = Files { certificates, stamps, changed: None };
         let warnings = settings.warnings.clone();
         let running = Mutex::new(CurrentConfig { tree, warnings, files });
-        let next_management =
-            settings.server.as_ref().map(|it| Arc::clone(&it.acl.next_management));
-        Self { given, image, machine, node_id: settings.agent.node_id, next_management, running }
+        Self { given, image, machine, node_id: settings.agent.node_id, running }
     }
 
     /// Reads and checks the configuration. Blocks the thread.
@@ -107,16 +104,16 @@ impl Reloader {
         let new = loaded?;
         let mut settings = build(&new)?;
         let warnings = settings.warnings.clone();
-        if let (Some(next), Some(server)) = (&self.next_management, &settings.server) {
-            *rt::lock(next) = server.acl.initial_management.clone();
-        }
 
         let has_gossip_key = keyring_has_key(&new);
+        let has_management = new.filled(MANAGEMENT).is_some();
         let (tree, mut changes) = config::compare(&running.tree, new, trigger);
         if changes.iter().any(|change| change.effect != ChangeEffect::Applied) {
             settings = build(&tree)?;
         }
         changes.retain(|change| change.path != "encrypt" || !has_gossip_key);
+        // The token has been created, so the removal of its setting has nothing left to change.
+        changes.retain(|change| change.path != MANAGEMENT || has_management);
         Ok(ReloadedConfig { settings, tree, changes, certificates: renewed, warnings })
     }
 

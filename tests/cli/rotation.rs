@@ -86,21 +86,16 @@ fn replaced_tokens_stay_deleted_after_an_update_and_a_restore() {
     cluster.run(with_old_token).expect("still valid");
     cluster.install_and_reload(0);
 
-    // The server has not restarted yet, so it remembers the first token.
-    let said = cluster.run("muster init -delete-old-tokens 2>&1").expect("deleted");
-    assert_eq!(said.matches("Deleted the old token").count(), 4, "{said}");
-    assert!(said.contains("initial_management on server-1"), "{said}");
-    cluster.restart(0);
-    cluster.assert_refused(with_old_token, "ACL not found");
     let findings = cluster.run("muster doctor || true").expect("findings");
     assert!(!findings.contains("initial_management"), "{findings}");
 
-    // An outdated directory writes nothing, and its folder is noticed before the restart.
+    let said = cluster.run("muster init -delete-old-tokens 2>&1").expect("deleted");
+    assert_eq!(said.matches("Deleted the old token").count(), 4, "{said}");
+    cluster.assert_refused(with_old_token, "ACL not found");
+
+    // An outdated directory writes nothing.
     cluster.assert_refused("cp -r old copy; muster init -update -dir=old", "refuses the token in");
     cluster.run("diff -r old copy").expect("unchanged");
-    cluster.agents[0].0 = "old/server-1";
-    cluster.install_and_reload(0);
-    cluster.wait_for("muster doctor || true", "initial_management on server-1");
     let cure = format!("cp {TOKEN_FILE} old/admin; muster init -update -dir=old");
     cluster.run(&format!("{cure}; ! grep initial_management old/server-1/*")).expect("written");
 

@@ -1,4 +1,4 @@
-//! Tests logins at an OpenID Connect provider through several servers.
+//! Tests logins at an OpenID Connect provider through several servers, and the configured token.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use support::http::request;
 use support::process::Cluster;
 use support::provider::Provider;
-use support::{Network, eventually};
+use support::{Muster, Network, eventually};
 
 /// Secret of a token with all permissions.
 const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
@@ -52,4 +52,37 @@ fn another_server_can_end_a_login() {
         let again = ask(address, "POST", "/v1/acl/oidc/callback", &callback);
         assert!(again.is_err_and(|why| why.contains("Expired or missing OAuth state.")));
     }
+}
+
+#[test]
+fn a_deleted_management_token_stays_deleted_until_another_secret_is_configured() {
+    const NEW: &str = "0c1d2e3f-0b7d-4c52-9a61-2d8e4f7b6a10";
+    let settings = |secret: &str| {
+        format!("-hcl=acl {{ enabled = true, tokens {{ initial_management = {secret:?} }} }}")
+    };
+    let dir = tempfile::tempdir().expect("a directory");
+    let flags = ["-server", "-bootstrap", &settings(ROOT)];
+    let mut server = Muster::member(dir.path(), &Network::new(), 1, "s1", &flags);
+    let own_token =
+        |server: &Muster, secret| server.get(&format!("/v1/acl/token/self?token={secret}"));
+
+    server.wait_for_log("initial_management recorded");
+    let token = own_token(&server, ROOT).json();
+    let path = format!("/v1/acl/token/{}", token["AccessorID"].as_str().expect("an id"));
+    // No token may delete itself.
+    let copy = ask(&server.address(), "PUT", &format!("{path}/clone"), &json!({})).expect("a copy");
+    let path = format!("{path}?token={}", copy["SecretID"].as_str().expect("a secret"));
+    assert_eq!(server.http("DELETE", &path, "").status, 200);
+
+    // This leader would create the token again, and the next one would keep it.
+    server.kill();
+    server.start();
+    eventually("a write", || support::http(&server.address(), "PUT", "/v1/kv/a", b"")?.try_json());
+    server.wait_for_node("s1");
+    server.kill();
+    server.replace_argument(&settings(ROOT), &settings(NEW));
+    server.start();
+    let path = format!("/v1/acl/token/self?token={NEW}");
+    eventually("the new token", || support::http(&server.address(), "GET", &path, b"")?.try_json());
+    assert_eq!(own_token(&server, ROOT).status, 403);
 }

@@ -109,7 +109,6 @@ fn security(agents: &[ReportingAgent<'_>]) -> Vec<Finding> {
             && !it.is_off("acl.enabled")
             && it.setting("acl.default_policy") == Some("allow")
     });
-    check(&DELETED_TOKEN, &|it| it.setting("acl.tokens.initial_management") == Some("deleted"));
     check(&HTTP_EXPOSED, &|it| it.facts.has_exposed_http);
     // This finding stands for the following ones, which every such agent would have.
     check(&DEV_MODE, &|it| is_dev(it.facts));

@@ -153,11 +153,6 @@ pub(super) static GOSSIP_ROTATION: FindingKind = problem(
     "A change of the gossip key is not finished on {nodes}.",
     "See `muster keyring -list`. Use one key everywhere, and remove the others.",
 );
-pub(super) static DELETED_TOKEN: FindingKind = problem(
-    ("deleted-token-configured", Warning, "security"),
-    "acl.tokens.initial_management on {nodes} would bring a deleted token back, with all permissions.",
-    "Remove this setting, and restart these servers. Then check that the token is still deleted.",
-);
 pub(super) static AUDIT_OFF: FindingKind = problem(
     ("audit-off", Warning, "security"),
     "No audit log is written on {nodes}.",

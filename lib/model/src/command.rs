@@ -328,6 +328,14 @@ pub enum AclCommandV1 {
     /// local tokens, global tokens with the same method name stay, because they come from a method
     /// of the primary datacenter. Deleting a token also deletes its user.
     Delete(Vec<AclKeyV1>),
+    /// Note that the cluster has had a token with the secret in `acl.tokens.initial_management`, so that
+    /// no leader creates it again. Does nothing after a further restore, whose state may never have had it.
+    RecordSecret {
+        /// See [`secret_hash`](crate::acl::secret_hash).
+        hash: [u8; 32],
+        /// Number of restores at the time when the leader saw the token.
+        epoch: u64,
+    },
 }
 
 impl AclCommandV1 {
@@ -338,6 +346,9 @@ impl AclCommandV1 {
     /// keeps the index of the earlier one. If a token already has this secret, the command changes
     /// nothing. So each new leader can propose it.
     pub const INITIAL_MANAGEMENT: LogIndex = LogIndex(u64::MAX);
+
+    /// State version from which the log may contain [`AclCommandV1::RecordSecret`].
+    pub const RECORDS_SECRETS_FROM: u32 = 13;
 }
 
 /// Condition of [`AclCommandV1::Put`].

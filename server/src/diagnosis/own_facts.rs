@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use model::Name;
 use model::appconfig::limits::NAMESPACE_FILES_MAX;
 use model::diagnosis::{DiskFacts, ExpiringCertificate, LimitUsage, ServerFacts};
 use model::namespace::NAMESPACES_MAX;
 use model::text::duration::GoDuration;
 use model::znode::SESSIONS_MAX;
-use model::{LogIndex, Name};
 use state::State;
 
-use crate::acl::primary_datacenter;
 use crate::appconfig::missing_master_keys;
 use crate::backups;
 use crate::config::Config;
@@ -27,9 +26,6 @@ pub(crate) fn own_facts(config: &Config, state: &State) -> ServerFacts {
     let mut agent = (config.agent_facts.0)();
     let now_ms = agent.now_ms;
     agent.settings.extend(settings(config).map(|(name, value)| (name.into(), value.into())));
-    if revives_token(config, state) {
-        agent.settings.insert("acl.tokens.initial_management".into(), "deleted".into());
-    }
     agent.limits.extend(limits(state).into_iter().filter(LimitUsage::is_high));
     let authority = state.connect();
     let roots = authority.iter().flat_map(|authority| &authority.roots);
@@ -52,18 +48,6 @@ pub(crate) fn own_facts(config: &Config, state: &State) -> ServerFacts {
         backups: config.snapshot_schedule.as_ref().map(|it| backups::facts(it, state, now_ms)),
         unhealthy_servers: Vec::new(),
     }
-}
-
-/// Whether this server would create a missing management token as the leader, now or after a restart.
-fn revives_token(config: &Config, state: &State) -> bool {
-    let tables = state.acl();
-    let next = rt::lock(&config.acl.next_management).clone();
-    let is_missing = |secret: &Name| !secret.is_empty() && tables.token_by_secret(secret).is_none();
-
-    config.acl.enabled
-        && primary_datacenter(config).is_none()
-        && tables.bootstrap_index() > LogIndex::ZERO
-        && (is_missing(&config.acl.initial_management.0) || is_missing(&next.0))
 }
 
 /// Returns the settings by which a request would have another result after a change of the leader.

@@ -23,6 +23,9 @@ use crate::table::{
     PreparedQueries, RemovedServices, Services, Sessions, Tombstones, TrafficTable, ZnodeTree,
 };
 
+/// Maximum number of configured secrets that the state remembers. A further one replaces the oldest.
+pub(crate) const CONFIGURED_SECRETS_MAX: usize = 256;
+
 /// Sizes of some tables, over all namespaces.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TableSizes {
@@ -63,6 +66,8 @@ pub struct State {
     pub(crate) connect: Option<Arc<ConnectCaV1>>,
     /// See [`crate::AclTables::bootstrap_index`].
     pub(crate) acl_bootstrap: LogIndex,
+    /// See [`crate::AclTables::has_had_secret`]. The oldest hash comes first.
+    pub(crate) configured_secrets: Arc<Vec<[u8; 32]>>,
     /// The restore in progress.
     pub(crate) stage: Option<Arc<StagedRestore>>,
 }

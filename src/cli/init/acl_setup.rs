@@ -21,7 +21,7 @@ pub(super) struct AclSetup {
 }
 
 /// The secrets of earlier tokens. Accessor ids would not do, because the token of `initial_management`
-/// gets another one each time it is created.
+/// gets another one when a restored cluster creates it.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct OldSecrets {

@@ -41,8 +41,7 @@ pub(super) fn server(cluster: &ClusterPlan, server: &PlannedServer) -> String {
             String::new(),
             "",
             format!(
-                "# Only empty servers need this token, which has all permissions. Each new leader \
-                 creates it again.\n    initial_management = \"{management_token}\""
+                "# Only empty servers need this token, which has all permissions.\n    initial_management = \"{management_token}\""
             ),
         ),
         None => (String::new(), "", "# The management token is in the servers' data.".to_owned()),

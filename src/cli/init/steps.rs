@@ -99,7 +99,7 @@ data, repeat this command when it can reach them. Otherwise, copy each folder an
 /// Returns the instructions after `-rotate-tokens`.
 pub(super) fn after_new_tokens(dir: &str, cluster: &ClusterPlan) -> String {
     let mut steps = vec![
-        restart_servers(),
+        format!("Give each server its folder:\n\n    {}", reload("FOLDER")),
         format!("Give each client agent its folder:\n\n    {}", reload(CLIENTS)),
     ];
     if cluster.primary.is_none() {

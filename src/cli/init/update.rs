@@ -13,9 +13,9 @@ use super::folders::{self, CA_KEY_FILE, MANAGEMENT_FILE};
 use super::gossip_key::{ClusterKeyring, running_key};
 use super::probe::{self, ServerReaction};
 use super::{authority, steps, tokens};
+use crate::CommandResult;
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
-use crate::{CommandResult, doctor};
 
 /// The options that do more than `-update`. They exclude each other.
 pub(super) const ROTATIONS: [&str; 4] =
@@ -54,11 +54,10 @@ pub(super) fn run(given: &ParsedArgs, dir: &str, adapters: &[AdapterPort]) -> Co
         finish::run(&directory, WAIT)?;
         steps::after_new_tokens(dir, &cluster)
     } else if given.is("delete-old-tokens") {
-        let server = token_server()?;
+        token_server()?;
         cluster.old_secrets.revoked.append(&mut cluster.old_secrets.replaced);
         folders::write_all(directory.path, &cluster)?;
         finish::run(&directory, WAIT)?;
-        doctor::warn_of(&server, "deleted-token-configured");
         String::new()
     } else if given.is("rotate-gossip-key") {
         let mut keyring = ClusterKeyring::find(source, &before)?;

@@ -88,7 +88,6 @@ pub(super) fn server(tree: &SettingsTree, node: &NodeSettings) -> Result<AclConf
         key_list_policy: tree.is_on("acl.enable_key_list_policy"),
         strict_service_permissions,
         initial_management: secret(tree, "initial_management"),
-        next_management: Default::default(),
         primary_datacenter: if primary == node.datacenter { String::new() } else { primary },
         replicate_tokens: tree.is_on("acl.enable_token_replication"),
         token_ttl,

@@ -53,7 +53,6 @@ const CHINESE = {
   'http-exposed': ['{nodes} 接受来自其他机器的明文 HTTP，令牌可能被窃听。', '请使用 HTTPS，并让 HTTP 只监听 127.0.0.1。'],
   'gossip-plain': ['{nodes} 的 Gossip 会发送或接受未加密的消息。', '请将 encrypt 设为 `muster keygen` 生成的密钥，并保持 encrypt_verify_incoming 和 encrypt_verify_outgoing 开启。'],
   'gossip-rotation': ['{nodes} 的 Gossip 密钥更换尚未完成。', '请查看 `muster keyring -list`，统一使用一个密钥并删除其余密钥。'],
-  'deleted-token-configured': ['{nodes} 上的 acl.tokens.initial_management 会使已删除的令牌恢复，并拥有全部权限。', '请删除该设置并重启这些 Server，然后确认该令牌仍处于已删除状态。'],
   'audit-off': ['{nodes} 未记录审计日志。', '请在所有 Server 上设置 audit.enabled。'],
   'certificate-invalid': ['{nodes} 的证书 {place} 仅在 {begins} 至 {ends} 期间有效。', '请检查时钟；否则请更换证书并重新加载 Agent。'],
   'certificate-expires': ['{nodes} 的证书 {place} 将于 {ends} 过期。', '请在此之前更换证书并重新加载 Agent。'],

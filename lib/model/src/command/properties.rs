@@ -3,8 +3,8 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{
-    CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1, NodeWriteV1,
-    PreparedQueryCommandV1, RegisterV1, STATE_VERSION_MIN,
+    AclCommandV1, CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1,
+    NodeWriteV1, PreparedQueryCommandV1, RegisterV1, STATE_VERSION_MIN,
 };
 use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
@@ -91,6 +91,9 @@ impl Command {
             Command::PreparedQueryV1(write) => {
                 let is_deletion = matches!(write, PreparedQueryCommandV1::Delete(_));
                 ("prepared query", RELEASED, (0, if is_deletion { Negligible } else { ClientData }))
+            }
+            Command::AclV1(AclCommandV1::RecordSecret { .. }) => {
+                ("record of a configured secret", AclCommandV1::RECORDS_SECRETS_FROM, NO_PAYLOAD)
             }
             Command::AclV1(_) => ("access control", RELEASED, NO_PAYLOAD),
             Command::ConfigEntryV1(write) => ("config entry", RELEASED, write.payload()),

@@ -290,6 +290,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("acl update", AclCommandV1::Put(vec![], AclPutModeV1::Update)),
         ("acl put", AclCommandV1::Put(vec![], AclPutModeV1::Any)),
         ("acl delete", AclCommandV1::Delete(keys)),
+        ("acl record secret", AclCommandV1::RecordSecret { hash: [5; 32], epoch: 2 }),
     ];
     commands.into_iter().map(|(name, command)| (name, Command::AclV1(command))).collect()
 }

@@ -3,12 +3,16 @@
 //! The primary datacenter owns the built-in objects. The other datacenters have copies of them.
 //! When tokens expire, each datacenter deletes its local tokens, and the primary one also deletes
 //! the global tokens.
+//!
+//! The token of `initial_management` is created only once, so that it can be deleted.
 
 pub(super) mod replication;
 
 use std::time::Duration;
 
-use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT, builtin_policies};
+use model::acl::{
+    ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT, builtin_policies, secret_hash,
+};
 use model::command::{AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command};
 use model::row::{AclPolicyV1, AclTokenV1, SecretV1};
 use model::rpc::RpcError;
@@ -32,10 +36,32 @@ pub(super) async fn run(context: LeaderContext) {
     if !context.config.acl.enabled {
         return;
     }
-    let is_primary = primary_datacenter(&context.config).is_none();
-    if is_primary {
-        create_builtin(&context).await;
+    if primary_datacenter(&context.config).is_some() {
+        return delete_expired(&context, false).await;
     }
+
+    let epoch = create_builtin(&context).await;
+    tokio::join!(record_secret(&context, epoch), delete_expired(&context, true));
+}
+
+/// Records the secret of `initial_management`, whose token has existed in this epoch. During an upgrade,
+/// that has to wait for the other servers.
+async fn record_secret(context: &LeaderContext, epoch: u64) {
+    let secret = &context.config.acl.initial_management.0;
+    if secret.is_empty() || context.consensus.state().acl().has_had_secret(secret) {
+        return;
+    }
+
+    let command = Command::AclV1(AclCommandV1::RecordSecret { hash: secret_hash(secret), epoch });
+    while context.consensus.state().version() < AclCommandV1::RECORDS_SECRETS_FROM
+        || context.propose("acl", command.clone()).await.is_err()
+    {
+        sleep(RETRY_PAUSE).await;
+    }
+    tracing::info!("initial_management recorded; if its token is deleted, it stays deleted");
+}
+
+async fn delete_expired(context: &LeaderContext, is_primary: bool) {
     let mut rounds = interval(EXPIRY_INTERVAL);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -59,8 +85,9 @@ fn expired(tables: &AclTables, now_ms: u64, is_primary: bool) -> Vec<AclKeyV1> {
     tokens.take(BATCH_MAX).map(|token| AclKeyV1::Token(token.accessor)).collect()
 }
 
-/// Creates the missing built-in objects. Retries until all of them exist.
-async fn create_builtin(context: &LeaderContext) {
+/// Creates the missing built-in objects. Retries until all of them exist. Returns the epoch of the
+/// state that had them.
+async fn create_builtin(context: &LeaderContext) -> u64 {
     let secret = &context.config.acl.initial_management;
     if !secret.0.is_empty() && secret.0.parse::<AclId>().is_err() {
         tracing::warn!(
@@ -68,12 +95,12 @@ async fn create_builtin(context: &LeaderContext) {
         );
     }
     loop {
-        let tables = context.consensus.state().acl();
+        let state = context.consensus.state();
         let id = AclId::from_random(context.rng.bytes16());
-        let Some(command) = next_command(&tables, secret, id, context.clock.wall_ms()) else {
-            return;
+        let Some(command) = next_command(&state.acl(), secret, id, context.clock.wall_ms()) else {
+            return state.epoch();
         };
-        drop(tables);
+        drop(state);
         match context.propose("acl", Command::AclV1(command)).await {
             Ok(_) => {}
             Err(RpcError::Rejected(reason)) => {
@@ -108,10 +135,11 @@ fn next_command(
     if !rows.is_empty() {
         return Some(AclCommandV1::Put(rows, AclPutModeV1::Any));
     }
-    let exists = secret.0.is_empty()
+    let is_done = secret.0.is_empty()
+        || tables.has_had_secret(&secret.0)
         || (tables.token_by_secret(&secret.0).is_some()
             && tables.bootstrap_index() > LogIndex::ZERO);
-    (!exists).then(|| AclCommandV1::Bootstrap {
+    (!is_done).then(|| AclCommandV1::Bootstrap {
         token: Box::new(AclTokenV1 {
             secret: secret.clone(),
             description: "Initial Management Token".into(),
@@ -187,6 +215,17 @@ mod tests {
         assert!(first > LogIndex::ZERO);
         let token = state.acl().token_by_secret("secret").expect("created");
         assert_eq!(token.policies, [GLOBAL_MANAGEMENT]);
+    }
+
+    #[test]
+    fn recorded_secret_is_not_created_again() {
+        let mut state = State::default();
+        complete(&mut state, "secret");
+        apply(&mut state, AclCommandV1::RecordSecret { hash: secret_hash("secret"), epoch: 0 });
+        apply(&mut state, AclCommandV1::Delete(vec![AclKeyV1::Token(AclId([9; 16]))]));
+
+        assert_eq!(complete(&mut state, "secret"), 0);
+        assert_eq!(complete(&mut state, "another"), 1);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use model::{AclId, LogIndex, Name};
 use super::ApplyContext;
 use crate::change::{Changes, Row};
 use crate::fold::fold;
-use crate::state::State;
+use crate::state::{CONFIGURED_SECRETS_MAX, State};
 use crate::table::Acl;
 
 /// Applies [`AclCommandV1::Bootstrap`]: stores the token, and remembers the index of the log entry.
@@ -42,6 +42,19 @@ pub(super) fn bootstrap(
     done
 }
 
+/// Applies [`AclCommandV1::RecordSecret`].
+pub(super) fn record_secret(state: &mut State, hash: [u8; 32], epoch: u64) {
+    if epoch != state.epoch || state.configured_secrets.contains(&hash) {
+        return;
+    }
+
+    let hashes = Arc::make_mut(&mut state.configured_secrets);
+    if hashes.len() == CONFIGURED_SECRETS_MAX {
+        hashes.remove(0);
+    }
+    hashes.push(hash);
+}
+
 impl ApplyContext<'_> {
     pub(super) fn acl(&mut self, command: &AclCommandV1) -> Result<Outcome, Rejection> {
         match command {
@@ -59,6 +72,8 @@ impl ApplyContext<'_> {
             }
             AclCommandV1::Put(rows, mode) => self.put_acl_rows(rows, *mode)?,
             AclCommandV1::Delete(keys) => keys.iter().for_each(|key| self.delete_acl_row(key)),
+            // It concerns no namespace, and has been applied before.
+            AclCommandV1::RecordSecret { .. } => {}
         }
         Ok(Outcome::Done)
     }

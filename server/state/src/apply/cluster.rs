@@ -87,4 +87,5 @@ pub(super) fn hash(state: &State, hash: &mut RunningHash) {
     if state.acl_bootstrap > LogIndex::ZERO {
         hash.number(state.acl_bootstrap.0);
     }
+    state.configured_secrets.iter().for_each(|secret| hash.bytes(secret));
 }

@@ -105,7 +105,7 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
         Command::StateVersionV1(_)
         | Command::AutopilotV1(_)
         | Command::ConnectCaSeedV1(_)
-        | Command::AclV1(AclCommandV1::Bootstrap { .. }) => {
+        | Command::AclV1(AclCommandV1::Bootstrap { .. } | AclCommandV1::RecordSecret { .. }) => {
             cluster::hash(state, &mut hash);
         }
         Command::RestoreChunkV1(chunk) => hash.bytes(&chunk.bytes),
@@ -151,6 +151,10 @@ fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, C
         }
         Command::AclV1(AclCommandV1::Bootstrap { reset, .. }) => {
             return acl::bootstrap(state, index, envelope, *reset);
+        }
+        Command::AclV1(AclCommandV1::RecordSecret { hash, epoch }) => {
+            acl::record_secret(state, *hash, *epoch);
+            return (Outcome::Done, Vec::new());
         }
         _ => {}
     }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::acl::{AclNames, AclRead, AclReply, AclUser, TokenFilter};
+use model::acl::{AclNames, AclRead, AclReply, AclUser, TokenFilter, secret_hash};
 use model::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, SecretV1,
 };
@@ -209,17 +209,24 @@ fn is_for_service(row: &AclTokenV1, service: &str) -> bool {
 pub struct AclTables {
     space: Arc<Space>,
     bootstrap: LogIndex,
+    configured_secrets: Arc<Vec<[u8; 32]>>,
 }
 
 impl State {
     /// Returns the tables of access control. All namespaces use those of the namespace `default`.
     pub fn acl(&self) -> AclTables {
         let space = self.spaces.get("default").cloned().unwrap_or_default();
-        AclTables { space, bootstrap: self.acl_bootstrap }
+        let configured_secrets = Arc::clone(&self.configured_secrets);
+        AclTables { space, bootstrap: self.acl_bootstrap, configured_secrets }
     }
 }
 
 impl AclTables {
+    /// Whether a leader with this secret as its `initial_management` has created or found its token.
+    pub fn has_had_secret(&self, secret: &str) -> bool {
+        self.configured_secrets.contains(&secret_hash(secret))
+    }
+
     /// Returns the token with this secret, even if it has expired.
     pub fn token_by_secret(&self, secret: &str) -> Option<Arc<AclTokenV1>> {
         self.space.acl.tokens.with_secret(secret).cloned()

@@ -27,6 +27,7 @@ pub fn dump(state: &State) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
     let autopilot = state.autopilot.clone().map(SnapshotItemV1::Autopilot);
     let connect = state.connect.clone().map(SnapshotItemV1::ConnectCa);
     let bootstrap = Some(state.acl_bootstrap).filter(|index| *index > LogIndex::ZERO);
+    let secrets = state.configured_secrets.to_vec();
     let stage = state.stage.iter().flat_map(|stage| {
         let head = RestoreStageV1 { id: stage.id, last_ms: stage.last_ms };
         let pieces = stage.pieces.iter().cloned().map(SnapshotItemV1::Piece);
@@ -40,6 +41,7 @@ pub fn dump(state: &State) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
         .chain(autopilot)
         .chain(connect)
         .chain(bootstrap.map(SnapshotItemV1::AclBootstrap))
+        .chain(secrets.into_iter().map(SnapshotItemV1::ConfiguredSecret))
         .chain(stage)
         .chain(state.spaces.clone().into_iter().flat_map(space));
     BlockPacker { items, number: 0, count: 0, ended: false }

@@ -101,6 +101,7 @@ pub(crate) enum SnapshotItemV1 {
     IndexOffset(u64),
     DroppedChanges(DroppedChangesV1),
     SessionLogin(u64, model::znode::SessionLoginV1),
+    ConfiguredSecret([u8; 32]),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -188,6 +189,8 @@ impl SnapshotItemV1 {
             // The index of the ACL bootstrap follows the certificate authority and precedes an
             // unfinished restore.
             SnapshotItemV1::AclBootstrap(_) => 25,
+            // The hashes of configured secrets follow that index.
+            SnapshotItemV1::ConfiguredSecret(_) => 26,
         }
     }
 

@@ -13,7 +13,7 @@ use crate::change::{Row, Table};
 use crate::indexes::Indexes;
 use crate::retries::{KeptOutcome, WriteOrigin};
 use crate::stage::StagedRestore;
-use crate::state::{Space, State};
+use crate::state::{CONFIGURED_SECRETS_MAX, Space, State};
 use crate::table::{BulkInserter, link_loaded_history};
 
 /// Reasons why a snapshot cannot be loaded.
@@ -177,6 +177,12 @@ impl SnapshotLoader {
                 check_applied(&self.state, index)?;
                 self.state.acl_bootstrap = index;
             }
+            SnapshotItemV1::ConfiguredSecret(hash) => {
+                if self.state.configured_secrets.len() == CONFIGURED_SECRETS_MAX {
+                    return Err("too many configured secrets");
+                }
+                Arc::make_mut(&mut self.state.configured_secrets).push(hash);
+            }
             SnapshotItemV1::Stage(RestoreStageV1 { id, last_ms }) => {
                 self.state.stage = Some(StagedRestore::new(id, last_ms).into());
             }
@@ -241,7 +247,7 @@ impl SnapshotLoader {
             (Some(last), 14) => last != 2,
             (Some(last), 15) => last <= 1,
             (Some(last), 16) => last <= 1 || last == 15,
-            (Some(last), 17) => last <= 1 || matches!(last, 15 | 16 | 20 | 25),
+            (Some(last), 17 | 26) => last <= 1 || matches!(last, 15 | 16 | 20 | 25 | 26),
             (Some(last), 18) => last == 17 || last == 18,
             (Some(last), 19) => last == 3,
             (Some(last), 20) => last <= 1 || last == 15 || last == 16,

@@ -205,6 +205,7 @@ impl State {
         if restored.acl_bootstrap > LogIndex::ZERO {
             self.acl_bootstrap = restored.acl_bootstrap.min(index);
         }
+        self.configured_secrets = restored.configured_secrets;
         Ok(())
     }
 

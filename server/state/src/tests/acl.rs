@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::acl::{AclRead, AclReply, TokenFilter};
+use model::acl::{AclRead, AclReply, TokenFilter, secret_hash};
 use model::command::{AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command, Outcome};
 use model::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, NodeIdentityV1,
@@ -13,6 +13,7 @@ use model::{LogIndex, Name, wire};
 
 use super::acl_rows::{aid, method, policy, role, rule, stored, token};
 use super::fixture::Machine;
+use crate::state::CONFIGURED_SECRETS_MAX;
 use crate::table::TableRecord;
 
 fn put(machine: &mut Machine, rows: Vec<AclRowV1>, mode: AclPutModeV1) -> Result<(), String> {
@@ -215,6 +216,28 @@ fn a_bootstrap_is_allowed_once_and_again_with_its_index() {
     let mut machine = Machine::default();
     assert_eq!((bootstrap(&mut machine, 1, configured), marker(&machine)), (Ok(()), 1));
     assert_eq!((bootstrap(&mut machine, 2, 0), marker(&machine)), (over(1), 1));
+}
+
+#[test]
+fn the_newest_configured_secrets_are_recorded_and_belong_to_snapshots() {
+    let record = |machine: &mut Machine, secret: &str, epoch| {
+        let command = AclCommandV1::RecordSecret { hash: secret_hash(secret), epoch };
+        assert_eq!(write(machine, command), Ok(()));
+    };
+    let has_had = |machine: &Machine, secret| machine.state.acl().has_had_secret(secret);
+
+    let mut saved = Machine::default();
+    for number in (0..=CONFIGURED_SECRETS_MAX).chain([7]) {
+        record(&mut saved, &number.to_string(), 0);
+    }
+    assert_eq!(["0", "1", "256"].map(|secret| has_had(&saved, secret)), [false, true, true]);
+
+    let mut restored = Machine::at(1_000);
+    record(&mut restored, "own", 0);
+    assert_eq!(super::restore::restore(&mut restored, &saved), Outcome::Done);
+    // The leader has proposed this before it knew of the restore.
+    record(&mut restored, "own", 0);
+    assert_eq!(["own", "1"].map(|secret| has_had(&restored, secret)), [false, true]);
 }
 
 /// Returns a machine with three tokens. The second one has a policy and a role, the third one was

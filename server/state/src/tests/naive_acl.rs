@@ -78,6 +78,7 @@ impl NaiveAcl {
                 keys.iter().for_each(|key| self.delete(&wanted(key), at));
                 true
             }
+            AclCommandV1::RecordSecret { .. } => true,
             AclCommandV1::Bootstrap { token, reset } => {
                 let configured = *reset == AclCommandV1::INITIAL_MANAGEMENT;
                 if self.bootstrap != 0 && !configured && reset.0 != self.bootstrap {
