@@ -10,6 +10,7 @@ mod listeners;
 mod nacos;
 mod outages;
 mod polaris;
+mod remote_clients;
 mod routing;
 mod service_permissions;
 mod shared_files;

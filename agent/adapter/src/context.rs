@@ -204,7 +204,15 @@ impl AdapterContext {
     ) -> FeedClient {
         let Sender { token, namespace, .. } = sender;
         let (dc, protocol) = (Name::default(), self.protocol);
-        let scope = FeedScope { dc, namespace, topic, token, protocol, needs_whole_ranges };
+        let scope = FeedScope {
+            dc,
+            namespace,
+            topic,
+            token,
+            protocol,
+            is_remote: false,
+            needs_whole_ranges,
+        };
         let mut client = FeedClient::new(&self.agent.cluster.feed, scope);
         client.hold_ms = self.agent.hold_ms;
         client
@@ -218,6 +226,7 @@ impl AdapterContext {
             dc: Name::default(),
             namespace: Name::clone(&sender.namespace),
             token: Name::clone(&sender.token),
+            is_remote: false,
             hold: ASK_HOLD,
         }
     }

@@ -13,7 +13,9 @@ use model::acl::ANONYMOUS_SECRET;
 use model::api;
 use model::api::input::{self, BodyValue, InputError};
 use model::backend::{BoxFuture, ByteStream};
-use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult, datacenter_name};
+use model::rpc::{
+    Body, Consistency, Op, Reply, Request, RpcError, RpcResult, datacenter_name, is_remote_client,
+};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -134,6 +136,12 @@ impl Call {
     /// default token, or an empty text.
     pub fn token(&self) -> Name {
         Name::clone(&self.token.secret)
+    }
+
+    /// Whether the servers may refuse keys and files to this client because it is beyond loopback. The
+    /// reads that the agent shares for it must then say so.
+    pub(crate) fn is_remote(&self) -> bool {
+        !self.context.config.acl.enabled && is_remote_client(self.client)
     }
 
     /// Returns the secret that the client sent; empty if it sent none.

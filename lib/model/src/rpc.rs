@@ -13,7 +13,7 @@ mod reply;
 mod typed_reply;
 
 use std::cell::Cell;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -169,6 +169,16 @@ impl Request {
                         | Op::PreparedQueryExplain { .. }
                 ))
     }
+}
+
+/// The [`Request::client`] of a read that an agent shares among clients beyond loopback.
+pub const REMOTE_CLIENTS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+
+/// Whether a client is beyond loopback. Without ACLs, such a client may read less than others, so it must
+/// not get their answers. `client` is `None` for the agent itself, and for a Unix socket.
+#[inline]
+pub fn is_remote_client(client: Option<IpAddr>) -> bool {
+    client.is_some_and(|address| !address.to_canonical().is_loopback())
 }
 
 /// Returns the name of a datacenter in lower case. Settings and gossip only have names in lower

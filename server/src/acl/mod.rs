@@ -22,6 +22,7 @@
 //! | `password` | hashes and checks passwords, and limits wrong ones |
 //! | `team` | lets the owners of a namespace choose its members |
 //! | `etcd` | checks etcd's users and roles |
+//! | `remote_clients` | without ACLs, keeps other machines from what etcd's logins and the ACLs of znodes protect |
 //! | `remote` | asks the primary datacenter about tokens that are not replicated |
 //!
 //! [`crate::endpoint`] calls all of this. The tasks in [`crate::leader`] create the built-in objects,
@@ -42,6 +43,7 @@ mod ranges;
 mod read;
 mod recheck;
 pub(crate) mod remote;
+mod remote_clients;
 mod resolver;
 mod service_names;
 mod signed_change;
@@ -68,6 +70,7 @@ pub(crate) use self::need::RequiredPermission;
 pub(crate) use self::password::{PasswordChecker, login_refused};
 pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present, signing_token};
 pub(crate) use self::recheck::recheck;
+pub(crate) use self::remote_clients::RemoteAccess;
 pub(crate) use self::resolver::{TokenHolder, TokenResolver, is_being_created};
 pub(crate) use self::service_names::ServiceNames;
 pub(crate) use self::signed_change::accept_signed_change;

@@ -75,6 +75,8 @@ pub struct FileClient {
     pub namespace: Name,
     /// Secret of its token; empty for an anonymous client.
     pub token: Name,
+    /// Whether the servers must treat it as [remote](model::rpc::is_remote_client).
+    pub is_remote: bool,
     /// Longest time to look for a server.
     pub hold: Duration,
 }
@@ -132,6 +134,7 @@ impl FileClient {
             dc: Name::clone(&self.dc),
             token: Name::clone(&self.token),
             namespace: Name::clone(&self.namespace),
+            client: self.is_remote.then_some(model::rpc::REMOTE_CLIENTS),
             ..ViewQuery::new(read.into())
         }
     }

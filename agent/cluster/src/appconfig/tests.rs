@@ -28,6 +28,7 @@ fn client() -> FileClient {
         dc: "".into(),
         namespace: "default".into(),
         token: "".into(),
+        is_remote: false,
         hold: Duration::from_secs(7),
     }
 }

@@ -50,6 +50,8 @@ pub struct FeedScope {
     pub token: Name,
     /// Protocol of the clients.
     pub protocol: ClientProtocol,
+    /// Whether the servers must treat the clients as [remote](model::rpc::is_remote_client).
+    pub is_remote: bool,
     /// Whether a subscription is refused, or ends, unless the token may read every key of its range.
     /// If not, the changes that the token may not read are left out.
     pub needs_whole_ranges: bool,
@@ -91,8 +93,9 @@ pub(super) struct SubscriberGuard {
 impl FeedScope {
     /// Sets the fields of a request that the scope determines.
     pub(super) fn request(&self, request: Request) -> Request {
-        let Self { dc, namespace, token, protocol, .. } = self.clone();
-        Request { dc, namespace, token, protocol, ..request }
+        let Self { dc, namespace, token, protocol, is_remote, .. } = self.clone();
+        let client = is_remote.then_some(model::rpc::REMOTE_CLIENTS);
+        Request { dc, namespace, token, protocol, client, ..request }
     }
 
     /// Creates a read that continues a stream. `ranges` is empty for the whole topic.

@@ -27,6 +27,7 @@ fn fixture() -> (FakeHistory, FeedClient) {
         topic: TopicV1::Kv,
         token: "".into(),
         protocol: ClientProtocol::HTTP,
+        is_remote: false,
         needs_whole_ranges: true,
     };
     (history, FeedClient::new(&feed, scope))

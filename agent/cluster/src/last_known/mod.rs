@@ -41,6 +41,7 @@ mod writer;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::future::{Future, pending};
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -52,7 +53,9 @@ use model::backend::Backend;
 use model::connect::ConnectReply;
 use model::gossip::members::{Members, Membership};
 use model::row::SecretV1;
-use model::rpc::{Body, Consistency, FailureKind, Meta, Op, Reply, RpcError, RpcResult};
+use model::rpc::{
+    Body, Consistency, FailureKind, Meta, Op, Reply, RpcError, RpcResult, is_remote_client,
+};
 use model::{LogIndex, Name};
 use peers::TAG;
 use rt::{Clock, Tasks};
@@ -64,6 +67,7 @@ pub use self::app_files::app_read;
 use self::file::AnswerFile;
 use self::lost_rows::RecreatedRows;
 use self::premature::{is_premature, is_premature_result};
+use self::read_key::REMOTE_READER;
 pub use self::read_key::ReadKey;
 pub(crate) use self::recheck::FILE as PERMISSIONS_FILE;
 pub use self::recheck::start_rechecks;
@@ -228,6 +232,16 @@ impl LastKnown {
             return None;
         }
         ReadKey::new(op, dc, namespace, token, self.acl)
+    }
+
+    /// Returns the token under which the answer to a client's read is stored. Without ACLs, the servers
+    /// refuse some keys and files only to remote clients, so these have answers of their own.
+    pub(crate) fn reader<'a>(&self, op: &Op, token: &'a Name, client: Option<IpAddr>) -> &'a Name {
+        let has_keys = matches!(
+            op,
+            Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. } | Op::AppConfig(_)
+        );
+        if !self.acl && has_keys && is_remote_client(client) { &REMOTE_READER } else { token }
     }
 
     /// Like [`LastKnown::accepted`], once it is clear that no rows of a replaced cluster are missing.

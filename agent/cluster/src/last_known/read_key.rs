@@ -1,6 +1,6 @@
 //! Identifies the reads whose answers are stored.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use model::acl::secret_hash;
 use model::appconfig::AppRead;
@@ -17,6 +17,9 @@ const KEY_BYTES_MAX: usize = 1_024;
 /// Length of the part of a key that is the same for all reads with one token: the kind and version
 /// of the encoding, and the hash of the token.
 const TOKEN_PART: usize = 2 + 32;
+
+/// Stands for the token of clients beyond loopback while ACLs are off.
+pub(super) static REMOTE_READER: LazyLock<Name> = LazyLock::new(|| "\0remote".into());
 
 /// A read and its token. Equal reads have equal keys, also in later runs and releases.
 #[derive(Debug, Clone)]
@@ -36,7 +39,7 @@ pub struct ReadKey {
 
 impl ReadKey {
     /// Returns the key of a read. `None` if its answers are not stored. `dc` is empty for our
-    /// datacenter. Without access control (`acl`), the token makes no difference.
+    /// datacenter. Without access control (`acl`), only [`REMOTE_READER`] differs from other tokens.
     pub(super) fn new(
         op: &Op,
         dc: &str,
@@ -45,7 +48,8 @@ impl ReadKey {
         acl: bool,
     ) -> Option<Self> {
         let share = AnswerBudget::of(op)?;
-        let hash: [u8; 32] = if acl { secret_hash(token) } else { [0; 32] };
+        let hash: [u8; 32] =
+            if acl || *token == *REMOTE_READER { secret_hash(token) } else { [0; 32] };
         let mut bytes = wire::encode(WireKind::AgentRecord, &(hash, dc, op));
         // The keys for `default` are those that releases without namespaces have stored.
         if &**namespace != DEFAULT_NAMESPACE {

@@ -169,10 +169,10 @@ impl EntryTable {
         if question.consistency == Consistency::Consistent {
             return None;
         }
-        Some((
-            last_known,
-            last_known.key(&question.op, &question.dc, &question.namespace, &question.token)?,
-        ))
+
+        let ViewQuery { op, dc, namespace, token, client, .. } = question;
+        let token = last_known.reader(op, token, *client);
+        Some((last_known, last_known.key(op, dc, namespace, token)?))
     }
 
     /// Whether the answer to a question may be stored on disk.

@@ -101,7 +101,6 @@ impl Adapter for EtcdAdapter {
     fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
         let (name, default) = REQUEST_BYTES_MAX;
         let request_bytes_max = context.settings.number(name).unwrap_or(default) as usize;
-        context.tasks.spawn_until_stop("etcd logins", auth::warn_if_enabled(Arc::clone(&context)));
         Ok(serve::server(&context, request_bytes_max))
     }
 }

@@ -59,6 +59,7 @@ async fn open(call: Call) -> Result<ApiResponse, ApiError> {
         topic,
         token: options.token,
         protocol: ClientProtocol::HTTP,
+        is_remote: topic == TopicV1::Kv && call.is_remote(),
         needs_whole_ranges: false,
     };
     let mut client = FeedClient::new(&call.context.feed, scope);

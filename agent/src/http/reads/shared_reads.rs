@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::{Shared, WeakShared};
 use model::backend::{Backend, BoxFuture};
-use model::rpc::{Consistency, Op, Request, RpcResult};
+use model::rpc::{Consistency, Op, Request, RpcResult, is_remote_client};
 use model::{LogIndex, Name};
 use rt::Clock;
 
@@ -122,6 +122,7 @@ impl SharedReads {
             (&other.op, &other.token, &other.dc, &other.namespace)
                 == (&request.op, &request.token, &request.dc, &request.namespace)
                 && (other.min_index, other.consistency) == (request.min_index, request.consistency)
+                && is_remote_client(other.client) == is_remote_client(request.client)
         };
         let mut by_token = rt::lock(&self.0);
         let reads = by_token.running(&request.token);
@@ -276,6 +277,19 @@ mod tests {
             }
             assert_eq!(servers.fake.request_count(), 1);
         }
+    }
+
+    #[test]
+    fn remote_clients_share_no_read_with_local_ones() {
+        let shared_reads = SharedReads::default();
+        let mut reads = 0;
+        let _running = [[127, 0, 0, 1], [10, 0, 0, 1], [10, 0, 0, 2]].map(|client| {
+            shared_reads.join(&Request { client: Some(client.into()), ..request("", 5, 1) }, || {
+                reads += 1;
+                Box::pin(std::future::pending())
+            })
+        });
+        assert_eq!(reads, 2);
     }
 
     #[test]

@@ -10,8 +10,8 @@ use model::{AclId, LogIndex, Name};
 use tokio::time::Instant;
 
 use crate::acl::{
-    self, AclChange, AclSubject, LoginClient, LoginKind, OwningDatacenter, RequiredPermission,
-    ServiceNames, VerifiedLogin, WriteContext,
+    self, AclChange, AclSubject, LoginClient, LoginKind, OwningDatacenter, RemoteAccess,
+    RequiredPermission, ServiceNames, VerifiedLogin, WriteContext,
 };
 use crate::endpoint::route::TimeLimits;
 use crate::endpoint::table::need;
@@ -38,9 +38,11 @@ impl Endpoint {
         }
     }
 
-    /// Whether ACLs are enabled, or etcd's users and roles may apply to the request.
-    fn has_rules_for(&self, request: &Request) -> bool {
-        self.parts.config.acl.enabled || EtcdCaller::decode(&request.token).is_some()
+    /// Whether ACLs are enabled, or etcd's users and roles or the ACLs of znodes may apply to the request.
+    pub(in crate::endpoint) fn has_rules_for(&self, request: &Request) -> bool {
+        self.parts.config.acl.enabled
+            || EtcdCaller::decode(&request.token).is_some()
+            || RemoteAccess::of(request, need(&request.op)).is_some()
     }
 
     async fn authorize_once(&self, request: &Request) -> Result<AclSubject, RpcError> {
@@ -48,6 +50,12 @@ impl Endpoint {
         let secret = if matches!(need, RequiredPermission::Nothing) { "" } else { &*request.token };
         let subject = self.resolver.resolve(secret).await?.in_namespace(&request.namespace);
         let state = self.parts.consensus.state();
+        if !self.parts.config.acl.enabled
+            && let Some(access) = RemoteAccess::of(request, need)
+        {
+            access.check(&state, &request.namespace)?;
+        }
+
         match EtcdCaller::decode(&request.token) {
             Some(caller) => acl::etcd::authorize(subject, need, caller, request, &state),
             None => need.check(&subject, &state, &request.namespace).map(|()| subject),

@@ -91,7 +91,7 @@ impl Endpoint {
     async fn exchange_here(&self, request: &Request, body: ByteStream) -> ReplyWithBody {
         // A new leader first applies all earlier log entries, because they can contain tokens and
         // policies.
-        if self.parts.config.acl.enabled && request.consistency != Consistency::Stale {
+        if self.has_rules_for(request) && request.consistency != Consistency::Stale {
             self.confirm(ReadConfirmation::Lease).await?;
         }
         // Authorise before reading any of the body.

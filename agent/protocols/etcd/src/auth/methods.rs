@@ -8,7 +8,6 @@ use model::range::KeyRangeV1;
 use model::row::{EtcdPermissionV1, SecretV1};
 use model::rpc::ErrorCause;
 
-use super::warning::warn_without_acls;
 use crate::call::CallContext;
 use crate::error::{EtcdError, EtcdResult, typed};
 use crate::messages::{
@@ -30,9 +29,7 @@ const HASHED_PASSWORD: EtcdError = EtcdError::fixed(
 );
 
 pub(crate) async fn auth_enable(call: CallContext, _: EmptyRequest) -> EtcdResult<HeaderResponse> {
-    let response = edit(&call, EtcdAuthEditV1::Enable).await?;
-    warn_without_acls(&call.member.context);
-    Ok(response)
+    edit(&call, EtcdAuthEditV1::Enable).await
 }
 
 pub(crate) async fn auth_disable(call: CallContext, _: EmptyRequest) -> EtcdResult<HeaderResponse> {

@@ -5,11 +5,9 @@
 //! |---|---|
 //! | `methods` | the methods of the service |
 //! | `permissions` | what a caller's roles allow, for the decisions that the agent makes itself |
-//! | `warning` | tells operators that logins without ACLs do not protect the keys |
 
 mod methods;
 mod permissions;
-mod warning;
 
 use adapter::grpc::GrpcCode;
 use model::Name;
@@ -17,7 +15,6 @@ use model::etcd_auth::{EtcdAuthErrorV1, EtcdCaller, EtcdProof, EtcdToken};
 
 pub(crate) use self::methods::*;
 pub(crate) use self::permissions::require_root;
-pub(crate) use self::warning::warn_if_enabled;
 use crate::call::Credentials;
 use crate::error::{EtcdError, EtcdResult};
 use crate::local_member::LocalMember;

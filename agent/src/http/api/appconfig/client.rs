@@ -31,13 +31,14 @@ pub(super) fn identity(call: &Call) -> Result<AppClient, ApiError> {
 }
 
 /// Returns the client of a request that waits for changes.
-pub(super) fn follower(identity: AppClient, options: &Options) -> FileClient {
+pub(super) fn follower(call: &Call, identity: AppClient, options: &Options) -> FileClient {
     FileClient {
         identity,
         protocol: ClientProtocol::HTTP,
         dc: Name::clone(&options.dc),
         namespace: Name::clone(&options.namespace),
         token: Name::clone(&options.token),
+        is_remote: call.is_remote(),
         hold: options.hold,
     }
 }

@@ -66,7 +66,7 @@ async fn wait(
     file: &AppFileIdV1,
     identity: &AppClient,
 ) -> Result<Option<ApiResponse>, ApiError> {
-    let client = client::follower(identity.clone(), options);
+    let client = client::follower(call, identity.clone(), options);
     let condition = PollCondition {
         index: options.min_index,
         hash: known_hashes(call).next(),

@@ -38,7 +38,7 @@ pub(super) async fn open(
     call: Call,
     encoded: Arc<EncodedContents>,
 ) -> Result<ApiResponse, ApiError> {
-    let client = client::follower(client::identity(&call)?, &call.write_options()?);
+    let client = client::follower(&call, client::identity(&call)?, &call.write_options()?);
     let variant = request::variant(&call)?.unwrap_or_default();
     let wanted = body::decode::<WatchBody>(&call).await?.into_request(variant)?;
     let (changes, first) = FileStream::open(&call.context.files, client, wanted).await?;

@@ -38,6 +38,11 @@ impl State {
 }
 
 impl<'a> AppTables<'a> {
+    /// Whether any app is bound to a prefix of keys.
+    pub fn has_bindings(self) -> bool {
+        self.space.appconfig.has_bindings()
+    }
+
     /// Returns the format of the content of this change, and whether it must be encrypted.
     pub fn write_target<C>(self, id: &AppFileIdV1, edit: &FileEditV1<C>) -> AppWriteTarget {
         self.space.appconfig.write_target(id, edit)

@@ -24,9 +24,12 @@ use self::row::key_of;
 use super::record::{count_down, count_up, reindex_key};
 use crate::state::Space;
 
+/// The only znode that has an ACL from the start.
+const CONFIG: &str = "/zookeeper/config";
+
 /// The znodes that always exist, each with its number of children.
 const BUILT_IN: [(&str, u32); 4] =
-    [("/", 1), ("/zookeeper", 2), ("/zookeeper/config", 0), ("/zookeeper/quota", 0)];
+    [("/", 1), ("/zookeeper", 2), (CONFIG, 0), ("/zookeeper/quota", 0)];
 
 /// The znodes and sessions of a namespace.
 #[derive(Debug, Clone)]
@@ -89,7 +92,7 @@ impl Default for ZnodeTree {
 fn built_in_rows() -> [ZnodeRow; 4] {
     BUILT_IN.map(|(path, children)| {
         // Curator would connect to the servers that a client writes into the configuration.
-        let allowed = if path == "/zookeeper/config" { permission::READ } else { permission::ALL };
+        let allowed = if path == CONFIG { permission::READ } else { permission::ALL };
         let acl = ZnodeAclV1::parse(&[(allowed, "world", "anyone")], &ZnodeCallerV1::default());
         let stat = ZnodeStatV1 { children, ..ZnodeStatV1::default() };
         ZnodeRow::new(path, Some(&Bytes::new()), acl.unwrap_or_default(), stat)
@@ -184,6 +187,12 @@ impl ZnodeTree {
     /// Returns a session.
     pub fn session(&self, id: u64) -> Option<&ZnodeSessionV1> {
         self.sessions.get(&id)
+    }
+
+    /// Whether a client has given any znode another ACL than the open one.
+    pub fn has_acls(&self) -> bool {
+        let built_in = self.get(CONFIG).is_some_and(|row| !row.acl().is_open());
+        self.acls.values().take(2).sum::<u64>() > u64::from(built_in)
     }
 
     /// Returns the sizes of the tree.
