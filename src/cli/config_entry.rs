@@ -98,11 +98,11 @@ fn list(given: &ParsedArgs) -> CommandResult {
     let json = wants_json(given)?;
     let path = format!("/v1/config/{}", client::escape(kind));
     let filter = given.get("filter").map(|filter| ("filter", filter));
-    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, filter.as_slice(), None);
+    let answer = BlockingClient::new(given)?.list(&[("service", "")], &path, filter.as_slice());
     let failed = |error: ApiError| {
         verbatim(format!("Error listing config entries for kind \"{kind}\": {error}"))
     };
-    let entries: Vec<Value> = parse(&answer.map_err(failed)?)?;
+    let entries: Vec<Value> = parse(&answer.map_err(failed)?.body)?;
     if json {
         out::value(&Value::Array(entries));
         return Ok(());

@@ -169,7 +169,10 @@ fn exported(given: &ParsedArgs) -> CommandResult {
     let entries = entry.services.unwrap_or_default();
     // The name `*` stands for all services.
     let known: BTreeMap<String, Value> = match entries.iter().any(|entry| entry.name == "*") {
-        true => agent.get("/v1/catalog/services", &[]).map_err(|error| failed(error.into()))?,
+        true => {
+            let response = agent.list(&[("service", "")], "/v1/catalog/services", &[]);
+            response.and_then(|it| it.json()).map_err(|error| failed(error.into()))?
+        }
         false => BTreeMap::new(),
     };
     let list = resolve(&entries, &known.into_keys().collect(), given.get("consumerPeer"));

@@ -186,7 +186,7 @@ pub(super) fn name_and_meta(
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let answer = BlockingClient::new(given)?.ok(Method::GET, "/v1/namespaces", &[], None)?;
+    let answer = BlockingClient::new(given)?.list(&[("operator", "")], "/v1/namespaces", &[])?.body;
     if json {
         return indented(&answer);
     }

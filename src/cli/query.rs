@@ -148,7 +148,8 @@ fn find(agent: &BlockingClient, query: &str) -> Result<Value, Failure> {
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let all = definitions(&BlockingClient::new(given)?)?;
+    let all: Vec<Value> =
+        BlockingClient::new(given)?.list(&[("query", "")], "/v1/query", &[])?.json()?;
     if json {
         return print_json(&all.into());
     }

@@ -1,6 +1,5 @@
 //! `search`: finds services and files.
 
-use reqwest::Method;
 use serde_json::Value;
 
 use crate::client::{self, BlockingClient};
@@ -39,8 +38,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let mut query = vec![("q", text.as_str())];
     let flags = ["kind", "label", "public", "limit"];
     query.extend(flags.into_iter().filter_map(|name| Some((name, given.get(name)?))));
-    let response =
-        BlockingClient::new(given)?.call(Method::GET, "/v1/search", &query, None)?.accepted()?;
+    let needs = [("service", ""), ("appconfig", "")];
+    let response = BlockingClient::new(given)?.list(&needs, "/v1/search", &query)?;
     let results: Value = client::parse(&response.body)?;
     let lines = lines(&results);
     if as_json {

@@ -174,7 +174,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
 
 fn list(given: &ParsedArgs, agent: &BlockingClient, path: &str) -> CommandResult {
     let json = wants_json(given)?;
-    let answer = agent.ok(Method::GET, path, &[], None)?;
+    let answer = agent.list(&[("session", "")], path, &[])?.body;
     if json {
         return indented(&answer);
     }

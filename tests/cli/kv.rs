@@ -214,19 +214,13 @@ fn an_export_has_the_exact_keys() {
     for key in keys {
         send("set", key);
     }
-    // An export reads more than 128 keys one by one.
-    for others in [0, 128] {
-        for n in 0..others {
-            dev.put(&format!("/v1/kv/other/{n}"), "");
-        }
-        let exported = done(&dev, "export", &[]);
-        done(&dev, "delete", &["-recurse"]);
-        let said = refused(&dev, "import", &[&exported.replace("\"b/", "\"c/")]);
-        assert!(said.contains("key_base64 does not match the key c/"), "{said}");
-        assert_eq!(done(&dev, "import", &[&exported]).lines().count(), keys.len() + others);
-        assert!(keys.iter().all(|key| send("get", key)));
-        assert_eq!(dev.get("/v1/kv/b/%FF%FE?raw").body, b"b/\xff\xfe");
-    }
+    let exported = done(&dev, "export", &[]);
+    done(&dev, "delete", &["-recurse"]);
+    let said = refused(&dev, "import", &[&exported.replace("\"b/", "\"c/")]);
+    assert!(said.contains("key_base64 does not match the key c/"), "{said}");
+    assert_eq!(done(&dev, "import", &[&exported]).lines().count(), keys.len());
+    assert!(keys.iter().all(|key| send("get", key)));
+    assert_eq!(dev.get("/v1/kv/b/%FF%FE?raw").body, b"b/\xff\xfe");
 }
 
 /// Keys with segments that are empty, `.` or `..`, together with the keys that result from

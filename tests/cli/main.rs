@@ -11,6 +11,7 @@ mod docs;
 mod doctor;
 mod escapes;
 mod exec;
+mod export;
 mod hints;
 mod image;
 mod imports;

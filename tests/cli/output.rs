@@ -1,10 +1,11 @@
 //! Tests the output of commands to full disks, closed pipes, named pipes and symbolic links, and
-//! the output of key trees of any size.
+//! the output of key trees from Consul.
 
 use std::fs::File;
-use std::io::{Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::fs::FileTypeExt as _;
 use std::process::{Command, Stdio};
+use std::thread::JoinHandle;
 
 use serde_json::{Value, json};
 use support::process::program;
@@ -89,71 +90,43 @@ fn archive_goes_into_pipes_and_through_links() {
     assert!(code == 1 && err.contains("Is a directory"), "{err}");
 }
 
-/// Starts a fake agent with `keys` keys: `t/000`, `t/001` and so on. Returns the agent's address.
-/// The whole key tree is too large for one response, and `t/007` is deleted before the command
-/// reads its value. The agent closes the connection after each request.
-///
-/// A request for the whole tree is rejected if `announced` is `None`. Otherwise the response
-/// announces a body of this many bytes, but does not contain it.
-fn large(keys: usize, announced: Option<usize>) -> String {
+/// Starts a fake Consul, which answers one request with a list. `cut` bytes are missing at its end. Returns
+/// the flag for its address, and the thread that returns the request's first line.
+fn consul(cut: usize) -> (String, JoinHandle<String>) {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("its address").to_string();
-    thread(move || {
-        for stream in listener.incoming() {
-            let mut stream = stream.expect("a connection");
-            let mut request = Vec::new();
-            let mut part = [0; 1024];
-            while !request.ends_with(b"\r\n\r\n") {
-                match stream.read(&mut part) {
-                    Ok(length) if length > 0 => request.extend_from_slice(&part[..length]),
-                    _ => break,
-                }
-            }
-            let request = String::from_utf8_lossy(&request).into_owned();
-            let target = request.split(' ').nth(1).unwrap_or_default();
-            let (status, body) = match target.strip_prefix("/v1/kv/") {
-                Some("t?keys") => {
-                    let keys: Vec<String> = (0..keys).map(|n| format!("t/{n:03}")).collect();
-                    ("200 OK", json!(keys).to_string())
-                }
-                Some("t/007") => ("404 Not Found", String::new()),
-                Some(key) if !key.contains('?') => {
-                    let entry = json!({"Key": key, "Value": "eA==", "Flags": 0, "LockIndex": 0,
-                        "CreateIndex": 1, "ModifyIndex": 1});
-                    ("200 OK", json!([entry]).to_string())
-                }
-                _ if announced.is_some() => ("200 OK", String::new()),
-                _ => ("500 Internal Server Error", "the answer is too large".to_owned()),
-            };
-            let length = announced.filter(|_| status == "200 OK" && body.is_empty());
-            let length = length.unwrap_or(body.len());
-            let head = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n");
-            let _ = stream.write_all(format!("{head}Connection: close\r\n\r\n{body}").as_bytes());
-        }
+    let address = format!("-http-addr={}", listener.local_addr().expect("its address"));
+    let entry = |n: u8| {
+        json!({"Key": format!("t/{n:03}"), "Value": "eA==", "Flags": 0, "LockIndex": 0,
+            "CreateIndex": 1, "ModifyIndex": 1})
+    };
+    let body = Value::from_iter((0..200).map(entry)).to_string();
+
+    let answering = thread(move || {
+        let mut stream = listener.accept().expect("a connection").0;
+        let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+        let request: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+        let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+        let response = head + &body[..body.len() - cut];
+        stream.write_all(response.as_bytes()).expect("sent");
+        request[0].clone()
     });
-    address
+    (address, answering)
 }
 
 #[test]
-fn large_trees_are_read_in_parts() {
-    let address = format!("-http-addr={}", large(200, None));
-    let (code, out, err) = cli(&["kv", "export", &address, "t"]);
+fn a_tree_is_read_from_consul_with_one_request() {
+    let (address, answering) = consul(0);
+    let (code, out, err) = cli(&["kv", "export", &address, "-token=t", "t"]);
     assert_eq!((code, err.as_str()), (0, ""));
-    let exported: Vec<Value> = serde_json::from_str(&out).expect("JSON");
-    let keys: Vec<&str> = exported.iter().filter_map(|entry| entry["key"].as_str()).collect();
-    let wanted: Vec<String> = (0..200).filter(|n| *n != 7).map(|n| format!("t/{n:03}")).collect();
-    assert_eq!(keys, wanted, "all but the deleted one, in their order");
-    let (code, out, err) = cli(&["kv", "get", &address, "-recurse", "t"]);
-    assert_eq!((code, out.lines().count(), err.as_str()), (0, 199, ""));
+    assert_eq!(serde_json::from_str::<Vec<Value>>(&out).expect("JSON").len(), 200);
+    assert!(answering.join().expect("no panic").starts_with("GET /v1/kv/t?recurse&"));
 }
 
 #[test]
-fn a_few_keys_with_large_values_are_read_one_by_one() {
-    for announced in [None, Some(1 << 30)] {
-        let address = format!("-http-addr={}", large(20, announced));
-        let (code, out, err) = cli(&["kv", "get", &address, "-recurse", "t"]);
-        assert_eq!((code, out.lines().count(), err.as_str()), (0, 19, ""));
-    }
+fn nothing_is_printed_of_a_tree_that_was_cut_off() {
+    let (code, out, err) = cli(&["kv", "export", &consul(1).0, "-token=t", "t"]);
+    assert_eq!((code, out.as_str()), (1, ""));
+    assert!(err.contains("cut off"), "{err}");
 }
 
 #[test]

@@ -392,6 +392,11 @@ pub enum Op {
     /// `rows_of`. Never blocks. If `rows_of` is `default`, a namespace in which the node has only sessions is
     /// listed too.
     NodeCopies { node: Name, rows_of: Option<Name> },
+    /// Like `KvList` for any number of keys, but requires `Backend::stream`, and never blocks. The reply is
+    /// [`Body::KvExport`]. Each message of its body is a `Vec<KvV1>`, as a
+    /// [`WireKind::Answer`](crate::wire::WireKind::Answer). For the anonymous token, [`Meta::filtered`] says
+    /// whether it may not read the whole prefix.
+    KvExport { prefix: Bytes },
 }
 
 /// The content of a variant that no release sends any more, so it has no values. The variant stays,

@@ -181,7 +181,7 @@ impl AclSubject {
     }
 
     /// Whether the token may read all objects whose names begin with this prefix.
-    pub(super) fn reads_all_below(&self, resource: Resource, prefix: &[u8]) -> bool {
+    pub(crate) fn reads_all_below(&self, resource: Resource, prefix: &[u8]) -> bool {
         self.0.as_deref().is_none_or(|grant| grant.authority.allows_read_below(resource, prefix))
             && self.etcd_allows_below(resource, Access::Read, prefix)
     }

@@ -62,7 +62,7 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
     let node = |name: &str| vec![object("node", name)];
     match op {
         Op::KvGet { key } | Op::LockQueue { key, .. } => ("kv.read", vec![object("key", key)]),
-        Op::KvList { prefix } | Op::KvKeys { prefix, .. } => {
+        Op::KvList { prefix } | Op::KvKeys { prefix, .. } | Op::KvExport { prefix } => {
             ("kv.list", vec![object("key-prefix", prefix)])
         }
         Op::LockedKeys { .. } => ("kv.list", Vec::new()),

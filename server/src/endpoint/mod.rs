@@ -127,6 +127,8 @@ pub(crate) struct Endpoint {
     format_checks: Arc<Semaphore>,
     /// Lets one request at a time compare and change the settings of histories.
     history_turn: Semaphore,
+    /// Has a permit for each large export of keys that may run.
+    key_exports: Arc<Semaphore>,
     searches: SearchQueue,
     /// Limits how many certificates of services this server signs.
     signatures: RateLimit,
@@ -173,6 +175,7 @@ impl Endpoint {
             recent_facts: RecentFacts::default(),
             format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),
             history_turn: Semaphore::new(1),
+            key_exports: Arc::new(Semaphore::new(family::key_export::LARGE_EXPORTS_MAX)),
             searches: SearchQueue::default(),
             signatures: RateLimit::default(),
             leader_losses: AtomicU64::new(0),

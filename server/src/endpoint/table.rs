@@ -208,6 +208,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::TransferLeader { .. } | Op::RemovePeer { .. } => OpRule::operator(),
         // Agents recognise a repeated event by its id.
         Op::EventFire(_) => OpRule { target: OpLocation::Gossip, ..OpRule::write().harmless() },
+        Op::KvExport { .. } => OpRule { target: OpLocation::Archive, ..OpRule::read_of_keys() },
         Op::SnapshotSave => OpRule::archive().harmless(),
         Op::SnapshotRestore => OpRule::archive(),
         Op::AppConfig(op) => match **op {
@@ -274,7 +275,9 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::KvGet { key } | Op::LockQueue { key, .. } => {
             RequiredPermission::Permission(Resource::Key, Access::Read, key)
         }
-        Op::KvList { prefix } | Op::KvKeys { prefix, .. } => RequiredPermission::ListKeys(prefix),
+        Op::KvList { prefix } | Op::KvKeys { prefix, .. } | Op::KvExport { prefix } => {
+            RequiredPermission::ListKeys(prefix)
+        }
         // A token that may not read a service must not find the service's proxies either.
         Op::HealthService { service, connect: true, .. } => {
             RequiredPermission::Permission(Resource::Service, Access::Read, service.as_bytes())
@@ -458,6 +461,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
         Op::KvGet { .. }
             | Op::KvList { .. }
             | Op::KvKeys { .. }
+            | Op::KvExport { .. }
             | Op::LockedKeys { .. }
             | Op::Kv(_)
             | Op::Txn(_)

@@ -11,7 +11,7 @@ use super::{VARIANT, YES, confirm, display, will_ask};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::FORMAT;
-use crate::{Command, CommandResult, Failure};
+use crate::{Command, CommandResult};
 
 static VOTE: &[Flag] = &[
     flag("revision", Kind::Value, "The revision that you have read. Default: the newest one."),
@@ -48,14 +48,12 @@ On a terminal, it shows the difference and asks.",
     },
 ];
 
-fn proposals(api: &AppConfigApi, query: &api::QueryParams) -> Result<Vec<Value>, Failure> {
-    api::json(api.call(Method::GET, ("approvals", ""), query, None)?)
-}
-
 /// Returns the entry of a draft in the list of approvals, or null. It only adds to what a command
 /// prints, so an agent without that list is no error.
 pub(super) fn proposal(api: &AppConfigApi, file: &FileName) -> Value {
-    let all = proposals(api, &[("app", &file.app), ("name", &file.name)]).unwrap_or_default();
+    let query = [("app", &*file.app), ("name", &*file.name)];
+    let response = api.call(Method::GET, ("approvals", ""), &query, None);
+    let all: Vec<Value> = response.and_then(api::json).unwrap_or_default();
     all.into_iter().find(|it| display::text(&it["Variant"]) == file.variant).unwrap_or_default()
 }
 
@@ -87,7 +85,12 @@ pub(super) fn describe_review(review: &Value) -> String {
 
 fn list(given: &ParsedArgs) -> CommandResult {
     let (([], app), api) = (arguments_and_optional(given, [])?, AppConfigApi::new(given)?);
-    let found = proposals(&api, app.map(|app| ("app", app)).as_slice())?;
+    let query = app.map(|app| ("app", app));
+    let response = api.call(Method::GET, ("approvals", ""), query.as_slice(), None)?;
+    let prefix = app.map(|app| format!("{app}/")).unwrap_or_default();
+    api.agent.warn_if_hidden(&[("appconfig", &prefix)], &response);
+
+    let found = api::json(response)?;
     let columns = ["File", "Revision", "Change", "Status", "Author", "Comment", "Votes"];
     display::list(given, found, &columns, |proposal| {
         let file: FileName = serde_json::from_value(proposal.clone()).unwrap_or_default();

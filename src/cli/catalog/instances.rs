@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 
 use model::row::Status;
-use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -121,7 +120,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
     query.extend(["near", "filter"].into_iter().filter_map(|name| Some((name, given.get(name)?))));
     query.extend(given.is("passing").then_some(("passing", "")));
     let path = client::path("/v1/health/service", service);
-    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, &query, None)?;
+    let needs = [("service", service), ("node", "")];
+    let answer = BlockingClient::new(given)?.list(&needs, &path, &query)?.body;
     let instances: Vec<HealthEntry> = parse(&answer)?;
     if json {
         let mut entries: Vec<Map<String, Value>> = parse(&answer)?;

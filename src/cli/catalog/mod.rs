@@ -95,10 +95,7 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
         None => "/v1/catalog/nodes".to_owned(),
     };
     let agent = BlockingClient::new(given)?;
-    let mut nodes: Vec<Node> = agent.get(&path, &query)?;
-    if nodes.is_empty() {
-        agent.explain_empty_list("node");
-    }
+    let mut nodes: Vec<Node> = agent.list(&[("node", "")], &path, &query)?.json()?;
     // Keep only one entry per node if the node runs several instances. The servers have already
     // sorted the entries.
     let mut seen = BTreeSet::new();
@@ -172,18 +169,16 @@ fn services(given: &ParsedArgs) -> CommandResult {
     let mut services: BTreeMap<String, Vec<String>> = match given.get("node") {
         Some(node) => {
             let path = client::path("/v1/catalog/node", node);
-            let answer: Option<NodeServices> = agent.get(&path, &query)?;
+            let answer: Option<NodeServices> =
+                agent.list(&[("service", ""), ("node", node)], &path, &query)?.json()?;
             let mut services = BTreeMap::<String, Vec<String>>::new();
             for (_, service) in answer.and_then(|answer| answer.services).into_iter().flatten() {
                 services.entry(service.name).or_default().extend(service.tags.unwrap_or_default());
             }
             services
         }
-        None => agent.get("/v1/catalog/services", &query)?,
+        None => agent.list(&[("service", "")], "/v1/catalog/services", &query)?.json()?,
     };
-    if services.is_empty() {
-        agent.explain_empty_list("service");
-    }
     if let Some(node) = given.get("node") {
         crate::node_namespaces::mention(&agent, node);
     }

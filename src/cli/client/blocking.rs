@@ -23,6 +23,9 @@ fn runtime() -> Result<Runtime, String> {
     runtime.map_err(|error| format!("cannot start: {error}"))
 }
 
+/// The resources that a token must read to see a whole list, each with a name or the empty one.
+type ReadPermissions<'a> = &'a [(&'a str, &'a str)];
+
 /// An [`ApiClient`] with a runtime of its own. Its methods wait for their responses without a time
 /// limit, and must not be called from asynchronous code.
 pub struct BlockingClient {
@@ -107,22 +110,40 @@ impl BlockingClient {
         }
     }
 
-    /// Explains an empty list on stderr, if the token may not read all objects of this kind.
-    pub fn explain_empty_list(&self, resource: &str) {
-        // Unlike the list, this question stays in `default` unless it names a namespace.
-        let namespace = self.run(self.shown_namespace());
-        let in_namespace = [("ns", &*namespace)];
-        let query = if self.named_namespace().is_none() { &in_namespace[..] } else { &[] };
+    /// Reads a list for the user, and warns if it may be incomplete. Any status other than 200 is an error.
+    pub fn list(
+        &self,
+        needs: ReadPermissions<'_>,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> ApiResult<ApiResponse> {
+        let response = self.call(Method::GET, path, query, None)?.accepted()?;
+        self.warn_if_hidden(needs, &response);
+        Ok(response)
+    }
 
-        if self.denies_read(resource, "", query) == Ok(true) {
-            out::error(match self.has_token() {
-                true => {
-                    format!("The list has only what your token may read, with {resource}:read.")
-                }
-                false => {
-                    "You may need a token: give it with -token or MUSTER_HTTP_TOKEN.".to_owned()
-                }
-            });
+    /// Says on stderr if access control has hidden a part of a list. A caller without a token is never told
+    /// that, so it is warned if it lacks one of the permissions.
+    pub fn warn_if_hidden(&self, needs: ReadPermissions<'_>, response: &ApiResponse) {
+        let lacks =
+            |(resource, name): &(&str, &str)| self.denies_read(resource, name, &[]) == Ok(true);
+        let may_be_hidden = !self.has_token()
+            && response.header("X-Consul-Default-Acl-Policy") == Some("deny")
+            && needs.iter().any(lacks);
+
+        if response.is_filtered() || may_be_hidden {
+            out::error(format!("warning: {}", self.explanation_of_hidden()));
+        }
+    }
+
+    /// Returns why a list may be incomplete.
+    pub(crate) fn explanation_of_hidden(&self) -> &'static str {
+        match self.has_token() {
+            true => "the list has only what your token may read",
+            false => {
+                "the list has only what may be read without a token. You may need a token: give it \
+                 with -token or MUSTER_HTTP_TOKEN"
+            }
         }
     }
 }

@@ -112,13 +112,23 @@ impl<'a> ApiRequest<'a> {
     }
 
     /// Sends the request, and returns its body as it arrives. Any status other than 200 is an error.
-    pub async fn stream(mut self) -> ApiResult<ResponseStream> {
+    pub async fn stream(self) -> ApiResult<ResponseStream> {
+        let (head, body) = self.open().await?;
+        body.ok_or_else(|| head.error())
+    }
+
+    /// Sends the request. With the status 200, returns the response without its body, and that body as it
+    /// arrives. With any other, returns the whole response.
+    pub async fn open(mut self) -> ApiResult<(ApiResponse, Option<ResponseStream>)> {
         self.is_stream = true;
         let (agent, response) = self.send().await?;
-        match response.status() {
-            StatusCode::OK => Ok(ResponseStream::new(response, self.time_max)),
-            _ => Err(self.receive(agent, response).await?.error()),
+        if response.status() != StatusCode::OK {
+            return Ok((self.receive(agent, response).await?, None));
         }
+
+        let head = ApiResponse::new(StatusCode::OK, response.headers().clone(), Vec::new());
+        head.hint_at_namespaces();
+        Ok((head, Some(ResponseStream::new(response, self.time_max))))
     }
 
     /// Sends the request with a file as its body, whose `beginning` has been read already.

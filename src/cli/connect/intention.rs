@@ -186,7 +186,8 @@ fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
     let failed = |error| verbatim(format!("Failed to retrieve the intentions list: {error}"));
-    let answer = BlockingClient::new(given)?.ok(Method::GET, ALL, &[], None).map_err(failed)?;
+    let answer =
+        BlockingClient::new(given)?.list(&[("intention", "")], ALL, &[]).map_err(failed)?.body;
     if json {
         return indented(&answer);
     }

@@ -16,6 +16,11 @@ impl Progress {
         Self::new(ProgressBar::new(total), what, template)
     }
 
+    /// Creates a counter for an unknown number of items.
+    pub fn open_ended(what: &'static str) -> Self {
+        Self::new(ProgressBar::no_length(), what, "{msg} {pos}")
+    }
+
     fn new(bar: ProgressBar, what: &'static str, template: &str) -> Self {
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style);

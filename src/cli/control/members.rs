@@ -230,6 +230,10 @@ fn run(given: &ParsedArgs) -> CommandResult {
         }
         return Err(Failure::Code(2));
     };
+    // An empty list has an explanation of its own.
+    if !members.is_empty() {
+        agent.warn_if_hidden(&[("node", "")], &response);
+    }
     if let Some(wanted) = wanted {
         members.retain(|member| wanted.is_match(member.status()));
     }

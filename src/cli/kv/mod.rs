@@ -1,6 +1,7 @@
 //! `kv get`, `kv put`, `kv delete`.
 
 mod import;
+mod json_list;
 pub(super) mod queue;
 pub(super) mod transfer;
 mod tree;
@@ -11,6 +12,7 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use self::tree::KeyTree;
 use super::client::{self, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};
@@ -164,13 +166,18 @@ fn get(given: &ParsedArgs) -> CommandResult {
     if given.is("keys") {
         return list_keys(given, &agent, key, json);
     }
-    if json && given.is("recurse") {
-        return print_tree_as_json(&agent, key);
-    }
     let (base64, detailed) = (given.is("base64"), given.is("detailed"));
     if given.is("recurse") {
+        let tree = KeyTree::read(&agent, key, &[])?;
+        if tree.is_partial(&agent, key)? {
+            out::error(format!("warning: {}", agent.explanation_of_hidden()));
+        }
+        if json {
+            return print_tree_as_json(tree);
+        }
+
         let mut first = true;
-        return tree::read(&agent, key, tree::keys(&agent, key)?, |entry| {
+        return tree.for_each(|entry| {
             if detailed && !std::mem::take(&mut first) {
                 out::line("");
             }
@@ -191,13 +198,12 @@ fn get(given: &ParsedArgs) -> CommandResult {
     entries.iter().try_for_each(|entry| entry.print(base64, detailed, b""))
 }
 
-/// Prints the entries with a prefix as a JSON array, one per line, while they are read.
-fn print_tree_as_json(agent: &BlockingClient, prefix: &str) -> CommandResult {
-    let keys = tree::keys(agent, prefix)?;
+/// Prints the entries as a JSON array, one per line.
+fn print_tree_as_json(tree: KeyTree) -> CommandResult {
     out::line("[");
     // Hold back one entry, because the last one gets no comma.
     let mut last: Option<Value> = None;
-    tree::read(agent, prefix, keys, |entry| {
+    tree.for_each(|entry| {
         if let Some(previous) = last.replace(json!(entry)) {
             out::json(format!("    {previous},"));
         }
@@ -223,7 +229,10 @@ fn list_keys(
     if !given.is("recurse") && !separator.is_empty() {
         query.push(("separator", separator));
     }
-    let keys: Vec<String> = tree::listed(agent.call(Method::GET, &path(prefix), &query, None))?;
+    let response = agent.call(Method::GET, &path(prefix), &query, None).map_err(not_answered)?;
+    let keys: Vec<String> = response.list().map_err(not_answered)?;
+    agent.warn_if_hidden(&[("key", prefix)], &response);
+
     match json {
         true => out::value(&json!(keys)),
         false => out::lines(keys),

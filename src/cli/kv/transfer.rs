@@ -1,20 +1,19 @@
 //! `kv export` and `kv import`: keys as JSON, in the format of Consul's commands.
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
+use std::io::{self, BufWriter, Read, Seek as _, SeekFrom, Write};
 
 use model::api::input::{InputError, ObjectReader};
-use serde::de::{Deserializer as _, SeqAccess, Visitor};
+use serde::Serialize;
 use serde::ser::{SerializeSeq as _, Serializer as _};
-use serde::{Serialize, de};
 use serde_json::Value;
 
 use super::import::{ImportTrial, KeyWrite, key_name};
-use super::tree::NOT_TEXT;
-use super::{KvEntry, at_most_one, consul_error, decode_base64, key, tree, verbatim};
+use super::json_list::{self, PORTION_BYTES};
+use super::tree::KeyTree;
+use super::{KvEntry, at_most_one, consul_error, decode_base64, key, verbatim};
 use crate::client::BlockingClient;
 use crate::config_file::text;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
@@ -23,22 +22,25 @@ use crate::console::{input, out};
 use crate::escape;
 use crate::{Command, CommandResult, Failure};
 
-/// Bytes that are read or written at a time.
-const PORTION_BYTES: usize = 64 << 10;
+/// In JSON, this character replaces the bytes of a key that are not UTF-8.
+const NOT_TEXT: char = '\u{fffd}';
 /// Maximum size in bytes of an import that is held in memory. A file in UTF-8 can have any size.
 const IN_MEMORY_BYTES_MAX: u64 = 1 << 30;
 /// Size in bytes above which a value is exported as large: the default of `kv_max_value_size`.
 const LARGE_BYTES: usize = 512 << 10;
 
+static EXPORT: &[Flag] =
+    &[flag("allow-partial", Kind::Bool, "Succeed even if access control hides keys.")];
 static IMPORT: &[Flag] =
     &[flag("prefix", Kind::Value, "Prefix to put before the keys, joined with a slash.")];
 
 pub(crate) const COMMANDS: [Command; 2] = [
     Command {
         name: "kv export",
-        summary: "Prints all keys with a prefix as JSON, for kv import.",
+        summary: "Prints all keys with a prefix as JSON, for kv import. They are from one moment.
+If access control hides keys, it prints the others, and fails.",
         arguments: "[<prefix>]",
-        flags: Vec::new,
+        flags: || EXPORT.to_vec(),
         client: true,
         run: export,
     },
@@ -72,9 +74,27 @@ struct ExportedKey {
 
 fn export(given: &ParsedArgs) -> CommandResult {
     at_most_one(given)?;
-    let (agent, prefix) = (BlockingClient::new(given)?, key(given));
-    let keys = tree::keys(&agent, prefix)?;
-    let progress = Progress::count("exporting", keys.len() as u64);
+    let agent = BlockingClient::new(given)?;
+    let prefix = key(given);
+
+    // In an outage, a default read can get the agent's last known keys, which are no backup.
+    let mode = (!agent.is_stale()).then_some(("consistent", ""));
+    let tree = KeyTree::read(&agent, prefix, mode.as_slice())?;
+    let is_refused = !given.is("allow-partial") && tree.is_partial(&agent, prefix)?;
+
+    print_export(tree)?;
+    if is_refused {
+        let why = agent.explanation_of_hidden();
+        return Err(format!("the export is incomplete: {why}; -allow-partial accepts that").into());
+    }
+    Ok(())
+}
+
+fn print_export(tree: KeyTree) -> CommandResult {
+    let progress = match tree.count() {
+        Some(count) => Progress::count("exporting", count),
+        None => Progress::open_ended("exporting"),
+    };
     // If writing to stdout has failed, `out::written` returns the cause.
     let failed = |error: &dyn fmt::Display| match out::written() {
         Ok(()) => Failure::Message(format!("cannot write JSON: {error}")),
@@ -84,7 +104,7 @@ fn export(given: &ParsedArgs) -> CommandResult {
     let format = serde_json::ser::PrettyFormatter::with_indent(b"\t");
     let mut json = serde_json::Serializer::with_formatter(&mut text, format);
     let mut list = json.serialize_seq(None).map_err(|error| failed(&error))?;
-    tree::read(&agent, prefix, keys, |entry| {
+    tree.for_each(|entry| {
         progress.add(1);
         list.serialize_element(&ExportedKey::new(entry)?).map_err(|error| failed(&error))
     })?;
@@ -218,76 +238,20 @@ fn begins_list(text: &[u8]) -> bool {
     text.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[')
 }
 
-/// A reader that fails when one entry of the list has become too large.
-struct EntryLimit<'a, R> {
-    text: R,
-    /// Bytes that were read since the last entry ended.
-    entry_bytes: &'a Cell<u64>,
-}
-
-impl<R: Read> Read for EntryLimit<'_, R> {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        if self.entry_bytes.get() > input::BYTES_MAX {
-            let text = format!("an entry is too large: the limit is {} bytes", input::BYTES_MAX);
-            return Err(io::Error::other(text));
-        }
-        let length = self.text.read(into)?;
-        self.entry_bytes.set(self.entry_bytes.get() + length as u64);
-        Ok(length)
-    }
-}
-
-/// Reads a JSON list of entries, and passes each to `each`. Field names may have any case, `null`
-/// means an empty value, and unknown fields are ignored. Stops when `each` first fails.
+/// Reads a JSON list of entries, and passes each to `each`. Field names may have any case, and `null`
+/// means an empty value. Stops when `each` first fails.
 fn read(text: impl Read, mut each: impl FnMut(ExportedKey) -> CommandResult) -> CommandResult {
-    let entry_bytes = Cell::new(0);
-    let text = EntryLimit { text, entry_bytes: &entry_bytes };
-    let each = |entry: ExportedKey| {
-        entry_bytes.set(0);
-        each(entry)
+    let mut number = 0;
+    let each = |value: Value| {
+        number += 1;
+        let wrong = |why| not_understood(&format!("entry {number} of the list: {why}"));
+        each(entry(&value).map_err(wrong)?)
     };
-    let text = BufReader::with_capacity(PORTION_BYTES, text);
-    let mut json = serde_json::Deserializer::from_reader(text);
-    let mut stopped = None;
-    let list = json.deserialize_seq(EntryVisitor { each, stopped: &mut stopped });
-    match (list.and_then(|()| json.end()), stopped) {
-        (_, Some(failure)) => Err(failure),
-        (Err(error), None) => Err(not_understood(&error)),
-        (Ok(()), None) => Ok(()),
-    }
+    json_list::read(text, each, |error| not_understood(&error))
 }
 
 fn not_understood(error: &dyn fmt::Display) -> Failure {
     verbatim(format!("Cannot unmarshal data: {error}"))
-}
-
-/// Visitor that passes on each entry as it is parsed, without building a list.
-struct EntryVisitor<'a, F> {
-    each: F,
-    /// The failure that ended the parsing: an invalid entry, or an error of `each`.
-    stopped: &'a mut Option<Failure>,
-}
-
-impl<'de, F: FnMut(ExportedKey) -> CommandResult> Visitor<'de> for EntryVisitor<'_, F> {
-    type Value = ();
-
-    fn expecting(&self, text: &mut fmt::Formatter<'_>) -> fmt::Result {
-        text.write_str("a list of keys, as kv export writes it")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<(), A::Error> {
-        let mut number = 0;
-        while let Some(value) = list.next_element::<Value>()? {
-            number += 1;
-            let moved = entry(&value)
-                .map_err(|why| not_understood(&format!("entry {number} of the list: {why}")));
-            if let Err(failure) = moved.and_then(&mut self.each) {
-                *self.stopped = Some(failure);
-                return Err(de::Error::custom("stopped"));
-            }
-        }
-        Ok(())
-    }
 }
 
 fn entry(value: &Value) -> Result<ExportedKey, String> {

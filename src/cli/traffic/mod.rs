@@ -92,7 +92,7 @@ The caller is on the agent's node, and has its metadata as labels.
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let answer = BlockingClient::new(given)?.ok(Method::GET, RULES, &[], None)?;
+    let answer = BlockingClient::new(given)?.list(&[("service", "")], RULES, &[])?.body;
     if json {
         return indented(&answer);
     }

@@ -30,7 +30,7 @@ fn loads_configuration(call: &Call) -> bool {
     let is_default = |options: Options| !options.mode_named && options.min_index == LogIndex::ZERO;
 
     call.params.has("recurse")
-        && !["keys", "at-index"].iter().any(|name| call.params.has(name))
+        && !["keys", "at-index", "streamed"].iter().any(|name| call.params.has(name))
         && call.has_cached_prefix()
         && call.options().is_ok_and(is_default)
 }
@@ -98,6 +98,15 @@ async fn list(
     options: &Options,
     past: Option<LogIndex>,
 ) -> Result<ApiResponse, ApiError> {
+    if call.params.has("streamed")
+        && past.is_none()
+        && options.min_index == LogIndex::ZERO
+        && !call.needs_outage_answer(options).await
+        && let Some(response) = Box::pin(super::key_export::export(call, options)).await?
+    {
+        return Ok(response);
+    }
+
     let (reply, source) =
         call.read_keys(options, |prefix| read_at(past, Op::KvList { prefix })).await?;
     let answer = call
@@ -133,19 +142,22 @@ fn entries(rows: Vec<Arc<KvV1>>, namespace: Name, exact_keys: bool) -> ApiRespon
         let end = at + few.count();
         let few = rows.get(at..end).filter(|few| !few.is_empty())?;
         let mut part = api::kv::entries_with(few, &namespace, exact_keys);
-        // Each part is encoded as a JSON array. To join the parts to one array, the opening bracket
-        // of all but the first becomes a comma, and the closing bracket of all but the last is
-        // removed.
-        if let Some(first) = part.first_mut().filter(|_| at > 0) {
-            *first = b',';
-        }
-        if end < rows.len() {
-            part.pop();
-        }
+        continue_list(&mut part, at > 0, end < rows.len());
         at = end;
         Some(Bytes::from(part))
     });
     ApiResponse::json_parts(Box::new(parts), all)
+}
+
+/// Turns a JSON array into a part of a longer one: its opening bracket becomes a comma if it follows
+/// another part, and its closing bracket is removed if more follow.
+pub(super) fn continue_list(part: &mut Vec<u8>, follows: bool, has_more: bool) {
+    if let Some(first) = part.first_mut().filter(|_| follows) {
+        *first = b',';
+    }
+    if has_more {
+        part.pop();
+    }
 }
 
 async fn keys(

@@ -2,7 +2,7 @@
 //!
 //! | family | file |
 //! |---|---|
-//! | `/v1/kv`, `/v1/session`, `/v1/txn` | `kv`, `session`, `txn` |
+//! | `/v1/kv`, `/v1/session`, `/v1/txn` | `kv`, `key_export`, `session`, `txn` |
 //! | `/v1/catalog`, `/v1/health` | `catalog`, `lease`, `health`, common parts in `discovery` |
 //! | `/v1/status`, `/v1/acl` | `status`, `acl` |
 //! | `/v1/operator` | `operator`, `autopilot`, `keyring`, `history`, `key_import` |
@@ -41,6 +41,7 @@ mod doctor;
 pub mod event;
 mod health;
 mod history;
+mod key_export;
 mod key_import;
 mod keyring;
 mod kv;

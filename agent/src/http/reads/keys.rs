@@ -28,6 +28,11 @@ impl Call {
         Ok((asking.await?, CacheStatus::Servers))
     }
 
+    /// Whether there is no leader, and [`Call::read_keys`] may answer without one.
+    pub(crate) async fn needs_outage_answer(&self, options: &Options) -> bool {
+        !self.context.view.contact().has_leader() && Box::pin(self.is_configuration(options)).await
+    }
+
     /// Whether the path begins with one of `appconfig.cache_key_prefixes`.
     pub(crate) fn has_cached_prefix(&self) -> bool {
         let prefixes = &self.context.config.cache_key_prefixes;

@@ -94,6 +94,7 @@ impl Op {
             Op::KvGet { .. }
             | Op::KvList { .. }
             | Op::KvKeys { .. }
+            | Op::KvExport { .. }
             | Op::AtIndex { .. }
             | Op::RetiredInstanceDelta(_)
             | Op::LockedKeys { .. }
@@ -126,6 +127,11 @@ impl Op {
             | Op::NodeCopies { .. }
             | Op::CatalogHealth => OTHER,
         }
+    }
+
+    /// Whether only the reply has a body, so that the request can be sent again.
+    pub fn is_download(&self) -> bool {
+        matches!(self, Op::SnapshotSave | Op::KvExport { .. })
     }
 
     /// Whether the operation only restarts the timers of sessions or leases.

@@ -223,6 +223,8 @@ pub enum Body {
     CatalogSummary(Box<CatalogSummary>),
     /// `NodeCopies`.
     NodeCopies(Box<NodeCopies>),
+    /// `KvExport`: the number of keys that follow.
+    KvExport(u64),
 }
 
 /// Number of rows above which finding, encoding or freeing them takes more than about a millisecond.

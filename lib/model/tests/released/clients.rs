@@ -83,6 +83,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("client lease list", list.into()),
         ("instances of a service", InstanceRead::Service("web".into()).into()),
         ("node copies", Op::NodeCopies { node: "n1".into(), rows_of: Some("shop".into()) }),
+        ("kv export", Op::KvExport { prefix: "app/".into() }),
         ("catalog summary", Op::CatalogSummary(SummaryScope::Neighbours("web".into()))),
         ("instances service names", InstanceRead::ServiceNames.into()),
         ("instances page", InstanceRead::Page(Some(key())).into()),
@@ -189,6 +190,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
     vec![
         ("children delta", Body::ListDelta(Box::new(children))),
         ("list delta", Body::ListDelta(Box::new(list_delta))),
+        ("kv export", Body::KvExport(300)),
         (
             "node copies",
             Body::NodeCopies(Box::new(NodeCopies {

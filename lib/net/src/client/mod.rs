@@ -444,8 +444,7 @@ impl ClientInner {
             let address = self.connected_server(&request, &mut failed, start, &time).await?;
             request.retry = retry.as_ref().map(OpenWriteGuard::stamp).or(request.retry);
             // A request with a body cannot be repeated, because the body can be read only once.
-            // Only the request to save the state has no body.
-            let repeatable = request.op == Op::SnapshotSave;
+            let repeatable = request.op.is_download();
             let body = body.take().unwrap_or_else(|| Box::pin(stream::empty()));
             let mut hold = time.end.saturating_duration_since(self.clock.now());
             if repeatable && self.with_servers(|servers| servers.list().len() > 1) {

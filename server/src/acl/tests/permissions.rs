@@ -150,7 +150,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             (Needs::Read, Op::AutopilotConfigure { configuration, cas: None })
         }
         Op::AutopilotConfigure { .. } => (Needs::Write, Op::SnapshotSave),
-        Op::SnapshotSave => (Needs::Write, Op::SnapshotRestore),
+        Op::SnapshotSave => (Needs::Write, Op::KvExport { prefix: "a".into() }),
+        Op::KvExport { .. } => (Needs::Token, Op::SnapshotRestore),
         Op::SnapshotRestore => (Needs::Write, Op::Txn(vec![])),
         Op::Txn(_) => (Needs::Token, Op::ConnectRoots),
         Op::ConnectRoots => (Needs::Nothing, Op::Coordinates),
@@ -365,7 +366,7 @@ async fn every_operation_checks_the_token() {
             let stage = full_stage();
             let request = Request { token: secret.into(), ..Request::new(op.clone()) };
             let answer = match op {
-                Op::SnapshotSave | Op::SnapshotRestore => {
+                Op::SnapshotSave | Op::SnapshotRestore | Op::KvExport { .. } => {
                     let body = Box::pin(stream::empty());
                     stage.endpoint.exchange(request, Caller::Agent, body).await.map(drop)
                 }

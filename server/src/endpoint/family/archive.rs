@@ -1,8 +1,8 @@
 //! Operations whose request or response has a body: saving and restoring archives of the whole
-//! state (Consul API docs, /v1/snapshot).
+//! state (Consul API docs, /v1/snapshot), and the [export of keys](super::key_export).
 //!
-//! A request waits for a leader like any other request. After that, only a request to save the
-//! state is retried. A request to restore the state has a body, which can be read only once.
+//! A request waits for a leader like any other request. After that, only a request without a
+//! body is retried. A request to restore the state has a body, which can be read only once.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,8 @@ impl Endpoint {
         if rule.target != OpLocation::Archive {
             return Err(rejected("this operation does not support a body"));
         }
+        self.limit_rate(&request, &rule)?;
+        self.admit_namespace(&request)?;
         let elsewhere = self.other_datacenter(&request, caller)?;
         if request.op == Op::SnapshotRestore && request.consistency == Consistency::Stale {
             return Err(rejected("stale not allowed for restore"));
@@ -89,6 +91,10 @@ impl Endpoint {
     }
 
     async fn exchange_here(&self, request: &Request, body: ByteStream) -> ReplyWithBody {
+        if let Op::KvExport { prefix } = &request.op {
+            return self.export_keys(request, prefix).await;
+        }
+
         // A new leader first applies all earlier log entries, because they can contain tokens and
         // policies.
         if self.has_rules_for(request) && request.consistency != Consistency::Stale {

@@ -15,6 +15,7 @@
 //! | `znode_pipeline` | writes of znodes with reads between them |
 //! | `import` | keys and revisions of a migration |
 //! | `archive` | operations with bodies: saving and restoring the state |
+//! | `key_export` | streams the keys with a prefix from one state |
 //! | `certificate` | the certificate authority, for agents and services |
 //! | `connect` | reads and writes of the authority and of intentions |
 //! | `diagnosis` | the facts for `muster doctor`, see [`crate::diagnosis`] |
@@ -27,6 +28,7 @@ mod connect;
 pub(super) mod diagnosis;
 mod etcd_auth;
 mod import;
+pub(super) mod key_export;
 mod login;
 pub(super) mod namespace;
 mod operator;

@@ -374,7 +374,7 @@ impl Inner {
     }
 
     async fn exchange(&self, dc: Name, mut request: Request, body: ByteStream) -> ReplyWithBody {
-        if request.op == Op::SnapshotSave {
+        if request.op.is_download() {
             // Only the response has a body, so the request can be repeated until a server responds.
             let send = |server, request, limit| {
                 self.peers.exchange(server, request, Box::pin(stream::empty()), limit)

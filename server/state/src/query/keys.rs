@@ -145,6 +145,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::AutopilotConfiguration
         | Op::AutopilotState
         | Op::AutopilotConfigure { .. }
+        | Op::KvExport { .. }
         | Op::SnapshotSave
         | Op::SnapshotRestore
         | Op::CoordinateMaps

@@ -9,9 +9,31 @@ use super::QueryResult;
 use crate::change::Table;
 use crate::fold::fold;
 use crate::kv_row::KvRow;
-use crate::state::Space;
+use crate::state::{Space, State};
+use crate::table::Kv;
 
 const TABLES: [Table; 2] = [Table::Kv, Table::Tombstones];
+
+/// The keys with a prefix, as one state has them. It keeps no other table of that state in memory.
+#[derive(Debug, Clone)]
+pub struct KeyListing {
+    table: Kv,
+    prefix: Bytes,
+}
+
+impl State {
+    /// Returns the keys with a prefix, for a reader that takes its time.
+    pub fn key_listing(&self, namespace: &str, prefix: Bytes) -> KeyListing {
+        KeyListing { table: self.space(namespace).kv.clone(), prefix }
+    }
+}
+
+impl KeyListing {
+    /// Returns the rows in byte order, except those before the key `start`.
+    pub fn rows_from<'a>(&'a self, start: &[u8]) -> impl Iterator<Item = &'a KvRow> + use<'a> {
+        self.table.under_from(&self.prefix, start)
+    }
+}
 
 pub(super) fn get(space: &Space, key: &Bytes) -> QueryResult {
     match space.kv.get(key) {

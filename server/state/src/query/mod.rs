@@ -40,6 +40,7 @@ pub use appconfig::{AppTables, AppUsage};
 pub use clients::ClientTablesReader;
 pub use history::query_revisions;
 pub use keys::watch_keys;
+pub use kv::KeyListing;
 pub use lists::{all_spellings, changed_children, changed_instances, is_large, query_changed};
 
 /// Result of a read.
@@ -148,6 +149,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::AgentWrites { .. }
         | Op::AutopilotState
         | Op::AutopilotConfigure { .. }
+        | Op::KvExport { .. }
         | Op::SnapshotSave
         | Op::SnapshotRestore
         | Op::CoordinateMaps

@@ -67,8 +67,17 @@ impl Kv {
 
     /// Rows whose key starts with the prefix, in byte order.
     pub(crate) fn under<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a KvRow> + 'a {
+        self.under_from(prefix, prefix)
+    }
+
+    /// Like [`Kv::under`], without the rows before the key `start`.
+    pub(crate) fn under_from<'a>(
+        &'a self,
+        prefix: &'a [u8],
+        start: &[u8],
+    ) -> impl Iterator<Item = &'a KvRow> + use<'a> {
         self.rows
-            .range::<_, [u8]>((Bound::Included(prefix), Bound::Unbounded))
+            .range::<_, [u8]>((Bound::Included(start.max(prefix)), Bound::Unbounded))
             .map(|ByKey(row)| row)
             .take_while(move |row| row.key().starts_with(prefix))
     }
