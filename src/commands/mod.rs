@@ -4,6 +4,7 @@
 pub(crate) mod agent;
 mod completion;
 mod help;
+mod idle_flags;
 mod init;
 mod man;
 mod master_key;
@@ -168,11 +169,16 @@ fn one(command: &Command, args: &[String]) -> ExitCode {
     let is_intended = args.iter().any(|arg| arg == "--") || command.arguments.contains("<program>");
     if !is_intended && let Some(name) = flags::misplaced(&known, &given.rest) {
         // Leave out the value, which may be a secret.
-        out::error(format!(
-            "warning: -{name} is used as an argument, not as an option; options come first: {}",
+        return finish(Err(Failure::Message(format!(
+            "-{name} stands among the arguments, but options come first: {}; if it is meant as an \
+             argument, write -- after the options",
             help::synopsis(command)
-        ));
+        ))));
     }
+    if let Err(error) = idle_flags::check(command.name, &given) {
+        return finish(Err(Failure::Verbatim(error)));
+    }
+
     finish((command.run)(&given).map_err(|failure| with_powershell_hint(failure, args)))
 }
 

@@ -146,3 +146,22 @@ fn a_transaction_is_applied_completely_or_not_at_all() {
     assert_eq!((gone.status, gone.json()["Results"].clone()), (200, json!([])));
     assert_eq!(dev.json("/v1/health/service/web"), json!([]));
 }
+
+#[test]
+fn a_flag_that_is_false_changes_no_more_than_its_absence() {
+    let (_dir, dev) = dev();
+    for query in ["recurse=false", "recurse=0", "recurse=False&stale=false&consistent"] {
+        dev.put("/v1/kv/app", "1");
+        dev.put("/v1/kv/app/a", "1");
+        assert_eq!(dev.http("DELETE", &format!("/v1/kv/app?{query}"), "").text(), "true");
+        assert_eq!(dev.json("/v1/kv/?keys"), json!(["app/a"]), "{query}");
+    }
+
+    assert_eq!(dev.http("DELETE", "/v1/kv/?recurse=false", "").status, 400);
+    assert_eq!(dev.http("DELETE", "/v1/kv/app/a?recurse=false&cas=0", "").text(), "false");
+    // A read keeps Consul's meaning.
+    assert_eq!(dev.json("/v1/kv/app?recurse=false")[0]["Key"], "app/a");
+
+    // With the flag, a deregistration needs the id of a service.
+    dev.put("/v1/catalog/deregister?everywhere=false", r#"{"Node": "none"}"#);
+}

@@ -82,9 +82,9 @@ fn import_writes_nothing_if_a_key_is_forbidden() {
     let token = object(&dev, &["token", "create"], &["-policy-name=a"]);
     let token = token["SecretID"].as_str().expect("a secret");
     let import = |keys: &str| run(&dev, &["kv", "import"], &["-token", token, keys]);
-    let (code, _, err) = import(r#"[{"key": "a1", "value": "eA=="}, {"key": "b"}]"#);
+    let (code, _, err) = import(r#"[{"key": "a1", "value": "eA=="}, {"key": "b", "value": ""}]"#);
     assert!(code == 1 && err.contains("for key b: Permission denied"), "{err}");
-    assert_eq!(import(r#"[{"key": "a2"}]"#).0, 0);
+    assert_eq!(import(r#"[{"key": "a2", "value": ""}]"#).0, 0);
     assert_eq!(run(&dev, &["kv", "get"], &["-token", ROOT, "-keys"]).1, "a2\n");
 }
 

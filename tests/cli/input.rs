@@ -75,8 +75,9 @@ fn snapshot_of_consul_is_not_called_damaged() {
 fn import_writes_all_keys_or_none() {
     let (dir, dev) = dev_with(&["-hcl=limits { kv_max_value_size = 1000 }"]);
     let import = |key: &str, value: &str| {
-        let mut entries: Vec<_> = (0..70).map(|n| json!({"key": format!("a{n}")})).collect();
-        entries.extend([json!({"key": key, "flags": 7, "value": value}), json!({"key": "z"})]);
+        let empty = |key: &str| json!({"key": key, "value": ""});
+        let mut entries: Vec<_> = (0..70).map(|n| empty(&format!("a{n}"))).collect();
+        entries.extend([json!({"key": key, "flags": 7, "value": value}), empty("z")]);
         let file = dir.path().join("keys.json");
         fs::write(&file, json!(entries).to_string()).expect("written");
         run(&dev, &["kv", "import"], &[&format!("@{}", file.display())])

@@ -330,12 +330,37 @@ fn an_answer_of_the_agent_can_be_imported() {
 }
 
 #[test]
-fn option_after_the_key_is_stored_with_a_warning() {
+fn an_option_or_field_without_effect_writes_nothing() {
     let (_dir, dev) = dev();
-    let (code, _, err) = run(&dev, &["kv", "put"], &["foo", "-token=s3cret"]);
-    assert!(code == 0 && err.contains("options come first") && !err.contains("s3cret"), "{err}");
-    assert_eq!(done(&dev, "get", &["foo"]), "-token=s3cret\n");
-    // These cause no warning.
+    done(&dev, "put", &["k", "old"]);
+    for (line, said) in [
+        ("kv put -modify-index=1 k v", "-modify-index without -cas"),
+        ("kv put -modify-index=0 -cas=false k v", "-modify-index without -cas"),
+        ("kv put -session=a k v", "-session without -acquire or -release"),
+        ("kv put -cas -session=a k v", "-session without -acquire or -release"),
+        ("kv put k -token=s3cret", "options come first"),
+        ("kv delete -modify-index=0 k", "-modify-index without -cas"),
+        (r#"kv import [{"key":"k","val":"bmV3"}]"#, r#"unknown field "val""#),
+        (r#"kv import [{"key":"k","value":"bmV3","flag":1}]"#, r#"unknown field "flag""#),
+        (r#"kv import [{"key":"k"}]"#, "it has no value"),
+        (r#"kv import [{"key":"k","value":"","Namespace":"dev"}]"#, "with -namespace"),
+        ("appconfig publish shop/db -dry-run", "options come first"),
+        ("intention create -deny -file a.json", "both -file and -deny"),
+        ("acl token create -var=name:web", "-var without -templated-policy!"),
+        ("acl policy delete -id=1 -name=a", "both -id and -name"),
+        ("migrate -from=etcd1:8500 -from-prefix=a", "only with -from=etcd://"),
+    ] {
+        let words: Vec<_> = line.split(' ').collect();
+        let name = words
+            .iter()
+            .take_while(|word| word.len() > 1 && word.bytes().all(|it| it.is_ascii_lowercase()));
+        let (command, rest) = words.split_at(name.count());
+        let (code, _, err) = run(&dev, command, rest);
+        assert!(code == 1 && err.contains(said) && !err.contains("s3cret"), "{line}: {err}");
+    }
+    assert_eq!(done(&dev, "get", &["k"]), "old\n");
+
+    done(&dev, "import", &["-namespace=default", r#"[{"key":"k","value":"","Namespace":"dev"}]"#]);
     done(&dev, "put", &["foo", "-5"]);
     done(&dev, "put", &["--", "foo", "-token=x"]);
 }

@@ -325,6 +325,7 @@ impl HttpDispatcher {
                 return Err(refused(web_pages::REFUSAL));
             }
         }
+        let params = if writes { params.without_false_flags() } else { params };
         let rest = Bytes::copy_from_slice(decoded.get(rest_at..).unwrap_or(&[]));
         Ok(Target { route, rest, params })
     }

@@ -357,9 +357,6 @@ fn delete(given: &ParsedArgs) -> CommandResult {
             "Cannot delete a key that does not exist. Provide a -modify-index greater than 0.",
         ));
     }
-    if index != 0 && !cas {
-        return Err(verbatim("Cannot specify -modify-index without -cas!"));
-    }
     if recurse && cas {
         return Err(verbatim("Cannot specify both -cas and -recurse!"));
     }

@@ -70,6 +70,9 @@ struct ExportedKey {
     /// Whether the value may exceed `kv_max_value_size`, as those of etcd's clients can.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     large: bool,
+    /// The namespace that an imported entry names, as a response of the HTTP API can.
+    #[serde(skip)]
+    namespace: String,
 }
 
 fn export(given: &ParsedArgs) -> CommandResult {
@@ -138,7 +141,8 @@ impl ExportedKey {
         }
         let (value, key_base64) = (value.unwrap_or_default(), key_base64.unwrap_or_default());
         let large = value.trim_end_matches('=').len() * 3 / 4 > LARGE_BYTES;
-        Ok(Self { keep_slash: key.starts_with('/'), key, flags, value, key_base64, large })
+        let keep_slash = key.starts_with('/');
+        Ok(Self { key, flags, value, keep_slash, key_base64, large, ..Self::default() })
     }
 
     /// Returns the bytes of the key. Fails if a user has renamed it in only one of the two fields.
@@ -255,27 +259,51 @@ fn not_understood(error: &dyn fmt::Display) -> Failure {
 }
 
 fn entry(value: &Value) -> Result<ExportedKey, String> {
-    let read = || -> Result<ExportedKey, InputError> {
+    let mut has_value = false;
+    let mut read = || -> Result<ExportedKey, InputError> {
         let mut fields = ObjectReader::new(value, "Entry")?;
-        let key = fields.text(&["key"])?.to_owned();
-        let flags = fields.u64(&["flags"])?;
-        let value = fields.base64(&["value"])?.to_owned();
-        let keep_slash = fields.bool(&["keep_slash"])?;
-        let key_base64 = fields.base64(&["key_base64", "KeyBase64"])?.to_owned();
-        Ok(ExportedKey {
-            key,
-            flags,
-            value,
-            keep_slash,
-            key_base64,
+        has_value = fields.has("value");
+        let entry = ExportedKey {
+            key: fields.text(&["key"])?.to_owned(),
+            flags: fields.u64(&["flags"])?,
+            value: fields.base64(&["value"])?.to_owned(),
+            keep_slash: fields.bool(&["keep_slash"])?,
+            key_base64: fields.base64(&["key_base64", "KeyBase64"])?.to_owned(),
             large: fields.bool(&["large"])?,
-        })
+            namespace: fields.text(&["namespace"])?.to_ascii_lowercase(),
+        };
+        // The HTTP API returns these, and no write can set them.
+        fields.ignore(&["CreateIndex", "ModifyIndex", "LockIndex", "Session", "Partition"]);
+        fields.finish()?;
+        Ok(entry)
     };
+
     let entry = read().map_err(|error| error.to_string())?;
     if entry.key.is_empty() || (entry.key == "/" && !entry.keep_slash) {
         return Err("it has no key".to_owned());
     }
+    if !has_value {
+        return Err("it has no value; write \"value\": \"\" for an empty one".to_owned());
+    }
     Ok(entry)
+}
+
+/// Fails if an entry names another namespace than the one that it would get, unless the user chose that.
+/// `own` keeps the namespace of the token once it is known.
+fn check_namespace(agent: &BlockingClient, named: &str, own: &mut String) -> CommandResult {
+    if named.is_empty() || agent.named_namespace().is_some() {
+        return Ok(());
+    }
+
+    if own.is_empty() {
+        *own = agent.run(agent.namespace())?;
+    }
+    if named != own {
+        let text =
+            format!("the list has keys of the namespace {named}, but the import is for {own}");
+        return Err(format!("{text}; choose one with -namespace").into());
+    }
+    Ok(())
 }
 
 fn import(given: &ParsedArgs) -> CommandResult {
@@ -294,8 +322,10 @@ fn import(given: &ParsedArgs) -> CommandResult {
     // Check all entries before writing the first, so that none of them can end the import half way.
     let (mut total, mut names, mut trial) =
         (0, KeyCollisionFinder::default(), ImportTrial::new(&agent));
+    let mut namespace = String::new();
     source.each(|entry| {
         total += 1;
+        check_namespace(&agent, &entry.namespace, &mut namespace)?;
         names.add(&entry.key_bytes()?, entry.loses_slash(prefix))?;
         trial.add(entry.to_write(prefix)?)
     })?;
@@ -358,7 +388,7 @@ mod tests {
     #[test]
     fn responses_of_an_agent_can_be_imported() {
         let answered = r#"[{"LockIndex": 0, "Key": "/a", "Flags": 7, "Value": "eA==", "CreateIndex": 9},
-            {"KEY": "b", "flags": null, "value": null}, {"key": "c"}]"#;
+            {"KEY": "b", "flags": null, "value": null}, {"key": "c", "value": ""}]"#;
         let entry = |key: &str, flags, value: &str| ExportedKey {
             key: key.to_owned(),
             flags,
@@ -374,7 +404,7 @@ mod tests {
                  column 4",
             ),
             ("[] []", "trailing characters at line 1 column 4"),
-            (r#"[{"key": "a"}, {"value": ""}]"#, "entry 2 of the list: it has no key"),
+            (r#"[{"key": "a", "value": ""}, {"value": ""}]"#, "entry 2 of the list: it has no key"),
             (r#"[{"key": "/"}]"#, "entry 1 of the list: it has no key"),
             (
                 r#"[{"key": 1}]"#,

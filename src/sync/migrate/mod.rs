@@ -101,6 +101,19 @@ From Nacos, it copies the configuration files, and -follow mirrors the instances
     run,
 };
 
+/// Refuses a flag that narrows the copy only for another kind of source. All would be copied.
+fn refuse_foreign_flags(given: &ParsedArgs) -> CommandResult {
+    let from = given.get("from").unwrap_or_default();
+    let scheme = from.split_once("://").map(|(scheme, _)| scheme.trim_end_matches("+https"));
+
+    for (flag, own) in [("from-prefix", "etcd"), ("from-nacos-namespace", "nacos")] {
+        if given.get(flag).is_some() && scheme != Some(own) {
+            return Err(format!("-{flag} works only with -from={own}://").into());
+        }
+    }
+    Ok(())
+}
+
 fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let modes = ["dry-run", "compare", "follow", "cleanup"];
@@ -115,6 +128,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if given.get("from").is_some() && given.get("from-data-dir").is_some() {
         return Err("-from and -from-data-dir cannot be used together".into());
     }
+    refuse_foreign_flags(given)?;
+
     for source in SOURCES {
         let from = given.get("from").unwrap_or_default();
         let Some(address) = SourceAddress::parse(given, from, source.scheme, source.port)? else {

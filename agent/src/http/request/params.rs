@@ -8,6 +8,22 @@ use super::path::unescape_into;
 /// like one that cannot be decoded.
 const PARAMS_MAX: usize = 1_024;
 
+/// The flags that act by their mere presence in requests that change something. Flags for which `false` has
+/// a meaning of its own, such as `secret`, do not belong here.
+const PRESENCE_FLAGS: [&[u8]; 11] = [
+    b"recurse",
+    b"queue",
+    b"prune",
+    b"wan",
+    b"everywhere",
+    b"rotate",
+    b"stale",
+    b"consistent",
+    b"leader",
+    b"cached",
+    b"pretty",
+];
+
 /// Decoded query parameters, in the order of the query string. Values are bytes, because the
 /// `separator` of a key listing need not be UTF-8.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -49,6 +65,25 @@ impl QueryParams {
         self.lengths.iter().map_while(move |(name, value)| {
             Some((rest.split_off(..*name)?, rest.split_off(..*value)?))
         })
+    }
+
+    /// Removes the [`PRESENCE_FLAGS`] that are `false` or `0`. Some clients write all their booleans into
+    /// the URL, and `recurse=false` must not delete a tree.
+    pub(crate) fn without_false_flags(self) -> Self {
+        let is_false_flag = |(name, value): &(&[u8], &[u8])| {
+            (*value == b"0" || value.eq_ignore_ascii_case(b"false"))
+                && PRESENCE_FLAGS.contains(name)
+        };
+        if !self.pairs().any(|pair| is_false_flag(&pair)) {
+            return self;
+        }
+
+        let mut kept = Self::default();
+        for (name, value) in self.pairs().filter(|pair| !is_false_flag(pair)) {
+            kept.bytes.extend(name.iter().chain(value));
+            kept.lengths.push((name.len(), value.len()));
+        }
+        kept
     }
 
     /// Returns whether the parameter is present, with or without a value. Consul reads flags such
@@ -160,6 +195,13 @@ mod tests {
         assert_eq!(params.text("none"), "");
         assert_eq!(params.text("x"), "a=b");
         assert_eq!(params.all("tag").collect::<Vec<_>>(), ["a b", "%"]);
+    }
+
+    #[test]
+    fn only_flags_that_act_by_presence_are_dropped_when_false() {
+        let query = "recurse=False&cas=0&prune=0&secret=false&wan=no&queue&rotate=false&rotate=1";
+        let params = QueryParams::parse(Some(query)).expect("decodable").without_false_flags();
+        assert_eq!(params.sorted_query(), "cas=0&queue=&rotate=1&secret=false&wan=no");
     }
 
     #[test]
