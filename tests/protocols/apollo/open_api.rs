@@ -314,3 +314,27 @@ fn an_unusable_public_file_leaves_a_client_its_own_values() {
         assert!(without_own.text().contains(&format!("base/{name}.properties")));
     }
 }
+
+#[test]
+fn a_write_for_one_environment_never_replaces_the_values_of_another() {
+    let agent = DevAgent::start("ports { apollo = 8080 }");
+    let api = OpenApi::with_app(&agent);
+    let production = MAIN.replace("DEV", "PRO");
+    api.set(&production, "db", "old");
+    api.release(&format!("{production}/releases"));
+    api.set(&production.replace("PRO", "pro"), "db", "live");
+    let release = api.release(&format!("{production}/releases"));
+
+    for (method, path, body) in [
+        ("PUT", format!("{MAIN}/items/db"), json!({"key": "db", "value": "test"})),
+        ("POST", format!("{MAIN}/releases"), json!({"releaseTitle": "v"})),
+        ("POST", format!("{MAIN}/branches"), json!({})),
+        ("PUT", format!("/envs/DEV/releases/{}/rollback", release["id"]), json!({})),
+    ] {
+        let answer = api.0.send(method, &format!("/openapi/v1{path}"), body.to_string());
+        assert!(answer.status == 400 && answer.text().contains("apollo.envs"), "{path}");
+    }
+
+    assert_eq!(values(&apollo(&agent), CONFIG), json!({"db": "live"}));
+    assert_eq!(api.get("/apps")[0]["name"], "Shop", "the declaration keeps its other fields");
+}

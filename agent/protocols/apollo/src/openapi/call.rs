@@ -11,6 +11,7 @@ use model::row::{AppFileIdV1, AppFormatV1};
 use model::rpc::{Body, Op, RpcError};
 use serde_json::Value;
 
+use super::environment;
 use crate::error::{ApolloError, ApolloResult};
 use crate::reader::{FileReader, bytes_of};
 
@@ -28,6 +29,8 @@ pub(super) struct OpenApiCall<'a> {
     pub(super) request: &'a HttpRequest,
     pub(super) query: &'a HttpParams,
     pub(super) body: &'a Value,
+    /// The environment that the path names, if the setting `envs` does not keep environments apart.
+    pub(super) unmapped_env: Option<&'a str>,
 }
 
 impl<'a> OpenApiCall<'a> {
@@ -46,10 +49,11 @@ impl<'a> OpenApiCall<'a> {
         all
     }
 
-    /// Returns the request in one environment. Without the setting `envs`, any name is accepted.
-    pub(super) fn in_env(&self, env: &str) -> ApolloResult<Self> {
+    /// Returns the request in one environment. Without the setting `envs`, any name is accepted until
+    /// the request writes; see [`environment`].
+    pub(super) fn in_env(&self, env: &'a str) -> ApolloResult<Self> {
         if self.reader.context.settings.text_map("envs").is_empty() {
-            return Ok(self.clone());
+            return Ok(Self { unmapped_env: Some(env), ..self.clone() });
         }
         let found = self.in_all_envs().into_iter().find(|(name, _)| name.eq_ignore_ascii_case(env));
         let unknown = || ApolloError::invalid("the setting apollo.envs lacks this environment");
@@ -115,9 +119,14 @@ impl<'a> OpenApiCall<'a> {
     /// file has afterwards.
     pub(super) async fn write(
         &self,
-        changes: Vec<FileChange>,
+        mut changes: Vec<FileChange>,
         comment: &str,
     ) -> ApolloResult<(u64, u64)> {
+        if let Some((env, (file, _))) = self.unmapped_env.zip(changes.first()) {
+            let claim = environment::claim(self, file, env).await?;
+            changes.extend(claim);
+        }
+
         let is_draft = |edit: &FileEditV1<PlainText>| matches!(edit, FileEditV1::SaveDraft { .. });
         let released = changes.iter().find(|(_, edit)| !is_draft(edit)).map(|(id, _)| id.clone());
         let changes = changes.into_iter().map(|(id, edit)| AppChangeV1::File(id, edit)).collect();

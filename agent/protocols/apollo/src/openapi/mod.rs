@@ -5,7 +5,7 @@
 //!
 //! | variant | contents |
 //! |---|---|
-//! | `@declared` | the JSON with which the namespace was created; for `application`, that of the app |
+//! | `@declared` | the JSON with which the namespace was created; for `application`, that of the app. Also its environment |
 //! | `CLUSTER@branch` | the items and rules of a branch. This is also the name of the branch |
 //!
 //! | module | contents |
@@ -20,11 +20,13 @@
 //! | `rules` | translates the rules of a branch (no I/O) |
 //! | `working_copy` | reads and saves the unpublished state of a namespace or a branch |
 //! | `location` | finds the file that a path names |
+//! | `environment` | keeps environments from sharing a namespace |
 //! | `call` | a request with its access to the servers |
 
 mod apps;
 mod branches;
 mod call;
+mod environment;
 mod grey_release;
 mod item_type;
 mod items;
@@ -145,7 +147,14 @@ async fn answer(checked: AuthenticatedRequest, action: RouteAction) -> ApolloRes
             .map_err(|error| ApolloError::invalid(format!("invalid JSON: {error}")))?,
     };
     let (reader, mut attempts) = (&api.reader, 1);
-    let call = OpenApiCall { reader, sender, request: &request, query: &query, body: &body };
+    let call = OpenApiCall {
+        reader,
+        sender,
+        request: &request,
+        query: &query,
+        body: &body,
+        unmapped_env: None,
+    };
     loop {
         match attempt(&call, action).await {
             Err(error) if error.is_conflict() && attempts < ATTEMPTS_MAX => attempts += 1,
