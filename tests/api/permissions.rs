@@ -182,6 +182,10 @@ impl Setup {
             ("", "PUT", "/v1/appconfig/file/shop/a.properties", "a=1"),
             ("", "PUT", "/v1/appconfig/grey/shop/a.properties?rule=end1", GREY_RULE),
             ("", "PUT", "/v1/appconfig/grey/shop/a.properties?rule=end2", GREY_RULE),
+            ("", "PUT", "/v1/appconfig/file/shop/promoted1", "a=1"),
+            ("", "PUT", "/v1/appconfig/file/shop/promoted2", "a=1"),
+            ("", "PUT", "/v1/appconfig/grey/shop/promoted1?rule=r", GREY_RULE),
+            ("", "PUT", "/v1/appconfig/grey/shop/promoted2?rule=r", GREY_RULE),
             (
                 "",
                 "PUT",

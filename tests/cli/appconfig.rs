@@ -67,7 +67,8 @@ fn mistakes_are_explained_and_change_nothing() {
         ("publish", &["a/f.json", &at_path][..], &*problem),
         ("grey set", &["-percent=5", "a/f.json", &at_path], &problem),
         ("publish", &["a/f.yml", text(&path)], "is a file; write @"),
-        ("publish", &["a/f.yml", "-comment=late"], "-comment is no content"),
+        ("publish", &["a/f.yml", "-comment=late"], "-comment stands among the arguments"),
+        ("publish", &["a/f.yml", "-note=late"], "-note is no content"),
         ("publish", &["-cas=7", "a/f.json", "[]"], "a/f.json has release 1, not 7"),
         ("publish", &["-cas=0", "a/f.json", "[]"], "exists already"),
         ("publish", &["a/f.json"], "has no draft"),
@@ -220,7 +221,7 @@ fn restored_releases_and_new_variants_of_a_secret_file_are_encrypted() {
     done(&dev, "appconfig tag set", &["a", "first"]);
     done(&dev, "appconfig grey set", &["-label=a=b", "a/f", "one"]);
     for (command, rest) in [
-        ("grey promote", &["a/f"][..]),
+        ("grey promote", &["-cas=3", "a/f"][..]),
         ("rollback", &["-to=1", "a/f"]),
         ("rollback", &[&at, "a"]),
         ("tag apply", &["a", "first"]),
@@ -269,7 +270,14 @@ fn rollbacks_end_later_grey_rules_and_leave_other_clients_alone() {
         assert_eq!(got, ["kept", "good"], "{command} {rest:?}");
     }
     publish(&dev, "a/f", "fix");
-    assert!(done(&dev, "appconfig grey promote", &["a/f"]).contains("is newer than rule r1"));
+    let (code, _, err) = run(&dev, &["appconfig", "grey", "promote"], &["a/f"]);
+    assert!(code == 1 && err.contains("is newer than rule r1"), "{err}");
+    assert_eq!(dev.http("PUT", "/v1/appconfig/promote/a/f?rule=r1", "").status, 409);
+    assert_eq!(done(&dev, "appconfig get", &["a/f"]), "fix");
+
+    let cas = err.split(' ').find(|word| word.starts_with("-cas=")).expect("advice");
+    done(&dev, "appconfig grey promote", &[cas, "a/f"]);
+    assert_eq!(done(&dev, "appconfig get", &["a/f"]), "kept");
 }
 
 #[test]

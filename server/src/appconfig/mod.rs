@@ -12,6 +12,7 @@
 //! | `check` | checks the sizes and formats of contents |
 //! | `seal` | decides which contents are secret, and encrypts or hashes them |
 //! | `attributes` | carries the attributes of files over to new releases |
+//! | `promotion` | keeps the promotion of a grey rule from undoing a later release |
 //! | `reveal` | decrypts the contents of a reply, or hides them |
 //! | `monitor` | metrics and warnings about budgets and missing keys |
 //! | `rollouts` | reports the grey rules of rollouts whose commands no longer run |
@@ -21,6 +22,7 @@ mod attributes;
 mod check;
 mod cipher;
 mod monitor;
+mod promotion;
 mod reveal;
 mod rollouts;
 mod seal;
@@ -30,6 +32,7 @@ mod subscribers;
 pub(crate) use self::attributes::keep_attributes;
 pub(crate) use self::check::FormatChecks;
 pub(crate) use self::monitor::{FileMonitor, missing_master_keys};
+pub(crate) use self::promotion::guard_promotions;
 pub(crate) use self::reveal::reveal;
 pub(crate) use self::rollouts::report_abandoned_rollouts;
 pub(crate) use self::seal::UnsealedChanges;

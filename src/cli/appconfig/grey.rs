@@ -210,9 +210,14 @@ fn promote(given: &ParsedArgs) -> CommandResult {
     let (rule, current) = (selected_rule(&api, &file)?, api.existing(&file)?.release);
     let id = display::text(&rule["ID"]);
     if rule["Release"].as_u64() < Some(current) && given.get("cas").is_none() {
-        out::error(format!(
-            "warning: release {current} is newer than rule {id}, and promoting replaces its changes"
-        ));
+        let diff = api.advice(&format!("diff -to=rule:{id}"), &file);
+        let promote = api.advice(&format!("grey promote -rule={id} -cas={current}"), &file);
+        out::errors([
+            format!("Release {current} of {file} is newer than rule {id}."),
+            format!("See what it would undo:  {diff}"),
+            format!("Promote it anyway:       {promote}"),
+        ]);
+        return Err("nothing was promoted".into());
     }
     if will_ask(given) {
         let query = [("to", &*format!("rule:{id}"))];

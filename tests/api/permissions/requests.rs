@@ -248,7 +248,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("DELETE /v1/appconfig/draft/<app>/<name>", "shop/a.properties", ""),
     ("PUT /v1/appconfig/grey/<app>/<name>", "shop/a.properties?rule=new$n", GREY_RULE),
     ("GET /v1/appconfig/grey/<app>/<name>", "shop/a.properties", ""),
-    ("PUT /v1/appconfig/promote/<app>/<name>", "shop/a.properties?rule=new$n", ""),
+    ("PUT /v1/appconfig/promote/<app>/<name>", "shop/promoted$n?rule=r", ""),
     ("DELETE /v1/appconfig/grey/<app>/<name>", "shop/a.properties?rule=end$n", ""),
     ("PUT /v1/appconfig/tag/<app>/<tag>", "shop/sale", ""),
     ("GET /v1/appconfig/tag/<app>/<tag>", "shop/sale", ""),

@@ -15,7 +15,7 @@ use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use state::State;
 
 use super::WriteScope;
-use crate::appconfig::{FormatChecks, UnsealedChanges, keep_attributes};
+use crate::appconfig::{FormatChecks, UnsealedChanges, guard_promotions, keep_attributes};
 use crate::diagnosis::check_newest_key;
 use crate::endpoint::family::acl::actor;
 use crate::endpoint::{Endpoint, ReadConfirmation, WriteResult, rejected};
@@ -97,6 +97,7 @@ impl Endpoint {
                 }
             };
             keep_attributes(consensus.state().appconfig(frame.namespace), &mut changes);
+            guard_promotions(consensus.state().appconfig(frame.namespace), &mut changes)?;
             if planted(Bug::BatchSplit) && changes.len() > 1 {
                 let first = vec![changes.remove(0)];
                 self.propose_changes(&WriteScope { retry: None, ..*frame }, first).await?;
