@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::api::json::is_printable;
 use model::range::KeyImport;
-use reqwest::{Method, StatusCode};
+use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::{consul_error, path};
@@ -86,11 +86,10 @@ impl KeyWrite {
             let (flags, index) = (self.flags.to_string(), IMPOSSIBLE_INDEX.to_string());
             let mut query = vec![("flags", flags.as_str())];
             query.extend((mode == WriteMode::Trial).then_some(("cas", index.as_str())));
-            let answer = agent.call(Method::PUT, &path, &query, Some(self.value.clone()))?;
-            match answer.status {
-                StatusCode::OK => return Ok(()),
-                StatusCode::BAD_REQUEST if !self.fits_url() => {}
-                _ => return Err(answer.error().into()),
+            match agent.put(&path, &query, Some(self.value.clone())) {
+                Ok(_) => return Ok(()),
+                Err(error) if error.is_refusal(StatusCode::BAD_REQUEST) && !self.fits_url() => {}
+                Err(error) => return Err(error.into()),
             }
         }
         let operation = operation(&self.key, self.flags, &self.value, mode);
