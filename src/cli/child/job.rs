@@ -48,9 +48,8 @@ impl Job {
         prepare: impl FnOnce(&mut Command) -> Result<T, String>,
     ) -> Result<(Self, T), String> {
         let words = program_words(words, shell);
-        let (Some(program), Some(mut command)) = (words.first(), os::job_command(&words)) else {
-            return Err(NO_PROGRAM.to_owned());
-        };
+        let program = words.first().ok_or(NO_PROGRAM)?;
+        let mut command = os::job_command(&words).ok_or(NO_PROGRAM)?;
         let prepared = prepare(command.stdin(input.stdio()))?;
 
         let handle = JobHandle::spawn(command).await;

@@ -70,9 +70,11 @@ fn lost_lock_ends_other_process_groups_too() {
     let (command, family) = start_family(&dev, dir.path(), LOCK, "");
     take_lock_away(&dev);
 
+    // Reading the output would wait for the processes that still have it.
+    until_state(command.pid(), None);
+    assert_eq!(family.map(state), [None; 4]);
     let (_, _, err) = command.end(PATIENCE);
     assert!(err.starts_with("Lock lost, killing child: "), "{err}");
-    assert_eq!(family.map(state), [None; 4]);
 }
 
 #[test]
