@@ -17,11 +17,38 @@ use crate::local::status::output::OutputTail;
 /// process running, the output pipe may stay open forever.
 const DRAIN: Duration = Duration::from_millis(200);
 
+/// Pause between two looks at the processes that a program has left running.
+const LEFT_LOOK: Duration = Duration::from_millis(20);
+
+/// The processes of one run. Dropping this kills all that are left, so that they cannot pile up.
+struct CheckProcesses(ProcessGroup);
+
+impl CheckProcesses {
+    /// Gives the children of the program the time [`DRAIN`] to end, or to leave the group as a daemon does.
+    async fn await_children(&self) {
+        let ended = async {
+            while self.0.handle().is_alive() {
+                tokio::time::sleep(LEFT_LOOK).await;
+            }
+        };
+        _ = tokio::time::timeout(DRAIN, ended).await;
+    }
+}
+
+impl Drop for CheckProcesses {
+    fn drop(&mut self) {
+        // While the group has a process, no other group can get its id.
+        if self.0.handle().is_alive() {
+            _ = self.0.handle().kill();
+        }
+    }
+}
+
 /// Runs a program. Exit code 0 means passing, 1 warning, and all others critical. When the time
-/// limit is reached, the whole process group is killed. The check then turns critical immediately,
-/// whatever its thresholds are.
+/// limit is reached, the check turns critical immediately, whatever its thresholds are. No process
+/// of the program's group outlives the run.
 pub(super) async fn probe(argv: &[String], timeout: Duration, limit: usize) -> ProbeResult {
-    let (mut group, mut output) = match start_aside(argv, Vec::new()).await {
+    let (group, mut output) = match start_aside(argv, Vec::new()).await {
         Ok(started) => started,
         Err(cause) => {
             let program = argv.first().map_or("", String::as_str);
@@ -29,10 +56,14 @@ pub(super) async fn probe(argv: &[String], timeout: Duration, limit: usize) -> P
         }
     };
     let mut tail = OutputTail::new(limit);
-    let ended =
-        tokio::time::timeout(timeout, wait_for_exit(&mut group, &mut output, &mut tail)).await;
+    let mut processes = CheckProcesses(group);
+    let group = &mut processes.0;
+    let ended = tokio::time::timeout(timeout, wait_for_exit(group, &mut output, &mut tail)).await;
     match ended {
-        Ok(Ok(exit)) => ProbeResult::new(status_of(exit.code().map(i64::from)), tail.into_text()),
+        Ok(Ok(exit)) => {
+            processes.await_children().await;
+            ProbeResult::new(status_of(exit.code().map(i64::from)), tail.into_text())
+        }
         Ok(Err(cause)) => ProbeResult::new(Status::Critical, cause.to_string()),
         Err(_) => {
             group.kill();

@@ -19,6 +19,11 @@ impl ProcessGroup {
         Ok(Self(leader, group))
     }
 
+    /// Returns the group, which may still have processes after its leader has ended.
+    pub fn handle(&self) -> &GroupHandle {
+        &self.1
+    }
+
     /// Kills the whole group, unless its leader has already been reaped. After that, Unix may give
     /// the group's id to another process.
     pub fn kill(&self) {
