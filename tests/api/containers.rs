@@ -2,12 +2,13 @@
 
 use std::net::TcpListener;
 use std::path::Path;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::dns::short;
 use support::docker::{FakeDocker, container};
 use support::process::cli;
-use support::{Muster, Network, eventually};
+use support::{Muster, Network, eventually, within};
 
 /// Writes a configuration file. Returns the argument with which an agent reads it.
 fn file(dir: &Path, name: &str, settings: &Value) -> String {
@@ -44,6 +45,28 @@ fn status(agent: &Muster, flags: &[&str], text: &str) -> (i32, String) {
         let all = out + &error;
         if all.contains(text) { Ok((code, all)) } else { Err(all) }
     })
+}
+
+#[test]
+fn health_that_is_stored_after_its_event_is_not_missed() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let docker = FakeDocker::start();
+    let settings = file(dir.path(), "a.json", &json!({"containers": docker.settings()}));
+    let dev = Muster::dev(dir.path(), &Network::new().ip(1), &[&settings]);
+    dev.wait_for_leader();
+    let mut web = container("web", 8080, json!({}));
+
+    // The agent ignores the second event, so it stands for a change that comes after the first.
+    for (action, health, wanted) in
+        [("health_status", "healthy", "passing"), ("exec_die", "unhealthy", "critical")]
+    {
+        web["State"]["Health"] = json!({"Status": health});
+        docker.put(action, &web);
+        within(Duration::from_secs(30), wanted, || {
+            let checks = dev.json("/v1/health/checks/web");
+            if checks[0]["Status"] == wanted { Ok(()) } else { Err(checks.to_string()) }
+        });
+    }
 }
 
 #[test]

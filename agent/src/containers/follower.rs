@@ -11,7 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use rt::Clock;
 use tokio::sync::oneshot;
-use tokio::time::{MissedTickBehavior, sleep};
+use tokio::time::{MissedTickBehavior, sleep, sleep_until};
 
 use super::engine::{self, EventStream};
 use super::queue::InspectionQueue;
@@ -68,10 +68,11 @@ impl DockerFollower {
                 *compared = None;
                 rt::lock(&self.tracker).measure();
             }
+            let review = queue.next_review();
             tokio::select! {
                 changed = &mut event => {
                     let (events, id) = changed?;
-                    queue.on_changed(id);
+                    queue.on_event(id, self.clock.now());
                     event.set(events.changed());
                 }
                 listed = &mut listing => {
@@ -94,6 +95,9 @@ impl DockerFollower {
                         }
                         Err(error) => tracker.on_inspection_failed(id, &error.to_string()),
                     }
+                }
+                () = sleep_until(review.unwrap_or(self.clock.now())), if review.is_some() => {
+                    queue.review(self.clock.now());
                 }
                 _ = retries.tick(), if queue.has_failed() => queue.retry(),
             }

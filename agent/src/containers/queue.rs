@@ -1,6 +1,9 @@
 //! Decides which container is inspected next.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::CONTAINERS_MAX;
 use crate::definition::ContainerId;
@@ -8,6 +11,11 @@ use crate::definition::ContainerId;
 /// Maximum number of inspections at a time. Docker does not answer about a container while it is
 /// busy with it, and that must not delay the others.
 const RUNNING_MAX: usize = 8;
+
+/// Pauses before the further inspections after an event. Podman sends an event before it has stored the
+/// change, and on a busy machine that can take seconds.
+const REVIEW_PAUSES: [Duration; 3] =
+    [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(7)];
 
 /// The containers that must be inspected. No container is inspected twice at a time, so an older
 /// description never replaces a newer one.
@@ -19,6 +27,8 @@ pub(super) struct InspectionQueue {
     listed: BTreeSet<ContainerId>,
     running: BTreeSet<ContainerId>,
     failed: BTreeSet<ContainerId>,
+    /// When a container is inspected again after an event, and how many of the pauses are over by then.
+    reviews: BTreeMap<ContainerId, (Instant, usize)>,
 }
 
 impl InspectionQueue {
@@ -28,6 +38,33 @@ impl InspectionQueue {
         if self.changed.len() < CONTAINERS_MAX {
             self.changed.insert(id);
         }
+    }
+
+    /// Adds a container that has had an event, and plans its further inspections.
+    pub(super) fn on_event(&mut self, id: ContainerId, now: Instant) {
+        self.on_changed(id);
+        if self.reviews.len() < CONTAINERS_MAX {
+            self.reviews.insert(id, (now + REVIEW_PAUSES[0], 1));
+        }
+    }
+
+    pub(super) fn next_review(&self) -> Option<Instant> {
+        self.reviews.values().map(|(due, _)| *due).min()
+    }
+
+    /// Queues the containers whose further inspection is due.
+    pub(super) fn review(&mut self, now: Instant) {
+        self.reviews.retain(|id, (due, pauses)| {
+            if *due > now {
+                return true;
+            }
+            self.listed.insert(*id);
+
+            let Some(pause) = REVIEW_PAUSES.get(*pauses) else { return false };
+            *due = now + *pause;
+            *pauses += 1;
+            true
+        });
     }
 
     /// Begins a comparison of these containers.
@@ -83,6 +120,22 @@ mod tests {
         queue.on_ended(id(9), false);
         queue.on_ended(id(1), false);
         assert_eq!(started(&mut queue), [id(8)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn container_is_inspected_again_after_an_event() {
+        let start = Instant::now();
+        let mut queue = InspectionQueue::default();
+        queue.on_event(id(1), start);
+
+        let mut seconds = Vec::new();
+        while let Some(due) = queue.next_review() {
+            assert_eq!(started(&mut queue), [id(1)]);
+            queue.on_ended(id(1), false);
+            queue.review(due);
+            seconds.push((due - start).as_secs());
+        }
+        assert_eq!(seconds, [1, 3, 10]);
     }
 
     #[test]
