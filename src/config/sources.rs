@@ -376,9 +376,12 @@ fn all_files(
 /// Reads the services in files and directories; `-` means stdin. If a path leads to a file and not
 /// to a directory, the file may have any name. Everything but services is ignored.
 pub(crate) fn services(paths: &[String]) -> Result<SettingsTree, String> {
+    let definitions =
+        |tree: &SettingsTree| tree.blocks("services").len() + tree.blocks("checks").len();
     let mut tree = SettingsTree::of_services();
     for path in paths {
-        let (before, warned) = (tree.blocks("services").len(), tree.warnings.len());
+        let before = definitions(&tree);
+        let warned = tree.warnings.len();
         if path == "-" {
             merge_text(&mut tree, "stdin", std::io::stdin().lock(), ConfigFormat::Hcl)?;
         } else {
@@ -389,7 +392,8 @@ pub(crate) fn services(paths: &[String]) -> Result<SettingsTree, String> {
                 merge_file(&mut tree, &file, format)?;
             }
         }
-        if tree.blocks("services").len() == before {
+        // A file may have only the checks for a service of an earlier one.
+        if definitions(&tree) == before || tree.blocks("services").is_empty() {
             let why = tree.warnings.get(warned).map(|warning| format!("; {warning}"));
             return Err(format!(
                 "{path} contains no service in a block \"service\" or \"services\"{}",

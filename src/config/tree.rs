@@ -33,7 +33,7 @@ pub(crate) struct SettingsTree {
     blocks: BTreeMap<&'static str, Vec<ConfigBlock>>,
     /// Where the settings in `values` were set.
     origins: SettingOrigins,
-    /// Whether only services are read from files. If so, everything else in the files is ignored.
+    /// Whether only services and checks are read from files. If so, everything else in the files is ignored.
     only_services: bool,
     /// Whether an agent starts with these settings. A mistake in a template then fails only that
     /// template, because DNS and checks must not depend on it.
@@ -43,7 +43,7 @@ pub(crate) struct SettingsTree {
 }
 
 impl SettingsTree {
-    /// Creates a tree that reads only services.
+    /// Creates a tree that reads only services and checks.
     pub(super) fn of_services() -> Self {
         Self { only_services: true, ..Self::default() }
     }
@@ -74,7 +74,9 @@ impl SettingsTree {
         flatten(&SettingPath::default(), map, 0, &mut found, &mut unknown);
         let name = source.name();
         if self.only_services {
-            found.retain(|(place, _)| matches!(place.path.as_str(), "service" | "services"));
+            found.retain(|(place, _)| {
+                matches!(place.path.as_str(), "service" | "services" | "check" | "checks")
+            });
             // An unknown key at the top level may be a mistyped `service`.
             for key in unknown.iter().filter(|key| key.group.is_empty()).take(LISTED_MAX) {
                 self.warn(format!("{name}: ignored: {}", key.describe(source)));

@@ -1,4 +1,4 @@
-//! Tests the flags of `muster services register` that describe a health check.
+//! Tests the health checks that `muster services register` takes from flags and from files.
 
 use serde_json::json;
 
@@ -40,6 +40,31 @@ fn registering_again_replaces_the_check() {
     let open_port = format!("-check-tcp={}", dev.address());
     register(&dev, &[&open_port, "-check-interval=1s"]);
     wait_for_check(&dev, "tcp", "1s", "passing");
+}
+
+#[test]
+fn service_gets_exactly_the_checks_of_its_file() {
+    let (dir, dev) = dev();
+    let file = dir.path().join("top.hcl");
+    let register = |text: &str| {
+        std::fs::write(&file, text).expect("written");
+        let (code, _, err) = run(&dev, &["services", "register"], &[&file.display().to_string()]);
+        assert_eq!(code, 0, "{err}");
+        let checks = dev.json("/v1/agent/checks");
+        (Vec::from_iter(checks.as_object().expect("a map").keys().cloned()).join(" "), err)
+    };
+
+    let (ids, err) = register(
+        r#"service { name = "top", checks = [{ ttl = "1h" }, { ttl = "2h" }] }
+        check { name = "port", service_id = "top", ttl = "1h" }
+        check { name = "disk", ttl = "1h" }"#,
+    );
+    assert_eq!(ids, "port service:top:1 service:top:2");
+    assert!(err.contains(r#"line 3: check "disk": not registered"#), "{err}");
+
+    assert_eq!(run(&dev, &["maint"], &["-enable", "-service=top"]).0, 0);
+    let (ids, err) = register(r#"service { name = "top", checks = [{ ttl = "1h" }] }"#);
+    assert_eq!((&*ids, &*err), ("_service_maintenance:top service:top", ""));
 }
 
 #[test]

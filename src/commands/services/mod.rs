@@ -54,6 +54,7 @@ pub(super) const COMMANDS: [Command; 2] = [
     Command {
         name: "services register",
         summary: "Registers services with the agent, from JSON files or from flags.
+A service from a file gets the checks that the files have for it, and loses all others.
 
     muster services register -name=web -port=80
     muster services register -name=web -port=80 -check-http=http://127.0.0.1/health
@@ -106,14 +107,16 @@ fn register(given: &ParsedArgs) -> CommandResult {
     }
 
     let agent = TargetAgent::First.connect(given)?;
+    let query: &[_] =
+        if given.rest.is_empty() { &[] } else { &[("replace-existing-checks", "true")] };
     for service in services {
         let body = service.to_api_body().to_string().into_bytes();
-        agent.put("/v1/agent/service/register", &[], Some(body)).map_err(|error| match origins
-            .get(&*service.service.id)
-        {
-            Some(origin) => format!("{origin}: {error}"),
-            None => error.into(),
-        })?;
+        agent.put("/v1/agent/service/register", query, Some(body)).map_err(
+            |error| match origins.get(&*service.service.id) {
+                Some(origin) => format!("{origin}: {error}"),
+                None => error.into(),
+            },
+        )?;
         out::line(format!("Registered service: {}", service.service.name));
     }
     Ok(())
@@ -182,7 +185,7 @@ fn refuse_names(arguments: &[String], flag: &str) -> Result<(), String> {
     })
 }
 
-/// Reads services from files and directories in the same way as the agent. All files are read
+/// Reads services and their checks from files and directories as the agent does. All files are read
 /// before the first service is registered. Adds the file and line of each service to `origins`, by
 /// its id.
 fn from_files(
@@ -196,7 +199,23 @@ fn from_files(
     let mut warnings = std::mem::take(&mut tree.warnings);
     let read = config::definitions(&tree, &mut warnings);
     warnings.into_iter().for_each(out::error);
-    Ok(read?.0)
+
+    let (mut services, checks) = read?;
+    for (check, block) in checks.into_iter().zip(tree.blocks("checks")) {
+        let is_its = |it: &&mut ServiceDefinition| {
+            it.service.id == check.check.service_id
+                && (check.namespace.is_empty() || check.namespace == it.namespace)
+        };
+        // Of several services with the same id, the last one counts.
+        match services.iter_mut().rfind(is_its) {
+            Some(service) => service.checks.push(check),
+            None => out::error(format!(
+                "{}: not registered, because its service_id names no service of these files",
+                block.origin()
+            )),
+        }
+    }
+    Ok(services)
 }
 
 /// Returns the service that the flags describe, in the format of a definition file.
