@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cluster::leases::InstanceRegistrar;
 use gossip::DeliveredEvent;
+use model::Name;
 use model::gossip::event::{GossipEvent, UserEvent};
 use model::gossip::members::Membership;
 use tokio::sync::broadcast::{self, error::RecvError};
@@ -108,10 +109,10 @@ impl RecentUserEvents {
                 return local.all().iter().for_each(|registry| registry.on_new_leader());
             }
             GossipEvent::CompareServices(name) => {
-                if name.eq_ignore_ascii_case(node) {
-                    local.all().iter().for_each(|registry| registry.compare_now());
-                }
-                return;
+                return compare_if_named(&[name], node, local);
+            }
+            GossipEvent::CompareServicesOfNodes(names) => {
+                return compare_if_named(&names, node, local);
             }
             GossipEvent::User(event) => event,
         };
@@ -130,6 +131,12 @@ impl RecentUserEvents {
         {
             tracing::debug!(%name, %id, "user event received");
         }
+    }
+}
+
+fn compare_if_named(names: &[Name], node: &str, local: &LocalRegistries) {
+    if names.iter().any(|name| name.eq_ignore_ascii_case(node)) {
+        local.all().iter().for_each(|registry| registry.compare_now());
     }
 }
 

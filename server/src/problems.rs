@@ -50,6 +50,13 @@ pub(crate) static OPEN_PORT: ProblemKind = ProblemKind::new(
 .at_once();
 
 /// The subject is the duty that proposes. Most duties try again within 30 s.
+pub(crate) static DRAIN_NOTICES: ProblemKind = ProblemKind::new(
+    "drain-notices",
+    "tell agents about drains",
+    "They learn of them within minutes. Send fewer events through this server.",
+)
+.if_repeated();
+
 pub(crate) static LEADER_WRITE: ProblemKind = ProblemKind::new(
     "leader-write",
     "store the changes that it makes as the leader",

@@ -15,6 +15,7 @@
 //! | `znodes/` | deletes containers and expired znodes; shows Dubbo and Curator in the catalog |
 //! | `catalog`, `absence`, `failed_node`, `unknown_nodes`, `reconcile` | registers gossip's members in the catalog |
 //! | `blocked_gossip/` | keeps the services of a node in use while a firewall blocks only its gossip |
+//! | `drain_notices` | tells agents about requests for their maintenance mode |
 //! | `probing` | tests whether ports accept connections |
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
@@ -36,6 +37,7 @@ mod config_entry;
 mod connect;
 mod coordinates;
 mod copy_rounds;
+mod drain_notices;
 mod expiry;
 mod failed_node;
 mod instance_checks;
@@ -76,6 +78,7 @@ pub(crate) use self::client_leases::BRAKED_KINDS;
 use self::client_leases::LeaseTimers;
 pub(crate) use self::coordinates::CoordinateQueue;
 pub(crate) use self::copy_rounds::ReplicationRounds;
+use self::drain_notices::DrainNotices;
 pub(crate) use self::servers::RecentlyRemoved;
 use self::timers::TtlTimers;
 #[cfg(any(test, fuzzing))]
@@ -135,6 +138,8 @@ pub(crate) struct LeaderState {
     pub(crate) snapshot_error: std::sync::Mutex<Option<model::Name>>,
     /// The agents that receive no gossip.
     pub(crate) deaf_reports: DeafReports,
+    /// The agents that must be told about a request for their maintenance mode.
+    pub(crate) drain_notices: DrainNotices,
     /// Checks the ports of instances and nodes. `None` in simulations without sockets.
     pub(crate) prober: Option<Arc<dyn InstanceProber>>,
 }
@@ -297,6 +302,7 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     tasks.spawn_until_stop("znode services", znodes::mirror(context.clone()));
     tasks.spawn_until_stop("lock queue", lock_queue::run(context.clone()));
     tasks.spawn_until_stop("member reconcile", reconcile::run(context.clone()));
+    tasks.spawn_until_stop("drain notices", drain_notices::run(context.clone()));
     tasks.spawn_until_stop("autopilot seed", autopilot::seed(context.clone()));
     tasks.spawn_until_stop("certificate authority", connect::run(context.clone()));
     tasks.spawn_until_stop("coordinates", coordinates::run(context.clone()));

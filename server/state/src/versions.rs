@@ -32,3 +32,7 @@ pub(crate) const RESTORE_MARKS_NODES: u32 = 13;
 pub(crate) const COPY_ORIGINS: u32 = 13;
 /// A session with a TTL and no checks needs no node in the catalog.
 pub(crate) const SESSIONS_WITHOUT_NODE: u32 = 13;
+/// The drain of a node includes the instances of other protocols at its address.
+pub(crate) const ADDRESS_DRAINS: u32 = 13;
+/// The status that a client gives its instance neither replaces nor ends an operator's drain.
+pub(crate) const STATUS_KEEPS_DRAIN: u32 = 13;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::acl::{Access, Resource};
+use model::catalog::maintenance::is_drain;
 use model::catalog::overview::FullNode;
 use model::catalog::protection::in_maintenance;
 use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
@@ -266,7 +267,9 @@ impl<'a> RowMerger<'a> {
             };
             // The agent that has accepted a registration does not know what an operator has set.
             let is_overridden = match &old.details {
-                Some(details) => details.overrides.is_some(),
+                Some(details) => {
+                    details.overrides.is_some() || old.rows.checks.iter().any(|it| is_drain(it))
+                }
                 None => in_maintenance(&old.rows),
             };
             if is_overridden && new.details.is_some() {

@@ -16,6 +16,7 @@ const BODY_MAX: usize = EVENT_BYTES_MAX - HEADER;
 const USER: u8 = 1;
 const NEW_LEADER: u8 = 2;
 const COMPARE_SERVICES: u8 = 3;
+const COMPARE_SERVICES_OF_NODES: u8 = 4;
 
 /// Identifies an event by the node that sent it and its Lamport time. This pair is unique, and it
 /// stays the same whatever path the event takes.
@@ -73,6 +74,12 @@ pub(crate) fn encode(event: &GossipEvent) -> Bytes {
             out.put_u8(COMPARE_SERVICES);
             put_block(&mut out, node.as_bytes());
         }
+        GossipEvent::CompareServicesOfNodes(nodes) => {
+            out.put_u8(COMPARE_SERVICES_OF_NODES);
+            let mut names = Vec::new();
+            nodes.iter().for_each(|node| put_block(&mut names, node.as_bytes()));
+            put_block(&mut out, &names);
+        }
     }
     out.into()
 }
@@ -98,6 +105,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Option<GossipEvent>, Malformed> {
         }
         NEW_LEADER => GossipEvent::NewLeader(reader.text(BODY_MAX)?.into()),
         COMPARE_SERVICES => GossipEvent::CompareServices(reader.text(BODY_MAX)?.into()),
+        COMPARE_SERVICES_OF_NODES => {
+            let mut names = WireReader(reader.block(BODY_MAX)?);
+            let mut nodes = Vec::new();
+            while !names.is_empty() {
+                nodes.push(names.text(BODY_MAX)?.into());
+            }
+            GossipEvent::CompareServicesOfNodes(nodes)
+        }
         _ => return Ok(None),
     };
     if reader.is_empty() { Ok(Some(event)) } else { Err(Malformed) }
@@ -128,7 +143,8 @@ mod tests {
                 })
             }),
             text.clone().prop_map(GossipEvent::NewLeader),
-            text.prop_map(GossipEvent::CompareServices),
+            text.clone().prop_map(GossipEvent::CompareServices),
+            prop::collection::vec(text, 0..5).prop_map(GossipEvent::CompareServicesOfNodes),
         ]
     }
 

@@ -31,7 +31,7 @@ fn fire(sim: &mut Sim, by: usize, n: u64) {
 fn heard(sim: &Sim, node: usize) -> Vec<u64> {
     let numbers = sim.nodes[node].heard.iter().map(|heard| match &heard.event {
         GossipEvent::User(event) => event.index(),
-        GossipEvent::NewLeader(_) | GossipEvent::CompareServices(_) => 0,
+        _ => 0,
     });
     numbers.collect()
 }

@@ -16,7 +16,7 @@ use crate::text::regexp;
 pub const EVENT_BYTES_MAX: usize = 512;
 /// Maximum total size of name, payload and filters, in bytes. Consul's encoding has more overhead
 /// and leaves less space, so Muster accepts every event that Consul accepts.
-const CONTENT_BYTES_MAX: usize = 448;
+pub const CONTENT_BYTES_MAX: usize = 448;
 /// Maximum memory for one compiled filter, in bytes.
 pub const REGEX_BYTES_MAX: usize = 1 << 20;
 /// Name prefix of the events that Consul's remote execution (`consul exec`) uses. They are not
@@ -31,8 +31,11 @@ pub enum GossipEvent {
     /// A server has become leader. Contains the name of the server's node.
     NewLeader(Name),
     /// The agent of the node with this name must compare its services with the catalog now. A client
-    /// has deregistered one of them in the catalog, and the agent must remove it too.
+    /// has deregistered one of them there, or has requested a change of maintenance mode.
     CompareServices(Name),
+    /// The same for several nodes. Their names, and two bytes for each, take at most
+    /// [`CONTENT_BYTES_MAX`].
+    CompareServicesOfNodes(Vec<Name>),
 }
 
 /// A user event.

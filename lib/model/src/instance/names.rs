@@ -31,7 +31,7 @@ pub fn node_name(address: &str) -> Name {
 }
 
 /// Whether `node` is the [`node_name`] of this address.
-pub(super) fn is_node_of(node: &str, address: &str) -> bool {
+pub fn is_node_of(node: &str, address: &str) -> bool {
     node.strip_prefix(NODE_PREFIX).is_some_and(|label| label.chars().eq(label_letters(address)))
 }
 

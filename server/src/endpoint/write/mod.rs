@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `register`, `session`, `key`, `txn` | validation and defaults |
 //! | `lease` | catalog leases; deregistration everywhere |
+//! | `maintenance` | requests for maintenance mode; drained addresses |
 //! | `clients` | client leases |
 //! | `renewal` | renewals of sessions; what all renewals wait for |
 //! | `instances` | the instances of Nacos, Eureka and Polaris |
@@ -20,6 +21,7 @@ mod config_entry;
 mod instances;
 mod key;
 mod lease;
+mod maintenance;
 mod newcomer;
 mod node_copy;
 mod register;
@@ -137,9 +139,12 @@ impl Endpoint {
                 if frame.agent.is_none() {
                     register::check_sizes(registration)?;
                 }
-                let checked = self.check_registration(frame.namespace, registration).await?;
+                let mut checked = self.check_registration(frame.namespace, registration).await?;
                 self.await_name(frame.namespace, registration).await;
-                self.write_catalog(frame, CatalogWriteV1::Register(checked)).await
+                let asked = self.stamp_requests(frame, checked.checks.iter_mut());
+                let written = self.write_catalog(frame, CatalogWriteV1::Register(checked)).await?;
+                self.parts.duties.drain_notices.add(asked);
+                Ok(written)
             }
             Op::Deregister { node, service_id, check_id } => {
                 if node.is_empty() {
@@ -150,6 +155,7 @@ impl Endpoint {
                     service_id: service_id.clone().filter(|id| !id.is_empty()),
                     check_id: check_id.clone().filter(|id| !id.is_empty()),
                 };
+                self.protect_address_drain(frame, &gone)?;
                 self.write_catalog(frame, CatalogWriteV1::Deregister(gone)).await
             }
             Op::Kv(KvWrite::Import(import)) => Box::pin(self.import_keys(frame, import)).await,
@@ -182,10 +188,13 @@ impl Endpoint {
             },
             Op::SessionRenew { id } => self.renew_session(frame.namespace, id).await,
             Op::Txn(ops) => {
-                let Some(ops) = txn::known(ops) else {
+                let Some(mut ops) = txn::known(ops) else {
                     return Err(rejected("this transaction contains an invalid operation"));
                 };
+                let asked =
+                    self.stamp_requests(frame, ops.iter_mut().filter_map(txn::stored_check));
                 let (index, body) = self.propose(frame, Command::TxnV1(ops)).await?;
+                self.parts.duties.drain_notices.add(asked);
                 // As in Consul, the response to a transaction does not say whether results were
                 // removed because of missing permissions.
                 Ok((index, acl::filter(frame.subject, op, body)?.0))

@@ -5,6 +5,7 @@ use model::Name;
 use model::acl::{Access, Resource};
 use model::api::sizes;
 use model::range::KEY_BYTES_MAX;
+use model::row::CheckV1;
 use model::rpc::{Op, Request, RpcError, TxnOp};
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, OPERATIONS_MAX, TxnErrorV1, TxnOpV1};
 
@@ -88,6 +89,14 @@ pub(super) fn known(ops: &[TxnOp]) -> Option<Vec<TxnOpV1>> {
         TxnOp::Wrong(..) => None,
     };
     ops.iter().map(known).collect()
+}
+
+/// Returns the check that an operation stores.
+pub(super) fn stored_check(op: &mut TxnOpV1) -> Option<&mut CheckV1> {
+    match op {
+        TxnOpV1::Check(CatalogVerbV1::Set | CatalogVerbV1::Cas, row) => Some(row),
+        _ => None,
+    }
 }
 
 fn check_one(op: &mut TxnOpV1, value_bytes_max: usize) -> Result<(), RpcError> {

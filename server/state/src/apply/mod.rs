@@ -5,6 +5,7 @@
 //! access control and to the configuration centre are undone if a later condition fails.
 
 mod acl;
+mod address_drains;
 mod appconfig;
 mod catalog;
 mod clients;
@@ -119,7 +120,7 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
 
 fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, Changes) {
     match &envelope.command {
-        Command::TickV1 => return (Outcome::Done, Vec::new()),
+        Command::TickV1 => return (Outcome::Done, address_drains::follow_all(state, envelope)),
         // Reaping tombstones raises no index and wakes no blocking read. The leader's timer
         // triggers it for all servers.
         Command::TombstoneReapV1(up_to) => {
@@ -162,6 +163,9 @@ fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, C
     let (outcome, mut changes) = in_namespace(state, index, envelope);
     if &*envelope.namespace == DEFAULT_NAMESPACE && !state.copies_by_node.is_empty() {
         node_copies::follow_originals(state, envelope, &mut changes);
+    }
+    if !matches!(outcome, Outcome::Rejected(_)) {
+        address_drains::follow(state, envelope, &mut changes);
     }
     node_copies::update_index(state, &changes);
     (outcome, changes)
@@ -270,7 +274,7 @@ impl<'a> ApplyContext<'a> {
             Command::TrafficV1(command) => self.traffic(command),
             Command::HistoryV1(command) => self.history(*command),
             Command::ClientLeaseV1(command) => Ok(self.client_lease(command)),
-            Command::InstancesV1(command) => Ok(self.instances(command, envelope.wall_ms)),
+            Command::InstancesV1(command) => Ok(self.instances(command, envelope.wall_ms, version)),
             Command::InstancesV2(command) => {
                 Ok(self.instance_statements(command, envelope.wall_ms, version))
             }

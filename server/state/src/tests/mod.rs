@@ -3,6 +3,7 @@
 
 mod acl;
 mod acl_rows;
+mod address_drains;
 mod appconfig;
 mod catalog;
 mod clients;

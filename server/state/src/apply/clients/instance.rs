@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use model::catalog::maintenance::{is_drain, is_request};
 use model::command::Outcome;
 use model::instance::{
     InstanceChangeV1, InstanceCommandV1, InstanceEditV1, InstanceRegistrationV1, NewInstanceV1,
 };
 use model::row::{
-    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1, KeptOverrideV1, LeaseKeyV1,
-    NodeV1, ServiceSettingsV1, ServiceV1,
+    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1, InstanceStatusV1,
+    KeptOverrideV1, LeaseKeyV1, NodeV1, ServiceSettingsV1, ServiceV1,
 };
 use model::{AclId, Name};
 
@@ -16,6 +17,7 @@ use super::plan::{self, ChangeVerdict};
 use crate::apply::ApplyContext;
 use crate::fold::fold;
 use crate::table::registration_of;
+use crate::versions;
 
 /// Time for which the override of an instance of Nacos outlasts the instance, in milliseconds.
 const KEPT_OVERRIDE_MS: u64 = 60_000;
@@ -29,6 +31,15 @@ struct InstancePlace<'a> {
     old: Option<Arc<InstanceDetailsV1>>,
 }
 
+/// When a change is made.
+#[derive(Clone, Copy)]
+pub(super) struct InstanceWrite {
+    /// In Unix milliseconds.
+    pub(super) wall_ms: u64,
+    /// The state version.
+    pub(super) version: u32,
+}
+
 impl ApplyContext<'_> {
     /// Applies the changes that are still needed and allowed. The leader has already told the
     /// others apart, so this skips only changes that a concurrent write has overtaken.
@@ -36,11 +47,13 @@ impl ApplyContext<'_> {
         &mut self,
         command: &InstanceCommandV1,
         wall_ms: u64,
+        version: u32,
     ) -> Outcome {
         self.remove_expired_overrides();
+        let write = InstanceWrite { wall_ms, version };
         for change in &command.changes {
             if plan::judge(self.space, command.kind, change) == ChangeVerdict::Needed {
-                self.change_instances(command.kind, command.owner, change, wall_ms);
+                self.change_instances(command.kind, command.owner, change, write);
             }
         }
         Outcome::Done
@@ -58,11 +71,11 @@ impl ApplyContext<'_> {
         kind: Option<ClientKindV1>,
         owner: Option<AclId>,
         change: &InstanceChangeV1,
-        wall_ms: u64,
+        write: InstanceWrite,
     ) {
         match (change, kind) {
             (InstanceChangeV1::Register(registration), Some(kind)) => {
-                self.register_instances(kind, owner, registration, wall_ms);
+                self.register_instances(kind, owner, registration, write);
             }
             (InstanceChangeV1::EndLease(id), Some(kind)) => {
                 self.end_client_lease(LeaseKeyV1 { kind, id: *id });
@@ -72,16 +85,16 @@ impl ApplyContext<'_> {
                 self.remove_service(&fold(&key.node), &fold(&key.id));
             }
             (InstanceChangeV1::Edit(key, edits), _) => {
-                self.edit_instance(&key.folded(), edits, wall_ms);
+                self.edit_instance(&key.folded(), edits, write);
             }
             (InstanceChangeV1::PrepareOverride(key, edits), _) => {
-                self.prepare_override(key.folded(), edits, wall_ms);
+                self.prepare_override(key.folded(), edits, write);
             }
             (InstanceChangeV1::PutSettings(row), _) => {
-                self.set_settings(&row.name, Some(row), wall_ms);
+                self.set_settings(&row.name, Some(row), write);
             }
             (InstanceChangeV1::DeleteSettings(name), _) => {
-                self.set_settings(name, None, wall_ms);
+                self.set_settings(name, None, write);
             }
         }
     }
@@ -91,7 +104,7 @@ impl ApplyContext<'_> {
         kind: ClientKindV1,
         owner: Option<AclId>,
         registration: &InstanceRegistrationV1,
-        wall_ms: u64,
+        write: InstanceWrite,
     ) {
         if let Some(lease) = plan::stored_lease(kind, registration) {
             let key = LeaseKeyV1 { kind, id: lease.id };
@@ -114,7 +127,7 @@ impl ApplyContext<'_> {
             }
             let node = self.node_name(&key).unwrap_or_else(|| self.create_node(new));
             let place = InstancePlace { key: &key, node, old };
-            self.store_instance(place, details, plan::registered_service(new), wall_ms);
+            self.store_instance(place, details, plan::registered_service(new), write);
         }
         replaced.iter().for_each(|gone| self.remove_service(&gone.node, &gone.id));
     }
@@ -138,7 +151,12 @@ impl ApplyContext<'_> {
     }
 
     /// Edits the details of an instance, and makes its rows follow them. `key` is in lower case.
-    fn edit_instance(&mut self, key: &InstanceKeyV1, edits: &[InstanceEditV1], wall_ms: u64) {
+    fn edit_instance(
+        &mut self,
+        key: &InstanceKeyV1,
+        edits: &[InstanceEditV1],
+        write: InstanceWrite,
+    ) {
         let old = self.space.clients.details.get(key).cloned();
         let details = old.as_ref().and_then(|old| plan::edited(old, edits));
         let service = self.space.services.get(&key.node, &key.id).cloned();
@@ -147,11 +165,13 @@ impl ApplyContext<'_> {
 
         // An operator can also end a maintenance that was begun through Consul's API.
         let sets_status = edits.iter().any(|it| matches!(it, InstanceEditV1::OverrideStatus(_)));
-        if sets_status && !details.is_taken_out() {
+        let ends_drain = details.overridden_status() != Some(InstanceStatusV1::OutOfService)
+            && self.has_drain_check(&details, write);
+        if sets_status && (ends_drain || !details.is_taken_out()) {
             self.remove_check(&key.node, &fold(&plan::maintenance_check(&details).id));
         }
         let place = InstancePlace { key, node, old };
-        self.store_instance(place, details, ServiceV1::clone(&service), wall_ms);
+        self.store_instance(place, details, ServiceV1::clone(&service), write);
     }
 
     /// Stores the details of an instance, and the rows that follow from them.
@@ -161,7 +181,7 @@ impl ApplyContext<'_> {
         InstancePlace { key, node, old }: InstancePlace<'_>,
         mut details: InstanceDetailsV1,
         base: ServiceV1,
-        wall_ms: u64,
+        write: InstanceWrite,
     ) {
         let was_taken_out = old.as_ref().is_some_and(|old| old.is_taken_out());
         let (details, service) = match old {
@@ -171,9 +191,9 @@ impl ApplyContext<'_> {
             }
             old => {
                 if old.is_none() {
-                    (details.registered_ms, details.create_index) = (wall_ms, self.index);
+                    (details.registered_ms, details.create_index) = (write.wall_ms, self.index);
                 }
-                (details.updated_ms, details.modify_index) = (wall_ms, self.index);
+                (details.updated_ms, details.modify_index) = (write.wall_ms, self.index);
                 let details = self.put_details(details);
                 let stored = self.space.services.get(&key.node, &key.id);
                 let create_index = stored.map_or(self.index, |stored| stored.create_index);
@@ -185,11 +205,22 @@ impl ApplyContext<'_> {
         };
 
         self.register_check_of(Some(&service), &node, plan::health_check(self.space, &details));
+        if (was_taken_out || details.is_taken_out()) && self.has_drain_check(&details, write) {
+            return;
+        }
         if details.is_taken_out() {
             self.register_check(&node, &plan::maintenance_check(&details));
         } else if was_taken_out {
             self.remove_check(&key.node, &fold(&plan::maintenance_check(&details).id));
         }
+    }
+
+    /// Whether an operator has drained the instance with a check, which its status leaves alone.
+    fn has_drain_check(&self, details: &InstanceDetailsV1, write: InstanceWrite) -> bool {
+        let id = fold(&plan::maintenance_check(details).id);
+        let stored = self.space.checks.get(&fold(&details.key.node), &id);
+        write.version >= versions::STATUS_KEEPS_DRAIN
+            && stored.is_some_and(|check| is_request(check) && is_drain(check))
     }
 
     /// Makes the check of an instance follow its details and its lease. `key` is in lower case.
@@ -223,9 +254,14 @@ impl ApplyContext<'_> {
     }
 
     /// Edits the override of an instance that need not exist. `key` is in lower case.
-    fn prepare_override(&mut self, key: InstanceKeyV1, edits: &[InstanceEditV1], wall_ms: u64) {
+    fn prepare_override(
+        &mut self,
+        key: InstanceKeyV1,
+        edits: &[InstanceEditV1],
+        write: InstanceWrite,
+    ) {
         if self.space.clients.details.get(&key).is_some() {
-            return self.edit_instance(&key, edits, wall_ms);
+            return self.edit_instance(&key, edits, write);
         }
         match plan::prepared(self.space, &key, edits) {
             Some(set) if set != InstanceOverrideV1::default() => self.keep_override(key, set),
@@ -258,19 +294,23 @@ impl ApplyContext<'_> {
             {
                 self.end_client_lease(lease);
             }
-            let node = fold(&old.key.node);
-            let is_used = self.space.nodes.get(&node).is_none_or(|row| row.id.is_some())
-                || self.space.services.on_node(&node).next().is_some()
-                || self.space.checks.on_node(&node).next().is_some()
-                || self.space.sessions.on_node(&node).next().is_some();
-            if !is_used {
-                self.remove_node(&node);
-            }
+            self.remove_node_if_unused(&fold(&old.key.node));
+        }
+    }
+
+    /// Removes a node that stands for an address, if nothing is left on it. `node` is in lower case.
+    pub(in crate::apply) fn remove_node_if_unused(&mut self, node: &Name) {
+        let is_used = self.space.nodes.get(node).is_none_or(|row| row.id.is_some())
+            || self.space.services.on_node(node).next().is_some()
+            || self.space.checks.on_node(node).next().is_some()
+            || self.space.sessions.on_node(node).next().is_some();
+        if !is_used {
+            self.remove_node(node);
         }
     }
 
     /// Stores or deletes the settings of a service, and gives its instances the new threshold.
-    fn set_settings(&mut self, name: &Name, new: Option<&ServiceSettingsV1>, wall_ms: u64) {
+    fn set_settings(&mut self, name: &Name, new: Option<&ServiceSettingsV1>, write: InstanceWrite) {
         let (name, index) = (fold(name), self.index);
         let settings = &mut self.space.clients_mut().settings;
         let before = settings.remove(&name);
@@ -287,7 +327,7 @@ impl ApplyContext<'_> {
         if old != new {
             let rows = self.space.services.named_with_keys(&name);
             let keys: Vec<_> = rows.map(|(names, _)| names.instance_key()).collect();
-            keys.iter().for_each(|key| self.edit_instance(key, &[], wall_ms));
+            keys.iter().for_each(|key| self.edit_instance(key, &[], write));
         }
     }
 }

@@ -10,6 +10,7 @@ use model::row::{
     CheckV1, InstanceDetailsV1, InstanceKeyV1, RegistrationSubjectV1, RegistrationVersionV1,
 };
 
+use super::instance::InstanceWrite;
 use super::plan::ChangeVerdict;
 use super::statement_plan::{accepted_ms, judge_statement, registrations};
 use crate::apply::ApplyContext;
@@ -53,7 +54,8 @@ impl ApplyContext<'_> {
             match &statement.content {
                 _ if verdict.change != ChangeVerdict::Needed => {}
                 StatementContentV1::Change(change) => {
-                    self.change_instances(command.kind, command.accessor, change, accepted_ms);
+                    let write = InstanceWrite { wall_ms: accepted_ms, version };
+                    self.change_instances(command.kind, command.accessor, change, write);
                 }
                 StatementContentV1::RemoveLeased(key) => {
                     self.remove_service(&fold(&key.node), &fold(&key.id));

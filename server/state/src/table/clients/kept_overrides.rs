@@ -27,6 +27,16 @@ impl KeptOverrides {
         self.rows.get(key)
     }
 
+    /// Whether a row stands for a whole address, see `apply::address_drains`. Such rows name no node.
+    pub(crate) fn has_addresses(&self) -> bool {
+        self.rows.get_min().is_some_and(|(key, _)| key.node.is_empty())
+    }
+
+    /// The rows that stand for whole addresses.
+    pub(crate) fn of_addresses(&self) -> impl Iterator<Item = &Arc<KeptOverrideV1>> {
+        self.rows.values().take_while(|row| row.key.node.is_empty())
+    }
+
     /// The instances whose rows no longer count at this cluster time.
     pub(crate) fn expired(&self, now_ms: u64) -> impl Iterator<Item = &InstanceKeyV1> {
         self.by_end.iter().take_while(move |(until_ms, _)| *until_ms <= now_ms).map(|(_, key)| key)
