@@ -19,7 +19,7 @@ use model::row::{CheckV1, ServiceV1};
 use model::{DEFAULT_NAMESPACE, Name};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use check::{MAINTENANCE_TYPE, maintenance_check};
+pub(crate) use check::maintenance_check;
 pub use check::{file_check, parse_api_check};
 pub use container::ContainerId;
 pub(crate) use container::{container_check, pause_check};
@@ -28,8 +28,8 @@ pub use model::text::remark::{DefinitionRemark, expected};
 pub use service::{
     file_service, file_service_id, file_service_namespace, parse_api_service, tag_warning,
 };
-pub(crate) use sidecar::sidecar_id;
 pub use sidecar::{NoSidecarPort, SidecarPorts, with_sidecars};
+pub(crate) use sidecar::{sidecar_id, sidecar_parent};
 
 /// Reasons why a definition is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -12,10 +12,12 @@ mod startup;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::acl::TokenStore;
 use cluster::last_known::LastKnown;
 use cluster::{Cluster, LimitedBackend};
+use futures_util::future::join_all;
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, announce, upload};
 use listener::{HttpsAcceptor, Listener};
@@ -34,6 +36,9 @@ use crate::registries::LocalRegistries;
 use crate::remote_exec::RemoteExec;
 use crate::telemetry::Telemetry;
 use crate::{dns, http};
+
+/// Maximum time by which the last look at the catalog delays a leave. It needs two round trips.
+const LAST_REQUESTS_MAX: Duration = Duration::from_secs(1);
 
 /// The parts that the binary creates for an agent before it starts the agent.
 pub struct AgentDependencies {
@@ -247,6 +252,16 @@ impl Agent {
             move || settings.borrow().https.clone(),
             self.config.tls.handshake_timeout,
         )
+    }
+
+    /// Follows the requests for maintenance mode that the catalog has, which would go with the node when it
+    /// leaves.
+    pub fn prepare_leave(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let registries = self.local.all();
+            let following = join_all(registries.iter().map(|it| it.follow_requests_now()));
+            _ = tokio::time::timeout(LAST_REQUESTS_MAX, following).await;
+        })
     }
 
     /// Stops writing to the catalog. Called when this node leaves the cluster, because the leader

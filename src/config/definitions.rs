@@ -44,8 +44,8 @@ pub(crate) fn all(
     Ok((services, checks))
 }
 
-/// Warns about duplicate ids. If ids are equal, the agent uses the last definition. If they differ
-/// only in case, it uses the first.
+/// Warns about duplicate ids. If ids are equal, the agent uses the last service, and all checks. If they
+/// differ only in case, it uses the first.
 ///
 /// A service without an id uses its name as the id, so several such instances of one service all
 /// have the same id.
@@ -95,7 +95,9 @@ impl<'a> Ids<'a> {
         let (before, other) = self.0.insert(key_of(namespace, id), (id, block))?;
         let advice = format!("give each {kind} an \"id\" of its own");
         let (here, there) = (block.origin(), other.origin());
-        Some(if before == id {
+        Some(if before == id && kind == "check" {
+            format!("{here}: the check shares the id {id:?} with the one at {there}; {advice}")
+        } else if before == id {
             format!("{here}: the {kind} with the id {id:?} replaces the one at {there}; {advice}")
         } else {
             format!(
@@ -292,7 +294,7 @@ mod tests {
              {\"name\": \"b\", \"check\": {\"id\": \"up\", \"ttl\": \"1m\"}}]}",
         );
         assert!(
-            matches!(&found[..], [one] if one.contains("the check with the id \"up\" replaces")),
+            matches!(&found[..], [one] if one.contains("the check shares the id \"up\" with")),
             "{found:?}"
         );
         let own =

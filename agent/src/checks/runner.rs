@@ -160,7 +160,7 @@ async fn reap(local: &LocalRegistry) {
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        local.reap().await;
+        local.reap();
     }
 }
 
@@ -213,8 +213,15 @@ impl Runner {
                 self.clients.docker.forget(&id);
                 continue;
             };
-            let CheckJob { generation, definition, source, deadline, status, restored: has_status } =
-                job;
+            let CheckJob {
+                generation,
+                definition,
+                source,
+                deadline,
+                status,
+                restored: has_status,
+                has_new_target,
+            } = job;
             let uses = match &definition.probe {
                 Probe::Maintenance | Probe::Container => continue,
                 Probe::Alias { .. } => {
@@ -236,8 +243,8 @@ impl Runner {
             };
             // A new check that is not passing runs at once, because clients do not use the service
             // before the check passes. A new check that is passing runs later, because the service
-            // may still be starting.
-            let at_once = restored || status != Status::Passing;
+            // may still be starting. The status for another target says nothing about this one.
+            let at_once = restored || status != Status::Passing || has_new_target;
             let first = match deadline {
                 // A TTL check runs at its deadline. A restored one may have less than a whole TTL
                 // left.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use model::Name;
 use model::api::{input, sizes};
+use model::catalog::maintenance::MAINTENANCE_TYPE;
 use model::row::{CheckV1, ServiceV1, Status};
 use model::text::duration::GoDuration;
 use serde_json::Value;
@@ -184,9 +185,6 @@ pub fn parse_api_check(body: &[u8]) -> Result<CheckDefinition, DefinitionError> 
     }
     Ok(definition)
 }
-
-/// Type of the checks that this agent creates for maintenance mode.
-pub(crate) const MAINTENANCE_TYPE: &str = "maintenance";
 
 /// Returns the check that marks a node or service as being in maintenance mode.
 pub(crate) fn maintenance_check(id: &str, service: Option<&str>, reason: &str) -> CheckDefinition {

@@ -46,6 +46,11 @@ pub(crate) fn sidecar_id(service: &str) -> String {
     format!("{service}{SUFFIX}")
 }
 
+/// Returns the id of the service whose sidecar has this id.
+pub(crate) fn sidecar_parent(sidecar: &str) -> Option<&str> {
+    sidecar.strip_suffix(SUFFIX)
+}
+
 /// Validates the sidecar of `parent`, and sets the defaults that follow from `parent`.
 pub(super) fn build(
     mut raw: RawService,

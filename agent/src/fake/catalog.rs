@@ -6,7 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use model::backend::{Backend, BackendControl, BoxFuture, ByteStream, ServerLinkState};
 use model::command::Rejection;
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
-use model::rpc::{Body, Consistency, ErrorCause, Meta, Op, Reply, Request, RpcError, RpcResult};
+use model::rpc::{
+    Body, Consistency, ErrorCause, Meta, Op, Reply, Request, RpcError, RpcResult, TxnOp,
+};
+use model::txn::{CatalogVerbV1, TxnOpV1};
 use model::{LogIndex, Name};
 use tokio::sync::watch;
 
@@ -171,6 +174,22 @@ impl Catalog {
             }
             Op::Deregister { check_id: Some(id), .. } => {
                 self.checks.retain(|other, _| !other.eq_ignore_ascii_case(&id));
+            }
+            Op::Txn(ops) => {
+                for op in ops {
+                    let TxnOp::Do(TxnOpV1::Check(verb, row)) = op else {
+                        return rejected("only checks");
+                    };
+                    if self.checks.get(&row.id).map(|old| old.modify_index)
+                        != Some(row.modify_index)
+                    {
+                        return rejected("index is stale");
+                    }
+                    match verb {
+                        CatalogVerbV1::Cas => put(&mut self.checks, &row.id.clone(), row),
+                        _ => _ = self.checks.remove(&row.id),
+                    }
+                }
             }
             other => {
                 return Err(RpcError::Protocol(format!("unexpected operation: {other:?}")));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::Name;
 use model::row::{CheckV1, ServiceV1, Status};
 use tokio::time::Instant;
 
@@ -34,6 +35,10 @@ pub(crate) struct ServiceEntry {
     pub(crate) is_denied: bool,
     /// True while the service is withheld from the catalog, because its namespace is not certain.
     pub(crate) awaits_home: bool,
+    /// True while the catalog must lack the service, see [`super::dormancy`].
+    pub(crate) is_dormant: bool,
+    /// The tags of the definition. With `enable_tag_override`, the row has those of the catalog.
+    pub(crate) defined_tags: Vec<Name>,
 }
 
 /// A registered check.
@@ -61,6 +66,10 @@ pub(crate) struct CheckEntry {
     /// True if the check does not run, because script checks were disabled after a client had
     /// registered it.
     pub(crate) forbidden: bool,
+    /// True until a new or changed check has its first result, which the catalog gets at once.
+    pub(crate) awaits_result: bool,
+    /// True while the status is that of another probe, which this check had before.
+    pub(crate) has_new_target: bool,
 }
 
 impl CheckEntry {
@@ -82,4 +91,6 @@ pub(crate) struct CheckJob {
     pub(crate) status: Status,
     /// See [`CheckEntry::restored`].
     pub(crate) restored: bool,
+    /// See [`CheckEntry::has_new_target`].
+    pub(crate) has_new_target: bool,
 }

@@ -1,16 +1,17 @@
 //! Merges the definitions of configuration files, and those stored on disk, into the local state.
 //!
-//! A definition in a file replaces one that a client registered under the same id. The returned
-//! edits bring the stored definitions up to date.
+//! A definition in a file replaces one that a client registered under the same id, unless the two are
+//! checks of different services. The returned edits bring the stored definitions up to date.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::row::{ServiceV1, Status};
+use model::row::{CheckV1, ServiceV1, Status};
 use model::text::case::fold;
 use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::Instant;
 
+use super::shared_ids::{CheckRanks, SharedCheck};
 use super::state::LocalState;
 use super::store::RowEdit;
 use super::{DefinitionSource, LocalError};
@@ -44,6 +45,25 @@ pub(super) fn files_of_namespace<'a>(
         LocalError::File { what, cause: Box::new(cause.into()) }
     })?;
     Ok(files)
+}
+
+/// Keeps the checks of files from taking ids that other checks had before the start.
+pub(super) fn reserve_stored_ids(
+    state: &mut LocalState,
+    shared: Vec<(Name, SharedCheck)>,
+    stored: &[CheckDefinition],
+    files: &ReloadableSettings,
+) {
+    for (id, check) in shared {
+        state.shared_ids.insert(id, check);
+    }
+
+    let in_files = FileChecks::of(files);
+    for CheckDefinition { check, .. } in stored {
+        if in_files.shares(&check.id, &check.service_id) {
+            state.shared_ids.add(&check.id, &check.id, &check.service_id);
+        }
+    }
 }
 
 /// Adds the stored services, except those that a configuration file replaces. Returns the edits
@@ -95,13 +115,13 @@ pub(super) fn add_stored_checks(
     may_run: impl Fn(&CheckDefinition) -> bool,
     now: Instant,
 ) -> Vec<RowEdit> {
-    let in_files: BTreeSet<Name> = checks_in_files(files).map(fold).collect();
+    let in_files = FileChecks::of(files);
     let mut edits = Vec::new();
     for mut definition in stored {
         let id = Arc::clone(&definition.check.id);
         definition.check.status = Status::Critical;
         let may_run = may_run(&definition);
-        if in_files.contains(&fold(&id)) {
+        if in_files.replaces(state.shared_ids.given(&id), &definition.check.service_id) {
             edits.push(RowEdit::DropCheck(id));
         } else if let Err(error) = state.add_check(definition, DefinitionSource::Api, now) {
             tracing::warn!(namespace = state.logged_namespace.as_deref(), check = %id, %error,
@@ -167,11 +187,11 @@ pub(super) fn add_file_checks(
     now: Instant,
 ) -> Result<Vec<RowEdit>, LocalError> {
     let mut edits = Vec::new();
-    for definition in &files.checks {
+    for (definition, rank) in ranked_checks(files).1 {
         if !make_way_for_check(state, &definition.check.id, &mut edits)? {
             continue;
         }
-        let added = state.add_check(definition.clone(), DefinitionSource::File, now);
+        let added = state.add_ranked_check(definition.clone(), rank, DefinitionSource::File, now);
         edits.extend(added.map_err(|cause| LocalError::File {
             what: format!("check {:?}", &*definition.check.id),
             cause: Box::new(cause),
@@ -220,11 +240,14 @@ pub(super) fn remove_absent_file_entries(
     for id in gone {
         edits.extend(state.remove_service(&id).unwrap_or_default());
     }
-    let checks: BTreeSet<&Name> = checks_in_files(files).collect();
+    let (of_services, alone) = ranked_checks(files);
+    let defined = of_services.into_iter().chain(alone);
+    let checks: BTreeSet<Name> =
+        defined.filter_map(|(it, rank)| state.replaced_id(&it.check, rank)).collect();
     let gone: Vec<Name> = state
         .checks
         .iter()
-        .filter(|(id, entry)| entry.source == DefinitionSource::File && !checks.contains(id))
+        .filter(|(id, entry)| entry.source == DefinitionSource::File && !checks.contains(*id))
         .map(|(id, _)| Arc::clone(id))
         .collect();
     for id in gone {
@@ -233,8 +256,44 @@ pub(super) fn remove_absent_file_entries(
     edits
 }
 
-/// Returns the ids of all checks in the configuration files, including those inside services.
-fn checks_in_files(files: &ReloadableSettings) -> impl Iterator<Item = &Name> {
-    let of_services = files.services.iter().flat_map(|definition| &definition.checks);
-    of_services.chain(&files.checks).map(|definition| &definition.check.id)
+/// Checks, each with the number of earlier ones that have its id and its owner.
+type RankedChecks<'a> = Vec<(&'a CheckDefinition, usize)>;
+
+/// Returns the checks that the files define inside of services, and the others.
+fn ranked_checks(files: &ReloadableSettings) -> (RankedChecks<'_>, RankedChecks<'_>) {
+    let mut ranks = CheckRanks::default();
+    let mut of_services = Vec::new();
+    for service in &files.services {
+        let mut own = CheckRanks::default();
+        of_services.extend(service.checks.iter().map(|it| (it, own.next(&it.check))));
+        ranks.continue_after(own);
+    }
+
+    let alone = files.checks.iter().map(|it| (it, ranks.next(&it.check))).collect();
+    (of_services, alone)
+}
+
+/// The checks of the configuration files, by their ids in lower case.
+struct FileChecks<'a>(BTreeMap<Name, Vec<&'a CheckV1>>);
+
+impl<'a> FileChecks<'a> {
+    fn of(files: &'a ReloadableSettings) -> Self {
+        let of_services = files.services.iter().flat_map(|definition| &definition.checks);
+        let mut all = BTreeMap::<_, Vec<_>>::new();
+        for CheckDefinition { check, .. } in of_services.chain(&files.checks) {
+            all.entry(fold(&check.id)).or_default().push(check);
+        }
+        Self(all)
+    }
+
+    /// Whether a file has a check with this id for another service, or for the node.
+    fn shares(&self, id: &Name, service: &Name) -> bool {
+        self.0.contains_key(&fold(id)) && !self.replaces(id, service)
+    }
+
+    /// Whether a file has this check itself, or one whose id differs only in case.
+    fn replaces(&self, id: &Name, service: &Name) -> bool {
+        let mut alike = self.0.get(&fold(id)).into_iter().flatten();
+        alike.any(|check| check.id != *id || check.service_id == *service)
+    }
 }

@@ -13,7 +13,9 @@
 //! | `status` | statuses of TTL and alias checks; outputs (no I/O) |
 //! | `ids` | maps by id; the catalog compares ids without regard to case |
 //! | `store` | `local.redb`: definitions and TTL states that survive a restart |
-//! | `maintenance` | maintenance mode that an operator changes through another agent |
+//! | `shared_ids` | checks that were given the same id (no I/O) |
+//! | `maintenance` | maintenance mode, by commands at this agent and by requests in the catalog |
+//! | `dormancy` | services whose checks were critical for too long |
 //! | `offer` | what this agent tells its peers while no server can be reached |
 //! | `unplaced` | registrations whose namespace is not certain yet |
 //! | `paused` | the guard that pauses anti-entropy |
@@ -21,6 +23,7 @@
 //! | [`LocalRegistry`] | the interface that HTTP endpoints, checks and reload use |
 
 mod containers;
+mod dormancy;
 mod entry;
 mod error;
 mod ids;
@@ -32,6 +35,7 @@ mod offer;
 mod paused;
 mod restrictions;
 mod service;
+mod shared_ids;
 mod state;
 pub(crate) mod status;
 mod store;

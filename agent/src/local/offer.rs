@@ -23,7 +23,8 @@ impl LocalRegistry {
         let now = self.clock().now();
         let is_withheld = |entry: &CheckEntry| entry.withheld && entry.deferred > Some(now);
         let row = |entry: &CheckEntry| (!is_withheld(entry)).then(|| Arc::clone(&entry.row));
-        let services = state.services.iter().filter(|(_, entry)| !entry.is_denied);
+        let services =
+            state.services.iter().filter(|(_, entry)| !entry.is_denied && !entry.is_dormant);
         let services = services.map(|(id, entry)| LocalService {
             service: Arc::clone(&entry.row),
             checks: state.checks_of(id).filter_map(|(_, check)| row(check)).collect(),

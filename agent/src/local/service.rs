@@ -5,16 +5,18 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use model::acl::AgentTokens;
-use model::row::{CheckV1, NODE_MAINTENANCE, NodeV1, SERVICE_MAINTENANCE, ServiceV1, Status};
+use model::row::{CheckV1, NodeV1, ServiceV1, Status};
 use model::{DEFAULT_NAMESPACE, Name};
+use rt::problems::ProblemHandle;
 use rt::{Clock, Rng};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::load::{NodeContext, SyncWaiters};
+use super::maintenance::UnsentCommand;
 use super::merge::{
     add_file_checks, add_file_services, add_stored_checks, add_stored_services, files_of_namespace,
-    remove_absent_file_entries,
+    remove_absent_file_entries, reserve_stored_ids,
 };
 use super::paused::SyncPause;
 use super::restrictions::{permit_check, permit_service, permit_teams_check};
@@ -22,9 +24,7 @@ use super::state::LocalState;
 use super::store::{ChangeNumber, RegistrationStore, RowEdit, StatusRecord, StoreContents};
 use super::{CheckJob, DefinitionSource, LocalError};
 use crate::config::{CheckTls, Config, ReloadableSettings};
-use crate::definition::{
-    CheckDefinition, Probe, ServiceDefinition, maintenance_check, with_sidecars,
-};
+use crate::definition::{CheckDefinition, Probe, ServiceDefinition, with_sidecars};
 use crate::problems;
 
 /// Maximum number of clients that wait for one push. Further clients get their response without
@@ -54,6 +54,7 @@ pub struct LocalRegistry {
     /// Why the catalog lacks changes of this agent. It stays until they have arrived.
     pub(super) sync_error: Mutex<Option<model::rpc::RpcError>>,
     checks_touched: Notify,
+    shared_id_problem: Mutex<ProblemHandle>,
     waiting: mpsc::Sender<oneshot::Sender<()>>,
 }
 
@@ -74,6 +75,7 @@ impl LocalRegistry {
             leader_changed: Notify::new(),
             sync_error: Mutex::default(),
             checks_touched: Notify::new(),
+            shared_id_problem: Mutex::new(problems::SHARED_CHECK_ID.handle()),
             waiting,
         };
         (Arc::new(registry), waiters)
@@ -144,6 +146,18 @@ impl LocalRegistry {
     /// Returns one check.
     pub fn check(&self, id: &str) -> Option<Arc<CheckV1>> {
         self.state().checks.get(id).map(|entry| Arc::clone(&entry.row))
+    }
+
+    /// Returns the checks that a client means by this id, the newest last. See [`super::shared_ids`].
+    pub(crate) fn checks_named(&self, id: &str) -> Vec<Arc<CheckV1>> {
+        let state = self.state();
+        let entries = state.ids_named(id).into_iter().filter_map(|id| state.checks.get(id));
+        entries.map(|entry| Arc::clone(&entry.row)).collect()
+    }
+
+    /// Whether registering this check would add one, and not replace one.
+    pub(crate) fn is_new_check(&self, check: &CheckV1) -> bool {
+        self.state().replaced_id(check, 0).is_none()
     }
 
     /// Returns this node's record as it is pushed to the catalog.
@@ -228,7 +242,13 @@ impl LocalRegistry {
 
     /// Removes a check.
     pub async fn remove_check(&self, id: &str) -> Result<(), LocalError> {
-        self.edit(|state| state.remove_check(id)).await
+        let maintained = self.state().maintained_by(id);
+        match maintained.as_deref() {
+            Some(service) => {
+                self.set_maintenance(Some(service).filter(|id| !id.is_empty()), None, "").await
+            }
+            None => self.edit(|state| state.remove_check(id)).await,
+        }
     }
 
     /// Records a report for a TTL check and restarts its timer. A changed status is written to disk
@@ -265,39 +285,6 @@ impl LocalRegistry {
                  restarts");
         }
         Ok(())
-    }
-
-    /// Enables maintenance mode if there is a `reason`, and disables it otherwise. Without a
-    /// `service`, this applies to the node itself. An empty reason is replaced by Consul's default.
-    /// If the mode is already enabled, it keeps its first reason. `token` is the token that the
-    /// client sent, or empty.
-    pub async fn set_maintenance(
-        &self,
-        service: Option<&str>,
-        reason: Option<&str>,
-        token: &str,
-    ) -> Result<(), LocalError> {
-        if let Some(service) = service
-            && self.service(service).is_none()
-        {
-            return Err(LocalError::UnknownService(service.to_owned()));
-        }
-        let id = match service {
-            None => NODE_MAINTENANCE.to_owned(),
-            Some(service) => format!("{SERVICE_MAINTENANCE}{service}"),
-        };
-        let now = self.shared.clock.now();
-        self.edit(|state| match reason {
-            Some(_) if state.checks.contains_key(id.as_str()) => Ok(Vec::new()),
-            Some(reason) => {
-                let mut check = maintenance_check(&id, service, reason);
-                token.clone_into(&mut check.token);
-                state.add_check(check, DefinitionSource::Api, now)
-            }
-            None if !state.checks.contains_key(id.as_str()) => Ok(Vec::new()),
-            None => state.remove_check(&id),
-        })
-        .await
     }
 
     /// Sends outstanding changes to the catalog. Waits until this has succeeded or failed, but no
@@ -452,28 +439,6 @@ impl LocalRegistry {
         next
     }
 
-    /// Deregisters the services that have been critical for too long. Finds and removes them under
-    /// one lock, so that a service that has just recovered is not removed. Does not wait until the
-    /// change is on disk.
-    pub(crate) async fn reap(&self) {
-        let now = self.shared.clock.now();
-        let reaped = self.change(|state| {
-            let mut edits = Vec::new();
-            for (service, check) in state.to_reap(now) {
-                tracing::info!(namespace = self.logged_namespace(), %service, %check,
-                    "deregistering service: its check was critical for longer than \
-                     deregister_critical_service_after");
-                edits.extend(state.remove_service(&service)?);
-            }
-            Ok(edits)
-        });
-        problems::REAPING.note("", &reaped);
-        if let Err(error) = reaped {
-            tracing::warn!(namespace = self.logged_namespace(), %error,
-                "cannot deregister services that were critical for too long; retrying");
-        }
-    }
-
     /// Waits until checks are registered or removed, and returns them.
     pub(crate) async fn touched_checks(&self) -> Vec<(Name, Option<CheckJob>)> {
         loop {
@@ -503,7 +468,7 @@ impl LocalRegistry {
     }
 
     /// Changes the state and waits until the change is on disk.
-    async fn edit(
+    pub(super) async fn edit(
         &self,
         change: impl FnOnce(&mut LocalState) -> Result<Vec<RowEdit>, LocalError>,
     ) -> Result<(), LocalError> {
@@ -543,6 +508,7 @@ impl LocalRegistry {
         if state.version() != before {
             self.announce();
             self.checks_touched.notify_one();
+            rt::lock(&self.shared_id_problem).set(state.shared_ids.problem());
         }
         match &self.store {
             Some(store) if !edits.is_empty() => Ok(Some(store.put(edits))),
@@ -647,6 +613,7 @@ impl LocalRegistry {
         let now = self.shared.clock.now();
         let wall_ms = self.shared.clock.wall_ms();
         self.change(|state| {
+            reserve_stored_ids(state, loaded.shared, &loaded.checks, files);
             let mut edits = add_stored_services(state, loaded.services, files, now);
             edits.extend(add_file_services(state, files, now)?);
             let may_run =
@@ -662,6 +629,10 @@ impl LocalRegistry {
             // service that a file or a container defines.
             edits.extend(add_stored_checks(state, loaded.checks, files, may_run, now));
             edits.extend(add_file_checks(state, files, now)?);
+            edits.extend(state.end_reservations());
+            for (id, given_ms) in loaded.commands {
+                state.send_command(&id, UnsentCommand { given_ms, is_late: true }, "");
+            }
             for (id, record) in loaded.statuses {
                 let runs = state.checks.get(&id).is_some_and(|entry| !entry.forbidden);
                 if wall_ms < record.expires_wall_ms && runs {

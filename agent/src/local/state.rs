@@ -23,6 +23,8 @@ use tokio::time::Instant;
 use super::LocalError;
 use super::entry::{CheckEntry, CheckJob, DefinitionSource, ServiceEntry};
 use super::ids::IdMap;
+use super::maintenance::UnsentCommand;
+use super::shared_ids::{CheckRanks, SharedIds};
 use super::status::output;
 use super::status::ttl::{self, TtlCheck};
 use super::store::RowEdit;
@@ -71,6 +73,11 @@ pub(crate) struct LocalState {
     /// Results of removed checks, which new checks of the same change may take over.
     pub(super) removed: RemovedResults,
     pub(super) node_checks: NodeChecks,
+    pub(super) shared_ids: SharedIds,
+    /// The commands for maintenance mode that have not reached the catalog, by the id of the check.
+    pub(super) unsent_commands: BTreeMap<Name, UnsentCommand>,
+    /// True if the next push must first look for requests for maintenance mode.
+    pub(super) wants_requests: bool,
     /// True outside of `default`, where the catalog has a copy of the node, which the servers write.
     pub(super) is_on_copy: bool,
     /// The namespace, for log lines. `None` for `default`.
@@ -156,7 +163,8 @@ impl LocalState {
             let what = if self.is_on_copy { "services in this namespace" } else { "services" };
             return Err(LocalError::Full { what, limit });
         }
-        let checks = std::mem::take(&mut definition.checks);
+        let mut checks = std::mem::take(&mut definition.checks);
+        let given_ids = self.assign_ids(&mut checks);
         let dropped = self.replaced_checks(&id, source, replace_checks.then_some(&checks[..]));
         self.admit_checks(&checks, source, &dropped)?;
         let listed = self.is_listed(&id);
@@ -165,9 +173,20 @@ impl LocalState {
             edits.extend(self.forget_check(&check));
         }
         definition.service.node = Arc::clone(&self.node.name);
-        let row = Arc::new(definition.service.clone());
         let old = self.services.get(&id);
-        let (was, added) = (old.map(|old| old.source), old.map_or(now, |old| old.added));
+        let defined_tags = definition.service.tags.clone();
+        // A reload, or news about a container, says nothing about tags that it leaves as they were.
+        if let Some(old) = old.filter(|old| old.row.enable_tag_override)
+            && source != DefinitionSource::Api
+            && definition.service.enable_tag_override
+            && old.defined_tags == defined_tags
+        {
+            definition.service.tags.clone_from(&old.row.tags);
+        }
+        let row = Arc::new(definition.service.clone());
+        let was = old.map(|old| old.source);
+        let added = old.map_or(now, |old| old.added);
+        let was_dormant = old.is_some_and(|old| old.is_dormant);
         let is_denied = old.is_some_and(|old| old.is_denied);
         let is_same = |old: &ServiceEntry| old.row == row && old.token == definition.token;
         if !old.is_some_and(|old| is_same(old) && !old.awaits_home) {
@@ -176,7 +195,17 @@ impl LocalState {
         }
         let (token, is_sidecar) = (definition.token.clone(), definition.is_sidecar);
         let awaits_home = definition.awaits_home;
-        let entry = ServiceEntry { row, token, source, is_sidecar, added, is_denied, awaits_home };
+        let entry = ServiceEntry {
+            row,
+            token,
+            source,
+            is_sidecar,
+            added,
+            is_denied,
+            awaits_home,
+            is_dormant: false,
+            defined_tags,
+        };
         self.services.insert(Arc::clone(&id), entry);
         match (source, was) {
             (DefinitionSource::Api, _) => edits.push(RowEdit::PutService(Box::new(definition))),
@@ -188,11 +217,28 @@ impl LocalState {
         if matches!(was, Some(DefinitionSource::Container(_))) && was != Some(source) {
             edits.push(RowEdit::DropContainerService(Arc::clone(&id)));
         }
-        for check in checks {
+        for (check, given_id) in checks.into_iter().zip(given_ids) {
+            let check_id = Arc::clone(&check.check.id);
             edits.extend(self.put_check(check, source, listed, now));
+            edits.extend(self.note_given_id(&check_id, &given_id));
         }
         self.refresh_checks(&id);
+        if was_dormant {
+            self.wake(&id);
+        }
         Ok(edits)
+    }
+
+    /// Gives the checks of one registration ids that no other check has. Returns the ids that they had.
+    fn assign_ids(&self, checks: &mut [CheckDefinition]) -> Vec<Name> {
+        let mut ranks = CheckRanks::default();
+        let mut taken = BTreeSet::new();
+        let assign = |CheckDefinition { check, .. }: &mut CheckDefinition| {
+            let id = self.id_for(check, ranks.next(check), &taken);
+            taken.insert(Arc::clone(&id));
+            std::mem::replace(&mut check.id, id)
+        };
+        checks.iter_mut().map(assign).collect()
     }
 
     /// Returns the existing checks that a new registration of the service removes. These are the
@@ -255,7 +301,7 @@ impl LocalState {
             checks: Vec::new(),
         };
         self.unsynced.remove(SyncTarget::service(&id), version, removal);
-        let checks: Vec<Name> = self.checks_of(&id).map(|(id, _)| Arc::clone(id)).collect();
+        let checks = self.check_ids_of(&id);
         let mut edits: Vec<RowEdit> =
             checks.iter().filter_map(|check| self.forget_check(check)).collect();
         let sidecar = sidecar_id(&id);
@@ -276,13 +322,29 @@ impl LocalState {
         source: DefinitionSource,
         now: Instant,
     ) -> Result<Vec<RowEdit>, LocalError> {
+        self.add_ranked_check(definition, 0, source, now)
+    }
+
+    /// Like [`Self::add_check`], for a check that does not replace the first `rank` checks with its id and
+    /// its owner.
+    pub(super) fn add_ranked_check(
+        &mut self,
+        mut definition: CheckDefinition,
+        rank: usize,
+        source: DefinitionSource,
+        now: Instant,
+    ) -> Result<Vec<RowEdit>, LocalError> {
+        let id = self.id_for(&definition.check, rank, &BTreeSet::new());
+        let given_id = std::mem::replace(&mut definition.check.id, Arc::clone(&id));
         let service = &definition.check.service_id;
         if !service.is_empty() && !self.services.contains_key(service) {
             return Err(LocalError::MissingService(service.to_string()));
         }
         self.admit_checks(std::slice::from_ref(&definition), source, &[])?;
         let listed = self.is_listed(service);
-        Ok(self.put_check(definition, source, listed, now).into_iter().collect())
+        let mut edits = Vec::from_iter(self.put_check(definition, source, listed, now));
+        edits.extend(self.note_given_id(&id, &given_id));
+        Ok(edits)
     }
 
     /// Removes a check, but not its service.
@@ -303,7 +365,7 @@ impl LocalState {
         draw: f64,
     ) -> bool {
         let is_current = self.checks.get(id).is_some_and(|entry| entry.generation == generation);
-        is_current && self.set_status(id, status, output, now, draw)
+        is_current && self.take_result(id, status, output, now, draw)
     }
 
     /// Records a report for a TTL check. Returns whether its status or output changed.
@@ -325,7 +387,7 @@ impl LocalState {
         entry.restored = false;
         let limit = entry.definition.output_limit(self.rules.output_bytes_max);
         let output = output::cut_ttl(output, limit);
-        Ok(self.set_status(id, status, &output, now, draw))
+        Ok(self.take_result(id, status, &output, now, draw))
     }
 
     /// Turns a TTL check critical if it has expired. Returns when to call this function again, or
@@ -354,6 +416,7 @@ impl LocalState {
     pub(crate) fn restore_status(&mut self, id: &str, status: Status, output: &str, now: Instant) {
         let Some(entry) = self.checks.get_mut(id) else { return };
         entry.restored = true;
+        entry.awaits_result = false;
         self.set_status(id, status, output, now, 0.0);
     }
 
@@ -364,23 +427,6 @@ impl LocalState {
             entry.forbidden = true;
             self.set_status(id, Status::Passing, output, now, 0.0);
         }
-    }
-
-    /// Returns the services with a check that has been critical for longer than
-    /// `deregister_critical_after`, each with one such check.
-    pub(crate) fn to_reap(&self, now: Instant) -> Vec<(Name, Name)> {
-        let mut found: Vec<(Name, Name)> = Vec::new();
-        for (id, entry) in self.checks.iter() {
-            let limit = entry.definition.deregister_critical_after;
-            let over = entry.critical_since.is_some_and(|since| now - since > limit);
-            let service = &entry.row.service_id;
-            if !limit.is_zero() && over && !service.is_empty() {
-                found.push((Arc::clone(service), Arc::clone(id)));
-            }
-        }
-        found.sort_unstable();
-        found.dedup_by(|a, b| a.0 == b.0);
-        found
     }
 
     /// Returns the checks registered or removed since the last call. A check that was removed, or
@@ -397,6 +443,7 @@ impl LocalState {
                     deadline: entry.ttl.as_ref().map(TtlCheck::next_deadline),
                     status: entry.row.status,
                     restored: entry.restored,
+                    has_new_target: entry.has_new_target,
                 });
                 (id, job)
             })
@@ -429,10 +476,16 @@ impl LocalState {
         ids.filter_map(move |id| self.checks.get_key_value(id))
     }
 
-    /// Marks a check to be pushed with its current output.
-    fn push_check(&mut self, id: &Name) {
+    pub(super) fn check_ids_of(&self, service: &str) -> Vec<Name> {
+        self.checks_of(service).map(|(id, _)| Arc::clone(id)).collect()
+    }
+
+    /// Marks a check to be pushed with its current output, unless its service is dormant.
+    pub(super) fn push_check(&mut self, id: &Name) {
         let version = self.bump();
-        self.unsynced.register(SyncTarget::check(id), version);
+        if !self.checks.get(id).is_some_and(|entry| self.is_dormant(&entry.row.service_id)) {
+            self.unsynced.register(SyncTarget::check(id), version);
+        }
         self.set_deferred(id, None);
     }
 
@@ -455,6 +508,7 @@ impl LocalState {
         let (id, entry) = self.checks.remove_entry(&id)?;
         self.removed.add(&entry);
         self.node_checks.remove(&id);
+        self.shared_ids.remove(&id);
         self.unlist(&entry.row.service_id, &id);
         let version = self.bump();
         let target = SyncTarget::check(&id);
@@ -538,6 +592,11 @@ impl LocalState {
             Probe::Ttl(ttl) => Some(TtlCheck::new(ttl, now)),
             _ => None,
         };
+        let awaits_result =
+            old.as_ref().is_none_or(|old| old.awaits_result || *old.definition != definition);
+        let has_new_target = old
+            .as_ref()
+            .is_some_and(|old| old.has_new_target || old.definition.probe != definition.probe);
         let definition = Arc::new(definition);
         let edit = match (source, old.as_ref().map(|old| old.source)) {
             (DefinitionSource::Api, _) => Some(RowEdit::PutCheck(Arc::clone(&definition))),
@@ -558,6 +617,8 @@ impl LocalState {
             deferred: old.and_then(|old| old.deferred),
             restored: false,
             forbidden: false,
+            awaits_result,
+            has_new_target,
         };
         self.touched.insert(Arc::clone(&id));
         self.checks.insert(Arc::clone(&id), entry);
@@ -569,7 +630,8 @@ impl LocalState {
         edit
     }
 
-    fn set_status(
+    /// Records a result of a probe, or a client's report. Returns whether the state has changed.
+    fn take_result(
         &mut self,
         id: &str,
         status: Status,
@@ -577,12 +639,29 @@ impl LocalState {
         now: Instant,
         draw: f64,
     ) -> bool {
+        let before = self.version();
+        self.set_status(id, status, output, now, draw);
+
+        let Some(entry) = self.checks.get_mut(id) else { return false };
+        entry.has_new_target = false;
+        let is_first = std::mem::take(&mut entry.awaits_result);
+        let service = Arc::clone(&entry.row.service_id);
+        if is_first && entry.deferred.is_some() {
+            self.push_check(&id.into());
+        }
+        if status != Status::Critical {
+            self.wake_if_recovered(&service, now);
+        }
+        self.version() != before
+    }
+
+    fn set_status(&mut self, id: &str, status: Status, output: &str, now: Instant, draw: f64) {
         let output = if self.rules.discard_output { "" } else { output };
         let interval = self.rules.check_update_interval;
-        let Some(entry) = self.checks.get_mut(id) else { return false };
+        let Some(entry) = self.checks.get_mut(id) else { return };
         let (same_status, same_output) = (entry.row.status == status, &*entry.row.output == output);
         if same_status && same_output {
-            return false;
+            return;
         }
         let row = Arc::make_mut(&mut entry.row);
         row.status = status;
@@ -602,7 +681,6 @@ impl LocalState {
                 self.set_deferred(&id, Some(now + interval / 2 + interval.mul_f64(draw)));
             }
         }
-        true
     }
 
     /// Copies a service's name and tags into the rows of its checks.

@@ -2,8 +2,8 @@
 //! each check, in the file `local.redb`.
 //!
 //! The table `meta` holds the magic bytes and the version of the file. The tables `services`,
-//! `checks`, `containers` and `ttl` (the statuses) map ids to records (see [`cluster::record`]).
-//! The table `sidecars` holds only ids. Other namespaces than `default` have tables such as `services/shop`.
+//! `checks`, `containers`, `ttl` (the statuses), `shared` and `commands` map ids to records (see
+//! [`cluster::record`]). The table `sidecars` holds only ids. Other namespaces than `default` have tables such as `services/shop`.
 //!
 //! Only one task writes, and it puts all queued changes into one commit. Queueing never waits:
 //! while the disk hangs or is full, the latest change of each row is kept in memory.
@@ -29,6 +29,7 @@ use self::changes::PendingEdits;
 pub(crate) use self::changes::RowEdit;
 pub use self::error::StoreError;
 use self::tables::{CHECKS, SERVICES, STATUSES};
+use super::shared_ids::SharedCheck;
 use crate::definition::{CheckDefinition, ContainerId, ServiceDefinition};
 use crate::problems;
 
@@ -75,6 +76,8 @@ pub(crate) struct StoreContents {
     pub(crate) checks: Vec<CheckDefinition>,
     pub(crate) containers: Vec<(ContainerId, ServiceDefinition)>,
     pub(crate) statuses: BTreeMap<Name, StatusRecord>,
+    pub(crate) shared: Vec<(Name, SharedCheck)>,
+    pub(crate) commands: Vec<(Name, u64)>,
 }
 
 /// Queues the changes of one namespace for the writer task. Clones share the queue.

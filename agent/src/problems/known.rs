@@ -10,6 +10,7 @@ static KINDS: &[&ProblemKind] = &[
     &super::TEMPLATE,
     &super::REGISTRATION_FILE,
     &super::REAPING,
+    &super::SHARED_CHECK_ID,
     &super::ALIAS_CHECK,
     &super::SERVICE_CERTIFICATE,
     &super::GRANTS,

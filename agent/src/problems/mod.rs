@@ -41,6 +41,13 @@ pub(crate) static REAPING: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(90);
 
+pub(crate) static SHARED_CHECK_ID: ProblemKind = ProblemKind::new(
+    "shared-check-id",
+    "tell checks apart that have the same id",
+    "Give each check an id of its own. Until then, a report for a TTL check reaches all with its id.",
+)
+.at_once();
+
 pub(crate) static ALIAS_CHECK: ProblemKind = ProblemKind::new(
     "alias-check",
     "read the checks that an alias check follows",

@@ -235,6 +235,7 @@ impl Node {
     /// Leaves the Raft configuration if this node is a server, and then the gossip pool. A server
     /// then continues to respond for `leave_drain_time`.
     pub async fn leave(&self) -> Result<(), String> {
+        self.agent.prepare_leave().await;
         self.agent.retire();
         if let Err(error) = self.backend_control.leave().await {
             tracing::warn!(%error,

@@ -136,15 +136,24 @@ async fn a_service_cannot_take_over_the_check_of_another_owner() {
     assert_eq!(send(&server, "PUT", path, "writer", db).await.0, 200);
     let mem = r#"{"Name":"mem","TTL":"1h"}"#;
     assert_eq!(send(&server, "PUT", "/v1/agent/check/register", "writer", mem).await.0, 200);
-    for (id, status, said) in [
-        ("service:db", 403, "'service:write' on \"db\""),
-        ("mem", 403, "'node:write'"),
-        ("own", 200, ""),
-        ("own", 200, ""),
-    ] {
+    let check = async |id: &str| {
+        let all = send(&server, "GET", "/v1/agent/checks", "writer", "").await.1;
+        serde_json::from_str::<serde_json::Value>(&all).expect("JSON")[id].take()
+    };
+
+    for (id, needed) in [("service:db", "'service:write' on \"db\""), ("mem", "'node:write'")] {
+        let before = check(id).await;
         let web = format!(r#"{{"Name":"web","Check":{{"CheckID":"{id}","TTL":"1h"}}}}"#);
-        let found = send(&server, "PUT", path, "web", &web).await;
-        assert!(found.0 == status && found.1.contains(said), "{id}: {found:?}");
+        assert_eq!(send(&server, "PUT", path, "web", &web).await.0, 200, "{id}");
+
+        // The token reaches only its own check with this id.
+        let change = async |verb: &str| {
+            send(&server, "PUT", &format!("/v1/agent/check/{verb}/{id}"), "web", "").await
+        };
+        assert_eq!((change("pass").await.0, change("deregister").await.0), (200, 200), "{id}");
+        let found = change("deregister").await;
+        assert!(found.0 == 403 && found.1.contains(needed), "{id}: {found:?}");
+        assert!(before.is_object() && check(id).await == before, "{id}");
     }
 }
 

@@ -1,5 +1,7 @@
+mod dormancy;
 mod everywhere;
 mod maintenance;
+mod shared_ids;
 
 use futures_util::FutureExt as _;
 use model::gossip::members::MemberState;
@@ -57,6 +59,15 @@ impl LocalFixture {
     async fn stop(self) {
         let left = self.tasks.stop_and_wait(Duration::from_secs(60)).await;
         assert!(left.unfinished.is_empty(), "{left:?}");
+    }
+}
+
+/// Returns the settings of files with these services, and with these checks outside of them.
+fn files_with(services: &[serde_json::Value], checks: &[serde_json::Value]) -> ReloadableSettings {
+    ReloadableSettings {
+        services: services.iter().map(|it| parse_file_service(it).expect("valid")).collect(),
+        checks: checks.iter().map(|it| parse_file_check(it).expect("valid")).collect(),
+        ..fake::reloadable()
     }
 }
 
@@ -220,10 +231,12 @@ async fn a_service_that_stays_critical_is_deregistered() {
 async fn changed_output_is_pushed_later() {
     let fixture = LocalFixture::new(&fake::config(), true).await;
     fixture.check(&json!({"Name": "mem", "TTL": "1h"})).await;
+    fixture.local.ttl_update("mem", Status::Critical, "first words").await.expect("a TTL check");
+    fixture.local.sync_now().await;
     let start = Instant::now();
     fixture.local.ttl_update("mem", Status::Critical, "new words").await.expect("a TTL check");
     fixture.local.sync_now().await;
-    assert_eq!(&*fixture.servers.catalog().checks["mem"].output, "");
+    assert_eq!(&*fixture.servers.catalog().checks["mem"].output, "first words");
     fixture.servers.until("pushed", |catalog| &*catalog.checks["mem"].output == "new words").await;
     let took = start.elapsed().as_secs();
     assert!((150..=450).contains(&took), "{took}");
@@ -635,7 +648,7 @@ async fn hanging_disk_delays_neither_checks_nor_the_catalog() {
     tokio::time::advance(Duration::from_secs(61)).await;
     let error = registered.await.expect_err("the disk hangs").to_string();
     assert!(error.contains("the change is in effect"), "{error}");
-    assert!(fixture.local.reap().now_or_never().is_some(), "checks wait for this");
+    fixture.local.reap();
     let reloaded = fixture.local.reload(&fake::reloadable()).now_or_never();
     assert!(matches!(reloaded, Some(Ok(()))), "{reloaded:?}");
     assert!(fixture.local.service("dead").is_none());
@@ -657,15 +670,11 @@ async fn service_that_recovers_in_time_is_not_deregistered() {
     // run first.
     tokio::time::advance(Duration::from_secs(61)).await;
     let local = Arc::clone(&fixture.local);
-    let reaped = local.reap();
+    local.reap();
     let recovers = local.ttl_update("service:b", Status::Passing, "up");
-    tokio::pin!(reaped, recovers);
-    let reaped_at_once = reaped.as_mut().now_or_never().is_some();
+    tokio::pin!(recovers);
     let told = recovers.as_mut().now_or_never();
     drop(hanging);
-    if !reaped_at_once {
-        reaped.await;
-    }
     if told.is_none() {
         recovers.await.expect("a TTL check");
     }

@@ -7,12 +7,13 @@ use model::Name;
 
 use super::StatusRecord;
 use crate::definition::{CheckDefinition, ContainerId, ServiceDefinition};
+use crate::local::shared_ids::SharedCheck;
 use crate::local::state::{CHECKS_MAX, SERVICES_MAX};
 
 /// Maximum number of rows kept while the disk accepts no writes. This is twice the number of rows
 /// that an agent can hold in `default` and outside of it,
 /// because rows may be removed and replaced by others in the meantime.
-pub(super) const ROWS_MAX: usize = 4 * (SERVICES_MAX + 2 * CHECKS_MAX);
+pub(super) const ROWS_MAX: usize = 4 * (2 * SERVICES_MAX + 3 * CHECKS_MAX);
 
 /// A row to write to, or delete from, the file.
 #[derive(Debug, Clone)]
@@ -20,7 +21,7 @@ pub(crate) enum RowEdit {
     PutService(Box<ServiceDefinition>),
     DropService(Name),
     PutCheck(Arc<CheckDefinition>),
-    /// Deletes a check and its status.
+    /// Deletes a check, its status and its given id.
     DropCheck(Name),
     /// The last status of a check.
     PutStatus(Name, StatusRecord),
@@ -28,6 +29,12 @@ pub(crate) enum RowEdit {
     /// A service of a container, with its checks.
     PutContainerService(ContainerId, Box<ServiceDefinition>),
     DropContainerService(Name),
+    /// The given id of a check that shares it.
+    PutShared(Name, SharedCheck),
+    /// The Unix time in milliseconds of a command for maintenance mode that the catalog lacks, by the id of
+    /// the check.
+    PutCommand(Name, u64),
+    DropCommand(Name),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,6 +43,8 @@ pub(super) enum StoreTable {
     Checks,
     Statuses,
     Containers,
+    Shared,
+    Commands,
 }
 
 /// The latest edit of each row. Because a later edit replaces an earlier one, a disk that hangs for
@@ -85,6 +94,7 @@ impl PendingEdits {
             }
             RowEdit::DropCheck(id) => {
                 set(StoreTable::Statuses, Name::clone(&id), None);
+                set(StoreTable::Shared, Name::clone(&id), None);
                 set(StoreTable::Checks, id, None);
             }
             RowEdit::PutStatus(ref id, _) => {
@@ -97,6 +107,15 @@ impl PendingEdits {
                 set(StoreTable::Containers, id, Some(edit));
             }
             RowEdit::DropContainerService(id) => set(StoreTable::Containers, id, None),
+            RowEdit::PutShared(ref id, _) => {
+                let id = Name::clone(id);
+                set(StoreTable::Shared, id, Some(edit));
+            }
+            RowEdit::PutCommand(ref id, _) => {
+                let id = Name::clone(id);
+                set(StoreTable::Commands, id, Some(edit));
+            }
+            RowEdit::DropCommand(id) => set(StoreTable::Commands, id, None),
         }
     }
 
@@ -148,7 +167,8 @@ mod tests {
                         StoreTable::Statuses,
                         _,
                         Some(RowEdit::PutStatus(_, StatusRecord { status: Status::Warning, .. }))
-                    )
+                    ),
+                    (StoreTable::Shared, _, None)
                 ]
             ),
             "{kept:?}"

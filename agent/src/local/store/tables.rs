@@ -26,6 +26,11 @@ pub(super) const CONTAINERS: TableDefinition<&str, &[u8]> = TableDefinition::new
 /// Named after the TTL checks, whose statuses were the first in this table.
 pub(super) const STATUSES: TableDefinition<&str, &[u8]> = TableDefinition::new("ttl");
 
+/// The given ids of checks that share them. A file need not have this table.
+const SHARED: Records<'_> = TableDefinition::new("shared");
+/// The commands for maintenance mode that the catalog lacks. A file need not have this table.
+const COMMANDS: Records<'_> = TableDefinition::new("commands");
+
 /// Returns the name of a table for a namespace.
 fn name_in(namespace: &str, table: Records<'_>) -> String {
     match namespace {
@@ -80,12 +85,20 @@ fn read_namespace(read: &ReadTransaction, namespace: &str) -> Result<StoreConten
         loaded.checks.push(CheckDefinition { awaits_home: awaits_home(CHECKS, &id)?, ..check });
     }
 
-    let containers = match table(CONTAINERS) {
-        Err(redb::Error::TableDoesNotExist(_)) => Vec::new(),
-        rows => rows.map_err(failed)?,
+    let optional_table = |definition| match table(definition) {
+        Err(redb::Error::TableDoesNotExist(_)) => Ok(Vec::new()),
+        rows => rows.map_err(failed),
     };
-    for (id, bytes) in containers {
+    for (id, bytes) in optional_table(CONTAINERS)? {
         loaded.containers.push(decode(&bytes).map_err(|e| format!("service {id}: {e}"))?);
+    }
+    for (id, bytes) in optional_table(SHARED)? {
+        let check = decode(&bytes).map_err(|e| format!("given id of {id}: {e}"))?;
+        loaded.shared.push((id.into(), check));
+    }
+    for (id, bytes) in optional_table(COMMANDS)? {
+        let given_ms = decode(&bytes).map_err(|e| format!("command for {id}: {e}"))?;
+        loaded.commands.push((id.into(), given_ms));
     }
 
     for (id, bytes) in table(STATUSES).map_err(failed)? {
@@ -115,6 +128,8 @@ pub(super) fn write_changes(
     let mut checks = open(CHECKS)?;
     let mut statuses = open(STATUSES)?;
     let mut containers = open(CONTAINERS)?;
+    let mut shared = open(SHARED)?;
+    let mut commands = open(COMMANDS)?;
     let mut sidecars = write.open_table(SIDECARS)?;
     let mut unplaced = write.open_table(UNPLACED)?;
     let is_default = namespace == DEFAULT_NAMESPACE;
@@ -133,6 +148,8 @@ pub(super) fn write_changes(
             StoreTable::Checks => &mut checks,
             StoreTable::Statuses => &mut statuses,
             StoreTable::Containers => &mut containers,
+            StoreTable::Shared => &mut shared,
+            StoreTable::Commands => &mut commands,
         };
         match edit.and_then(record_of) {
             Some(record) => table.insert(&**id, record.as_slice())?,
@@ -140,9 +157,10 @@ pub(super) fn write_changes(
         };
     }
 
-    if !is_default && services.is_empty()? && checks.is_empty()? && statuses.is_empty()? {
-        drop((services, checks, statuses, containers));
-        for definition in [SERVICES, CHECKS, STATUSES, CONTAINERS] {
+    let tables = [services, checks, statuses, containers, shared, commands];
+    let rows = tables.into_iter().map(|table| table.len()).sum::<Result<u64, _>>()?;
+    if !is_default && rows == 0 {
+        for definition in [SERVICES, CHECKS, STATUSES, CONTAINERS, SHARED, COMMANDS] {
             write.delete_table(Records::new(&name_in(namespace, definition)))?;
         }
     }
@@ -159,7 +177,7 @@ fn mark_unplaced(
     let definition = match table {
         StoreTable::Services => SERVICES,
         StoreTable::Checks => CHECKS,
-        StoreTable::Statuses | StoreTable::Containers => return Ok(()),
+        _ => return Ok(()),
     };
     let key = (definition.name(), id);
 
@@ -178,7 +196,10 @@ fn record_of(edit: &RowEdit) -> Option<Vec<u8>> {
         RowEdit::PutCheck(definition) => Some(encode(definition.as_ref())),
         RowEdit::PutStatus(_, record) => Some(encode(record)),
         RowEdit::PutContainerService(container, service) => Some(encode(&(container, service))),
+        RowEdit::PutShared(_, check) => Some(encode(check)),
+        RowEdit::PutCommand(_, given_ms) => Some(encode(given_ms)),
         RowEdit::DropService(_)
+        | RowEdit::DropCommand(_)
         | RowEdit::DropCheck(_)
         | RowEdit::DropStatus(_)
         | RowEdit::DropContainerService(_) => None,

@@ -13,6 +13,7 @@ use model::text::case::fold;
 use model::{Name, wire};
 
 use super::unsynced::{CatalogRemoval, SyncTarget, UnsyncedChange};
+use crate::definition::Probe;
 use crate::local::entry::{CheckEntry, DefinitionSource, ServiceEntry};
 use crate::local::state::LocalState;
 
@@ -149,14 +150,16 @@ impl LocalState {
     }
 
     fn compare_services(&mut self, catalog: &CatalogCopy) {
-        let mut missing: BTreeSet<Name> = self.services.keys().map(fold).collect();
+        let wanted = self.services.iter().filter(|(_, entry)| !entry.is_dormant);
+        let mut missing: BTreeSet<Name> = wanted.map(|(id, _)| fold(id)).collect();
         for remote in &catalog.services {
             if self.rules.server && &*remote.id == SERVER_SERVICE {
                 continue;
             }
             let key = fold(&remote.id);
             missing.remove(&key);
-            let Some((id, entry)) = self.services.by_folded(&key) else {
+            let own = self.services.by_folded(&key).filter(|(_, entry)| !entry.is_dormant);
+            let Some((id, entry)) = own else {
                 let target = SyncTarget::Service(key);
                 if !self.unsynced.contains(&target) {
                     tracing::info!(namespace = self.logged_namespace.as_deref(),
@@ -184,7 +187,8 @@ impl LocalState {
     }
 
     fn compare_checks(&mut self, catalog: &CatalogCopy) {
-        let mut missing: BTreeSet<Name> = self.checks.keys().map(fold).collect();
+        let wanted = self.checks.iter().filter(|(_, it)| !self.is_dormant(&it.row.service_id));
+        let mut missing: BTreeSet<Name> = wanted.map(|(id, _)| fold(id)).collect();
         // While gossip is blocked, the leader adds checks to the instances that it cannot reach.
         let is_blocked = catalog.checks.iter().any(|check| is_blocked(check));
         for remote in &catalog.checks {
@@ -197,7 +201,9 @@ impl LocalState {
             }
             let key = fold(&remote.id);
             missing.remove(&key);
-            let Some((id, entry)) = self.checks.by_folded(&key) else {
+            let own = self.checks.by_folded(&key);
+            let Some((id, entry)) = own.filter(|(_, it)| !self.is_dormant(&it.row.service_id))
+            else {
                 let service = Some(&remote.service_id).filter(|id| !id.is_empty());
                 self.remove_stray(SyncTarget::Check(key), &remote.id, service);
                 continue;
@@ -206,13 +212,15 @@ impl LocalState {
                 .services
                 .get(&entry.row.service_id)
                 .is_some_and(|service| service.row.enable_tag_override);
-            // Do not push a check if only the fields that describe its probe differ.
+            // Do not push a check if only the fields that describe its probe differ. The type of a
+            // maintenance check confirms a request.
             let except = IgnoredCheckFields {
                 output: entry.deferred.is_some(),
                 service_tags: tags_are_theirs,
-                probe: true,
+                probe: entry.definition.probe != Probe::Maintenance,
             };
-            let same = same_check(&entry.row, remote, except);
+            let same =
+                same_check(&entry.row, remote, except) && !self.unsent_commands.contains_key(id);
             if !same {
                 // The push of the check includes the output, so cancel the deferred push of the
                 // output.
@@ -366,7 +374,7 @@ impl LocalState {
                 let mut covers: Vec<_> = of_service.take().into_iter().collect();
                 covers.extend(checks.iter().filter_map(|(id, _)| self.covered(id)));
                 let rows = checks.iter().map(|(_, check)| check.row.as_ref().clone()).collect();
-                let op = self.registration(true, vec![service.row.as_ref().clone()], rows);
+                let op = self.registration(true, self.rows_to_write(service), rows);
                 if batch.full {
                     return;
                 }
@@ -378,8 +386,15 @@ impl LocalState {
         }
     }
 
-    /// Adds a registration for a single check. If the check belongs to a service, the registration
-    /// includes that service, because the catalog must have it.
+    /// Returns the services for a registration of this service's checks. That is the service itself, because
+    /// the catalog must have it, unless writing it could undo tags that a client has set there.
+    fn rows_to_write(&self, service: &ServiceEntry) -> Vec<ServiceV1> {
+        let is_in_catalog = self.is_listed(&service.row.id) && !service.is_denied;
+        let is_left_out = service.row.enable_tag_override && is_in_catalog;
+        if is_left_out { Vec::new() } else { vec![service.row.as_ref().clone()] }
+    }
+
+    /// Adds a registration for a single check, which belongs to `service` or else to the node.
     fn add_alone(
         &self,
         batch: &mut Batch<'_>,
@@ -390,7 +405,7 @@ impl LocalState {
         if check.definition.awaits_home || !batch.takes(token) {
             return;
         }
-        let services = service.map(|service| service.row.as_ref().clone()).into_iter().collect();
+        let services = service.map(|service| self.rows_to_write(service)).unwrap_or_default();
         let op = self.registration(true, services, vec![check.row.as_ref().clone()]);
         let covers = self.covered(id).into_iter().collect();
         batch.add(CatalogPush { op, token: token.to_owned(), covers });
@@ -414,7 +429,14 @@ impl LocalState {
     }
 
     pub(crate) fn check_token<'a>(&'a self, check: &'a CheckEntry) -> &'a str {
-        self.registration_token(&check.definition.token, check.source)
+        let own = self.registration_token(&check.definition.token, check.source);
+        let is_settled_drain = check.definition.probe == Probe::Maintenance
+            && !self.unsent_commands.contains_key(&check.row.id);
+        if is_settled_drain {
+            self.maintenance_token(&check.row.service_id).unwrap_or(own)
+        } else {
+            own
+        }
     }
 
     /// Returns the token with which a service or check is removed from the catalog. If the agent

@@ -8,6 +8,7 @@
 //! | `new_check` | keeps healthy services in use while they get new checks (no I/O) |
 //! | `node_checks` | keeps a new service out of use while a check of its node fails (no I/O) |
 //! | `refused_checks` | reports the health of checks whose tokens the servers refuse (no I/O) |
+//! | `requests` | confirms requests for maintenance mode before each comparison |
 //! | `copy` | reads the catalog for a namespace other than `default` |
 //! | `everywhere` | services that a client has deregistered everywhere |
 //! | `schedule` | schedule of full comparisons and retries (no I/O) |
@@ -19,6 +20,7 @@ mod last_error;
 pub(super) mod new_check;
 pub(super) mod node_checks;
 pub(super) mod refused_checks;
+mod requests;
 pub(super) mod schedule;
 pub(super) mod unsynced;
 
@@ -29,7 +31,7 @@ use std::time::Duration;
 use model::backend::{Backend, ServerLinkState};
 use model::gossip::members::{Members, Membership};
 use model::row::CheckV1;
-use model::rpc::{Body, FailureKind, NodeWithServices, Op, Reply, Request, RpcError};
+use model::rpc::{Body, ErrorCause, FailureKind, NodeWithServices, Op, Reply, Request, RpcError};
 use model::{Name, NodeId};
 use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot};
@@ -115,6 +117,7 @@ impl CatalogSyncer {
             local.resumed().await;
             let link = self.look_at_link();
             self.round().await;
+            local.end_attempt_at_commands();
             if local.state().is_closed {
                 return;
             }
@@ -197,7 +200,12 @@ impl CatalogSyncer {
             return;
         }
         self.pushed = version;
-        let pushed = self.push().await;
+        let needs_requests = !is_full && self.local.state().needs_requests();
+        let compared = if needs_requests { self.compare().await } else { Ok(()) };
+        let pushed = match compared {
+            Err(error) if stops_all_pushes(&error) => Err(error),
+            _ => self.push().await,
+        };
         let is_refused = pushed.as_ref().is_err_and(RpcError::is_disk_full);
         let was_refused = std::mem::replace(&mut self.is_catalog_full, is_refused);
         if is_refused {
@@ -228,8 +236,8 @@ impl CatalogSyncer {
                 if error.kind().is_temporary() {
                     let (draw, is_limited) = (self.rng.unit(), error.is_limited());
                     self.schedule.on_push_failed(now, count, draw, is_limited);
-                } else if error.is_missing_namespace() && !is_full {
-                    // The comparison finds out whether it was deleted.
+                } else if is_missing(&error) && !is_full {
+                    // The comparison finds out whether it was deleted, or registers it again.
                     self.schedule.on_demand(now);
                 } else {
                     self.schedule.on_push_refused(now, count, self.rng.unit());
@@ -239,15 +247,17 @@ impl CatalogSyncer {
     }
 
     async fn compare(&self) -> Result<(), RpcError> {
-        let mut catalog = if self.local.is_default() {
-            self.read_node().await?
-        } else {
-            self.local.read_own_copy(&*self.backend).await?
-        };
-
-        self.local.follow_requests(&mut catalog.checks);
+        let catalog = self.read_after_requests().await?;
         self.local.state().compare(&catalog);
         Ok(())
+    }
+
+    async fn read_catalog(&self) -> Result<CatalogCopy, RpcError> {
+        if self.local.is_default() {
+            self.read_node().await
+        } else {
+            self.local.read_own_copy(&*self.backend).await
+        }
     }
 
     async fn read_node(&self) -> Result<CatalogCopy, RpcError> {
@@ -472,6 +482,11 @@ impl CatalogSyncer {
         let deferred = self.local.state().next_deferred().map(|due| self.schedule.push_time(due));
         look.min(self.schedule.next()).min(deferred.unwrap_or(look)).max(now)
     }
+}
+
+/// Whether a push has failed because the catalog lacks its namespace, or the service of its checks.
+fn is_missing(error: &RpcError) -> bool {
+    error.is_missing_namespace() || error.classify() == ErrorCause::UnknownServiceOrCheck
 }
 
 /// Whether other pushes would fail in the same way. An outage of the primary datacenter concerns only

@@ -58,7 +58,7 @@ impl LocalState {
         if service.is_empty() {
             return !self.unsynced.contains(&SyncTarget::Node);
         }
-        self.services.contains_key(service)
+        self.services.get(service).is_some_and(|entry| !entry.is_dormant)
             && !self.unsynced.contains(&SyncTarget::service(service))
     }
 

@@ -88,6 +88,12 @@ impl UnsyncedTargets {
         self.changes.contains_key(target)
     }
 
+    /// Whether a check must be pushed whose id begins with this text in lower case.
+    pub(crate) fn has_check_from(&self, prefix: &str) -> bool {
+        let first = self.changes.range(SyncTarget::Check(prefix.into())..).next();
+        matches!(first, Some((SyncTarget::Check(id), _)) if id.starts_with(prefix))
+    }
+
     /// Iterates in the order of [`SyncTarget`]: services before checks.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&SyncTarget, &UnsyncedChange)> {
         self.changes.iter()

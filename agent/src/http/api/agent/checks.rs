@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::api::input::ObjectReader;
 use model::api::json::Json;
-use model::row::Status;
+use model::row::{CheckV1, Status};
 use model::text::filter::{self as filters, CheckRecord};
 
 use super::{RoutePermission, filter, json, keeps, permission, registry, with};
@@ -62,7 +62,7 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
     let awaits_home = call.home_failure.is_some();
     definition.awaits_home = awaits_home;
 
-    let local = registry::open(&all, &call, local.check(&definition.check.id).is_none()).await?;
+    let local = registry::open(&all, &call, local.is_new_check(&definition.check)).await?;
     let added = local.add_check(definition, DefinitionSource::Api).await;
     if awaits_home {
         all.placement_wanted.notify_one();
@@ -74,9 +74,10 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
 
 async fn deregister(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse, ApiError> {
     let local = registry::find(&all, &call).await?;
-    let id = call.rest_text();
-    permission::to_change_check(&local, &call, &id).await?;
-    local.remove_check(&id).await?;
+    let checks = permission::changeable_checks(&local, &call, &call.rest_text()).await?;
+    if let Some(newest) = checks.last() {
+        local.remove_check(&newest.id).await?;
+    }
     local.sync_now().await;
     Ok(ApiResponse::empty())
 }
@@ -104,7 +105,7 @@ async fn update(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse, Ap
     update_ttl(&local, &call, status, output).await
 }
 
-/// Updates a TTL check. If the update changes the status, waits until the change has been sent to
+/// Updates the TTL checks with an id. If the update changes a status, waits until the change has been sent to
 /// the servers. Other updates do not wait, because every service may send one every few seconds.
 async fn update_ttl(
     local: &LocalRegistry,
@@ -112,11 +113,17 @@ async fn update_ttl(
     status: Status,
     output: &str,
 ) -> Result<ApiResponse, ApiError> {
-    let id = call.rest_text();
-    permission::to_change_check(local, call, &id).await?;
-    let before = local.check(&id).map(|row| row.status);
-    local.ttl_update(&id, status, output).await?;
-    if before != Some(status) {
+    let mut checks = permission::changeable_checks(local, call, &call.rest_text()).await?;
+    // Without any TTL check, the update fails for the first of the others.
+    let is_ttl = |check: &Arc<CheckV1>| &*check.kind == "ttl";
+    if checks.iter().any(is_ttl) {
+        checks.retain(is_ttl);
+    }
+
+    for check in &checks {
+        local.ttl_update(&check.id, status, output).await?;
+    }
+    if checks.iter().any(|check| check.status != status) {
         local.sync_now().await;
     }
     Ok(ApiResponse::empty())

@@ -20,8 +20,7 @@ pub(super) fn sees_check(caller: &Caller, check: &CheckV1) -> bool {
 }
 
 /// Requires the permission to register a service: `service:write` for its name, for the name of a
-/// service that it replaces, and for the destination if it is a proxy. Also requires the permission
-/// to change the checks that its checks replace.
+/// service that it replaces, and for the destination if it is a proxy.
 pub(super) async fn to_register(
     local: &LocalRegistry,
     call: &Call,
@@ -33,9 +32,6 @@ pub(super) async fn to_register(
     write(&service.name)?;
     if let Some(replaced) = local.service(&service.id) {
         write(&replaced.name)?;
-    }
-    for replaced in definition.checks.iter().filter_map(|new| local.check(&new.check.id)) {
-        write_check(&caller, call, &replaced.service_name)?;
     }
     let destination = service.proxy_destination();
     destination.as_deref().map_or(Ok(()), write)?;
@@ -80,15 +76,25 @@ pub(super) async fn to_register_check(
     }
 }
 
-/// Requires the permission to change a registered check.
-pub(super) async fn to_change_check(
+/// Returns the checks with this id that the caller may change, the newest last. Fails if there is none.
+pub(super) async fn changeable_checks(
     local: &LocalRegistry,
     call: &Call,
     id: &str,
-) -> Result<(), ApiError> {
-    let Some(caller) = caller_with_acls(call).await? else { return Ok(()) };
-    let check = local.check(id).ok_or_else(|| LocalError::UnknownCheck(id.to_owned()))?;
-    write_check(&caller, call, &check.service_name)
+) -> Result<Vec<Arc<CheckV1>>, ApiError> {
+    let caller = caller_with_acls(call).await?;
+    let mut checks = local.checks_named(id);
+
+    let mut refusal = None;
+    if let Some(caller) = caller {
+        checks.retain(|check| {
+            write_check(&caller, call, &check.service_name).map_err(|it| refusal = Some(it)).is_ok()
+        });
+    }
+    if checks.is_empty() {
+        return Err(refusal.unwrap_or_else(|| LocalError::UnknownCheck(id.to_owned()).into()));
+    }
+    Ok(checks)
 }
 
 /// Returns the caller, or `None` if ACLs are disabled.

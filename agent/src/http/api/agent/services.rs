@@ -118,7 +118,7 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
     }
     let name = "replace-existing-checks";
     let replace = call.params.has(name) && matches!(call.params.text(name).as_ref(), "" | "true");
-    let adds = is_new || definition.checks.iter().any(|it| local.check(&it.check.id).is_none());
+    let adds = is_new || definition.checks.iter().any(|it| local.is_new_check(&it.check));
     let local = registry::open(&all, &call, adds).await?;
     let added = local.add_service(definition, DefinitionSource::Api, replace).await;
     if awaits_home {

@@ -67,3 +67,55 @@ async fn newer_changes_on_the_node_take_precedence() {
     assert_eq!(fixture.ids(), [ID]);
     fixture.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn command_that_changes_nothing_here_overwrites_a_request() {
+    for (reason, asked) in [(None, Status::Critical), (Some("fan"), Status::Passing)] {
+        let fixture = LocalFixture::new(&fake::config(), true).await;
+        fixture.service(&json!({"Name": "web"})).await;
+        fixture.local.set_maintenance(Some("web"), reason, "").await.expect("known");
+        fixture.local.sync_now().await;
+
+        request(&fixture, "", asked);
+        fixture.local.set_maintenance(Some("web"), reason, "").await.expect("known");
+        fixture.local.sync_now().await;
+        assert_eq!(fixture.servers.status_of(ID), reason.map(|_| Status::Critical));
+        assert_eq!(fixture.local.check(ID).is_some(), reason.is_some());
+        fixture.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_change_of_the_check_does_not_overwrite_a_request() {
+    let fixture = LocalFixture::new(&fake::config(), true).await;
+    fixture.service(&json!({"Name": "web"})).await;
+    fixture.local.set_maintenance(Some("web"), Some("fan"), "").await.expect("known");
+    fixture.local.sync_now().await;
+
+    request(&fixture, "", Status::Passing);
+    fixture.service(&json!({"Name": "web", "Tags": ["new"]})).await;
+    assert_eq!((fixture.servers.status_of(ID), fixture.local.check(ID)), (None, None));
+    fixture.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn request_is_followed_but_not_confirmed_while_the_disk_hangs() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = Config { data_dir: Some(folder.path().to_owned()), ..fake::config() };
+    let fixture = LocalFixture::new(&config, true).await;
+    fixture.service(&json!({"Name": "web"})).await;
+    let hanging = fixture.local.store.as_ref().expect("there is a folder").hang();
+
+    request(&fixture, "", Status::Critical);
+    fixture.local.compare_now();
+    // Advance the paused clock by hand, because it does not advance while a blocking thread runs.
+    for _ in 0..20 {
+        tokio::time::advance(Duration::from_secs(1)).await;
+    }
+    assert_eq!(fixture.ids(), [ID]);
+    assert_eq!(&*fixture.servers.catalog().checks[ID].kind, "");
+
+    drop(hanging);
+    fixture.servers.until("its own check", |all| !all.checks[ID].kind.is_empty()).await;
+    fixture.stop().await;
+}

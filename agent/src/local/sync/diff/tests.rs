@@ -385,10 +385,13 @@ fn changed_output_is_deferred_and_changed_status_is_not() {
     let mut state = state(false);
     with_check(&mut state, json!({"Name": "mem", "TTL": "1h"}), "");
     push_all(&mut state);
-    let catalog = mirror(&state);
     let heartbeat = |state: &mut LocalState, status, output: &str| {
         state.ttl_heartbeat("mem", status, output, now(), 0.5).expect("a TTL check")
     };
+    assert!(heartbeat(&mut state, Status::Critical, "first"));
+    assert_eq!(pending(&state), ["+/mem"], "the first result is never deferred");
+    push_all(&mut state);
+    let catalog = mirror(&state);
     assert!(heartbeat(&mut state, Status::Critical, "a"));
     assert!(!heartbeat(&mut state, Status::Critical, "a"), "nothing new");
     assert!(heartbeat(&mut state, Status::Critical, "b"));
