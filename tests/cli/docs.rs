@@ -320,6 +320,11 @@ fn the_page_on_events_is_true() {
 }
 
 #[test]
+fn the_page_on_drains_is_true() {
+    follow("docs/operating/drains.md", 4);
+}
+
+#[test]
 fn the_page_on_members_is_true() {
     follow("docs/operating/members.md", 8);
 }

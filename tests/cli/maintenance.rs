@@ -49,6 +49,18 @@ fn node_and_service_are_out_of_use_during_maintenance() {
     ] {
         assert_eq!(maint(args), (1, String::new(), said.to_owned()), "{args:?}");
     }
+    for (args, said) in [
+        (&["-enable", "-node=n", "-service="][..], "-service is empty"),
+        (&["-enable", "-service-name="], "-service-name is empty"),
+        (&["-service-name=web"], "-service-name needs -enable or -disable"),
+        (&["-enable", "-list"], "-list changes nothing"),
+        (&["-enable", "-node=n", "-service=web"], "-service-name takes a name"),
+        (&["-enable", "-service-name=none"], "sees no such instance"),
+    ] {
+        let (code, _, error) = maint(args);
+        assert!(code == 1 && error.contains(said), "{args:?}: {error}");
+    }
+    instances(1);
     let (code, _, error) = maint(&["-enable", "-service=none"]);
     assert!(code == 1 && error.starts_with("Error enabling service maintenance: "), "{error}");
 }

@@ -14,6 +14,7 @@ mod datacenters;
 mod deltas;
 mod disk;
 mod doctor;
+mod drains;
 mod elections;
 mod encryption;
 mod events;

@@ -256,7 +256,7 @@ pub(super) static SERVICES_HIDDEN: FindingKind = problem(
 pub(super) static SERVICES_OK: FindingKind = fine(
     "services-ok",
     "services",
-    "All services in all namespaces are healthy, and no sync fails.",
+    "All services in all namespaces are healthy, apart from drained instances, and no sync fails.",
 );
 pub(super) static SYNC_FAILING: FindingKind = problem(
     ("sync-failing", Failure, "syncs"),
@@ -452,7 +452,12 @@ pub(super) static CHECK_FAILING: FindingKind = problem(
 pub(super) static IN_MAINTENANCE: FindingKind = problem(
     ("in-maintenance", Warning, "maintenance"),
     "{instance} on {node} is taken out: {reason}",
-    "End this with `muster maint -disable` on its node, or on the service's page in the web UI.",
+    "End this with `muster maint -disable {flags}`.",
+);
+pub(super) static TAKEN_OUT_ITSELF: FindingKind = problem(
+    ("taken-out-itself", Warning, "maintenance"),
+    "{instance} on {node} has taken itself out: {reason}",
+    "This is no drain. Let its program report that it is up, or let its container continue.",
 );
 pub(super) static CLIENT_SILENT: FindingKind = problem(
     ("client-silent", Warning, "checks"),

@@ -5,13 +5,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cluster::traffic::{ClientRejection, ExclusionReason};
-use model::Name;
+use model::catalog::maintenance::{drained_with, is_drain};
 use model::catalog::protection::is_maintenance_check;
 use model::connect::{Intention, WILDCARD, decide};
 use model::instance::owners::is_kept;
-use model::row::Status;
+use model::row::{CheckV1, SERF_HEALTH, Status};
 use model::rpc::Instance;
 use model::text::case;
+use model::{DEFAULT_NAMESPACE, Name};
 
 use super::finding::{Finding, FindingKind, listed};
 use super::kinds::*;
@@ -112,7 +113,7 @@ fn instances(evidence: &ServiceEvidence, all: &[InstanceEvidence], found: &mut V
     });
     found.extend(evidence.is_outdated.then(|| INSTANCES_OUTDATED.found()));
     found.extend((!evidence.reads_all_nodes).then(|| INSTANCES_HIDDEN.found()));
-    let mut problems = all.iter().filter_map(|instance| problem(instance, &evidence.route));
+    let mut problems = all.iter().filter_map(|instance| problem(instance, evidence));
     found.extend(problems.by_ref().take(NAMED_MAX));
     if let count @ 1.. = problems.count() {
         found.push(MORE_INSTANCES.with("count", count));
@@ -141,15 +142,21 @@ fn xds(evidence: &ServiceEvidence, found: &mut Vec<Finding>) {
 
 /// Returns why an instance is left out. Also names a failing check or the weight 0 of one that is
 /// only included because there is no better one.
-fn problem(instance: &InstanceEvidence, route: &str) -> Option<Finding> {
+fn problem(instance: &InstanceEvidence, evidence: &ServiceEvidence) -> Option<Finding> {
+    let route = &evidence.route;
     let Instance { node, service, checks } = &instance.rows;
     let about =
         |kind: &'static FindingKind| kind.with("instance", &service.id).with("node", &node.name);
     let unrouted = |reason: &str| about(&NOT_ROUTED).with("route", route).with("reason", reason);
     let or = |text: &Name, other: &Name| Name::clone(if text.is_empty() { other } else { text });
     let failing = || checks.iter().filter(|check| check.status != Status::Passing);
+    if let Some(check) = failing().find(|check| is_drain(check)) {
+        let flags = drain_flags(&instance.rows, check, &evidence.namespace);
+        let finding = about(&IN_MAINTENANCE).with("flags", flags);
+        return Some(finding.with("reason", or(&check.notes, &check.name)));
+    }
     if let Some(check) = failing().find(|check| is_maintenance_check(&check.id)) {
-        return Some(about(&IN_MAINTENANCE).with("reason", or(&check.notes, &check.name)));
+        return Some(about(&TAKEN_OUT_ITSELF).with("reason", or(&check.notes, &check.name)));
     }
     if let Some(check) = failing().max_by_key(|check| check.status) {
         let output = or(&check.output, &"it has no output".into());
@@ -172,6 +179,25 @@ fn problem(instance: &InstanceEvidence, route: &str) -> Option<Finding> {
         }
         ExclusionReason::NotNearby => Some(about(&NOT_NEARBY)),
     }
+}
+
+/// Returns the flags with which `muster maint` names a drain.
+fn drain_flags(instance: &Instance, drain: &CheckV1, namespace: &str) -> String {
+    if let Some(node) = drained_with(drain) {
+        return format!("-node={node}");
+    }
+
+    let mut flags = format!("-node={}", instance.node.name);
+    let is_of_node = drain.service_id.is_empty();
+    if !is_of_node {
+        flags += &format!(" -service={}", drain.service_id);
+    }
+    // The node of an agent belongs to `default`.
+    let has_agent = instance.checks.iter().any(|check| &*check.id == SERF_HEALTH);
+    if namespace != DEFAULT_NAMESPACE && !(is_of_node && has_agent) {
+        flags += &format!(" -namespace={namespace}");
+    }
+    flags
 }
 
 /// Without proxies nothing enforces intentions, so the default policy is not worth a finding then.
