@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `agents` | nodes and instances with an agent, which restarts, fails or is cut off |
 //! | `protocols` | instances of Nacos and Eureka |
+//! | `evacuation` | a datacenter behind HAProxy |
 
 mod agents;
+mod evacuation;
 mod protocols;
 
 use support::{Muster, PATIENCE, eventually, http};
