@@ -811,6 +811,25 @@ interface ExplainedInstance {
   Reason: string;
 }
 
+interface UndoCount {
+  Kind: string;
+  Effect: string;
+  Skipped: boolean;
+  Count: number;
+}
+
+interface UndoReport {
+  Counts: UndoCount[];
+  Skipped: { Kind: string; Effect: string; Name: string }[];
+}
+
+interface KeyVersion {
+  Index: number;
+  Time: string | null;
+  Deleted: boolean;
+  Value: string | null;
+}
+
 /**
  * What `GET` returns, by path. A path that ends with a slash is followed by a name, which is passed
  * separately.
@@ -851,6 +870,7 @@ interface Reads {
   '/v1/appconfig/subscribers/': Subscriber[];
   '/v1/appconfig/tag/': AppTag;
   '/v1/appconfig/tags/': AppTag[];
+  '/v1/kv-history/': { Versions: KeyVersion[]; More: boolean; Since: string | null };
   '/v1/search': SearchResults;
   '/v1/catalog/datacenters': string[];
   '/v1/catalog/nodes': (CatalogNode & Indexes)[];
@@ -887,6 +907,7 @@ interface Reads {
   '/v1/session/node/': Session[];
   '/v1/status/leader': string;
   '/v1/status/peers': string[] | null;
+  '/v1/undo': { Events: { Available: boolean }[] };
   '/v1/znodes/': Znode;
   '/v1/traffic/explain/': TrafficExplanation;
   '/v1/traffic/rules': ({ Service: string } & Indexes)[];
@@ -932,6 +953,7 @@ interface Writes {
   '/v1/catalog/override': { body: { Node: string; ServiceID: string; TakenOut?: boolean | null; Weight?: number | null; Meta?: Record<string, string> }; answer: true };
   '/v1/catalog/register': { body: CatalogRegistration; answer: true };
   '/v1/event/fire/': { body: string; answer: UserEvent };
+  '/v1/kv-history/': { body: undefined; answer: UndoReport };
   '/v1/kv/': { body: Blob; answer: boolean };
   '/v1/connect/intentions/': { body: Omit<Intention, 'Precedence'>; answer: unknown };
   '/v1/connect/intentions/exact': { body: Pick<Intention, 'Action' | 'Description'>; answer: boolean };
@@ -940,6 +962,7 @@ interface Writes {
   '/v1/query/': { body: QueryDefinition; answer: null };
   '/v1/session/destroy/': { body: undefined; answer: true };
   '/v1/txn': { body: string; answer: { Results: { KV: KeyEntry }[] | null } };
+  '/v1/undo/': { body: undefined; answer: UndoReport };
 }
 
 /** The body and the answer of `POST`, by path. */

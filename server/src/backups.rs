@@ -1,18 +1,22 @@
-//! The folder of scheduled snapshots: the names of its files, when none may be added, and its
-//! metrics. The leader's task `schedule` writes the files.
+//! Folders of snapshots: the names of their files, how one is written, when none may be added to a
+//! configured schedule, and its metrics. The leader's task `schedule` and the module `undo` decide when.
 
-use std::path::Path;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
 
+use futures_util::StreamExt as _;
 use model::DEFAULT_NAMESPACE;
 use model::acl::builtin_policies;
+use model::backend::ByteStream;
 use model::config_entry::ConfigEntryRead;
 use model::diagnosis::{BackupFacts, BackupPause};
-use model::rpc::{Body, Op};
-use rt::Clock;
+use model::rpc::{ARCHIVE_TIME_MAX, Body, Op};
+use rt::{Clock, os};
 use state::{State, Table};
+use tokio::time::timeout;
 
 use crate::config::SnapshotSchedule;
 use crate::consensus::Consensus;
@@ -21,6 +25,8 @@ use crate::consensus::Consensus;
 const MEASURE_EVERY: Duration = Duration::from_secs(5);
 const BEGIN: &str = "muster-";
 const END: &str = ".snap";
+/// Suffix of an archive that is still being written.
+const PARTIAL: &str = ".tmp";
 
 /// File name of an archive. It contains the time when the archive was written, and the index of the
 /// last log entry in it.
@@ -45,6 +51,11 @@ impl ArchiveName {
     }
 }
 
+/// Whether a text is the name of a scheduled snapshot.
+pub fn is_scheduled_name(text: &str) -> bool {
+    ArchiveName::parse(text).is_some()
+}
+
 /// Returns why this state must not be saved next to the `newest` archive. After a disaster, a new
 /// cluster would otherwise add archives that look newest, and delete those that it needs.
 pub(crate) fn pause(state: &State, newest: Option<ArchiveName>) -> Option<BackupPause> {
@@ -56,7 +67,7 @@ pub(crate) fn pause(state: &State, newest: Option<ArchiveName>) -> Option<Backup
 }
 
 /// Whether the state has only what a new cluster creates by itself.
-fn is_empty(state: &State) -> bool {
+pub(crate) fn is_empty(state: &State) -> bool {
     let lists_nothing = |op: Op| match state::query(state, DEFAULT_NAMESPACE, &op) {
         Some(found) => match found.body {
             Body::ConfigEntries(rows) => rows.is_empty(),
@@ -94,7 +105,75 @@ pub fn check_snapshot_folder(folder: &Path) -> io::Result<()> {
     if !existing.is_dir() {
         return Err(io::ErrorKind::NotADirectory.into());
     }
-    rt::os::check_folder_is_writable(existing)
+    os::check_folder_is_writable(existing)
+}
+
+/// Runs file operations on a thread for blocking work.
+pub(crate) async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, String> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done.map_err(|error| error.to_string()),
+        Err(_) => Err("the file operation was cancelled".to_owned()),
+    }
+}
+
+/// Creates the directory, deletes unfinished archives, and lists the complete ones.
+pub(crate) fn prepare(directory: &Path) -> io::Result<Vec<ArchiveName>> {
+    fs::create_dir_all(directory)?;
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let text = entry.file_name();
+        let Some(text) = text.to_str() else { continue };
+        if text.strip_suffix(PARTIAL).and_then(ArchiveName::parse).is_some() {
+            fs::remove_file(entry.path())?;
+        }
+        names.extend(ArchiveName::parse(text));
+    }
+    Ok(names)
+}
+
+/// Writes an archive of at most `bytes_max` under a temporary name. Renames the file when its content is safely
+/// on disk, and returns its size.
+pub(crate) async fn write(path: &Path, archive: ByteStream, bytes_max: u64) -> Result<u64, String> {
+    let mut partial = path.as_os_str().to_owned();
+    partial.push(PARTIAL);
+    let partial = PathBuf::from(partial);
+
+    let written =
+        timeout(ARCHIVE_TIME_MAX, write_partial(partial.clone(), archive, bytes_max)).await;
+    let written = written.unwrap_or_else(|_| Err("writing took too long".to_owned()));
+    let path = path.to_owned();
+    match written {
+        Ok(_) => on_disk(move || os::rename_durably(&partial, &path)).await?,
+        // If that fails too, `prepare` deletes the file later.
+        Err(_) => _ = on_disk(move || fs::remove_file(partial)).await,
+    }
+    written
+}
+
+async fn write_partial(
+    path: PathBuf,
+    mut archive: ByteStream,
+    bytes_max: u64,
+) -> Result<u64, String> {
+    // Readable only by the owner: an archive contains all data of the cluster.
+    let open =
+        move || os::open_or_create(File::options().write(true).truncate(true), &path, os::PRIVATE);
+    let mut file = on_disk(open).await?;
+
+    let mut bytes = 0;
+    while let Some(part) = archive.next().await {
+        let part = part.map_err(|error| error.to_string())?;
+        bytes += part.len() as u64;
+        if bytes > bytes_max {
+            return Err(format!("there is only room for {bytes_max} bytes"));
+        }
+        file = on_disk(move || file.write_all(&part).map(|()| file)).await?;
+    }
+    on_disk(move || file.sync_all()).await?;
+    Ok(bytes)
 }
 
 /// Looks at the folder of this server. Blocks the thread.

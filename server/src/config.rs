@@ -9,6 +9,7 @@ use std::time::Duration;
 use model::acl::DownPolicy;
 use model::diagnosis::AgentFactsSource;
 use model::row::{AutopilotV1, SecretV1};
+use model::undo::UndoSettingsV1;
 use model::{Name, NodeId};
 use net::PeerPolicy;
 use rt::Tunable;
@@ -77,6 +78,8 @@ pub struct Config {
     pub connect: Option<ConnectCaSettings>,
     /// Settings for regular archives of the state. `None` turns them off.
     pub snapshot_schedule: Option<SnapshotSchedule>,
+    /// What is kept so that changes can be taken back.
+    pub undo: UndoConfig,
     /// The znodes whose registrations the leader shows in the catalog.
     pub znode_services: Vec<ZnodeServices>,
     /// The gRPC port that the service `consul` announces. `None` if gRPC is off.
@@ -143,6 +146,21 @@ pub struct SnapshotSchedule {
     pub retain: usize,
     /// Directory for the archives. It is created if it does not exist.
     pub path: PathBuf,
+}
+
+/// Settings of undo.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UndoConfig {
+    /// The settings that the leader proposes for all servers.
+    pub replicated: UndoSettingsV1,
+    /// Maximum size in bytes of this server's undo files and default snapshots together.
+    pub disk_bytes_max: u64,
+}
+
+impl Default for UndoConfig {
+    fn default() -> Self {
+        Self { replicated: UndoSettingsV1::default(), disk_bytes_max: 4 << 30 }
+    }
 }
 
 /// Consul's error text for operations that need the certificate authority when it is disabled.

@@ -8,11 +8,14 @@ use std::sync::Arc;
 use model::backend::{BoxFuture, ByteStream};
 use model::command::{Command, Outcome, RetryV1};
 use model::rpc::{RaftServer, RpcError};
+use model::undo::RecoveryV1;
 use model::{LogIndex, Name, NodeId};
+use net::HistoryId;
 use state::{State, WatchRegistry};
 
 use crate::delays::RecentDelays;
 use crate::tree_captures::TreeCaptures;
+use crate::undo::UnsavedData;
 use crate::watched::ValueReceiver;
 
 /// Raft as the rest of the server uses it.
@@ -141,12 +144,45 @@ pub trait Consensus: Send + Sync + 'static {
     ///
     /// # Errors
     /// `Broken`, if the thread that creates the archive cannot be started.
-    fn archive(&self, datacenter: &str) -> Result<(LogIndex, ByteStream), RpcError>;
+    fn archive(&self, datacenter: &str) -> Result<(LogIndex, ByteStream), RpcError> {
+        let state = self.state();
+        Ok((state.applied(), self.archive_of(&state, datacenter)?))
+    }
+
+    /// Like [`Consensus::archive`], for any state.
+    ///
+    /// # Errors
+    /// The same.
+    fn archive_of(&self, state: &State, datacenter: &str) -> Result<ByteStream, RpcError>;
 
     /// On the leader, receives an archive, checks it completely and replaces the state of all
     /// servers with it. Returns the index of the log entry that replaced the state, once this
     /// server has applied it. A rejected archive changes nothing.
-    fn restore(&self, archive: ByteStream) -> BoxFuture<'static, Result<LogIndex, RpcError>>;
+    /// `actor` is that of the log entry.
+    fn restore(
+        &self,
+        archive: ByteStream,
+        actor: Name,
+    ) -> BoxFuture<'static, Result<LogIndex, RpcError>>;
+
+    /// Receives an archive, checks it completely, and returns its state.
+    fn read_archive(&self, archive: ByteStream) -> BoxFuture<'static, Result<State, RpcError>>;
+
+    /// Like [`Consensus::restore`], for a state in memory. Also returns the outcome of the last log entry.
+    fn restore_state(
+        &self,
+        staged: StagedState,
+    ) -> BoxFuture<'static, Result<(LogIndex, Outcome), RpcError>>;
+
+    /// Returns the data that waits for its undo files, if this implementation keeps any.
+    fn unsaved_data(&self) -> Option<&UnsavedData> {
+        None
+    }
+
+    /// Returns the id of the cluster's history, once it has one.
+    fn history_id(&self) -> Option<HistoryId> {
+        None
+    }
 
     /// Like [`Consensus::is_disk_low`], for registrations, which may use more of the disks.
     fn refuses_registrations(&self) -> bool {
@@ -242,6 +278,17 @@ pub struct DiskStats {
     /// Becomes true when free space falls below `reserve`. Becomes false again only when free space
     /// exceeds `reserve` by an eighth.
     pub low: bool,
+}
+
+/// A state to send through the log.
+#[derive(Debug, Clone)]
+pub struct StagedState {
+    /// The state.
+    pub state: State,
+    /// Issuer of the last log entry.
+    pub actor: Name,
+    /// The namespace to which the state's data is added, and how. Without it, the state replaces all data.
+    pub recovery: Option<(Name, RecoveryV1)>,
 }
 
 /// A command to propose. The leader adds the time stamps.

@@ -33,6 +33,7 @@
 //! | `search` | the search over services and files |
 //! | `expression` | the expressions in templates of prepared queries and in binding rules |
 //! | [`tree_captures`] | the znodes as they were between pipelined writes |
+//! | `undo` | the undo files and the default snapshots of a server |
 //! | `watched` | values whose changes can be watched without holding a lock |
 //! | [`planted`] | deliberate bugs that the simulator must find (feature `planted`) |
 //! | `sim` | interfaces for the simulator in `tests/sim` (feature `sim`) |
@@ -72,13 +73,14 @@ mod search;
 pub mod sim;
 mod start;
 pub mod tree_captures;
+mod undo;
 mod watched;
 
-pub use backups::check_snapshot_folder;
+pub use backups::{check_snapshot_folder, is_scheduled_name};
 pub use client_limits::{ClientLimitSettings, ClientLimits, LimitMode};
 pub use config::{
     AclConfig, AuditSink, BootstrapMode, Config, ConfigEntrySource, ConnectCaSettings,
-    RegistrationFormat, SnapshotSchedule, TokenSource, ZnodeServices,
+    RegistrationFormat, SnapshotSchedule, TokenSource, UndoConfig, ZnodeServices,
 };
 pub use master_keys::MasterKeys;
 pub use start::{RunningServer, StartError, start};

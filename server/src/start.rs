@@ -20,7 +20,7 @@ use crate::leader::{self, LeaderState};
 use crate::leader_search::{LeaderSearch, SearchContext};
 use crate::peers::NetPeers;
 use crate::raft::{self, Raft, RaftConfig, RaftTransport};
-use crate::{backups, bootstrap, flood_join, gauges, leaderless, open_port};
+use crate::{backups, bootstrap, flood_join, gauges, leaderless, open_port, undo};
 
 /// Why a server does not start. Each text is one line with the problem, the cause and a remedy.
 #[derive(Debug, thiserror::Error)]
@@ -130,6 +130,8 @@ async fn start_server(
     tasks.spawn_until_stop("snapshot gauges", backups::measure(schedule, consensus, clock.clone()));
     let (identity, limits) = (identity(&config), limits(&config));
     let connections = config.client_limits.connections();
+    let keeping = undo::keep_files(Arc::clone(&config), Arc::clone(&raft) as _, clock.clone());
+    tasks.spawn_until_stop("undo files", keeping);
     tasks.spawn_until_stop("open port", open_port::report(Arc::clone(&config)));
     tasks.spawn_until_stop("probe hints", hint(pool.clone(), Arc::clone(&gossip)));
     let locating = locate(Arc::clone(&raft), Arc::clone(&gossip), config.datacenter.clone());

@@ -32,6 +32,7 @@ mod search;
 mod session;
 mod top;
 mod traffic;
+pub mod undo;
 mod unmatched;
 pub mod watch;
 mod xds;
@@ -125,7 +126,7 @@ pub fn commands() -> Vec<Command> {
     commands.extend(tls::COMMANDS);
     commands.extend(traffic::COMMANDS);
     commands.push(control::containers::COMMAND);
-    commands.extend([top::COMMAND, doctor::COMMAND]);
+    commands.extend([top::COMMAND, doctor::COMMAND, undo::COMMAND]);
     commands.extend(transfer::COMMANDS);
     commands.push(xds::COMMAND);
     commands

@@ -254,8 +254,9 @@ fn delete(given: &ParsedArgs) -> CommandResult {
     if input::user_declines(&question) {
         return Err("nothing was deleted".into());
     }
-    agent.ok(Method::DELETE, &path, &[], None)?;
+    let response = agent.call(Method::DELETE, &path, &[], None)?.accepted()?;
     out::line(format!("Namespace deleted: {name}"));
+    crate::undo::hint(&agent, &response);
     Ok(())
 }
 

@@ -18,6 +18,7 @@ const NEEDS: &[FlagRule] = &[
     ("acl user ", "var", TEMPLATES),
     ("login", "meta", &["method"]),
     ("login", "password-file", &["user"]),
+    ("snapshot restore", "overwrite", &["prefix", "namespace"]),
     ("tls ca create", "additional-name-constraint", &["name-constraint"]),
 ];
 

@@ -83,7 +83,7 @@ fn mistakes_are_explained_and_change_nothing() {
         let error = refused(&dev, &format!("appconfig {command}"), rest);
         assert!(error.contains(said), "{command} {rest:?}: {error}");
     }
-    assert!(refused(&dev, "kv history", &["plain"]).contains("muster appconfig bind"));
+    assert!(refused(&dev, "kv history", &["plain"]).contains("there is no key plain"));
     assert_eq!(dev.json("/v1/appconfig/history/a/f.json").as_array().map(Vec::len), Some(1));
 
     // A draft must not undo a release that its editor has not seen.
@@ -379,7 +379,7 @@ fn a_bound_prefix_is_rolled_back_to_a_time() {
     done(&dev, "kv rollback", &[&at, "config/"]);
     assert_eq!(done(&dev, "kv get", &["-recurse"]), "config/a:1\n\n");
     done(&dev, "appconfig unbind", &["web"]);
-    refused(&dev, "kv history", &["config/a"]);
+    assert!(done(&dev, "kv history", &["config/a"]).starts_with("Index"));
 }
 
 #[test]

@@ -351,7 +351,7 @@ fn the_page_on_troubleshooting_is_true() {
 
 #[test]
 fn the_page_on_partial_restores_is_true() {
-    follow("docs/operating/partial-restore.md", 10);
+    follow("docs/operating/undo.md", 11);
 }
 
 #[test]

@@ -53,5 +53,6 @@ mod teams;
 mod templates;
 mod tls;
 mod traffic;
+mod undo;
 mod watchers;
 mod without_servers;

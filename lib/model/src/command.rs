@@ -28,6 +28,7 @@ use crate::row::{
 };
 use crate::traffic::TrafficCommandV1;
 use crate::txn::TxnOpV1;
+use crate::undo::UndoCommandV1;
 use crate::znode::ZnodeCommandV1;
 
 /// Identifies a write, so that a write that is sent several times is applied only once.
@@ -148,6 +149,8 @@ pub enum Command {
     /// Remove a limited number of the rows of a namespace whose time is over. Writes do that too, so only
     /// a quiet namespace needs this command.
     RemoveExpiredV1,
+    /// Take back changes, or change what is kept for that.
+    UndoV1(Box<UndoCommandV1>),
 }
 
 /// Identifies one restore; chosen by the leader.

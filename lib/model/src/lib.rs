@@ -34,6 +34,7 @@
 //! | [`range`] | transactions on ranges of keys, with etcd's rules |
 //! | [`znode`] | ZooKeeper's znodes and sessions: their command, requests, ACLs and events |
 //! | [`history`] | reads of recent changes, and the settings for keeping them |
+//! | [`undo`] | taking back changes of keys, deletions of namespaces, and restores |
 //! | [`query`] | requests to write and run prepared queries |
 //! | [`diagnosis`] | the facts that `muster doctor` judges |
 //! | [`problem_report`] | how the problems of agents reach the leader |
@@ -69,6 +70,7 @@ pub mod rpc;
 pub mod text;
 pub mod traffic;
 pub mod txn;
+pub mod undo;
 pub mod wire;
 pub mod znode;
 

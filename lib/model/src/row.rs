@@ -68,6 +68,15 @@ pub type NameMap = SortedMap<Name>;
 
 /// Id of the check that reflects a node's state in gossip. The leader maintains it for each member.
 pub const SERF_HEALTH: &str = "serfHealth";
+
+/// The flags by which Consul's clients mark the keys of a lock and of a semaphore.
+const LOCK_FLAGS: [u64; 2] = [0x2ddc_cbc0_58a5_0c18, 0xe0f6_9a2b_aa41_4de0];
+
+/// Whether a key with these numbers is or was used as a lock. Those of etcd have a lease. Applying commands
+/// depends on this, so it must never change.
+pub fn is_lock_key(flags: u64, lock_index: u64, lease: Option<u64>) -> bool {
+    lock_index > 0 || lease.is_some() || LOCK_FLAGS.contains(&flags)
+}
 /// Id of the critical check that takes the services of a failed node out of use while its sessions
 /// still last. A critical [`SERF_HEALTH`] would end the sessions.
 pub const AGENT_ABSENT: &str = "_agent_absent";

@@ -43,6 +43,7 @@ use crate::row::{
 };
 use crate::traffic::TrafficOp;
 use crate::txn::TxnOpV1;
+use crate::undo::UndoOp;
 use crate::znode::ZnodeOp;
 
 pub use self::cause::ErrorCause;
@@ -397,6 +398,8 @@ pub enum Op {
     /// [`WireKind::Answer`](crate::wire::WireKind::Answer). For the anonymous token, [`Meta::filtered`] says
     /// whether it may not read the whole prefix.
     KvExport { prefix: Bytes },
+    /// Lists or takes back changes.
+    Undo(Box<UndoOp>),
 }
 
 /// The content of a variant that no release sends any more, so it has no values. The variant stays,

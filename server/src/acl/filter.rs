@@ -149,6 +149,8 @@ pub(crate) fn filter(
         Body::ListDelta(delta) if matches!(delta.rows, ListRows::Children(_)) => false,
         // The keys are filtered while they are sent.
         Body::KvExport(_) => false,
+        // `UndoCaller` has checked each part.
+        Body::Undo(_) => false,
         // Only the agent of the node may ask, and it must see all that it has registered.
         Body::NodeCopies(_) => false,
         // Lists are shortened and summed up after they were filtered.

@@ -4,6 +4,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `subject` | a token with its permissions |
+//! | `undo` | permissions to take changes back |
 //! | `resolver`, `expansion` | finds the token of a request, and everything that gives it permissions |
 //! | `need` | the permissions that operations need |
 //! | `config_entry` | who may read and write a config entry |
@@ -51,6 +52,7 @@ mod subject;
 mod team;
 #[cfg(test)]
 mod tests;
+pub(crate) mod undo;
 mod write;
 mod znodes;
 
@@ -76,6 +78,7 @@ pub(crate) use self::service_names::ServiceNames;
 pub(crate) use self::signed_change::accept_signed_change;
 pub(crate) use self::subject::AclSubject;
 pub(crate) use self::team::Team;
+pub(crate) use self::undo::UndoCaller;
 pub(crate) use self::write::{
     AclChange, LoginKind, OwningDatacenter, VerifiedLogin, WriteContext, bootstrap,
     change_password, check_sizes, create_user, empty_token, log_in, log_out, method_of_login,

@@ -87,6 +87,8 @@ fn reach<'a>(op: &'a Op, need: RequiredPermission<'_>) -> Option<RemoteAccess<'a
             NamespaceCommandV1::Delete(name) => Some(RemoteAccess::Namespace(name)),
             NamespaceCommandV1::Create(_) | NamespaceCommandV1::Put(_) => None,
         },
+        // What these reach depends on the log entry.
+        Op::Undo(_) if need == RequiredPermission::ValidToken => Some(RemoteAccess::Everything),
         // These fail without ACLs, with an error of their own.
         Op::AclRead(_) | Op::AclWrite(_) => None,
         _ => match need {

@@ -22,6 +22,7 @@ mod etcd_auth;
 mod operation;
 mod ranges;
 mod result;
+mod undo;
 mod znodes;
 
 use std::net::IpAddr;

@@ -11,6 +11,7 @@ use model::row::{AclTokenV1, LeaseKeyV1};
 use model::rpc::{Body, KvWrite, Op, Registration, TxnOp};
 use model::traffic::{TrafficCommandV1, TrafficOp};
 use model::txn::{KvVerbV1, TxnOpV1};
+use model::undo::UndoOp;
 
 use super::{appconfig, clients, ranges};
 use crate::acl::HIDDEN;
@@ -34,6 +35,7 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
         Op::AppConfig(op) => appconfig::is_audited_write(op),
         op if super::has_session_writes(op) => false,
         Op::SnapshotRestore | Op::EventFire(_) | Op::AgentCertificate(_) => true,
+        Op::Undo(op) => op.is_change(),
         Op::Connect(op) => op.is_write() || op.signs(),
         op => op.is_write(),
     }
@@ -43,6 +45,7 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
 pub(crate) fn reveals_secret(op: &Op, body: &Body) -> bool {
     match (op, body) {
         (Op::SnapshotSave, _) => true,
+        (Op::Undo(op), _) => matches!(**op, UndoOp::Download(_)),
         (Op::AclRead(AclRead::Login { .. } | AclRead::SigningToken { .. }), _) => true,
         (_, Body::EtcdAuth(reply)) => matches!(**reply, EtcdAuthReply::Token(_)),
         (_, Body::AppConfig(reply)) => !appconfig::revealed_files(reply).is_empty(),
@@ -168,6 +171,7 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         Op::AgentCertificate(request) => ("certificate.issue", node(&request.node)),
         Op::SnapshotSave => ("snapshot.save", Vec::new()),
         Op::SnapshotRestore => ("snapshot.restore", Vec::new()),
+        Op::Undo(op) => super::undo::describe(op),
         Op::AutopilotConfigure { .. } => ("operator.configure-autopilot", Vec::new()),
         Op::TransferLeader { to } => {
             let server = to.map(|id| object("server", id.to_string()));

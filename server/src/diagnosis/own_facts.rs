@@ -51,7 +51,7 @@ pub(crate) fn own_facts(config: &Config, state: &State) -> ServerFacts {
 }
 
 /// Returns the settings by which a request would have another result after a change of the leader.
-fn settings(config: &Config) -> [(&'static str, String); 11] {
+fn settings(config: &Config) -> [(&'static str, String); 13] {
     let duration = |time: Duration| GoDuration::from_millis(rt::millis(time)).to_string();
     let acl = &config.acl;
     let intentions = acl.default_intention_allow.map(|it| if it { "allow" } else { "deny" });
@@ -67,6 +67,8 @@ fn settings(config: &Config) -> [(&'static str, String); 11] {
         ("performance.raft_multiplier", config.raft_multiplier.to_string()),
         ("session_grace_period", duration(config.session_grace_period)),
         ("session_ttl_min", duration(config.session_ttl_min)),
+        ("undo.enabled", config.undo.replicated.is_enabled.to_string()),
+        ("undo.history_max_bytes", config.undo.replicated.history_bytes_max.to_string()),
         ("snapshot_schedule.interval", interval.unwrap_or_default()),
     ]
 }

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Endpoint, EndpointParts, Federation};
 use crate::config::{BootstrapMode, Config};
-use crate::consensus::{Consensus, Leadership, PeerStats, Proposal};
+use crate::consensus::{Consensus, Leadership, PeerStats, Proposal, StagedState};
 use crate::datacenters::Datacenters;
 use crate::leader::LeaderState;
 use crate::peers::{Peers, ServerInfo, ServerInfoRequest, ServerStatus};
@@ -59,6 +59,7 @@ pub(crate) fn config() -> Config {
         autopilot: AutopilotV1::default(),
         connect: None,
         snapshot_schedule: None,
+        undo: Default::default(),
         agent_facts: Default::default(),
         znode_services: Vec::new(),
         grpc_port: None,
@@ -327,12 +328,26 @@ impl Consensus for FakeConsensus {
         self.epoch.watch()
     }
 
-    fn archive(&self, _datacenter: &str) -> Result<(LogIndex, ByteStream), RpcError> {
-        let archive = stream::iter([Ok(Bytes::from_static(b"archive"))]);
-        Ok((self.state().applied(), Box::pin(archive)))
+    fn archive_of(&self, _: &State, _datacenter: &str) -> Result<ByteStream, RpcError> {
+        Ok(Box::pin(stream::iter([Ok(Bytes::from_static(b"archive"))])))
     }
 
-    fn restore(&self, mut archive: ByteStream) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
+    fn read_archive(&self, _: ByteStream) -> BoxFuture<'static, Result<State, RpcError>> {
+        Box::pin(async { Err(RpcError::Protocol("no archive".to_owned())) })
+    }
+
+    fn restore_state(
+        &self,
+        _: StagedState,
+    ) -> BoxFuture<'static, Result<(LogIndex, Outcome), RpcError>> {
+        Box::pin(async { Err(RpcError::NoLeader) })
+    }
+
+    fn restore(
+        &self,
+        mut archive: ByteStream,
+        _: Name,
+    ) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
         let epoch = self.epoch.clone();
         Box::pin(async move {
             let mut all = Vec::new();

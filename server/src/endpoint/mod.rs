@@ -129,6 +129,8 @@ pub(crate) struct Endpoint {
     history_turn: Semaphore,
     /// Has a permit for each large export of keys that may run.
     key_exports: Arc<Semaphore>,
+    /// Lets one request at a time load an undo file or a snapshot, which takes as much memory as a state.
+    undo_turn: Semaphore,
     searches: SearchQueue,
     /// Limits how many certificates of services this server signs.
     signatures: RateLimit,
@@ -176,6 +178,7 @@ impl Endpoint {
             format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),
             history_turn: Semaphore::new(1),
             key_exports: Arc::new(Semaphore::new(family::key_export::LARGE_EXPORTS_MAX)),
+            undo_turn: Semaphore::new(1),
             searches: SearchQueue::default(),
             signatures: RateLimit::default(),
             leader_losses: AtomicU64::new(0),
@@ -481,6 +484,7 @@ impl Endpoint {
                 self.confirm(confirm).await?;
                 Box::pin(self.search(request, query)).await
             }
+            Op::Undo(op) => Box::pin(self.read_undo(request, op)).await,
             Op::Diagnosis(op) => Box::pin(self.diagnose(request, op)).await,
             _ => return Ok(None),
         };

@@ -12,6 +12,7 @@ use model::etcd_auth::{EtcdAuthOp, EtcdAuthRead};
 use model::history::HistoryOp;
 use model::rpc::{KvWrite, LockHolders, Op};
 use model::traffic::TrafficOp;
+use model::undo::UndoOp;
 use model::znode::ZnodeOp;
 
 use super::admission::RequestClass;
@@ -211,6 +212,18 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::KvExport { .. } => OpRule { target: OpLocation::Archive, ..OpRule::read_of_keys() },
         Op::SnapshotSave => OpRule::archive().harmless(),
         Op::SnapshotRestore => OpRule::archive(),
+        Op::Undo(op) => match **op {
+            UndoOp::List(_) | UndoOp::Versions { .. } => {
+                OpRule { target: OpLocation::Leader, ..OpRule::read() }
+            }
+            UndoOp::Snapshots | UndoOp::OwnFiles => {
+                OpRule { target: OpLocation::Here, ..OpRule::read() }
+            }
+            UndoOp::Download(_) => OpRule::archive().harmless(),
+            UndoOp::Run { .. } => {
+                OpRule { target: OpLocation::Archive, again: RetryPolicy::Never, ..OpRule::write() }
+            }
+        },
         Op::AppConfig(op) => match **op {
             AppOp::Read { .. } | AppOp::Search(_) => OpRule::read(),
             AppOp::Write(_) | AppOp::RotateDataKey => OpRule::write(),
@@ -405,6 +418,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             RequiredPermission::Permission(Resource::Service, access, service.as_bytes())
         }
         Op::PreparedQueryWrite(write) => query::need(write),
+        Op::Undo(op) => crate::acl::undo::need(op),
         Op::Connect(op) => match &**op {
             ConnectOp::Roots => RequiredPermission::Nothing,
             ConnectOp::Settings
@@ -508,5 +522,6 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::Znode(_)
             | Op::AppConfig(_)
             | Op::EtcdAuth(_)
+            | Op::Undo(_)
     )
 }

@@ -347,6 +347,7 @@ impl LeaderContext {
                 | Outcome::Txn(Ok(_))
                 | Outcome::RangeTxn(_)
                 | Outcome::Znode(_)
+                | Outcome::Undo(_)
                 | Outcome::AppConfig(_),
             ) => Ok(index),
             (_, Outcome::Rejected(rejection)) => Err(RpcError::Rejected(rejection)),

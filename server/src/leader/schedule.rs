@@ -2,20 +2,16 @@
 //! the directory is older than the interval. After that, it deletes the oldest archives if there
 //! are too many. [`backups::pause`] says when it writes none.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
-use futures_util::StreamExt as _;
-use model::backend::ByteStream;
 use model::diagnosis::BackupPause;
-use model::rpc::ARCHIVE_TIME_MAX;
 use rt::os;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::{LeaderContext, LeaderState};
-use crate::backups::{self, ArchiveName};
+use crate::backups::{self, ArchiveName, on_disk, prepare};
 use crate::config::SnapshotSchedule;
 use crate::problems;
 
@@ -23,8 +19,6 @@ use crate::problems;
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
 /// Time between two looks at a state that must not be saved yet.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Suffix of an archive that is still being written.
-const PARTIAL: &str = ".tmp";
 
 /// Publishes why the last attempt has failed, and withdraws that when the leadership ends.
 struct LastError<'a>(&'a LeaderState);
@@ -113,66 +107,11 @@ async fn round(context: &LeaderContext, schedule: &SnapshotSchedule) -> Result<D
     let wall_ms = newest.map_or(now_ms, |newest| now_ms.max(newest.wall_ms.saturating_add(1)));
     let name = ArchiveName { wall_ms, index: index.0 };
     let path = schedule.path.join(name.text());
-    let written = timeout(ARCHIVE_TIME_MAX, write(&path, archive)).await;
-    let bytes = written.unwrap_or_else(|_| Err("writing took too long".to_owned()))?;
+    let bytes = backups::write(&path, archive, u64::MAX).await?;
     tracing::info!(path = %path.display(), %index, bytes, "scheduled snapshot written");
     let (directory, retain) = (schedule.path.clone(), schedule.retain);
     on_disk(move || prune(&directory, retain)).await?;
     Ok(interval)
-}
-
-/// Runs file operations on a thread for blocking work.
-async fn on_disk<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> Result<T, String> {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done.map_err(|error| error.to_string()),
-        Err(_) => Err("the file operation was cancelled".to_owned()),
-    }
-}
-
-/// Creates the directory, deletes unfinished archives, and lists the complete ones.
-fn prepare(directory: &Path) -> io::Result<Vec<ArchiveName>> {
-    fs::create_dir_all(directory)?;
-    let mut names = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let text = entry.file_name();
-        let Some(text) = text.to_str() else { continue };
-        if text.strip_suffix(PARTIAL).and_then(ArchiveName::parse).is_some() {
-            fs::remove_file(entry.path())?;
-        }
-        names.extend(ArchiveName::parse(text));
-    }
-    Ok(names)
-}
-
-/// Writes an archive under a temporary name. Renames the file when its content is safely on disk.
-async fn write(path: &Path, mut archive: ByteStream) -> Result<u64, String> {
-    let mut partial = path.as_os_str().to_owned();
-    partial.push(PARTIAL);
-    let partial = PathBuf::from(partial);
-    let opened = partial.clone();
-    let mut file = on_disk(move || open(&opened)).await?;
-    let mut bytes = 0;
-    while let Some(part) = archive.next().await {
-        let part = part.map_err(|error| error.to_string())?;
-        bytes += part.len() as u64;
-        file = on_disk(move || file.write_all(&part).map(|()| file)).await?;
-    }
-    let path = path.to_owned();
-    on_disk(move || {
-        file.sync_all()?;
-        drop(file);
-        os::rename_durably(&partial, &path)
-    })
-    .await?;
-    Ok(bytes)
-}
-
-fn open(path: &Path) -> io::Result<File> {
-    // Readable only by the owner: an archive contains all data of the cluster.
-    os::open_or_create(File::options().write(true).truncate(true), path, os::PRIVATE)
 }
 
 fn prune(directory: &Path, retain: usize) -> io::Result<()> {

@@ -111,6 +111,7 @@ pub(super) async fn run(context: LeaderContext) {
         context.duties.subscribers.expire(context.clock.now());
         report_abandoned_rollouts(&context.consensus.state(), context.clock.wall_ms());
         retention::remove_old_releases(&context).await;
+        retention::maintain_undo(&context).await;
         // Writes get one round to remove a row, so a busy namespace needs no further log entries.
         retention::remove_expired_rows(&context, now_ms.saturating_sub(rt::millis(ROUND))).await;
     }

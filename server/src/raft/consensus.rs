@@ -9,6 +9,7 @@ use model::backend::{BoxFuture, ByteStream};
 use model::command::{DataGrowth, Outcome};
 use model::rpc::{RaftServer, RpcError};
 use model::{LogIndex, Name, NodeId};
+use net::HistoryId;
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
 use state::{State, WatchRegistry};
 
@@ -18,10 +19,11 @@ use super::storage::machine::PublishedState;
 use super::timing::RaftTiming;
 use super::types::LogId;
 use super::{Core, Node, Raft, errors, metrics};
-use crate::consensus::{Consensus, Leadership, PeerStats, Proposal};
+use crate::consensus::{Consensus, Leadership, PeerStats, Proposal, StagedState};
 use crate::delays::RecentDelays;
 use crate::planted::{Bug, planted};
 use crate::tree_captures::TreeCaptures;
+use crate::undo::UnsavedData;
 use crate::watched::ValueReceiver;
 
 /// Time that openraft's core gets to respond, in addition to the timeouts that the core itself
@@ -249,12 +251,36 @@ impl Consensus for Raft {
         self.0.published.watch_epoch()
     }
 
-    fn archive(&self, datacenter: &str) -> Result<(LogIndex, ByteStream), RpcError> {
-        self.0.archive(datacenter)
+    fn archive_of(&self, state: &State, datacenter: &str) -> Result<ByteStream, RpcError> {
+        self.0.archive(state, datacenter)
     }
 
-    fn restore(&self, archive: ByteStream) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
-        Box::pin(Arc::clone(&self.0).restore(archive))
+    fn restore(
+        &self,
+        archive: ByteStream,
+        actor: Name,
+    ) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
+        Box::pin(Arc::clone(&self.0).restore(archive, actor))
+    }
+
+    fn read_archive(&self, archive: ByteStream) -> BoxFuture<'static, Result<State, RpcError>> {
+        let node = Arc::clone(&self.0);
+        Box::pin(async move { node.read_archive(archive).await })
+    }
+
+    fn restore_state(
+        &self,
+        staged: StagedState,
+    ) -> BoxFuture<'static, Result<(LogIndex, Outcome), RpcError>> {
+        Box::pin(Arc::clone(&self.0).restore_state(staged))
+    }
+
+    fn unsaved_data(&self) -> Option<&UnsavedData> {
+        Some(&self.0.published.unsaved)
+    }
+
+    fn history_id(&self) -> Option<HistoryId> {
+        self.0.inbound.history.id()
     }
 
     fn refuses_registrations(&self) -> bool {

@@ -55,6 +55,7 @@ impl RunningHash {
             | Outcome::RangeTxn(_)
             | Outcome::AppConfig(_)
             | Outcome::Znode(_)
+            | Outcome::Undo(_)
             | Outcome::Rejected(_) => self.bytes(content),
         }
     }
@@ -106,6 +107,7 @@ pub(crate) fn encoded_content(outcome: &Outcome) -> Vec<u8> {
         Outcome::Znode(done) => {
             wire::append(Vec::with_capacity(128), WireKind::SnapshotBlock, done)
         }
+        Outcome::Undo(done) => wire::append(buffer(), WireKind::SnapshotBlock, done),
         Outcome::Rejected(why) => wire::append(buffer(), WireKind::SnapshotBlock, why),
     }
 }

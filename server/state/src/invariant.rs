@@ -14,6 +14,7 @@ impl State {
     /// breaks it.
     pub fn verify(&self) -> Result<(), String> {
         self.retries.verify()?;
+        self.undo.verify()?;
         if self.acl_bootstrap > self.applied {
             return Err(format!("the ACL bootstrap at {} is not applied yet", self.acl_bootstrap));
         }

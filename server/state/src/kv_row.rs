@@ -16,7 +16,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::row::KvV1;
+use model::row::{KvV1, is_lock_key};
 use model::{LogIndex, SessionId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use triomphe::ThinArc;
@@ -157,6 +157,22 @@ impl KvRow {
     /// Returns a row with the same key and value but other numbers.
     pub fn with_numbers(&self, numbers: &KvNumbers) -> Self {
         Self::new(self.key(), self.value(), numbers)
+    }
+
+    /// Whether the key belongs to a lock, a semaphore or a lease, or is the remains of a lock.
+    pub(crate) fn is_lock(&self) -> bool {
+        let KvNumbers { flags, lock_index, session, lease, .. } = self.numbers();
+        session.is_some() || is_lock_key(flags, lock_index, lease)
+    }
+
+    pub(crate) fn without_value(&self) -> Self {
+        Self::new(self.key(), b"", &self.numbers())
+    }
+
+    /// Returns the key as a lock that refers to no session or lease, and has no value.
+    pub(crate) fn as_released_lock(&self) -> Self {
+        let numbers = KvNumbers { lock_index: 1, session: None, lease: None, ..self.numbers() };
+        Self::new(self.key(), b"", &numbers)
     }
 
     /// Returns the key without copying it. The returned bytes keep the whole row in memory.

@@ -100,6 +100,7 @@ pub(crate) enum KeptOutcome {
     AppConfig(Arc<[u8]>),
     /// The outcome of a command for znodes, as [`encoded_content`].
     Znode(Arc<[u8]>),
+    Undo(Arc<[u8]>),
     /// The reason for a rejection, as [`encoded_content`].
     Rejected(Arc<[u8]>),
 }
@@ -114,6 +115,7 @@ impl KeptOutcome {
             Outcome::RangeTxn(_) => Self::RangeTxn(content.into()),
             Outcome::AppConfig(_) => Self::AppConfig(content.into()),
             Outcome::Znode(_) => Self::Znode(content.into()),
+            Outcome::Undo(_) => Self::Undo(content.into()),
             Outcome::Rejected(_) => Self::Rejected(content.into()),
         }
     }
@@ -126,6 +128,7 @@ impl KeptOutcome {
             Self::RangeTxn(content) => Outcome::RangeTxn(decoded(content)),
             Self::AppConfig(content) => Outcome::AppConfig(decoded(content)),
             Self::Znode(content) => Outcome::Znode(decoded(content)),
+            Self::Undo(content) => Outcome::Undo(decoded(content)),
             Self::Rejected(content) => Outcome::Rejected(decoded(content)),
         }
     }
@@ -138,6 +141,7 @@ impl KeptOutcome {
             | Self::RangeTxn(content)
             | Self::AppConfig(content)
             | Self::Znode(content)
+            | Self::Undo(content)
             | Self::Rejected(content) => weight_of_content(content),
         }
     }

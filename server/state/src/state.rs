@@ -8,6 +8,7 @@ use model::row::{
     AutopilotV1, CheckV1, ConnectCaV1, KvV1, LeaseV1, NamespaceLimitsV1, NamespaceV1,
     NodeCoordinateV1, NodeV1, ServiceV1, SessionV1,
 };
+use model::undo::UndoEventV1;
 use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name, NodeId, SessionId};
 
 use crate::change::Table;
@@ -25,6 +26,7 @@ use crate::table::{
 
 /// Maximum number of configured secrets that the state remembers. A further one replaces the oldest.
 pub(crate) const CONFIGURED_SECRETS_MAX: usize = 256;
+use crate::undo::{LostData, UndoRecords};
 
 /// Sizes of some tables, over all namespaces.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -70,6 +72,9 @@ pub struct State {
     pub(crate) configured_secrets: Arc<Vec<[u8; 32]>>,
     /// The restore in progress.
     pub(crate) stage: Option<Arc<StagedRestore>>,
+    pub(crate) undo: Arc<UndoRecords>,
+    /// See [`State::take_lost_data`]. It is not replicated.
+    pub(crate) lost_data: Vec<(UndoEventV1, LostData)>,
 }
 
 /// The tables of one namespace.
@@ -200,6 +205,14 @@ impl State {
     /// Whether a namespace exists.
     pub fn has_namespace(&self, namespace: &str) -> bool {
         namespace == DEFAULT_NAMESPACE || self.spaces.contains_key(namespace)
+    }
+
+    /// Returns the index at which a namespace was created, if it exists. It is 0 for `default`.
+    pub fn namespace_created(&self, namespace: &str) -> Option<LogIndex> {
+        match namespace {
+            DEFAULT_NAMESPACE => Some(LogIndex::ZERO),
+            _ => self.space(namespace).namespace.as_ref().map(|row| row.create_index),
+        }
     }
 
     /// Whether there is a namespace other than `default`, or a namespace was changed or deleted

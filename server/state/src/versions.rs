@@ -36,3 +36,5 @@ pub(crate) const SESSIONS_WITHOUT_NODE: u32 = 13;
 pub(crate) const ADDRESS_DRAINS: u32 = 13;
 /// The status that a client gives its instance neither replaces nor ends an operator's drain.
 pub(crate) const STATUS_KEEPS_DRAIN: u32 = 13;
+/// Changes of keys, deletions of namespaces and restores are recorded for undo.
+pub(crate) const UNDO: u32 = 13;

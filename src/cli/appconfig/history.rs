@@ -1,4 +1,5 @@
-//! `appconfig history|diff|rollback`, and the same commands of `kv` for keys below a bound prefix.
+//! `appconfig history|diff|rollback`, and the same commands of `kv`. Keys outside of bound prefixes are
+//! left to [`KeyHistory`].
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use super::{COMMENT, DRY_RUN, OVERRIDE, VARIANT, YES, approval, confirm, display
 use crate::client::parse;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
+use crate::kv::history::KeyHistory;
 use crate::session::{FORMAT, wants_json};
 use crate::{Command, CommandResult, Failure};
 
@@ -94,31 +96,39 @@ With -at, and an app or a name that ends with /, it rolls back all these files i
     Command {
         name: "kv history",
         summary: "Lists the earlier values of a key, newest first.
-Keys have a history once muster appconfig bind has bound their prefix.",
+Servers keep them for a day, within a limit in bytes. It needs the permission to write the key.
+Below a prefix of muster appconfig bind, it lists the releases of the key's file.",
         arguments: "<key>",
         flags: || vec![FORMAT],
         client: true,
         run: |given| {
             let ([key], api) = (arguments(given, ["<key>"])?, AppConfigApi::new(given)?);
-            history(&api, &file_of_key(&api, key, false)?)
+            match file_of_key(&api, key, false)? {
+                Some(file) => history(&api, &file),
+                None => KeyHistory::new(given, key)?.list(),
+            }
         },
     },
     Command {
         name: "kv diff",
-        summary: "Shows the difference between two values of a key that has a history.
-Without options, it shows the last change. With a value (@file, or - for stdin), that is the new side.",
+        summary: "Shows the difference between two values of a key.
+Without options, it shows the last change. With a value (@file, or - for stdin), that is the new side.
+-from and -to take the numbers that kv history shows.",
         arguments: "<key> [<value>]",
         flags: || [SIDES, &[FORMAT]].concat(),
         client: true,
         run: |given| {
             let ([key], value) = arguments_and_optional(given, ["<key>"])?;
             let api = AppConfigApi::new(given)?;
-            diff(&api, &file_of_key(&api, key, false)?, value)
+            match file_of_key(&api, key, false)? {
+                Some(file) => diff(&api, &file, value),
+                None => KeyHistory::new(given, key)?.diff(value),
+            }
         },
     },
     Command {
         name: "kv rollback",
-        summary: "Restores an earlier value of a key that has a history.
+        summary: "Restores an earlier value of a key. -to takes a number that kv history shows.
 With -at and a prefix that ends with /, it restores all keys of the prefix in one step.
 
     muster kv rollback config/shop/limit
@@ -129,8 +139,9 @@ With -at and a prefix that ends with /, it restores all keys of the prefix in on
         run: |given| {
             let ([key], api) = (arguments(given, ["<key>"])?, AppConfigApi::new(given)?);
             match file_of_key(&api, key, true)? {
-                file if is_folder(&file.name) => roll_back_all(&api, &file.app, &file.name),
-                file => roll_back_file(&api, &file),
+                Some(file) if is_folder(&file.name) => roll_back_all(&api, &file.app, &file.name),
+                Some(file) => roll_back_file(&api, &file),
+                None => KeyHistory::new(given, key)?.roll_back(time(given)?),
             }
         },
     },
@@ -141,19 +152,22 @@ fn is_folder(name: &str) -> bool {
     name.is_empty() || name.ends_with('/')
 }
 
-/// Returns the file that has the history of a key. Its name is empty for the bound prefix itself.
-fn file_of_key(api: &AppConfigApi, key: &str, allows_prefix: bool) -> Result<FileName, Failure> {
+/// Returns the file to which a key is bound. Its name is empty for the bound prefix itself.
+fn file_of_key(
+    api: &AppConfigApi,
+    key: &str,
+    allows_prefix: bool,
+) -> Result<Option<FileName>, Failure> {
     let key = key.strip_prefix('/').unwrap_or(key);
     let response = api.call(Method::GET, ("bound", key), &[], None)?;
     if response.status == StatusCode::NOT_FOUND {
-        let advice = "muster appconfig bind <app> <prefix> starts one for all keys with a prefix";
-        return Err(format!("{key} has no history; {advice}").into());
+        return Ok(None);
     }
     match api::json::<FileName>(response)? {
         file if is_folder(&file.name) && !allows_prefix => {
             Err(format!("{key} is a prefix; name one of its keys").into())
         }
-        file => Ok(file),
+        file => Ok(Some(file)),
     }
 }
 

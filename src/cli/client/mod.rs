@@ -194,6 +194,14 @@ impl ApiClient {
         self.query.retain(|(parameter, _)| parameter != "dc" && parameter != "stale");
     }
 
+    /// Returns the datacenter that the requests name.
+    pub(crate) fn named_datacenter(&self) -> Option<&str> {
+        self.query
+            .iter()
+            .find(|(name, value)| name == "dc" && !value.is_empty())
+            .map(|(_, value)| &**value)
+    }
+
     /// Returns whether requests have the value of `-stale`.
     pub(crate) fn is_stale(&self) -> bool {
         self.query.iter().any(|(parameter, _)| parameter == "stale")

@@ -131,8 +131,14 @@ impl<'a> ApiRequest<'a> {
         Ok((head, Some(ResponseStream::new(response, self.time_max))))
     }
 
-    /// Sends the request with a file as its body, whose `beginning` has been read already.
-    pub async fn upload(self, beginning: Vec<u8>, file: File) -> ApiResult<ApiResponse> {
+    /// Sends the request with a file as its body, whose `beginning` has been read already. `count` gets the
+    /// size of each part.
+    pub async fn upload(
+        self,
+        beginning: Vec<u8>,
+        file: File,
+        count: impl Fn(u64) + Send + 'static,
+    ) -> ApiResult<ApiResponse> {
         let connections = &self.client.connections;
         // The file can be sent only once, so another request finds an agent that runs.
         if connections.count() > 1 {
@@ -144,6 +150,7 @@ impl<'a> ApiRequest<'a> {
             Ok::<_, io::Error>((read > 0).then(|| (part.freeze(), file)))
         });
         let parts = stream::iter([Ok(Bytes::from(beginning))]).chain(parts);
+        let parts = parts.inspect(move |part| count(part.as_ref().map_or(0, |it| it.len() as u64)));
         let agent = connections.current();
         match self.build(agent).body(Body::wrap_stream(parts)).send().await {
             Ok(response) => self.receive(agent, response).await,

@@ -21,6 +21,24 @@ impl Progress {
         Self::new(ProgressBar::no_length(), what, "{msg} {pos}")
     }
 
+    /// Creates a progress bar for bytes, or a counter if their number is unknown.
+    pub fn bytes(what: &'static str, total: Option<u64>) -> Self {
+        match total {
+            Some(total) => Self::new(
+                ProgressBar::new(total),
+                what,
+                "{msg} {bar:30} {bytes}/{total_bytes}, {elapsed}",
+            ),
+            None => Self::new(ProgressBar::no_length(), what, "{msg} {bytes}, {elapsed}"),
+        }
+    }
+
+    /// Returns a function that does what [`Progress::add`] does.
+    pub fn counter(&self) -> impl Fn(u64) + Send + 'static {
+        let bar = self.bar.clone();
+        move |more| bar.inc(more)
+    }
+
     fn new(bar: ProgressBar, what: &'static str, template: &str) -> Self {
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style);

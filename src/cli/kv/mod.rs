@@ -1,5 +1,6 @@
 //! `kv get`, `kv put`, `kv delete`.
 
+pub(super) mod history;
 mod import;
 mod json_list;
 pub(super) mod queue;
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use self::tree::KeyTree;
-use super::client::{self, BlockingClient, parse};
+use super::client::{self, ApiResponse, BlockingClient, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};
 use super::session::{FORMAT, wants_json};
@@ -370,7 +371,9 @@ fn delete(given: &ParsedArgs) -> CommandResult {
         (_, true) => &[("cas", &index)],
         _ => &[],
     };
-    let answer = BlockingClient::new(given)?.ok(Method::DELETE, &path(key), query, None);
+    let agent = BlockingClient::new(given)?;
+    let answer =
+        agent.call(Method::DELETE, &path(key), query, None).and_then(ApiResponse::accepted);
     let answer = answer.map_err(|error| {
         verbatim(match (recurse, cas) {
             (true, _) => format!("Error! Did not delete prefix {key}: {error}"),
@@ -378,11 +381,12 @@ fn delete(given: &ParsedArgs) -> CommandResult {
             _ => format!("Error deleting key {key}: {error}"),
         })
     })?;
-    if !answer.starts_with(b"true") {
+    if !answer.body.starts_with(b"true") {
         return Err(consul_error(format!("Did not delete key {key}: CAS failed")));
     }
     if recurse {
         out::line(format!("Success! Deleted keys with prefix: {key}"));
+        crate::undo::hint(&agent, &answer);
     } else {
         out::line(format!("Success! Deleted key: {key}"));
     }

@@ -1,7 +1,8 @@
-//! `snapshot save`, `restore`, `inspect` and `decode`: snapshots of the cluster's entire state.
+//! `snapshot save`, `restore`, `list`, `inspect` and `decode`: snapshots of the cluster's entire state.
 
 mod decode;
 mod inspect;
+mod restore;
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -11,13 +12,11 @@ use std::path::{Path, PathBuf};
 use cli::client::BlockingClient;
 use cli::client::identity::AgentIdentity;
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
+use cli::console::progress::Progress;
 use cli::console::{input, out};
 use cli::{Command, CommandResult, Failure};
-use reqwest::Method;
 use rt::os;
-use server::raft::archive::{
-    self, ArchiveError, ArchiveMeta, BlockConsumer, ChecksumsOnly, RowCounter,
-};
+use server::raft::archive::{self, ArchiveError, ArchiveMeta, BlockConsumer, ChecksumsOnly};
 
 static SAVE: &[Flag] = &[flag(
     "append-filename",
@@ -25,7 +24,7 @@ static SAVE: &[Flag] = &[flag(
     "Add to the file name, before its extension: version, dc, or version,dc.",
 )];
 
-pub(super) const COMMANDS: [Command; 4] = [
+pub(super) const COMMANDS: [Command; 5] = [
     Command {
         name: "snapshot decode",
         summary: "Verifies a snapshot and prints its nodes, services, checks, sessions and keys as \
@@ -44,14 +43,28 @@ pub(super) const COMMANDS: [Command; 4] = [
         run: inspect::run,
     },
     Command {
-        name: "snapshot restore",
-        summary: "Replaces the cluster's entire state with a snapshot.
-It warns of servers that lack a master key for the snapshot's secret files.
-It also warns if the snapshot is from another datacenter, and then asks on a terminal.",
-        arguments: "<file | ->",
-        flags: || vec![input::YES],
+        name: "snapshot list",
+        summary: "Lists the scheduled snapshots of all servers, newest first.
+snapshot restore takes their names.",
+        arguments: "",
+        flags: || vec![cli::FORMAT],
         client: true,
-        run: restore,
+        run: restore::list,
+    },
+    Command {
+        name: "snapshot restore",
+        summary: "Replaces the cluster's entire state with a snapshot. muster undo takes that back.
+With -namespace or -prefix, it only brings back what is missing there, and leaves everything else.
+It warns of servers that lack a master key for the snapshot's secret files. It also warns if the
+snapshot is from another datacenter, or from another cluster while this one has data, and then
+asks on a terminal.
+
+    muster snapshot restore state.snap
+    muster snapshot restore -prefix=app/ muster-1798800000000-48211.snap",
+        arguments: "<file | - | scheduled snapshot>",
+        flags: || restore::FLAGS.to_vec(),
+        client: true,
+        run: restore::run,
     },
     Command {
         name: "snapshot save",
@@ -215,6 +228,7 @@ struct TeeReader<R, W> {
     from: R,
     into: W,
     failed: Option<TeeError>,
+    progress: Progress,
 }
 
 enum TeeError {
@@ -224,7 +238,7 @@ enum TeeError {
 
 impl<R: Read, W: Write> TeeReader<R, W> {
     fn new(from: R, into: W) -> Self {
-        Self { from, into, failed: None }
+        Self { from, into, failed: None, progress: Progress::bytes("Saving", None) }
     }
 
     /// Copies the rest of the input. Fails if any part could not be read or written.
@@ -253,6 +267,7 @@ impl<R: Read, W: Write> Read for TeeReader<R, W> {
         self.into.write_all(&buffer[..length]).inspect_err(|error| {
             self.failed = Some(TeeError::Writing(error.to_string()));
         })?;
+        self.progress.add(length as u64);
         Ok(length)
     }
 }
@@ -285,62 +300,6 @@ fn renamed(path: &Path, parts: &[String]) -> PathBuf {
         name.push(extension);
     }
     path.with_file_name(name)
-}
-
-fn restore(given: &ParsedArgs) -> CommandResult {
-    let path = source(given)?;
-    let failed = |error: io::Error| format!("cannot open snapshot {}: {error}", path.display());
-    let file = os::open_input(&path).map_err(failed)?;
-    let beginning = input::beginning(&file, archive::BEGINNING_BYTES).map_err(failed)?;
-    archive::check_beginning(&beginning).map_err(|error| unusable(&path, &error))?;
-    let agent = BlockingClient::new(given)?;
-    if let Some(origin) = ArchiveMeta::from_beginning(&beginning).and_then(|meta| meta.datacenter) {
-        confirm_datacenter(given, &agent, &origin)?;
-    }
-
-    agent.run(agent.request(Method::PUT, ARCHIVE).upload(beginning, file))?.accepted()?;
-    out::line("Restored snapshot");
-    if !cli::doctor::warn_of_missing_master_keys(&agent, |_| true) {
-        warn_of_unchecked_keys(&path);
-    }
-    Ok(())
-}
-
-/// Warns if a snapshot from `origin` would replace the data of another datacenter, and asks on a
-/// terminal.
-fn confirm_datacenter(given: &ParsedArgs, agent: &BlockingClient, origin: &str) -> CommandResult {
-    let named = given.get("datacenter").filter(|name| !name.is_empty()).map(str::to_owned);
-    // The token may lack `agent:read`. This list needs no permission, and begins with the nearest.
-    let nearest =
-        || agent.get::<Vec<String>>("/v1/catalog/datacenters", &[]).ok()?.into_iter().next();
-    let target = named.or_else(|| Some(AgentIdentity::of(agent).ok()?.datacenter)).or_else(nearest);
-    let Some(target) = target.filter(|name| !name.eq_ignore_ascii_case(origin)) else {
-        return Ok(());
-    };
-
-    out::error(format!("warning: the snapshot is from the datacenter {origin}, not from {target}"));
-    let declines =
-        if given.rest == [STDIO] { input::user_declines_after_input } else { input::user_declines };
-    if !given.is("yes") && declines(&format!("Replace all data of {target} with it?")) {
-        return Err("nothing was restored".into());
-    }
-    Ok(())
-}
-
-/// Says which master keys the servers need, if they could not be asked. That is usual, because the
-/// restore has replaced all tokens.
-fn warn_of_unchecked_keys(path: &Path) {
-    // A pipe cannot be read a second time.
-    let summary = path.is_file().then(|| read(path, RowCounter::new(|_, _| {})).ok()).flatten();
-    let needed = match summary.map(|summary| summary.master_keys) {
-        Some(ids) if ids.is_empty() => return,
-        Some(ids) => format!("the master keys {}", ids.join(", ")),
-        None => "their master keys".to_owned(),
-    };
-    out::error(format!(
-        "warning: secret files of the snapshot need {needed}, and not all servers could be checked \
-         for these; run muster doctor with a token from the snapshot"
-    ));
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@
 //! | [`telemetry`] | names of metrics, and the systems that they are sent to |
 //! | [`tunables`] | numbers that a reload changes while other tasks use them |
 //! | [`schedule`] | `snapshot_schedule` |
+//! | [`undo`] | `undo` |
 //! | [`ui`] | `ui_config`: the web UI |
 //! | [`wan`] | several datacenters: the WAN pool and the addresses for other datacenters |
 //! | [`znode_services`] | `znode_services`: Dubbo and Curator in the catalog |
@@ -63,6 +64,7 @@ mod telemetry;
 mod tls;
 mod tunables;
 mod ui;
+mod undo;
 mod wan;
 mod znode_services;
 

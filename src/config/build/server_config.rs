@@ -35,6 +35,7 @@ pub(super) fn read(
     let session_grace_period = session_grace_period(tree)?;
     let snapshot_schedule = schedule::read(tree, role.server)?;
     warnings.extend(snapshot_schedule.as_ref().and_then(schedule::folder_warning));
+    let undo = super::undo::read(tree)?;
     let znode_services = znode_services::read(tree, role.server)?;
     let connect = connect::read(tree, warnings)?;
     if !role.server {
@@ -66,6 +67,7 @@ pub(super) fn read(
         autopilot: autopilot(tree)?,
         connect,
         snapshot_schedule,
+        undo,
         znode_services,
         grpc_port: ports.grpc,
         acl: acl::server(tree, node)?,

@@ -315,6 +315,7 @@ impl World {
             audit: None,
             master_keys: Default::default(),
             snapshot_schedule: None,
+            undo: Default::default(),
             agent_facts: Default::default(),
             znode_services: Vec::new(),
         }

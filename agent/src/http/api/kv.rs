@@ -9,6 +9,7 @@ use model::rpc::{Body, KvWrite, Op};
 use model::text::duration::quote;
 use model::{LogIndex, Name, api};
 
+use super::undo::with_write_index;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::request::options::{Options, name, parse_u64};
@@ -224,11 +225,14 @@ async fn send_write(
     options: &Options,
     write: KvWrite,
 ) -> Result<ApiResponse, ApiError> {
-    match call.send(options, Op::Kv(write)).await?.body {
-        Body::Bool(held) => Ok(ApiResponse::bool(held)),
-        Body::Done => Ok(ApiResponse::bool(true)),
-        _ => Err(unexpected_reply()),
-    }
+    let is_tree = matches!(write, KvWrite::DeleteTree { .. });
+    let reply = call.send(options, Op::Kv(write)).await?;
+    let response = match reply.body {
+        Body::Bool(held) => ApiResponse::bool(held),
+        Body::Done => ApiResponse::bool(true),
+        _ => return Err(unexpected_reply()),
+    };
+    Ok(if is_tree { with_write_index(response, reply.meta.index) } else { response })
 }
 
 fn refuse_conflict(call: &Call, names: &[&str]) -> Result<(), ApiError> {

@@ -61,6 +61,7 @@ mod stream;
 mod traffic;
 mod txn;
 mod ui;
+mod undo;
 mod znodes;
 
 use std::sync::Arc;
@@ -103,6 +104,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         namespaced(search::routes()),
         namespaced(session::routes()),
         snapshot::routes(),
+        undo::routes(),
         in_any_namespace(status::routes()),
         namespaced(stream::routes()),
         namespaced(traffic::routes()),

@@ -10,6 +10,7 @@ use model::namespace::check_name;
 use model::row::NamespaceV1;
 use model::rpc::{Body, Op};
 
+use super::undo::with_write_index;
 use crate::http::call::{Call, decode_failed, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -86,12 +87,13 @@ async fn write(call: &Call, command: NamespaceCommandV1) -> Result<ApiResponse, 
     command.check().map_err(ApiError::BadRequest)?;
     let name = Name::clone(command.name());
     let creates = matches!(command, NamespaceCommandV1::Create(_));
-    match call.send(&options, Op::NamespaceWrite(Box::new(command))).await?.body {
+    let reply = call.send(&options, Op::NamespaceWrite(Box::new(command))).await?;
+    match reply.body {
         // The list is empty if another client has deleted the namespace again.
         Body::Namespaces(rows) => {
             rows.first().map(|row| one(row)).ok_or_else(|| ApiError::NotFound(missing(&name)))
         }
-        Body::Bool(true) => Ok(ApiResponse::bool(true)),
+        Body::Bool(true) => Ok(with_write_index(ApiResponse::bool(true), reply.meta.index)),
         Body::Bool(false) if creates => {
             Err(ApiError::BadRequest(format!("Namespace \"{name}\" already exists")))
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::stream;
 use model::rpc::{Consistency, Op, Request};
 
+use super::undo::with_write_index;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -31,6 +32,6 @@ async fn save(call: Call) -> Result<ApiResponse, ApiError> {
 async fn restore(call: Call) -> Result<ApiResponse, ApiError> {
     let request = request(&call, Op::SnapshotRestore)?;
     // `stream` returns a reply and a stream of data. For a restore, the stream is empty.
-    let (_, _rest) = call.context.backend.stream(request, call.upload()).await?;
-    Ok(ApiResponse::empty())
+    let (reply, _rest) = call.context.backend.stream(request, call.upload()).await?;
+    Ok(with_write_index(ApiResponse::empty(), reply.meta.index))
 }

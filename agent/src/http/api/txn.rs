@@ -7,6 +7,7 @@ use model::api::input::{self, InputError};
 use model::rpc::{Op, TxnOp};
 use model::txn::{OPERATIONS_MAX, TxnOpV1, TxnOutcomeV1};
 
+use super::undo::with_write_index;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -40,7 +41,7 @@ async fn txn(mut call: Call) -> Result<ApiResponse, ApiError> {
     let answer = api::txn::answer(&outcome, dc, &call.namespace, meta);
     let answer = ApiResponse::json(answer).status(status);
     if write {
-        return Ok(answer);
+        return Ok(with_write_index(answer, reply.meta.index));
     }
     // Add the headers of a read, except the index: a transaction cannot block, so clients need no
     // index.

@@ -2,16 +2,13 @@
 //! like configuration files. All others fail then, because programs coordinate through them.
 
 use bytes::Bytes;
-use model::row::KvV1;
+use model::row::{KvV1, is_lock_key};
 use model::rpc::{Body, Consistency, Op, Reply};
 
 use super::cached::CacheStatus;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
-
-/// The flags with which Consul's clients mark the keys of locks and of semaphores.
-const LOCK_FLAGS: [u64; 2] = [0x2ddc_cbc0_58a5_0c18, 0xe0f6_9a2b_aa41_4de0];
 
 impl Call {
     /// Reads the key or prefix in the path. `op` builds the operation for it; a ready operation would
@@ -71,10 +68,9 @@ impl Call {
     }
 }
 
-/// Whether an answer has a key that is or was used as a lock. Those of etcd have a lease.
+/// Whether an answer has a key that is or was used as a lock.
 fn has_lock(body: &Body) -> bool {
-    let is_lock =
-        |row: &KvV1| row.lock_index > 0 || row.lease.is_some() || LOCK_FLAGS.contains(&row.flags);
+    let is_lock = |row: &KvV1| is_lock_key(row.flags, row.lock_index, row.lease);
     match body {
         Body::KvEntry(row) => row.as_deref().is_some_and(is_lock),
         Body::KvEntries(rows) => rows.iter().any(|row| is_lock(row)),

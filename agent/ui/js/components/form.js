@@ -200,7 +200,7 @@ function labelled(form, options, input) {
  * @param {string} options.title
  * @param {Child} options.text consequences of the action
  * @param {string} options.action text of the button
- * @param {string} [options.typed] a name that the user must type, if the action cannot be undone
+ * @param {string} [options.typed] a name that the user must type, if the action destroys much
  * @param {() => Promise<unknown>} options.run
  * @returns {Promise<boolean>} whether the action was carried out
  */

@@ -12,11 +12,14 @@ const SHOWN_ERROR = 15_000;
 let messages = [];
 let lastId = 0;
 
-/** @param {Child} content */
-export function toast(content, { isError = false } = {}) {
+/**
+ * @param {Child} content
+ * @param {{ isError?: boolean, shown?: number }} [options] `shown` is in milliseconds
+ */
+export function toast(content, { isError = false, shown = isError ? SHOWN_ERROR : SHOWN } = {}) {
   const id = (lastId += 1);
   messages = [...messages.slice(-2), { id, content, isError }];
-  setTimeout(() => remove(id), isError ? SHOWN_ERROR : SHOWN);
+  setTimeout(() => remove(id), shown);
   redraw();
 }
 

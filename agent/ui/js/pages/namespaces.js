@@ -2,6 +2,7 @@
 
 import { pathOf } from '../address.js';
 import { agent } from '../agent.js';
+import * as api from '../api.js';
 import { account } from '../components/account.js';
 import { FieldError, askForm, confirm, field } from '../components/form.js';
 import { heading } from '../components/heading.js';
@@ -9,7 +10,7 @@ import { icon } from '../components/icon.js';
 import { action, menu } from '../components/menu.js';
 import { permitted } from '../components/permitted.js';
 import { loaded } from '../components/state.js';
-import { toast } from '../components/toast.js';
+import { announceDeletion, writeIndex } from '../components/undo.js';
 import { cached, h } from '../dom.js';
 import { DEFAULT_NAMESPACE, namespaceTitle, setNamespaces } from '../namespaces.js';
 import { isOffered } from '../rights.js';
@@ -46,15 +47,18 @@ export default function namespaces(page) {
 
   /** @param {string} name */
   async function remove(name) {
+    let index = 0;
     const isDone = await confirm(page, {
       title: say.removeTitle(namespaceTitle(name)),
       text: say.removeText,
       action: say.remove,
       typed: name,
-      run: () => page.remove('/v1/namespace/', { name }),
+      run: async () => {
+        index = writeIndex(await api.remove('/v1/namespace/', { name, query: page.query({}) }));
+      },
     });
     if (!isDone) return;
-    toast(say.removed(name));
+    announceDeletion(page, say.removed(name), index, () => list.refresh());
     list.refresh();
     if (name === page.selectedNamespace) page.select(DEFAULT_NAMESPACE, ['namespaces']);
   }

@@ -63,8 +63,8 @@ export const say = texts({
   }),
   removeFolder: { en: 'Delete folder', zh: '删除文件夹' },
   removeFolderText: (/** @type {number} */ count) => ({
-    en: [h('strong', plural(count, '# key', '# keys')), ' will be deleted, with all folders inside. This cannot be undone.'],
-    zh: ['将删除 ', h('strong', `${number(count)} 个键`), '，包括其中的所有文件夹。此操作无法撤销。'],
+    en: [h('strong', plural(count, '# key', '# keys')), ' will be deleted, with all folders inside.'],
+    zh: ['将删除 ', h('strong', `${number(count)} 个键`), '，包括其中的所有文件夹。'],
   }),
   removeKeys: (/** @type {number} */ count) => ({ en: plural(count, 'Delete # key', 'Delete # keys'), zh: `删除 ${number(count)} 个键` }),
   moreKeys: (/** @type {number} */ count) => ({
@@ -121,10 +121,10 @@ export const say = texts({
   renamed: (/** @type {string} */ name) => ({ en: `The new name is ${name}`, zh: `新名称为 ${name}` }),
   remove: { en: 'Delete', zh: '删除' },
   removeTitle: (/** @type {string} */ name) => ({ en: `Delete ${name}`, zh: `删除 ${name}` }),
-  removeText: { en: 'The key and its value will be deleted. This cannot be undone.', zh: '将删除此键及其值。此操作无法撤销。' },
+  removeText: { en: 'The key and its value will be deleted.', zh: '将删除此键及其值。' },
   removeLocked: {
-    en: 'This key is locked, and its holder will lose the lock. The value will be deleted, too. This cannot be undone.',
-    zh: '此键已被锁定，删除后持有者将失去该锁，值也会被删除。此操作无法撤销。',
+    en: 'This key is locked, and its holder will lose the lock. The value will be deleted, too.',
+    zh: '此键已被锁定，删除后持有者将失去该锁，值也会被删除。',
   },
   removed: (/** @type {string} */ name) => ({ en: `${name} is deleted`, zh: `${name} 已删除` }),
   notDeleted: {

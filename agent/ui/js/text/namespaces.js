@@ -27,8 +27,8 @@ export const say = texts({
   remove: { en: 'Delete', zh: '删除' },
   removeTitle: (/** @type {string} */ name) => ({ en: `Delete namespace ${name}`, zh: `删除命名空间 ${name}` }),
   removeText: {
-    en: 'All its files with their history, its keys, znodes and services will be deleted. This cannot be undone.',
-    zh: '将删除其中的所有配置文件及历史、键、Znode 和服务。此操作无法撤销。',
+    en: 'All its files with their history, its keys, znodes and services will be deleted.',
+    zh: '将删除其中的所有配置文件及历史、键、Znode 和服务。',
   },
   removed: (/** @type {string} */ name) => ({ en: `${name} is deleted`, zh: `${name} 已删除` }),
 });

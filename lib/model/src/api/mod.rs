@@ -45,3 +45,4 @@ pub mod sizes;
 mod syntax;
 pub mod txn;
 pub mod ui;
+pub mod undo;

@@ -7,6 +7,7 @@ use crate::etcd_auth::EtcdAuthErrorV1;
 use crate::id::NodeId;
 use crate::range::{RangeRejectionV1, RangeTxnOutcomeV1};
 use crate::txn::TxnOutcomeV1;
+use crate::undo::UndoReportV1;
 use crate::znode::ZnodeOutcomeV1;
 
 /// Result of applying a command, returned to the caller.
@@ -26,6 +27,8 @@ pub enum Outcome {
     RangeTxn(Box<RangeTxnOutcomeV1>),
     /// Result of a command for znodes or a session of ZooKeeper.
     Znode(Box<ZnodeOutcomeV1>),
+    /// What a command of undo has changed and skipped.
+    Undo(Box<UndoReportV1>),
 }
 
 /// Reasons for rejecting a command. The error texts are Consul's, because clients match them.

@@ -12,6 +12,7 @@ use crate::instance::{InstanceChangeV1, InstanceStatementV1};
 use crate::range::{RangeStepV1, RangeTxnV1};
 use crate::traffic::TrafficCommandV1;
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
+use crate::undo::UndoCommandV1;
 use crate::znode::{ZnodeCommandV1, ZnodeStepV1};
 
 /// State version of the commands that the previous release has. A new command states a higher one.
@@ -130,6 +131,7 @@ impl Command {
                 ("statements about instances", RELEASED, payload)
             }
             Command::ZnodeV1(write) => ("znodes", RELEASED, write.payload()),
+            Command::UndoV1(command) => ("undo", 13, command.payload()),
             Command::NamespaceV1(_) => ("namespace", RELEASED, NO_PAYLOAD),
             Command::AppConfigV1(write) => ("application configuration", RELEASED, write.payload()),
         };
@@ -182,6 +184,16 @@ impl AppCommandV1 {
         let growth =
             if self.only_removes() { DataGrowth::Negligible } else { DataGrowth::ClientData };
         (crate::wire::encoded_length(self), growth)
+    }
+}
+
+impl UndoCommandV1 {
+    fn payload(&self) -> Payload {
+        match self {
+            Self::Configure(_) | Self::Expire | Self::Erase | Self::Recover(..) => NO_PAYLOAD,
+            Self::TakeBack(_) => (0, DataGrowth::ClientData),
+            Self::RollBack(rollback) => (rollback.key.len(), DataGrowth::ClientData),
+        }
     }
 }
 

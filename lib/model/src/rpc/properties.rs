@@ -6,6 +6,7 @@ use crate::config_entry::ConfigEntryRead;
 use crate::history::HistoryOp;
 use crate::instance::InstanceOp;
 use crate::traffic::TrafficOp;
+use crate::undo::UndoOp;
 use crate::znode::ZnodeOp;
 
 /// The properties of an [`Op`].
@@ -89,8 +90,8 @@ impl Op {
             | Op::LeaseRenew { .. }
             | Op::LeaseRevoke { .. }
             | Op::DeregisterEverywhere { .. } => WRITE,
-            // Neither can be retried, so they need nothing that a write gets.
-            Op::SnapshotRestore | Op::EventFire(_) => OTHER,
+            // None of these changes can be retried, so they need nothing that a write gets.
+            Op::SnapshotRestore | Op::EventFire(_) | Op::Undo(_) => OTHER,
             Op::KvGet { .. }
             | Op::KvList { .. }
             | Op::KvKeys { .. }
@@ -132,6 +133,13 @@ impl Op {
     /// Whether only the reply has a body, so that the request can be sent again.
     pub fn is_download(&self) -> bool {
         matches!(self, Op::SnapshotSave | Op::KvExport { .. })
+            || matches!(self, Op::Undo(op) if matches!(**op, UndoOp::Download(_)))
+    }
+
+    /// Whether the reply comes only after a whole archive may have been restored.
+    pub fn may_restore(&self) -> bool {
+        matches!(self, Op::SnapshotRestore)
+            || matches!(self, Op::Undo(op) if matches!(**op, UndoOp::Run { .. }))
     }
 
     /// Whether the operation only restarts the timers of sessions or leases.

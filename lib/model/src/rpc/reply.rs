@@ -26,6 +26,7 @@ use crate::row::{
 };
 use crate::traffic::QuotaGrant;
 use crate::txn::TxnOutcomeV1;
+use crate::undo::UndoReply;
 use crate::znode::ZnodeReply;
 
 use super::{AgentCertificate, CatalogLease, Consistency, RpcError};
@@ -225,6 +226,8 @@ pub enum Body {
     NodeCopies(Box<NodeCopies>),
     /// `KvExport`: the number of keys that follow.
     KvExport(u64),
+    /// `Undo`.
+    Undo(Box<UndoReply>),
 }
 
 /// Number of rows above which finding, encoding or freeing them takes more than about a millisecond.

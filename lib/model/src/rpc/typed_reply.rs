@@ -32,6 +32,7 @@ use crate::row::{
     PreparedQueryV1, ServiceV1, SessionV1, TrafficRulesV1,
 };
 use crate::txn::TxnOutcomeV1;
+use crate::undo::{KeyVersions, ServerFiles, SnapshotList, UndoOverview, UndoReply, UndoReportV1};
 use crate::znode::ZnodeReply;
 
 /// A node with its services, which are sorted by id.
@@ -115,6 +116,7 @@ contents!(boxed Body {
     LockQueue(LockQueue),
     RangeTxn(RangeTxnOutcomeV1),
     ServerStatus(ServerStatus),
+    Undo(UndoReply),
     Znode(ZnodeReply),
 });
 
@@ -144,6 +146,14 @@ contents!(ConnectReply {
 
 contents!(DiagnosisReply {
     Report(Arc<ServerFacts>),
+});
+
+contents!(UndoReply {
+    Files(ServerFiles),
+    Overview(UndoOverview),
+    Report(UndoReportV1),
+    Snapshots(SnapshotList),
+    Versions(KeyVersions),
 });
 
 #[cfg(test)]

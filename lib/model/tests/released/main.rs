@@ -40,6 +40,7 @@ mod diagnosis;
 mod namespace;
 mod range;
 mod traffic;
+mod undo;
 mod users;
 mod znodes;
 
@@ -451,6 +452,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(connect::ops())
         .chain(namespace::ops())
         .chain(traffic::ops())
+        .chain(undo::ops())
         .chain(diagnosis::ops())
         .chain(clients::ops())
         .chain(znodes::ops())
@@ -478,6 +480,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(connect::bodies())
         .chain(namespace::bodies())
         .chain(traffic::bodies())
+        .chain(undo::bodies())
         .chain(diagnosis::bodies())
         .chain(clients::bodies())
         .chain(znodes::bodies())
@@ -508,6 +511,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(connect::commands())
         .chain(namespace::commands())
         .chain(traffic::commands())
+        .chain(undo::commands())
         .chain(clients::commands())
         .chain(znodes::commands())
         .chain(range::commands())

@@ -452,11 +452,11 @@ impl ClientInner {
             }
             request.hold_ms = rt::millis(hold);
             let first = encode_request(&request, false);
-            let limit = match request.op {
+            let limit = match request.op.may_restore() {
                 // The server answers only after it has received, checked and restored the whole
                 // archive.
-                Op::SnapshotRestore => ARCHIVE_TIME_MAX,
-                _ => hold + ANSWER_GRACE,
+                true => ARCHIVE_TIME_MAX,
+                false => hold + ANSWER_GRACE,
             };
             let opening =
                 self.pool.stream(address, Channel::Rpc, method::STREAM, first, body, limit);

@@ -19,6 +19,7 @@ use model::rpc::{
 };
 use model::traffic::{TrafficCommandV1, TrafficOp};
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, TxnOpV1};
+use model::undo::UndoOp;
 use model::{EventId, Name, NodeId, QueryId};
 
 use super::*;
@@ -151,7 +152,14 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         }
         Op::AutopilotConfigure { .. } => (Needs::Write, Op::SnapshotSave),
         Op::SnapshotSave => (Needs::Write, Op::KvExport { prefix: "a".into() }),
-        Op::KvExport { .. } => (Needs::Token, Op::SnapshotRestore),
+        Op::KvExport { .. } => (Needs::Token, UndoOp::Snapshots.into()),
+        Op::Undo(op) if **op == UndoOp::Snapshots => {
+            (Needs::Write, UndoOp::Versions { key: "a".into(), up_to: None, limit: 1 }.into())
+        }
+        Op::Undo(op) if matches!(**op, UndoOp::Versions { .. }) => {
+            (Needs::Write, UndoOp::List(None).into())
+        }
+        Op::Undo(_) => (Needs::Token, Op::SnapshotRestore),
         Op::SnapshotRestore => (Needs::Write, Op::Txn(vec![])),
         Op::Txn(_) => (Needs::Token, Op::ConnectRoots),
         Op::ConnectRoots => (Needs::Nothing, Op::Coordinates),

@@ -8,11 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream;
+use model::Name;
 use model::backend::ByteStream;
 use model::rpc::{ARCHIVE_TIME_MAX, Body, Consistency, Op, Reply, Request, RpcError};
 use net::retry_pause;
 use tokio::time::Instant;
 
+use super::acl::actor;
 use crate::datacenters::ReplyWithBody;
 use crate::endpoint::admission::AdmittedRequest;
 use crate::endpoint::forward::ANSWER_GRACE;
@@ -74,9 +76,9 @@ impl Endpoint {
         match way {
             RequestRoute::Forward(leader) => {
                 let (_, hold_ms) = time.left_ms(self.now());
-                let limit = match request.op {
-                    Op::SnapshotRestore => ARCHIVE_TIME_MAX,
-                    _ => Duration::from_millis(hold_ms) + ANSWER_GRACE,
+                let limit = match request.op.may_restore() {
+                    true => ARCHIVE_TIME_MAX,
+                    false => Duration::from_millis(hold_ms) + ANSWER_GRACE,
                 };
                 let request = Request { hold_ms, ..request.clone() };
                 self.parts.peers.exchange(leader, request, body, limit).await
@@ -94,6 +96,9 @@ impl Endpoint {
         if let Op::KvExport { prefix } = &request.op {
             return self.export_keys(request, prefix).await;
         }
+        if let Op::Undo(op) = &request.op {
+            return Box::pin(self.exchange_undo(request, op, body)).await;
+        }
 
         // A new leader first applies all earlier log entries, because they can contain tokens and
         // policies.
@@ -101,9 +106,9 @@ impl Endpoint {
             self.confirm(ReadConfirmation::Lease).await?;
         }
         // Authorise before reading any of the body.
-        self.authorize(request).await?;
+        let subject = self.authorize(request).await?;
         match request.op {
-            Op::SnapshotRestore => self.restore(body).await,
+            Op::SnapshotRestore => self.restore(body, actor(&subject)).await,
             _ => self.save(request.consistency).await,
         }
     }
@@ -151,8 +156,8 @@ impl Endpoint {
         Ok((Reply { meta: self.meta(index, consistency), body: Body::Done }, archive))
     }
 
-    async fn restore(&self, archive: ByteStream) -> ReplyWithBody {
-        let index = self.parts.consensus.restore(archive).await?;
+    async fn restore(&self, archive: ByteStream, actor: Name) -> ReplyWithBody {
+        let index = self.parts.consensus.restore(archive, actor).await?;
         let meta = self.meta(index, Consistency::Default);
         Ok((Reply { meta, body: Body::Done }, Box::pin(stream::empty())))
     }

@@ -280,7 +280,7 @@ fn question(request: &Request, op: DiagnosisOp) -> Request {
     }
 }
 
-async fn on_thread<T: Send + 'static>(
+pub(super) async fn on_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, RpcError> {
     tokio::task::spawn_blocking(work).await.map_err(|error| rejected(error.to_string()))

@@ -16,6 +16,7 @@
 //! | `import` | keys and revisions of a migration |
 //! | `archive` | operations with bodies: saving and restoring the state |
 //! | `key_export` | streams the keys with a prefix from one state |
+//! | `undo/` | takes back changes; restores parts of snapshots |
 //! | `certificate` | the certificate authority, for agents and services |
 //! | `connect` | reads and writes of the authority and of intentions |
 //! | `diagnosis` | the facts for `muster doctor`, see [`crate::diagnosis`] |
@@ -35,6 +36,7 @@ mod operator;
 pub(super) mod query;
 pub(super) mod range;
 mod search;
+mod undo;
 mod users;
 mod znode_logins;
 mod znode_pipeline;

@@ -39,6 +39,7 @@ use model::command::{
     AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, RetryV1,
 };
 use model::rpc::{Body, CoordinateUpdate, KvWrite, Op, Request, RpcError, RpcResult};
+use model::undo::UndoReply;
 use model::znode::ZnodeReply;
 use model::{AclId, DEFAULT_NAMESPACE, LogIndex, Name, NodeId, SessionId};
 
@@ -347,6 +348,7 @@ fn body_of(outcome: Outcome) -> Result<Body, RpcError> {
             Ok(AppReply::Written { outcome: *outcome, problems: Vec::new() }.into())
         }
         Outcome::Znode(outcome) => Ok(ZnodeReply::from(*outcome).into()),
+        Outcome::Undo(report) => Ok(UndoReply::Report(*report).into()),
         Outcome::Rejected(rejection) => Err(RpcError::Rejected(rejection)),
     }
 }

@@ -70,6 +70,10 @@ impl HistoryGuard {
         Self { us, log, clock, standing, adopted: Arc::default(), doubt: Arc::default() }
     }
 
+    pub(in crate::raft) fn id(&self) -> Option<net::HistoryId> {
+        self.log.history().own.as_ref().map(HistoryV1::id)
+    }
+
     pub(in crate::raft) fn standing(&self) -> HistoryStanding {
         self.standing.get()
     }

@@ -19,14 +19,16 @@ use model::command::{
     Command, Outcome, RESTORE_CHUNK_BYTES_MAX, RestoreChunkV1, RestoreCommitV1, RestoreId,
 };
 use model::rpc::RpcError;
-use model::{LogIndex, NodeId};
+use model::undo::{RecoveryV1, UndoCommandV1};
+use model::{DEFAULT_NAMESPACE, LogIndex, Name, NodeId};
 use sha2::{Digest as _, Sha256};
-use state::snapshot::SnapshotLoader;
+use state::State;
+use state::snapshot::{SnapshotLoader, dump};
 use state::stage::{STAGE_BYTES_MAX, frame};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::upload_pace::UploadPace;
-use crate::consensus::Proposal;
+use crate::consensus::{Proposal, StagedState};
 use crate::raft::membership::rejected;
 use crate::raft::replication::inbound::off;
 use crate::raft::storage::log::{ThreadMode, raft_directory};
@@ -34,8 +36,8 @@ use crate::raft::storage::snapshot::archive::{self, ArchiveError, ArchiveMeta};
 use crate::raft::types::{SnapshotMeta, StoredMembership};
 use crate::raft::{Node, errors, metrics};
 
-/// Size in bytes of the messages in which an archive is sent to the client.
-const MESSAGE_BYTES: usize = 256 << 10;
+/// Size in bytes of the messages in which an archive is sent to the client, or to the log.
+const MESSAGE_BYTES: usize = RESTORE_CHUNK_BYTES_MAX;
 /// Maximum number of messages in the queue between the connection and the thread that writes an
 /// archive.
 const MESSAGES_AHEAD: usize = 4;
@@ -44,33 +46,49 @@ const ARCHIVE_BYTES_MAX: u64 = STAGE_BYTES_MAX;
 /// Maximum number of archives created at the same time. Each of them keeps an old state in memory
 /// and occupies a thread.
 pub(in crate::raft) const ARCHIVES_MAX: usize = 4;
-/// Maximum number of chunks that are read ahead from the archive while earlier ones are being
-/// committed.
-const PIECES_AHEAD: usize = 2;
 /// Time limit for one chunk to be committed.
 const PROPOSE_MAX: Duration = Duration::from_secs(30);
 /// Delay before a proposal is retried, while the leader is overloaded or not ready yet.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
-/// A checked archive in an unnamed temporary file. The file disappears when the process ends.
-struct SpooledArchive {
-    file: File,
-    /// Total bytes of all chunks. `sha256` is the checksum of these bytes.
-    length: u64,
-    sha256: [u8; 32],
-    /// Version of the replicated state's format that the archive needs.
-    version: u32,
+/// The index and the outcome of a log entry.
+type Applied = Result<(LogIndex, Outcome), RpcError>;
+
+/// The entry that follows the chunks; see [`StagedState`].
+struct LastEntry {
+    actor: Name,
+    recovery: Option<(Name, RecoveryV1)>,
+}
+
+impl LastEntry {
+    fn proposal(self, commit: RestoreCommitV1) -> Proposal {
+        let Self { actor, recovery } = self;
+        match recovery {
+            None => Proposal { actor, ..proposal(Command::RestoreCommitV1(commit)) },
+            Some((namespace, recovery)) => {
+                let command = Command::UndoV1(Box::new(UndoCommandV1::Recover(commit, recovery)));
+                Proposal { namespace, actor, ..proposal(command) }
+            }
+        }
+    }
+}
+
+fn proposal(command: Command) -> Proposal {
+    let namespace = DEFAULT_NAMESPACE.into();
+    Proposal { namespace, retry: None, actor: "restore".into(), reason: Name::default(), command }
 }
 
 impl Node {
-    /// See [`crate::consensus::Consensus::archive`].
+    /// See [`crate::consensus::Consensus::archive_of`].
     pub(in crate::raft) fn archive(
         &self,
+        state: &State,
         datacenter: &str,
-    ) -> Result<(LogIndex, ByteStream), RpcError> {
+    ) -> Result<ByteStream, RpcError> {
         let permit = Arc::clone(&self.archives).try_acquire_owned().map_err(|_| RpcError::Busy)?;
-        let state = self.published.state();
-        let (index, applied) = (state.applied(), self.published.applied());
+        let state = state.for_archive();
+        let index = state.applied();
+        let applied = self.published.applied();
         let term = applied.map_or(0, |id| id.leader_id.term);
         let membership = metrics::look(&self.core, |metrics| {
             StoredMembership::clone(&metrics.membership_config)
@@ -94,30 +112,73 @@ impl Node {
         };
         let meta = SnapshotMeta { last_log_id: applied, last_membership: membership };
         let write = move |out: &mut dyn Write| archive::write(out, description, &meta, &state);
-        Ok((index, written(self.inbound.stepping, permit, write)?))
+        written(self.inbound.stepping, Some(permit), write)
     }
 
     /// See [`crate::consensus::Consensus::restore`].
     pub(in crate::raft) async fn restore(
         self: Arc<Self>,
         archive: ByteStream,
+        actor: Name,
     ) -> Result<LogIndex, RpcError> {
+        let one = self.begin_restore()?;
+        let file = self.spool(archive).await?;
+        let check = move || check(&file).map(|state| (file, state.version()));
+        let (file, version) = off(self.inbound.stepping, check).await?.map_err(unusable)?;
+        self.await_version(version).await?;
+
+        let pieces = pieces(self.inbound.stepping, file)?;
+        Ok(self.replay_to_end(pieces, LastEntry { actor, recovery: None }, one).await?.0)
+    }
+
+    /// See [`crate::consensus::Consensus::read_archive`].
+    pub(in crate::raft) async fn read_archive(
+        &self,
+        archive: ByteStream,
+    ) -> Result<State, RpcError> {
+        let file = self.spool(archive).await?;
+        off(self.inbound.stepping, move || check(&file)).await?.map_err(unusable)
+    }
+
+    /// See [`crate::consensus::Consensus::restore_state`].
+    pub(in crate::raft) async fn restore_state(self: Arc<Self>, staged: StagedState) -> Applied {
+        let StagedState { state, actor, recovery } = staged;
+        let one = self.begin_restore()?;
+        self.await_version(state.version()).await?;
+
+        let write = move |out: &mut dyn Write| {
+            dump(&state).try_for_each(|block| {
+                out.write_all(&frame(&block).ok_or(io::ErrorKind::FileTooLarge)?)
+            })
+        };
+        let pieces = written(self.inbound.stepping, None, write)?;
+        self.replay_to_end(pieces, LastEntry { actor, recovery }, one).await
+    }
+
+    fn begin_restore(&self) -> Result<OwnedSemaphorePermit, RpcError> {
         self.must_lead()?;
         let one = Arc::clone(&self.restores).try_acquire_owned();
-        let one = one.map_err(|_| rejected("another restore is in progress".to_owned()))?;
-        let spooled = self.spool(archive).await?;
+        one.map_err(|_| rejected("another restore is in progress".to_owned()))
+    }
+
+    /// Runs a restore in a separate task, so that it is completed or aborted even if the caller stops waiting.
+    async fn replay_to_end(
+        self: Arc<Self>,
+        pieces: ByteStream,
+        last: LastEntry,
+        one: OwnedSemaphorePermit,
+    ) -> Applied {
         let (done, restored) = oneshot::channel();
-        // Run the restore in a separate task, so that it is completed or aborted even if the caller
-        // stops waiting.
-        let (tasks, node) = (self.tasks.clone(), Arc::clone(&self));
-        tasks.spawn_until_stop("raft restore", async move {
-            let _ = done.send(node.replay(spooled, one).await);
+        self.tasks.clone().spawn_until_stop("raft restore", async move {
+            let applied = self.replay(pieces, last).await;
+            drop(one);
+            let _ = done.send(applied);
         });
         restored.await.unwrap_or_else(|_| Err(errors::unknown_outcome()))
     }
 
-    /// Receives an archive and checks all of it.
-    async fn spool(&self, mut archive: ByteStream) -> Result<SpooledArchive, RpcError> {
+    /// Receives an archive into an unnamed file, which disappears when the process ends.
+    async fn spool(&self, mut archive: ByteStream) -> Result<File, RpcError> {
         let stepping = self.inbound.stepping;
         let directory = self.config.data_dir.as_deref().map(raft_directory);
         let mut file = off(stepping, move || unnamed(directory.as_deref()))
@@ -133,7 +194,7 @@ impl Node {
                 unchecked.take_if(|so_far| so_far.len() == archive::BEGINNING_BYTES)
             {
                 let checked = off(stepping, move || archive::check_beginning(&beginning)).await?;
-                checked.map_err(|cause| rejected(cause.to_string()))?;
+                checked.map_err(unusable)?;
             }
             bytes += part.len() as u64;
             if bytes > ARCHIVE_BYTES_MAX {
@@ -144,10 +205,7 @@ impl Node {
             file = written
                 .map_err(|cause| RpcError::Broken(format!("cannot store the archive: {cause}")))?;
         }
-        let checked = off(stepping, move || check(file)).await?;
-        let spooled = checked.map_err(|cause| rejected(cause.to_string()))?;
-        self.await_version(spooled.version).await?;
-        Ok(spooled)
+        Ok(file)
     }
 
     /// Waits until all voters support the state version that an archive needs. A new cluster starts
@@ -166,34 +224,29 @@ impl Node {
         waited.unwrap_or(Err(RpcError::NotReady))
     }
 
-    /// Proposes the chunks of a checked archive, then the command that replaces the tables.
-    async fn replay(
-        &self,
-        spooled: SpooledArchive,
-        _one: OwnedSemaphorePermit,
-    ) -> Result<LogIndex, RpcError> {
-        let SpooledArchive { file, length, sha256, version: _ } = spooled;
-        let id = self.restore_id(&sha256);
+    /// Proposes the chunks of a checked state, then the entry that uses them.
+    async fn replay(&self, pieces: ByteStream, last: LastEntry) -> Applied {
+        let id = self.restore_id();
         // A client or a former leader may have left an earlier restore unfinished. Abort that
         // restore, because it would block this one for ten minutes.
         if let Some(left) = self.published.state().restoring() {
-            self.propose(Command::RestoreAbortV1(left)).await?;
+            self.propose(proposal(Command::RestoreAbortV1(left))).await?;
         }
-        let sent = self.send_pieces(id, file).await;
-        let is_sent = sent.is_ok();
+        let is_whole = last.recovery.is_none();
+        let sent = self.send_pieces(id, pieces).await;
+        let bytes = sent.as_ref().ok().map(|commit| commit.length);
         let restored = match sent {
-            Ok(()) => {
-                self.propose(Command::RestoreCommitV1(RestoreCommitV1 { id, length, sha256 })).await
-            }
+            Ok(commit) => self.propose(last.proposal(commit)).await,
             Err(error) => Err(error),
         };
         match &restored {
-            Ok(index) => {
-                tracing::warn!(%index, bytes = length,
+            Ok(_) if !is_whole => {}
+            Ok((index, _)) => {
+                tracing::warn!(%index, bytes,
                     "restored a snapshot, which has replaced the data of the cluster")
             }
             Err(error) => {
-                if is_sent && matches!(error, RpcError::Broken(_)) {
+                if bytes.is_some() && matches!(error, RpcError::Broken(_)) {
                     tracing::warn!(%error,
                         "the next leader may still complete the restore of a snapshot; check the \
                          data before you run it again");
@@ -202,7 +255,7 @@ impl Node {
                         "restoring a snapshot failed, so the cluster still has its old data; run the \
                          restore again");
                 }
-                if let Err(error) = self.propose(Command::RestoreAbortV1(id)).await {
+                if let Err(error) = self.propose(proposal(Command::RestoreAbortV1(id))).await {
                     tracing::debug!(%error,
                         "cannot delete the uploaded data of the failed restore now; it will be \
                          deleted later");
@@ -212,26 +265,34 @@ impl Node {
         restored
     }
 
-    async fn send_pieces(&self, id: RestoreId, file: File) -> Result<(), RpcError> {
-        let mut pieces = pieces(self.inbound.stepping, file)?;
-        let mut offset = 0;
-        while let Some(bytes) = pieces.next().await {
-            let bytes = bytes?;
-            let next = offset + bytes.len() as u64;
-            self.propose(Command::RestoreChunkV1(RestoreChunkV1 { id, offset, bytes })).await?;
-            offset = next;
+    async fn send_pieces(
+        &self,
+        id: RestoreId,
+        mut pieces: ByteStream,
+    ) -> Result<RestoreCommitV1, RpcError> {
+        let mut sha256 = Sha256::new();
+        let mut length = 0;
+
+        while let Some(message) = pieces.next().await {
+            let message = message?;
+            sha256.update(&message);
+            for piece in message.chunks(RESTORE_CHUNK_BYTES_MAX) {
+                let chunk = RestoreChunkV1 { id, offset: length, bytes: message.slice_ref(piece) };
+                self.propose(proposal(Command::RestoreChunkV1(chunk))).await?;
+                length += piece.len() as u64;
+            }
         }
-        Ok(())
+        Ok(RestoreCommitV1 { id, length, sha256: sha256.finalize().into() })
     }
 
     /// Proposes a command and waits until it is applied.
     ///
     /// Chunks are proposed one at a time. If several were in flight and one of them were rejected
     /// because of overload, the next one could overtake it.
-    async fn propose(&self, command: Command) -> Result<LogIndex, RpcError> {
+    async fn propose(&self, proposal: Proposal) -> Applied {
         let give_up_at = self.inbound.clock.now() + PROPOSE_MAX;
         let applied = loop {
-            match self.propose_once(command.clone()).await {
+            match self.propose_once(proposal.clone()).await {
                 // After either of these errors, the command is certainly not in the log, so it can be
                 // proposed again. A new leader returns `NotReady` until all voters have reported that
                 // they support this command.
@@ -245,16 +306,8 @@ impl Node {
         };
 
         match applied {
-            (
-                index,
-                Outcome::Done
-                | Outcome::Bool(_)
-                | Outcome::Txn(_)
-                | Outcome::RangeTxn(_)
-                | Outcome::Znode(_)
-                | Outcome::AppConfig(_),
-            ) => Ok(index),
             (_, Outcome::Rejected(reason)) => Err(RpcError::Rejected(reason)),
+            applied => Ok(applied),
         }
     }
 
@@ -262,15 +315,9 @@ impl Node {
     ///
     /// The last command takes effect whether or not anybody waits for it. So for that one, this server
     /// also waits for as long as there is a leader, which will either commit or discard it.
-    async fn propose_once(&self, command: Command) -> Result<(LogIndex, Outcome), RpcError> {
-        let is_last = matches!(command, Command::RestoreCommitV1(_));
-        let mut proposed = pin!(self.proposer.propose(Proposal {
-            namespace: "default".into(),
-            retry: None,
-            actor: "restore".into(),
-            reason: "".into(),
-            command,
-        }));
+    async fn propose_once(&self, proposal: Proposal) -> Applied {
+        let is_last = matches!(proposal.command, Command::RestoreCommitV1(_) | Command::UndoV1(_));
+        let mut proposed = pin!(self.proposer.propose(proposal));
 
         loop {
             if let Ok(done) = tokio::time::timeout(PROPOSE_MAX, &mut proposed).await {
@@ -285,11 +332,9 @@ impl Node {
         }
     }
 
-    /// Returns an id that no other restore has. The id is derived from the archive's content, the
-    /// last applied index and the term.
-    fn restore_id(&self, sha256: &[u8; 32]) -> RestoreId {
+    /// Returns an id that no other restore has. The id is derived from the last applied index and the term.
+    fn restore_id(&self) -> RestoreId {
         let mut hash = Sha256::new();
-        hash.update(sha256);
         hash.update(self.published.state().applied().0.to_le_bytes());
         hash.update(self.leadership.get().term.to_le_bytes());
         let mut id = [0; 16];
@@ -305,85 +350,54 @@ fn unnamed(directory: Option<&Path>) -> io::Result<File> {
     }
 }
 
-/// Reads the whole archive in the same way as the restore does later. Also builds a state from it
-/// to check that this works.
-fn check(mut file: File) -> Result<SpooledArchive, ArchiveError> {
-    let unreadable = |cause: io::Error| ArchiveError::Content(cause.to_string());
-    file.rewind().map_err(unreadable)?;
-    let (mut loader, mut sha256, mut length) = (SnapshotLoader::new(), Sha256::new(), 0_u64);
-    archive::read(BufReader::new(&file), |block| {
-        loader.push(&block).map_err(|cause| ArchiveError::Content(cause.to_string()))?;
-        let framed =
-            frame(&block).ok_or_else(|| ArchiveError::Content("a block is too large".into()))?;
-        sha256.update(&framed);
-        length += framed.len() as u64;
+fn unusable(cause: ArchiveError) -> RpcError {
+    rejected(cause.to_string())
+}
+
+/// Reads all blocks of a received archive.
+fn read_blocks(
+    mut file: &File,
+    block: impl FnMut(Vec<u8>) -> Result<(), ArchiveError>,
+) -> Result<(), ArchiveError> {
+    file.rewind().map_err(|cause| ArchiveError::Content(cause.to_string()))?;
+    archive::read(BufReader::new(file), block).map(drop)
+}
+
+/// Reads the whole archive in the same way as the restore does later, and returns its state.
+fn check(file: &File) -> Result<State, ArchiveError> {
+    let mut loader = SnapshotLoader::new();
+    let mut length = 0_u64;
+    read_blocks(file, |block| {
+        length += (size_of::<u32>() + block.len()) as u64;
         if length > STAGE_BYTES_MAX {
             let text = format!("its state has more than {STAGE_BYTES_MAX} bytes");
             return Err(ArchiveError::Content(text));
         }
-        Ok(())
+        loader.push(&block).map_err(|cause| ArchiveError::Content(cause.to_string()))
     })?;
+
     let state = loader.finish().map_err(|cause| ArchiveError::Content(cause.to_string()))?;
     state.verify().map_err(ArchiveError::Content)?;
-    let (version, sha256) = (state.version(), sha256.finalize().into());
-    Ok(SpooledArchive { file, length, sha256, version })
+    Ok(state)
 }
 
-/// Splits the blocks of a checked archive into chunks.
-fn cut(mut file: &File, mut take: impl FnMut(Bytes) -> bool) -> Result<(), ArchiveError> {
-    let gone = || ArchiveError::Content("the restore was cancelled".into());
-    file.rewind().map_err(|cause| ArchiveError::Content(cause.to_string()))?;
-    let mut piece = Vec::with_capacity(RESTORE_CHUNK_BYTES_MAX);
-    archive::read(BufReader::new(file), |block| {
-        let framed =
-            frame(&block).ok_or_else(|| ArchiveError::Content("a block is too large".into()))?;
-        let mut rest = &framed[..];
-        while !rest.is_empty() {
-            let (now, later) = rest.split_at(rest.len().min(RESTORE_CHUNK_BYTES_MAX - piece.len()));
-            piece.extend_from_slice(now);
-            rest = later;
-            if piece.len() == RESTORE_CHUNK_BYTES_MAX {
-                let full =
-                    std::mem::replace(&mut piece, Vec::with_capacity(RESTORE_CHUNK_BYTES_MAX));
-                if !take(full.into()) {
-                    return Err(gone());
-                }
-            }
-        }
-        Ok(())
-    })?;
-    if !piece.is_empty() && !take(piece.into()) {
-        return Err(gone());
-    }
-    Ok(())
-}
-
-/// Returns the chunks of the archive as a stream. A thread reads the chunks slightly in advance.
+/// Returns the blocks of a checked archive as a restore sends them.
 fn pieces(stepping: ThreadMode, file: File) -> Result<ByteStream, RpcError> {
-    let broken = |cause: ArchiveError| RpcError::Broken(cause.to_string());
-    if stepping == ThreadMode::Inline {
-        let mut all = Vec::new();
-        let cut = cut(&file, |piece| {
-            all.push(Ok(piece));
-            true
-        });
-        cut.map_err(broken)?;
-        return Ok(Box::pin(stream::iter(all)));
-    }
-    let (sender, pieces) = mpsc::channel(PIECES_AHEAD);
-    let work = move || {
-        let cut = cut(&file, |piece| sender.blocking_send(Ok(piece)).is_ok());
-        let _ = sender.blocking_send(cut.map(|()| Bytes::new()).map_err(broken));
-    };
-    on_thread("raft-restore", work)?;
-    Ok(received(pieces))
+    written(stepping, None, move |out| {
+        let send = |block: Vec<u8>| {
+            let framed = frame(&block).ok_or(io::Error::from(io::ErrorKind::FileTooLarge));
+            let sent = framed.and_then(|framed| out.write_all(&framed));
+            sent.map_err(|cause| ArchiveError::Content(cause.to_string()))
+        };
+        read_blocks(&file, send).map_err(io::Error::other)
+    })
 }
 
 /// Runs `work` on a thread and returns its output as a stream. The thread runs slightly ahead of
 /// the reader, and releases the permit when it has finished.
 fn written(
     stepping: ThreadMode,
-    permit: OwnedSemaphorePermit,
+    permit: Option<OwnedSemaphorePermit>,
     work: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> Result<ByteStream, RpcError> {
     let failed = |cause: io::Error| RpcError::Broken(format!("cannot write the archive: {cause}"));

@@ -79,9 +79,11 @@ impl EntryBatch {
         let results =
             rt::fatal_on_panic("state machine", || self.apply(state, published, last.index));
         assert_eq!(results.len(), self.commands.len(), "one outcome for each command");
+        let lost = state.take_lost_data();
         // Drop the previous state last. This frees the memory of deleted rows, for which the
         // writers need not wait.
         let previous = (!results.is_empty()).then(|| published.state.swap(state.clone().into()));
+        published.unsaved.add(lost);
         let (outcomes, mut changed): (Vec<Outcome>, Vec<Changes>) = results.into_iter().unzip();
         // Restoring an archive replaces whole tables without listing the changed rows, so all
         // blocking queries must be woken.

@@ -24,6 +24,7 @@ use crate::raft::types::{
     raised_version,
 };
 use crate::tree_captures::TreeCaptures;
+use crate::undo::UnsavedData;
 use crate::watched::{ValueReceiver, ValueSender};
 
 /// Maximum number of entries that are applied before the new state is published.
@@ -38,6 +39,7 @@ pub(crate) struct PublishedState {
     checkpoints: Mutex<RecentStateHashes>,
     pub(super) wakes: WakeQueue,
     pub(crate) captures: TreeCaptures,
+    pub(crate) unsaved: UnsavedData,
     stepping: ThreadMode,
 }
 
@@ -138,6 +140,7 @@ impl StateMachine {
         let (meta, state) = loaded.unwrap_or_default();
         let published = Arc::new(PublishedState {
             captures: TreeCaptures::default(),
+            unsaved: UnsavedData::default(),
             state: ArcSwap::from_pointee(state.clone()),
             registry: Arc::default(),
             applied: ValueSender::new(meta.last_log_id),

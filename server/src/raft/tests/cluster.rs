@@ -465,7 +465,7 @@ async fn a_restore_reports_its_result_however_long_its_entries_take_to_apply() {
         biased;
         () = slow_down() => {}
         () = slow_down() => {}
-        restored = leading.raft.restore(archive) => assert!(restored.is_ok(), "{restored:?}"),
+        restored = leading.raft.restore(archive, "".into()) => assert!(restored.is_ok(), "{restored:?}"),
     }
 
     assert!(

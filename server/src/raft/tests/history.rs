@@ -91,7 +91,7 @@ async fn all_servers_of_a_cluster_get_one_id_and_keep_it_through_restarts_and_re
     assert_ne!(history(&others[0]), Some(id), "the same servers have formed another cluster");
 
     let (_, archive) = others[0].raft.archive("dc1").expect("an archive");
-    servers[leader(&servers).await].raft.restore(archive).await.expect("restored");
+    servers[leader(&servers).await].raft.restore(archive, "".into()).await.expect("restored");
     servers.push(Server::start(&hub, 4).await);
     join(&servers[leader(&servers).await], 4, address(4)).await;
     everywhere(&servers, "db", "other").await;

@@ -36,11 +36,13 @@ async fn an_upload_that_hangs_or_trickles_does_not_block_other_restores() {
 
     let second = Duration::from_secs(1);
     for (size, pause) in [(200 << 10, second * 3_600), (1, second * 5)] {
-        let slow = timeout(second * 20, leading.raft.restore(paced(&archive, size, pause))).await;
+        let slow =
+            timeout(second * 20, leading.raft.restore(paced(&archive, size, pause), "".into()))
+                .await;
         let error = slow.expect("given up").expect_err("too slow");
         assert!(error.to_string().contains("has paused"), "{error}");
     }
 
     // This upload takes over 20 s, but is fast enough.
-    leading.raft.restore(paced(&archive, 18 << 10, second)).await.expect("restored");
+    leading.raft.restore(paced(&archive, 18 << 10, second), "".into()).await.expect("restored");
 }

@@ -103,7 +103,8 @@ async fn a_restore_waits_until_a_new_cluster_supports_the_archive() {
         servers[2].raft.transfer(Some(node_id(1))).await.expect("transferred");
     }
     let old = leader(&servers).await;
-    let refused = servers[old].raft.restore(Box::pin(stream::iter(archive.clone()))).await;
+    let refused =
+        servers[old].raft.restore(Box::pin(stream::iter(archive.clone())), "".into()).await;
     assert!(refused.expect_err("too old").to_string().contains("node3"));
 
     // The third server is upgraded, but the next leader cannot ask for its version at first.
@@ -117,7 +118,7 @@ async fn a_restore_waits_until_a_new_cluster_supports_the_archive() {
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;
         hub.heal(address(3));
     };
-    let restore = servers[at].raft.restore(Box::pin(stream::iter(archive)));
+    let restore = servers[at].raft.restore(Box::pin(stream::iter(archive)), "".into());
     tokio::join!(restore, late).0.expect("restored");
     assert_eq!(servers[at].get("k").as_deref(), Some("archived"));
 }

@@ -30,6 +30,7 @@ mod restored_locks;
 mod session;
 mod traffic;
 mod txn;
+mod undo;
 mod znodes;
 
 use std::sync::Arc;
@@ -79,7 +80,12 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
     let is_new = decision == RetryDecision::Apply;
     let (outcome, changes) = match decision {
         RetryDecision::Answer(outcome) => (outcome, Vec::new()),
-        RetryDecision::Apply => run(state, index, envelope),
+        RetryDecision::Apply => {
+            let before = state.copy_for_undo(envelope);
+            let (outcome, changes) = run(state, index, envelope);
+            state.record_for_undo(envelope, &changes, before);
+            (outcome, changes)
+        }
     };
     let mut content = encoded_content(&outcome);
     // The leader makes such a command again, with the same stamp.
@@ -101,6 +107,9 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
     }
     if !changes.is_empty() {
         state.space(&envelope.namespace).history.hash(&mut hash);
+        if state.undo.is_on() {
+            hash.number(state.undo.bytes());
+        }
     }
     match &envelope.command {
         Command::StateVersionV1(_)
@@ -136,6 +145,14 @@ fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, C
         Command::AutopilotV1(command) => return cluster::autopilot(state, index, command),
         Command::ConnectCaSeedV1(made) => return cluster::connect(state, index, made),
         Command::NamespaceV1(command) => return namespace::apply(state, index, command),
+        Command::UndoV1(command) => {
+            let (outcome, mut changes) = undo::apply(state, envelope, command);
+            if !changes.is_empty() {
+                address_drains::follow(state, envelope, &mut changes);
+            }
+            node_copies::update_index(state, &changes);
+            return (outcome, changes);
+        }
         Command::RestoreChunkV1(chunk) => return silent(state.stage_piece(chunk)),
         // A restore replaces all tables, so it lists no changes. It starts a new epoch, which wakes
         // all blocking reads.
@@ -287,6 +304,7 @@ impl<'a> ApplyContext<'a> {
             | Command::AutopilotV1(_)
             | Command::ConnectCaSeedV1(_)
             | Command::NamespaceV1(_)
+            | Command::UndoV1(_)
             | Command::RestoreChunkV1(_)
             | Command::RestoreCommitV1(_)
             | Command::RestoreAbortV1(_) => Ok(Outcome::Done),

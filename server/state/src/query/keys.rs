@@ -148,6 +148,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::KvExport { .. }
         | Op::SnapshotSave
         | Op::SnapshotRestore
+        | Op::Undo(_)
         | Op::CoordinateMaps
         | Op::CoordinateUpdate(_)
         | Op::AclWrite(_)

@@ -152,6 +152,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::KvExport { .. }
         | Op::SnapshotSave
         | Op::SnapshotRestore
+        | Op::Undo(_)
         | Op::CoordinateMaps
         | Op::CoordinateUpdate(_)
         | Op::EventFire(_)

@@ -9,6 +9,7 @@ use model::range::{KeyRangeV1, RangeRejectionV1};
 
 use crate::kv_row::KvRow;
 use crate::state::Space;
+use crate::table::LoggedChange as _;
 
 /// A search of the history counts as one visited row for this many of its changes.
 const CHANGES_PER_VISIT: u64 = 64;

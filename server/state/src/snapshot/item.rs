@@ -16,6 +16,7 @@ use crate::change::{Row, Table};
 use crate::kv_row::KvRow;
 use crate::retries::weight;
 use crate::table::{DroppedChangesV1, TableRecord};
+use crate::undo::StoredUndoV1;
 
 /// Size in bytes at which a block is closed.
 pub const BLOCK_BYTES_TARGET: usize = 1 << 20;
@@ -102,6 +103,7 @@ pub(crate) enum SnapshotItemV1 {
     DroppedChanges(DroppedChangesV1),
     SessionLogin(u64, model::znode::SessionLoginV1),
     ConfiguredSecret([u8; 32]),
+    Undo(StoredUndoV1),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -189,8 +191,8 @@ impl SnapshotItemV1 {
             // The index of the ACL bootstrap follows the certificate authority and precedes an
             // unfinished restore.
             SnapshotItemV1::AclBootstrap(_) => 25,
-            // The hashes of configured secrets follow that index.
-            SnapshotItemV1::ConfiguredSecret(_) => 26,
+            // The hashes of configured secrets and the records of undo follow that index.
+            SnapshotItemV1::ConfiguredSecret(_) | SnapshotItemV1::Undo(_) => 26,
         }
     }
 
@@ -245,6 +247,7 @@ impl SnapshotItemV1 {
             }
             SnapshotItemV1::DroppedChanges(summary) => model::wire::encoded_length(summary),
             SnapshotItemV1::Piece(bytes) => bytes.len(),
+            SnapshotItemV1::Undo(item) => item.weight(),
             SnapshotItemV1::Autopilot(row) => {
                 64 + row.redundancy_zone_tag.len() + row.upgrade_version_tag.len()
             }

@@ -155,6 +155,19 @@ impl State {
         Ok(())
     }
 
+    /// Ends the restore in progress, and returns its pieces if they are those that the commit names.
+    fn take_stage(&mut self, commit: &RestoreCommitV1) -> Result<Arc<StagedRestore>, Rejection> {
+        let stage = self.stage.take_if(|stage| stage.id == commit.id);
+        let stage = stage.ok_or_else(|| refused("this restore is not under way: begin it anew"))?;
+        stage.must_match(commit).map(|()| stage)
+    }
+
+    /// Like [`State::take_stage`], and returns the state in the pieces.
+    pub(crate) fn take_staged(&mut self, commit: &RestoreCommitV1) -> Result<State, Rejection> {
+        let stage = self.take_stage(commit)?;
+        stage.take_loader().finish(&stage.pieces)
+    }
+
     /// Replaces the tables by the restored ones, except for what [`RestoreEntry::merge`] keeps.
     /// The received pieces are dropped even if this fails.
     pub(crate) fn restore(
@@ -163,11 +176,7 @@ impl State {
         index: LogIndex,
         envelope: &EnvelopeV1,
     ) -> Result<(), Rejection> {
-        let Some(stage) = self.stage.clone().filter(|stage| stage.id == commit.id) else {
-            return Err(refused("this restore is not under way: begin it anew"));
-        };
-        self.stage = None;
-        stage.must_match(commit)?;
+        let stage = self.take_stage(commit)?;
         // Later entries need higher indexes than all restored rows.
         let (mut restored, index) = if self.version >= versions::RESTORE_KEEPS_INDEXES {
             let restored = stage.take_loader().finish(&stage.pieces)?;

@@ -43,7 +43,8 @@ pub(crate) use deleted_namespaces::DeletedNamespaces;
 pub use etcd_auth::EtcdAuthTables;
 pub(crate) use filler::BulkInserter;
 pub(crate) use history::{
-    DroppedChanges, DroppedChangesV1, History, TopicHistory, link_loaded_history, topic_tables,
+    ChangeLog, DroppedChanges, DroppedChangesV1, History, LoggedChange, TopicHistory,
+    link_loaded_history, topic_tables,
 };
 pub use history::{HistoryRowV1, HistoryTopicV1};
 pub(crate) use kv::Kv;

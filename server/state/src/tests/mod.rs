@@ -37,5 +37,6 @@ mod snapshots;
 mod statements;
 mod traffic;
 mod txn;
+mod undo;
 mod wake;
 mod znodes;

@@ -19,7 +19,7 @@ use crate::versions;
 const ID: NodeId = NodeId([7; 16]);
 
 /// Splits a state into pieces of this many bytes.
-fn pieces(machine: &Machine, size: usize) -> Vec<RestoreChunkV1> {
+pub(super) fn pieces(machine: &Machine, size: usize) -> Vec<RestoreChunkV1> {
     let all: Vec<u8> =
         dump(&machine.state).flat_map(|block| frame(&block).expect("short")).collect();
     let cut = all.chunks(size).scan(0, |offset, piece| {
@@ -31,7 +31,7 @@ fn pieces(machine: &Machine, size: usize) -> Vec<RestoreChunkV1> {
     cut.collect()
 }
 
-fn commit(pieces: &[RestoreChunkV1]) -> RestoreCommitV1 {
+pub(super) fn commit(pieces: &[RestoreChunkV1]) -> RestoreCommitV1 {
     let mut sha256 = Sha256::new();
     let mut length = 0;
     for piece in pieces {

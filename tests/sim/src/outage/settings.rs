@@ -234,6 +234,7 @@ fn server_config(agent: &agent::Config, tokens: TokenPlan, is_first_start: bool)
         audit: None,
         master_keys: Default::default(),
         snapshot_schedule: None,
+        undo: Default::default(),
         agent_facts: Default::default(),
         znode_services: Vec::new(),
     }

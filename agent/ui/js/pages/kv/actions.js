@@ -3,6 +3,7 @@
 import { FieldError, askForm, confirm, field } from '../../components/form.js';
 import { notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
+import { announceDeletion } from '../../components/undo.js';
 import { say } from '../../text/kv.js';
 import { visible } from './address.js';
 import { deleteKey, moveKey } from './store.js';
@@ -41,16 +42,16 @@ export async function renameKey(page, entry) {
  * @returns {Promise<boolean>} whether the key was deleted
  */
 export async function removeKey(page, entry) {
-  let isDeleted = false;
+  let index = /** @type {number | undefined} */ (undefined);
   await confirm(page, {
     title: say.removeTitle(visible(entry.Key)),
     text: entry.Session ? say.removeLocked : say.removeText,
     action: say.remove,
     run: async () => {
-      isDeleted = await deleteKey(page, entry);
-      if (!isDeleted) toast(say.notDeleted, { isError: true });
+      index = await deleteKey(page, entry);
+      if (index === undefined) toast(say.notDeleted, { isError: true });
     },
   });
-  if (isDeleted) toast(say.removed(visible(entry.Key)));
-  return isDeleted;
+  if (index !== undefined) announceDeletion(page, say.removed(visible(entry.Key)), index);
+  return index !== undefined;
 }

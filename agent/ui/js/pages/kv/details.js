@@ -22,6 +22,7 @@ import { removeKey, renameKey } from './actions.js';
 import { lastPart, visible } from './address.js';
 import { draftOf, editKey, loadFile } from './draft.js';
 import { keyEditor } from './editor.js';
+import { showHistory } from './history.js';
 import { Reads } from './reads.js';
 import { readKey } from './store.js';
 import { valueView } from './value-view.js';
@@ -82,6 +83,11 @@ export function keyDetails(page, list, folder) {
     refresh(entry.Key);
   }
 
+  /** @param {string} key */
+  async function history(key) {
+    if (await showHistory(page, key)) refresh(key);
+  }
+
   /** @param {KeyEntry} entry */
   function actions(entry) {
     const canEdit = isText(entry.Value);
@@ -95,6 +101,7 @@ export function keyDetails(page, list, folder) {
         action(say.download, () => download(entry.Key, decode(entry.Value))),
         mayWrite && [
           canEdit && action(replaceAction, () => replace(entry)),
+          action(`${say.history}…`, () => history(entry.Key)),
           action(`${say.rename}…`, () => rename(entry)),
           action(`${say.remove}…`, () => remove(entry), { isDangerous: true }),
         ],
@@ -128,7 +135,7 @@ export function keyDetails(page, list, folder) {
     }
     if (!data) return [subheading(name), error ? failure(error) : skeleton()];
     const { entry } = data;
-    if (!entry) return missing(key);
+    if (!entry) return missing(key, page.may('key', key) && h('button', { type: 'button', onclick: () => history(key) }, `${say.history}…`));
     const { note, before } = changed.describe(entry);
     const file = fileOf(key).data;
     return [
@@ -181,12 +188,15 @@ function changesSince() {
   };
 }
 
-/** @param {string} key */
-function missing(key) {
+/**
+ * @param {string} key
+ * @param {Child} history the button for its earlier values
+ */
+function missing(key, history) {
   // The agent replaces bytes that are not text, so the name that we know is not the real one.
   return key.includes('\ufffd')
     ? empty(say.unreadable, say.unreadableText)
-    : empty(say.noKey, say.noKeyText(visible(key)));
+    : empty(say.noKey, say.noKeyText(visible(key)), history);
 }
 
 /**

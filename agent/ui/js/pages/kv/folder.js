@@ -2,10 +2,11 @@
 
 import { FieldError, askForm, confirm, field } from '../../components/form.js';
 import { toast } from '../../components/toast.js';
+import { announceDeletion } from '../../components/undo.js';
 import { h, redraw } from '../../dom.js';
 import { say } from '../../text/kv.js';
 import { visible } from './address.js';
-import { Conflict, OPERATIONS_MAX, TRANSACTION_VALUE_MAX, moveKey, moveOf, readNames, transact, writeKey } from './store.js';
+import { Conflict, OPERATIONS_MAX, TRANSACTION_VALUE_MAX, deleteTree, moveKey, moveOf, readNames, transact, writeKey } from './store.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 
@@ -36,6 +37,7 @@ export async function createFolder(page, parent) {
  */
 export async function removeFolder(page, folder) {
   let count = (await readNames(page, folder)).length;
+  let index = 0;
   const isDone = await confirm(page, {
     title: say.removeTitle(visible(folder)),
     text: h('span', say.removeFolderText(count)),
@@ -48,12 +50,10 @@ export async function removeFolder(page, folder) {
         count = now;
         throw new FieldError('typed', say.moreKeys(added));
       }
-      // Use a transaction, because browsers remove `..` from an address. A request with the folder
-      // in its address could therefore delete another folder.
-      await transact(page, [{ Verb: 'delete-tree', Key: folder }]);
+      index = await deleteTree(page, folder);
     },
   });
-  if (isDone) toast(say.removed(visible(folder)));
+  if (isDone) announceDeletion(page, say.removed(visible(folder)), index);
   return isDone;
 }
 

@@ -5,8 +5,9 @@
  * removes `.` and `..` from it, and the agent refuses characters that cannot be printed.
  */
 
-import { ApiError } from '../../api.js';
+import { ApiError, put } from '../../api.js';
 import { decode, encode } from '../../code/bytes.js';
+import { writeIndex } from '../../components/undo.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 
@@ -37,11 +38,22 @@ export class Conflict extends Error {
  * @returns {Promise<KeyEntry[]>} keys that were read or written
  */
 export async function transact(page, operations, query = {}) {
+  const { data } = await send(page, operations, query);
+  return (data.Results ?? []).map(({ KV }) => KV);
+}
+
+/**
+ * Like `transact`, and returns the whole answer.
+ *
+ * @param {Page} page
+ * @param {KeyOperation[]} operations
+ * @param {{ stale?: boolean | undefined }} [query]
+ */
+async function send(page, operations, query = {}) {
   // Flags can be larger than the numbers of JavaScript, so they are kept as text.
   const body = JSON.stringify(operations.map((KV) => ({ KV }))).replace(/"Flags":"(\d+)"/g, '"Flags":$1');
   try {
-    const { Results } = await page.put('/v1/txn', { body, query });
-    return (Results ?? []).map(({ KV }) => KV);
+    return await put('/v1/txn', { body, query: page.query({ query }) });
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== 409) throw error;
     const { Errors } = /** @type {{ Errors: TransactionError[] }} */ (JSON.parse(error.text));
@@ -84,10 +96,23 @@ export async function writeKey(page, key, value, flags, known) {
  *
  * @param {Page} page
  * @param {KeyEntry} known
- * @returns {Promise<boolean>} whether it was deleted
+ * @returns {Promise<number | undefined>} the index of the deletion; `undefined` if the key has changed
  */
-export function deleteKey(page, { Key, ModifyIndex }) {
-  return succeeds(transact(page, [{ Verb: 'delete-cas', Key, Index: ModifyIndex }]));
+export async function deleteKey(page, { Key, ModifyIndex }) {
+  const sending = send(page, [{ Verb: 'delete-cas', Key, Index: ModifyIndex }]);
+  return await succeeds(sending) ? writeIndex(await sending) : undefined;
+}
+
+/**
+ * Deletes all keys with a prefix. It uses a transaction, because browsers remove `..` from an address.
+ * A request with the prefix in its address could therefore delete another folder.
+ *
+ * @param {Page} page
+ * @param {string} prefix
+ * @returns {Promise<number>} the index of the deletion
+ */
+export async function deleteTree(page, prefix) {
+  return writeIndex(await send(page, [{ Verb: 'delete-tree', Key: prefix }]));
 }
 
 /** @param {Promise<unknown>} transaction */
@@ -134,7 +159,7 @@ export async function moveKey(page, known, name) {
   }
   // The value is too large for a transaction, so both names exist for a moment.
   if (!await writeKey(page, name, value, String(known.Flags))) return 'exists';
-  if (await deleteKey(page, known)) return undefined;
+  if (await deleteKey(page, known) !== undefined) return undefined;
   const copy = await readKey(page, name);
   if (copy) await deleteKey(page, copy);
   return 'changed';

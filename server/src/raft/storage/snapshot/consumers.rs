@@ -92,6 +92,10 @@ pub struct TableLoader(SnapshotLoader);
 pub struct ArchiveContents(State);
 
 impl ArchiveContents {
+    pub(crate) fn into_state(self) -> State {
+        self.0
+    }
+
     /// Runs a read operation on the archived state. Returns `None` if the operation reads no
     /// tables.
     pub fn table(&self, namespace: &str, read: &Op) -> Option<Body> {

@@ -63,7 +63,7 @@ impl AppEditor<'_, '_> {
         }
     }
 
-    fn store_data_key(&mut self, key: AppDataKeyV1) {
+    pub(super) fn store_data_key(&mut self, key: AppDataKeyV1) {
         let row = Arc::new(AppDataKeyV1 { modify_index: self.context.index, ..key });
         let before = self.tables_mut().set_data_key(row.id, Some(Arc::clone(&row)));
         self.context.changed(before, Some(row));

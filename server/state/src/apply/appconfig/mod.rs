@@ -9,6 +9,7 @@
 //! | `approval` | refuses the releases that lack approval |
 //! | `binding` | keeps bound keys and their files equal |
 //! | `retention` | removes releases: on request, by retention, and for the budget |
+//! | `recovery` | brings back the files of an earlier state |
 //! | `data_key` | the keys that encrypt secret files |
 
 mod app;
@@ -16,6 +17,7 @@ mod approval;
 mod binding;
 mod data_key;
 mod draft;
+mod recovery;
 mod release;
 mod retention;
 mod review;

@@ -3,6 +3,7 @@
 //!
 //! The leases of etcd are those of the snapshot, like the keys. ZooKeeper's sessions end.
 
+use model::Name;
 use model::row::{
     ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, NodeV1, RegistrationVersionV1, ServiceV1,
 };
@@ -25,6 +26,23 @@ impl ApplyContext<'_> {
             self.put_client_lease(ClientLeaseV1::clone(lease));
             clients.details.of_lease(lease.key).for_each(|key| self.keep_instance(before, key));
         }
+    }
+
+    /// Copies the details of an instance without a lease from an earlier state, if it has any. `node` and
+    /// `id` are in lower case.
+    pub(in crate::apply) fn recover_details(&mut self, source: &Space, node: &Name, id: &Name) {
+        let key = InstanceKeyV1 { node: Name::clone(node), id: Name::clone(id) };
+        let Some(details) = source.clients.details.get(&key) else { return };
+
+        let modify_index = self.index;
+        if let Some(version) = source.clients.versions.get(&registration_of(details)) {
+            self.put_version(RegistrationVersionV1 { modify_index, ..(**version).clone() });
+        }
+        self.put_details(InstanceDetailsV1 {
+            create_index: modify_index,
+            modify_index,
+            ..(**details).clone()
+        });
     }
 
     fn keep_instance(&mut self, before: &Space, key: &InstanceKeyV1) {

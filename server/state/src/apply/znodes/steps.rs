@@ -187,6 +187,30 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
+    /// Creates a znode of an earlier state again, with a new index. It must not be ephemeral.
+    pub(in crate::apply) fn recover_znode(&mut self, row: &ZnodeRow) -> Result<(), ZnodeErrorV1> {
+        let znode = row.unpack();
+        self.import_znode(&znode, false)?;
+        self.raise(Table::Znodes);
+
+        let kind = znode.stat.kind;
+        if let Some(stored) = self.space.znodes.get(&znode.path).filter(|it| it.stat().kind != kind)
+        {
+            self.put_znode(stored.with_stat(ZnodeStatV1 { kind, ..stored.stat() }));
+        }
+        Ok(())
+    }
+
+    /// Keeps a znode from giving its next children the numbers of those that come back.
+    pub(in crate::apply) fn continue_sequence(&mut self, path: &str, creations: i32) {
+        if let Some(row) =
+            self.space.znodes.get(path).filter(|row| row.stat().creations < creations)
+        {
+            self.put_znode(row.with_stat(ZnodeStatV1 { creations, ..row.stat() }));
+            self.raise(Table::Znodes);
+        }
+    }
+
     /// Returns a znode, if its ACL gives the writer this permission.
     fn permitted(
         &self,

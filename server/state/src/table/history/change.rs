@@ -9,6 +9,7 @@ use model::znode::{ZnodeEventKindV1, ZnodeEventV1};
 use model::{LogIndex, Name, wire};
 use serde::{Deserialize, Serialize};
 
+use super::LoggedChange;
 use crate::change::{Change, Row};
 use crate::fold::fold;
 use crate::kv_row::KvRow;
@@ -154,12 +155,6 @@ impl KeptChange {
         [&self.before, &self.after].map(|row| row.as_ref().and_then(TopicRowV1::as_key))
     }
 
-    /// Returns the key that has changed. It is empty for other tables.
-    pub(crate) fn key(&self) -> &[u8] {
-        let row = self.after.as_ref().or(self.before.as_ref());
-        row.and_then(TopicRowV1::as_key).map_or(&[], KvRow::key)
-    }
-
     /// Estimates the size of the change in a reply, in bytes.
     pub(crate) fn reply_bytes(&self) -> u64 {
         self.bytes + self.after.as_ref().map_or(0, TopicRowV1::bytes)
@@ -192,6 +187,21 @@ impl KeptChange {
             None => Err(self.after?.key()),
         };
         Some(HistoryRowV1 { index: self.index, time_ms: self.time_ms, before })
+    }
+}
+
+impl LoggedChange for KeptChange {
+    fn index(&self) -> LogIndex {
+        self.index
+    }
+
+    fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    fn key(&self) -> &[u8] {
+        let row = self.after.as_ref().or(self.before.as_ref());
+        row.and_then(TopicRowV1::as_key).map_or(&[], KvRow::key)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The changes of one topic, in the order of the log.
+//! A queue of changes in the order of the log: those of one topic, or those that undo keeps.
 //!
 //! A write only appends. An index of all changes by key would triple the work of a write, because
 //! the state is cloned after each batch, so that each insertion and removal copies a path of a large
@@ -13,20 +13,28 @@ use imbl::{OrdMap, Vector};
 use model::LogIndex;
 use model::range::KeyRangeV1;
 
-use super::change::KeptChange;
-
 /// Maximum number of changes in a segment. Tests use small segments, so that they have many.
 const SEGMENT_CHANGES_MAX: usize = if cfg!(test) { 5 } else { 1_024 };
 /// Size in bytes at which a segment is closed. Memory is only freed for whole segments.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
+/// A change in a [`ChangeLog`].
+pub(crate) trait LoggedChange: Clone + Send + Sync {
+    /// The index of its log entry.
+    fn index(&self) -> LogIndex;
+    /// The size that counts towards the limit of its log.
+    fn bytes(&self) -> u64;
+    /// The key that has changed. It is empty for other tables.
+    fn key(&self) -> &[u8];
+}
+
 /// A queue of changes. A clone is O(1).
-#[derive(Debug, Clone, Default)]
-pub(crate) struct ChangeLog {
+#[derive(Debug, Clone)]
+pub(crate) struct ChangeLog<C> {
     /// Segments by the index of their last change, and a number that rises with each segment.
-    segments: OrdMap<(LogIndex, u64), Arc<Segment>>,
+    segments: OrdMap<(LogIndex, u64), Arc<Segment<C>>>,
     /// The changes after the last segment.
-    open: Vector<KeptChange>,
+    open: Vector<C>,
     open_bytes: u64,
     /// Number of removed changes at the start of the first segment, or else of `open`.
     removed: usize,
@@ -35,13 +43,20 @@ pub(crate) struct ChangeLog {
 }
 
 #[derive(Debug)]
-struct Segment {
-    changes: Vec<KeptChange>,
+struct Segment<C> {
+    changes: Vec<C>,
     /// The positions of the changes, sorted by key.
     by_key: Vec<u16>,
 }
 
-impl ChangeLog {
+impl<C> Default for ChangeLog<C> {
+    fn default() -> Self {
+        let open = Vector::new();
+        Self { segments: OrdMap::new(), open, open_bytes: 0, removed: 0, len: 0, bytes: 0 }
+    }
+}
+
+impl<C: LoggedChange> ChangeLog<C> {
     /// Number of changes.
     pub(crate) fn len(&self) -> u64 {
         self.len
@@ -52,11 +67,11 @@ impl ChangeLog {
         self.bytes
     }
 
-    pub(super) fn push(&mut self, change: KeptChange) {
-        let index = change.index;
+    pub(crate) fn push(&mut self, change: C) {
+        let index = change.index();
         self.len += 1;
-        self.bytes += change.bytes;
-        self.open_bytes += change.bytes;
+        self.bytes += change.bytes();
+        self.open_bytes += change.bytes();
         self.open.push_back(change);
         if self.open.len() >= SEGMENT_CHANGES_MAX || self.open_bytes >= SEGMENT_BYTES {
             let number = self.segments.get_max().map_or(0, |((_, number), _)| number + 1);
@@ -66,15 +81,21 @@ impl ChangeLog {
         }
     }
 
-    pub(super) fn first(&self) -> Option<&KeptChange> {
+    pub(crate) fn first(&self) -> Option<&C> {
         match self.segments.get_min() {
             Some((_, segment)) => segment.changes.get(self.removed),
             None => self.open.get(self.removed),
         }
     }
 
-    pub(super) fn remove_first(&mut self) {
-        let Some(bytes) = self.first().map(|change| change.bytes) else { return };
+    /// Returns the index of the last change that was added; 0 if there is none.
+    pub(crate) fn last_index(&self) -> LogIndex {
+        let closed = || self.segments.get_max().map(|((index, _), _)| *index);
+        self.open.back().map(C::index).or_else(closed).unwrap_or_default()
+    }
+
+    pub(crate) fn remove_first(&mut self) {
+        let Some(bytes) = self.first().map(C::bytes) else { return };
         self.len -= 1;
         self.bytes -= bytes;
         self.removed += 1;
@@ -91,27 +112,27 @@ impl ChangeLog {
         &'a self,
         index: LogIndex,
         ranges: &[KeyRangeV1],
-    ) -> impl Iterator<Item = &'a KeptChange> {
+    ) -> impl Iterator<Item = &'a C> {
         let segments = self.segments.range((index, u64::MAX)..);
         let closed = segments.flat_map(move |(_, segment)| segment.after(index, ranges));
-        let newer = self.open.iter().rev().take_while(|change| change.index > index);
-        let is_wanted = |change: &&KeptChange| {
+        let newer = self.open.iter().rev().take_while(|change| change.index() > index);
+        let is_wanted = |change: &&C| {
             ranges.is_empty() || ranges.iter().any(|range| range.contains(change.key()))
         };
-        let open: Vec<&KeptChange> = newer.filter(is_wanted).collect();
+        let open: Vec<&C> = newer.filter(is_wanted).collect();
         closed.chain(open.into_iter().rev())
     }
 
     /// Returns all changes in order, from an O(1) copy.
-    pub(super) fn rows(&self) -> impl Iterator<Item = KeptChange> + Send + use<> {
+    pub(crate) fn rows(&self) -> impl Iterator<Item = C> + Send + use<C> {
         let closed = self.segments.clone().into_iter().flat_map(|(_, all)| all.changes.clone());
         closed.chain(self.open.clone()).skip(self.removed)
     }
 }
 
-impl Segment {
-    fn new(changes: Vec<KeptChange>) -> Self {
-        let mut keys: Vec<(&[u8], u16)> = changes.iter().map(KeptChange::key).zip(0..).collect();
+impl<C: LoggedChange> Segment<C> {
+    fn new(changes: Vec<C>) -> Self {
+        let mut keys: Vec<(&[u8], u16)> = changes.iter().map(C::key).zip(0..).collect();
         // Only the changes of the key-value table have keys.
         if keys.iter().any(|(key, _)| !key.is_empty()) {
             keys.sort_unstable();
@@ -121,8 +142,8 @@ impl Segment {
     }
 
     /// Like [`ChangeLog::after`].
-    fn after(&self, index: LogIndex, ranges: &[KeyRangeV1]) -> Vec<&KeptChange> {
-        let first = self.changes.partition_point(|change| change.index <= index);
+    fn after(&self, index: LogIndex, ranges: &[KeyRangeV1]) -> Vec<&C> {
+        let first = self.changes.partition_point(|change| change.index() <= index);
         if ranges.is_empty() {
             return self.changes[first..].iter().collect();
         }

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 pub use self::change::HistoryRowV1;
 use self::change::KeptChange;
 pub(crate) use self::dropped::{DroppedChanges, DroppedChangesV1};
-use self::log::ChangeLog;
+pub(crate) use self::log::{ChangeLog, LoggedChange};
 pub(crate) use self::records::link_loaded_history;
 use crate::change::{Change, Table};
 use crate::hash::RunningHash;
@@ -51,7 +51,7 @@ pub struct HistoryTopicV1 {
 #[derive(Debug, Clone)]
 pub(crate) struct TopicHistory {
     pub(crate) row: HistoryTopicV1,
-    pub(crate) log: ChangeLog,
+    pub(crate) log: ChangeLog<KeptChange>,
     /// Only for keys, once changes have been removed.
     pub(crate) dropped: Option<DroppedChanges>,
 }

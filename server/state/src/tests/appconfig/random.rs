@@ -71,7 +71,7 @@ pub(in crate::tests) fn plain_command() -> BoxedStrategy<Command> {
 }
 
 /// Commands about secrets, data keys and the budget.
-pub(super) fn further_command() -> BoxedStrategy<Command> {
+pub(in crate::tests) fn further_command() -> BoxedStrategy<Command> {
     let content = (select(&TEXTS[..]), 1_u32..4).prop_map(|(text, key)| encrypted(text, key));
     let change = prop_oneof![
         6 => change(content.boxed()),
@@ -84,7 +84,7 @@ pub(super) fn further_command() -> BoxedStrategy<Command> {
 }
 
 /// Commands of two people, many of which concern the approvals of one file.
-pub(super) fn reviewed_command() -> BoxedStrategy<Command> {
+pub(in crate::tests) fn reviewed_command() -> BoxedStrategy<Command> {
     let content = || select(&TEXTS[..]).prop_map(plain).boxed();
     let vote = |(revision, approves)| ReviewChangeV1::Vote { file: id("b"), revision, approves };
     let review = prop_oneof![

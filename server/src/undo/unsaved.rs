@@ -1,0 +1,44 @@
+//! The data that applied entries have destroyed, until it is in an undo file.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use model::LogIndex;
+use model::undo::UndoEventV1;
+use state::LostData;
+use tokio::sync::Notify;
+
+/// Passes the data from the state machine to the task that writes the files. Undo reads it here meanwhile.
+#[derive(Default)]
+pub struct UnsavedData {
+    by_index: Mutex<BTreeMap<LogIndex, (UndoEventV1, LostData)>>,
+    added: Notify,
+}
+
+impl UnsavedData {
+    pub(crate) fn add(&self, lost: Vec<(UndoEventV1, LostData)>) {
+        if !lost.is_empty() {
+            rt::lock(&self.by_index).extend(lost.into_iter().map(|entry| (entry.0.index, entry)));
+            self.added.notify_one();
+        }
+    }
+
+    pub(crate) fn get(&self, index: LogIndex) -> Option<LostData> {
+        rt::lock(&self.by_index).get(&index).map(|(_, data)| data.clone())
+    }
+
+    /// Returns the events, oldest first.
+    pub(crate) fn events(&self) -> Vec<UndoEventV1> {
+        rt::lock(&self.by_index).values().map(|(event, _)| event.clone()).collect()
+    }
+
+    /// Freeing the returned data can take long.
+    pub(super) fn remove(&self, index: LogIndex) -> Option<LostData> {
+        rt::lock(&self.by_index).remove(&index).map(|(_, data)| data)
+    }
+
+    /// Waits until data was added since the last call.
+    pub(super) async fn added(&self) {
+        self.added.notified().await;
+    }
+}

@@ -1,0 +1,68 @@
+//! The records of undo in snapshots. Released variants never change.
+
+use std::sync::Arc;
+
+use model::{LogIndex, Name};
+use serde::{Deserialize, Serialize};
+
+use super::{FiledEventV1, KeyChangeV1, KeyLog, LogPointV1, UndoHeadV1, UndoRecords};
+use crate::table::LoggedChange as _;
+
+/// An item of a snapshot. The variants are in the order in which they occur.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum StoredUndoV1 {
+    Head(UndoHeadV1),
+    Filed(Arc<FiledEventV1>),
+    /// Begins the changes of a namespace, with the last entry whose changes were dropped.
+    Log(Name, Option<LogPointV1>),
+    Change(KeyChangeV1),
+}
+
+impl StoredUndoV1 {
+    /// Estimates the size of the encoded item in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        match self {
+            Self::Change(change) => change.bytes() as usize,
+            other => model::wire::encoded_length(other),
+        }
+    }
+}
+
+impl UndoRecords {
+    /// Returns all items from an O(1) copy. There are none while the previous release may read them.
+    pub(crate) fn items(&self) -> impl Iterator<Item = StoredUndoV1> + Send + use<> {
+        let head = (self.head != UndoHeadV1::default()).then_some(StoredUndoV1::Head(self.head));
+        let logs = self.logs.clone().into_iter().flat_map(|(name, log)| {
+            let changes =
+                log.changes.rows().map(|change| StoredUndoV1::Change(change.into_stored()));
+            std::iter::once(StoredUndoV1::Log(name, log.dropped)).chain(changes)
+        });
+
+        head.into_iter().chain(self.filed.clone().into_iter().map(StoredUndoV1::Filed)).chain(logs)
+    }
+
+    /// Adds the next item of a snapshot.
+    pub(crate) fn load(&mut self, item: StoredUndoV1) -> Result<(), &'static str> {
+        const OUT_OF_ORDER: &str = "the records of undo are out of order";
+        let last = self.logs.get_max().map(|(name, _)| Name::clone(name));
+
+        match item {
+            StoredUndoV1::Head(head) => self.head = head,
+            StoredUndoV1::Filed(filed) => self.filed.push_back(filed),
+            StoredUndoV1::Log(name, _) if last.as_ref() >= Some(&name) => return Err(OUT_OF_ORDER),
+            StoredUndoV1::Log(name, dropped) => {
+                self.logs.insert(name, Arc::new(KeyLog { dropped, ..KeyLog::default() }));
+            }
+            StoredUndoV1::Change(change) => {
+                let log = last.and_then(|name| self.logs.get_mut(&name)).ok_or(OUT_OF_ORDER)?;
+                let dropped = log.dropped.map_or(LogIndex::ZERO, |entry| entry.index);
+                if change.at.index <= dropped || change.at.index < log.changes.last_index() {
+                    return Err(OUT_OF_ORDER);
+                }
+                self.bytes += change.bytes();
+                Arc::make_mut(log).changes.push(change);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,74 @@
+/** Taking back deletions, and the history of a key. */
+
+import assert from 'node:assert/strict';
+import { before, test } from 'node:test';
+
+import { Agent, eventually, open } from './support.js';
+
+const MARKUP = '<img src=x onerror="document.title=1">';
+
+/** @type {Agent} */
+let agent;
+
+before(async () => {
+  agent = await Agent.start('s1');
+});
+
+const put = (key, value) => agent.request('PUT', `/v1/kv/${key}`, value);
+
+async function stored(key) {
+  const response = await agent.request('GET', `/v1/kv/${key}${key.includes('?') ? '&' : '?'}raw`);
+  return response.ok ? response.text() : undefined;
+}
+
+test('a deleted folder comes back, except for a key that was written since', async (t) => {
+  for (const name of ['a', 'b', 'c']) await put(`shop/${name}`, 'old');
+  const page = await open(t, agent, '/ui/dc1/kv/shop/');
+  const dialog = page.getByRole('dialog');
+  await page.getByRole('button', { name: 'More actions', exact: true }).click();
+  await page.getByRole('button', { name: 'Delete folder' }).click();
+  await dialog.getByLabel('Type').fill('shop/');
+  await dialog.getByRole('button', { name: 'Delete 3 keys' }).click();
+  await page.getByText('shop/ is deleted').waitFor();
+  await put('shop/b', 'new');
+
+  await page.getByRole('button', { name: 'Undo' }).click();
+  await dialog.getByText('Keys to restore: 2').waitFor();
+  await dialog.getByText('shop/b was changed since then').waitFor();
+  assert.equal(await stored('shop/a'), undefined);
+  await dialog.getByRole('button', { name: 'Undo' }).click();
+  await page.getByText('Done: 2 changed, 1 skipped').waitFor();
+  assert.deepEqual(await Promise.all(['a', 'b', 'c'].map((name) => stored(`shop/${name}`))), ['old', 'new', 'old']);
+});
+
+test('a deleted namespace comes back', async (t) => {
+  await agent.put('/v1/namespace', { Name: 'team' });
+  await put('k?ns=team', 'kept');
+  const page = await open(t, agent, '/ui/dc1/namespaces');
+  const dialog = page.getByRole('dialog');
+  await page.getByRole('button', { name: /team/ }).click();
+  await page.getByRole('button', { name: 'Delete…' }).click();
+  await dialog.getByLabel('Type').fill('team');
+  await dialog.getByRole('button', { name: 'Delete' }).click();
+
+  await page.getByRole('button', { name: 'Undo' }).click();
+  await dialog.getByText('Namespaces to restore: 1').waitFor();
+  await dialog.getByRole('button', { name: 'Undo' }).click();
+  await page.getByRole('heading', { name: 'team' }).waitFor();
+  assert.equal(await stored('k?ns=team'), 'kept');
+});
+
+test('the history of a deleted key shows its values as text, and restores one', async (t) => {
+  await put('limit', MARKUP);
+  await put('limit', 'second');
+  await agent.request('DELETE', '/v1/kv/limit');
+  const page = await open(t, agent, '/ui/dc1/kv?key=limit');
+  await page.getByRole('button', { name: 'History…' }).click();
+
+  const versions = page.getByRole('list', { name: 'History' }).getByRole('listitem');
+  await versions.first().getByText('The key was deleted.').waitFor();
+  assert.equal(await page.locator('img').count(), 0);
+  await versions.filter({ hasText: MARKUP }).getByRole('button', { name: 'Restore…' }).click();
+  await page.getByRole('button', { name: 'Restore', exact: true }).click();
+  await eventually('the first value', async () => await stored('limit') === MARKUP);
+});
