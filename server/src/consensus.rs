@@ -15,7 +15,7 @@ use state::{State, WatchRegistry};
 
 use crate::delays::RecentDelays;
 use crate::tree_captures::TreeCaptures;
-use crate::undo::UnsavedData;
+use crate::unsaved_data::UnsavedData;
 use crate::watched::ValueReceiver;
 
 /// Raft as the rest of the server uses it.

@@ -34,6 +34,7 @@
 //! | `expression` | the expressions in templates of prepared queries and in binding rules |
 //! | [`tree_captures`] | the znodes as they were between pipelined writes |
 //! | `undo` | the undo files and the default snapshots of a server |
+//! | [`unsaved_data`] | the data that waits for its undo file |
 //! | `watched` | values whose changes can be watched without holding a lock |
 //! | [`planted`] | deliberate bugs that the simulator must find (feature `planted`) |
 //! | `sim` | interfaces for the simulator in `tests/sim` (feature `sim`) |
@@ -74,6 +75,7 @@ pub mod sim;
 mod start;
 pub mod tree_captures;
 mod undo;
+pub mod unsaved_data;
 mod watched;
 
 pub use backups::{check_snapshot_folder, is_scheduled_name};

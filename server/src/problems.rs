@@ -142,6 +142,12 @@ pub(crate) static LOGIN_KEYS: ProblemKind = ProblemKind::new(
 )
 .lapsing(300);
 
+pub(crate) static UNDO_FILES: ProblemKind = ProblemKind::new(
+    "undo-files",
+    "save an undo file or a default snapshot",
+    "Free up space in its data directory, or raise undo.disk_max_bytes.",
+);
+
 pub(crate) static SNAPSHOTS: ProblemKind = ProblemKind::new(
     "scheduled-snapshots",
     "save scheduled snapshots",

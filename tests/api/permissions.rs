@@ -257,6 +257,9 @@ impl Setup {
                 answer => Err(answer.text()),
             });
         }
+        self.send(ROOT, "PUT", "/v1/kv/undone", b"1");
+        self.variables
+            .push(("$written", self.send(ROOT, "GET", "/v1/kv/undone", b"").index().to_string()));
         self.archive = self.send(ROOT, "GET", "/v1/snapshot", b"").body;
     }
 

@@ -350,7 +350,7 @@ fn the_page_on_troubleshooting_is_true() {
 }
 
 #[test]
-fn the_page_on_partial_restores_is_true() {
+fn the_page_on_undo_is_true() {
     follow("docs/operating/undo.md", 11);
 }
 

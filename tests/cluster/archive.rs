@@ -350,7 +350,8 @@ fn the_command_line_saves_inspects_and_restores() {
 
     follower.put("/v1/kv/a/b/5", "more");
     let (code, out, err) = cli(&["snapshot", "restore", &address, file]);
-    assert_eq!((code, out.trim(), err.as_str()), (0, "Restored snapshot", ""));
+    assert_eq!((code, out.trim()), (0, "Restored snapshot"));
+    assert!(err.lines().all(|line| line.contains("muster undo")), "{err}");
     let keys = eventually("the restored keys", || {
         let keys = follower.json("/v1/kv/a/?keys");
         if keys.as_array().map(Vec::len) == Some(5) { Ok(keys) } else { Err(keys.to_string()) }
@@ -408,6 +409,7 @@ fn a_leader_writes_what_its_schedule_says_and_it_can_be_restored() {
     assert_eq!(cli(&["snapshot", "inspect", archive]).0, 0);
     let address = format!("-http-addr={}", server.address());
     let (code, out, err) = cli(&["snapshot", "restore", &address, archive]);
-    assert_eq!((code, out.trim(), err.as_str()), (0, "Restored snapshot", ""));
+    assert_eq!((code, out.trim()), (0, "Restored snapshot"));
+    assert!(err.lines().all(|line| line.contains("muster undo")), "{err}");
     assert_eq!(server.put("/v1/kv/a/2", "after"), "true");
 }

@@ -324,6 +324,11 @@ fn data_directories_of_former_releases_open() {
             assert_eq!(server.json("/v1/catalog/service/kept?ns=silent")[4]["ServicePort"], 8848);
             assert_eq!(server.json("/v1/agent/service/web-1?ns=dev")["Port"], 8081);
         }
+        if release.file_name() >= Some("0.5.0-undo".as_ref()) {
+            let events = server.json("/v1/undo");
+            assert_eq!(events["Enabled"], true, "{events}");
+            assert_eq!(server.get("/v1/kv/undone/key?raw").text(), "back");
+        }
         // The agent's own data: a service registered with it, and the TTL of the service's check.
         eventually("the agent knows its service", || {
             let found = http(&server.address(), "GET", "/v1/agent/service/web-1", b"")?;

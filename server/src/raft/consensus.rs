@@ -23,7 +23,7 @@ use crate::consensus::{Consensus, Leadership, PeerStats, Proposal, StagedState};
 use crate::delays::RecentDelays;
 use crate::planted::{Bug, planted};
 use crate::tree_captures::TreeCaptures;
-use crate::undo::UnsavedData;
+use crate::unsaved_data::UnsavedData;
 use crate::watched::ValueReceiver;
 
 /// Time that openraft's core gets to respond, in addition to the timeouts that the core itself

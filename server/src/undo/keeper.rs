@@ -6,15 +6,17 @@ use std::time::Duration;
 
 use model::undo::{DAY_MS, UndoEventV1};
 use rt::Clock;
+use rt::problems::ProblemHandle;
 use state::State;
 use tokio::time::{Instant, sleep};
 
 use super::folder::UndoFolder;
 use super::retention::{FileKind, KeptFile, RetentionRules};
-use super::unsaved::UnsavedData;
 use crate::backups::{self, ArchiveName, on_disk};
 use crate::config::Config;
 use crate::consensus::Consensus;
+use crate::problems;
+use crate::unsaved_data::UnsavedData;
 
 /// Time between two looks at the files and at the free space.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -31,13 +33,17 @@ struct FileKeeper {
     clock: Clock,
     /// The earliest time for the next default snapshot.
     retry_at: Instant,
+    /// Why the last file could not be saved.
+    problem: ProblemHandle,
 }
 
 /// Runs as long as the server.
 pub(crate) async fn run(config: Arc<Config>, consensus: Arc<dyn Consensus>, clock: Clock) {
     let Some(unsaved) = consensus.unsaved_data() else { return };
     let retry_at = clock.now();
-    let mut keeper = FileKeeper { config, consensus: Arc::clone(&consensus), clock, retry_at };
+    let problem = problems::UNDO_FILES.handle();
+    let mut keeper =
+        FileKeeper { config, consensus: Arc::clone(&consensus), clock, retry_at, problem };
 
     loop {
         if keeper.config.data_dir.is_none() {
@@ -75,6 +81,7 @@ impl FileKeeper {
     async fn round(&mut self, unsaved: &UnsavedData) {
         for event in unsaved.events() {
             if let Err(error) = self.save_undo_file(unsaved, &event).await {
+                self.problem.fail(&error);
                 tracing::warn!(index = %event.index, %error,
                     "cannot save an undo file, so this server cannot take that change back; free up \
                      disk space, or raise undo.disk_max_bytes");
@@ -86,6 +93,7 @@ impl FileKeeper {
         let files = self.delete_surplus().await;
         if let Err(error) = self.save_snapshot_if_due(&files).await {
             self.retry_at = self.clock.now() + RETRY_PAUSE;
+            self.problem.fail(&error);
             tracing::warn!(%error,
                 "cannot save a default snapshot; free up disk space, or raise undo.disk_max_bytes; \
                  retrying in ten minutes");
@@ -93,7 +101,7 @@ impl FileKeeper {
     }
 
     async fn save_undo_file(
-        &self,
+        &mut self,
         unsaved: &UnsavedData,
         event: &UndoEventV1,
     ) -> Result<(), String> {
@@ -107,7 +115,7 @@ impl FileKeeper {
         self.save(FileKind::Undo(event.kind), name, &state).await
     }
 
-    async fn save_snapshot_if_due(&self, files: &[KeptFile]) -> Result<(), String> {
+    async fn save_snapshot_if_due(&mut self, files: &[KeptFile]) -> Result<(), String> {
         let interval_ms = if self.config.snapshot_schedule.is_some() { DAY_MS } else { HOUR_MS };
         let now_ms = self.clock.wall_ms();
         // A clock that was set back must not stop the snapshots.
@@ -130,7 +138,12 @@ impl FileKeeper {
     }
 
     /// Writes a file, unless it exists.
-    async fn save(&self, kind: FileKind, name: ArchiveName, state: &State) -> Result<(), String> {
+    async fn save(
+        &mut self,
+        kind: FileKind,
+        name: ArchiveName,
+        state: &State,
+    ) -> Result<(), String> {
         let folder = self.folder();
         let Some(place) = folder.of_kind(kind) else { return Ok(()) };
         let path = place.join(name.text());
@@ -145,6 +158,7 @@ impl FileKeeper {
         let bytes =
             backups::write(&path, archive.map_err(|error| error.to_string())?, room).await?;
 
+        self.problem.succeed();
         tracing::debug!(path = %path.display(), bytes, "saved a file for undo");
         Ok(())
     }

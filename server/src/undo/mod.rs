@@ -6,7 +6,6 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `unsaved` | the data that waits for its undo file |
 //! | `folder` | the names and places of the files |
 //! | `retention` | which files to delete (no I/O) |
 //! | `keeper` | the task that writes and deletes files |
@@ -14,9 +13,7 @@
 mod folder;
 mod keeper;
 mod retention;
-mod unsaved;
 
 pub(crate) use self::folder::UndoFolder;
 pub(crate) use self::keeper::run as keep_files;
 pub(crate) use self::retention::FileKind;
-pub(crate) use self::unsaved::UnsavedData;

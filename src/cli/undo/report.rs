@@ -131,10 +131,10 @@ impl Report {
 
 /// Lists the first items of `total`.
 fn item_lines(items: &[Item], total: u64) -> Vec<String> {
-    let row = |item: &Item| {
-        vec![format!("  {}", item.kind), item.name.clone(), reason(&item.effect).to_owned()]
-    };
-    let mut lines = out::table(&items.iter().map(row).collect::<Vec<_>>());
+    let row =
+        |item: &Item| vec![item.kind.clone(), item.name.clone(), reason(&item.effect).to_owned()];
+    let table = out::table(&items.iter().map(row).collect::<Vec<_>>());
+    let mut lines: Vec<_> = table.iter().map(|line| format!("  {line}")).collect();
 
     let more = total.saturating_sub(items.len() as u64);
     lines.extend((more > 0).then(|| format!("  and {} more", grouped(more))));

@@ -75,6 +75,10 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/txn", "", r#"[{"KV": {"Verb": "set", "Key": "a/c", "Value": "MQ=="}}]"#),
     ("DELETE /v1/kv/<key>", "a/b", ""),
     ("DELETE /v1/kv/<prefix>?recurse", "a/", ""),
+    ("GET /v1/kv-history/<key>", "undone", ""),
+    ("PUT /v1/kv-history/<key>", "undone?to=$written", ""),
+    ("GET /v1/undo", "", ""),
+    ("PUT /v1/undo/<index>", "$written", ""),
     ("PUT /v1/session/create", "", ""),
     ("GET /v1/session/info/<id>", "$session", ""),
     ("GET /v1/session/list", "", ""),
@@ -292,6 +296,10 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/agent/force-leave/<node>", "n", ""),
     // Everything that could end the agent or replace its data comes last.
     ("GET /v1/snapshot", "", ""),
+    ("GET /v1/snapshot/scheduled", "", ""),
+    ("PUT /v1/snapshot/scheduled/<name>", "muster-1-1.snap", ""),
+    ("PUT /v1/snapshot/part", "?part-of=default&dry-run", "$archive"),
+    ("DELETE /v1/undo", "", ""),
     ("PUT /v1/snapshot", "", "$archive"),
     ("POST /v1/operator/raft/transfer-leader", "", ""),
     ("DELETE /v1/operator/raft/peer", "?address=$ip:8300", ""),
@@ -313,7 +321,9 @@ pub(crate) const ONLY_REFUSED: [(&str, &str); 9] = [
 
 /// Statuses that do not follow from the permission, for the valid tokens from the least to the most
 /// powerful.
-pub(crate) const STATUSES: [(&str, [u16; 5]); 16] = [
+pub(crate) const STATUSES: [(&str, [u16; 5]); 17] = [
+    // An agent without a data directory has no snapshots.
+    ("PUT /v1/snapshot/scheduled/<name>", [403, 403, 403, 403, 400]),
     // If a token may not read an object, the response is the same as for an object that does not
     // exist.
     ("GET /v1/coordinate/node/<node>", [404, 404, 200, 200, 200]),
@@ -344,8 +354,9 @@ pub(crate) const STATUSES: [(&str, [u16; 5]); 16] = [
 ];
 
 /// Rows whose responses lack the header about hidden results, as in Consul. A search lacks it,
-/// because it would reveal that something unreadable matches.
-pub(super) const SILENT: [&str; 2] = ["GET /v1/catalog/connect/<service>", "GET /v1/search"];
+/// because it would reveal that something unreadable matches, and so does the list of undo.
+pub(super) const SILENT: [&str; 3] =
+    ["GET /v1/catalog/connect/<service>", "GET /v1/search", "GET /v1/undo"];
 
 /// An instance for Eureka's API, and an override for it.
 pub(super) const EUREKA_INSTANCE: &str = r#"{"instance": {"instanceId": "h7:orders:80",

@@ -1,10 +1,10 @@
 //! Each kind of mistake, and the way back.
 
-use support::eventually;
+use support::{Muster, eventually};
 
 use super::{
-    ROOT, Writer, ask, hinted_index, hold_lock, put, put_large_tree, replace_leader, run, run_as,
-    start, value,
+    ROOT, Writer, ask, assert_nothing_lost, hinted_index, hold_lock, put, put_large_tree,
+    replace_leader, run, run_as, start, value,
 };
 
 #[test]
@@ -74,7 +74,7 @@ fn keys_trees_and_namespaces_come_back_after_a_change_of_leader() {
     );
 
     assert_eq!(ask(agent, ROOT, "GET", "/v1/kv/leader", "").json()[0]["Session"], holder);
-    writer.assert_nothing_lost(agent);
+    assert_nothing_lost(agent, &writer.stop());
 }
 
 #[test]
@@ -90,26 +90,39 @@ fn the_token_that_a_wrong_snapshot_has_removed_undoes_the_restore() {
     let writer = Writer::start(&cluster);
     hold_lock(&cluster.servers[0], "leader", "");
     put(&cluster.servers[0], "/v1/kv/ours", "1");
-    let restored = run(&cluster.servers[0], "snapshot restore", &[&file]);
+    // A leader would create the token of its configuration again.
+    let token = put(
+        &cluster.servers[0],
+        "/v1/acl/token",
+        r#"{"Policies": [{"Name": "global-management"}]}"#,
+    );
+    let token = token["SecretID"].as_str().expect("a secret");
+    let as_operator = |agent: &Muster, line: &str, rest: &[&str]| {
+        let (code, stdout, stderr) = run_as(agent, token, line, rest);
+        assert_eq!(code, 0, "{line}: {stderr}");
+        (stdout, stderr)
+    };
+    let restored = as_operator(&cluster.servers[0], "snapshot restore", &[&file]);
     assert!(restored.1.contains("warning: the snapshot is from another cluster"), "{}", restored.1);
+    let written = writer.stop();
     replace_leader(&mut cluster);
 
     let agent = &cluster.servers[2];
     let index = hinted_index(&restored);
-    assert_eq!(ask(agent, ROOT, "GET", "/v1/kv/foreign", "").status, 403);
-    assert_eq!(ask(agent, ROOT, "DELETE", "/v1/undo", "").status, 403);
+    assert_eq!(ask(agent, token, "GET", "/v1/kv/foreign", "").status, 403);
+    assert_eq!(ask(agent, token, "DELETE", "/v1/undo", "").status, 403);
     assert_eq!(run_as(agent, "an-unknown-token", "undo", &[&index]).0, 1);
-    assert!(run(agent, "undo", &[]).0.contains("Replaced all data"));
+    assert!(as_operator(agent, "undo", &[]).0.contains("Replaced all data"));
 
-    let undone = run(agent, "undo", &[&index]);
+    let undone = as_operator(agent, "undo", &[&index]);
     assert_eq!(
         [value(agent, "ours", ""), value(agent, "foreign", "")],
         [Some("1".to_owned()), None]
     );
     assert!(ask(agent, ROOT, "GET", "/v1/kv/leader", "").json()[0]["Session"].is_null());
-    writer.assert_nothing_lost(agent);
+    assert_nothing_lost(agent, &written);
 
-    run(agent, "undo", &[&hinted_index(&undone)]);
+    as_operator(agent, "undo", &[&hinted_index(&undone)]);
     assert_eq!(ask(agent, FOREIGN, "GET", "/v1/kv/foreign?raw", "").text(), "1");
 }
 
@@ -117,15 +130,19 @@ fn the_token_that_a_wrong_snapshot_has_removed_undoes_the_restore() {
 fn a_prefix_and_a_namespace_come_back_from_the_default_snapshot_of_another_server() {
     let mut cluster = start(3, ROOT);
     let agent = &cluster.servers[0];
-    // The first snapshot follows the first data, so that must be one write.
-    let sets = r#"[{"KV": {"Verb": "set", "Key": "app/a", "Value": "MQ=="}}, {"KV": {"Verb": "set", "Key": "app/b", "Value": "MQ=="}},
-        {"KV": {"Verb": "set", "Key": "other", "Value": "MQ=="}}]"#;
-    put(agent, "/v1/txn", sets);
+    ["app/a", "app/b", "other"]
+        .iter()
+        .for_each(|key| _ = put(agent, &format!("/v1/kv/{key}"), "1"));
+    // The servers replace erased snapshots at once.
+    let erased = ask(agent, ROOT, "DELETE", "/v1/undo", "").json()["Index"].as_u64();
     let writer = Writer::start(&cluster);
     let holder = hold_lock(agent, "app/lock", "");
-    eventually("a snapshot on each server", || match run(agent, "snapshot list", &[]).0 {
-        listed if ["s1", "s2", "s3"].iter().all(|name| listed.contains(name)) => Ok(()),
-        listed => Err(listed),
+    eventually("a new snapshot on each server", || {
+        let list = ask(agent, ROOT, "GET", "/v1/snapshot/scheduled", "").json();
+        let all = list["Snapshots"].as_array().ok_or("no list")?;
+        let copies = all.iter().filter_map(|it| it["Servers"].as_array()).flatten().count();
+        let are_new = all.iter().all(|it| it["Index"].as_u64() >= erased);
+        if copies == 3 && are_new { Ok(()) } else { Err(list.to_string()) }
     });
     run(agent, "kv delete", &["app/a"]);
     run(agent, "kv delete", &["other"]);
@@ -141,7 +158,7 @@ fn a_prefix_and_a_namespace_come_back_from_the_default_snapshot_of_another_serve
         "{warning}"
     );
     let line =
-        listed.lines().find(|line| line.ends_with(&format!("s{}", follower + 1))).expect(&listed);
+        listed.lines().find(|line| line.contains(&format!("s{}", follower + 1))).expect(&listed);
     let name = line.split(' ').next().expect("a name");
 
     let (done, _) = run(agent, "snapshot restore", &["-prefix=app/", name]);
@@ -153,5 +170,5 @@ fn a_prefix_and_a_namespace_come_back_from_the_default_snapshot_of_another_serve
     assert_eq!(values(agent), ["1", "1", "1"]);
 
     assert_eq!(ask(agent, ROOT, "GET", "/v1/kv/app/lock", "").json()[0]["Session"], holder);
-    writer.assert_nothing_lost(agent);
+    assert_nothing_lost(agent, &writer.stop());
 }

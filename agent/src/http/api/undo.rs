@@ -7,8 +7,9 @@ use futures_util::stream;
 use http::header::{self, HeaderName, HeaderValue};
 use model::api::undo as encode;
 use model::backend::ByteStream;
+use model::command::Rejection;
 use model::namespace::check_name;
-use model::rpc::Reply;
+use model::rpc::{Reply, RpcError};
 use model::text::date::parse_rfc3339;
 use model::undo::{
     KeyVersions, PastPointV1, RollbackV1, SnapshotList, SnapshotPart, UndoAction, UndoOp,
@@ -153,7 +154,12 @@ async fn run(call: &Call, action: UndoAction, body: ByteStream) -> Result<ApiRes
     let op = UndoOp::Run { action, is_preview };
     let request = call.request(&call.write_options()?, op.into(), Duration::ZERO);
 
-    let (reply, _) = call.context.backend.stream(request, body).await?;
+    let (reply, _) =
+        call.context.backend.stream(request, body).await.map_err(|error| match error {
+            // Consul's routes answer these with 500, which would make clients try again.
+            RpcError::Rejected(Rejection::Other(text)) => ApiError::BadRequest(text),
+            other => other.into(),
+        })?;
     let reply: Reply<UndoReportV1> = reply.typed()?;
     let index = (!is_preview).then_some(reply.meta.index);
     Ok(ApiResponse::json(encode::report(index, &reply.body)))

@@ -68,6 +68,7 @@ export const CHINESE_TASKS = {
   'states-differ': ['确认所有 Server 的数据一致', '请用 `muster snapshot save -stale` 保存每台 Server 的快照，并保留它们的数据目录。然后在数据有误的 Server 上运行 `muster operator raft reset -force`。'],
   'subscribers': ['上报配置文件的订阅者', '请检查 acl.tokens.agent 的权限。'],
   'template': ['保持模板文件为最新', '请修正模板、其命令或其数据。'],
+  'undo-files': ['保存撤销文件或默认快照', '请释放其数据目录的空间，或调高 undo.disk_max_bytes。'],
   'use-token': ['使用自己的令牌，因为 Server 拒绝了它', '请为 acl.tokens.agent 设置具有 node:write 权限的令牌；由 init 创建的集群可运行 `muster init -finish`。'],
   'vault-secret': ['读取或续期 Vault 机密', '请检查 Vault 以及 Agent 令牌在其中的策略。'],
   'vault-token': ['获取或续期 Vault 令牌', '请检查 Vault 以及设置中的 vault 块。'],

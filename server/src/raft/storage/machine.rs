@@ -24,7 +24,7 @@ use crate::raft::types::{
     raised_version,
 };
 use crate::tree_captures::TreeCaptures;
-use crate::undo::UnsavedData;
+use crate::unsaved_data::UnsavedData;
 use crate::watched::{ValueReceiver, ValueSender};
 
 /// Maximum number of entries that are applied before the new state is published.

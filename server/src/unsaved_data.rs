@@ -33,12 +33,12 @@ impl UnsavedData {
     }
 
     /// Freeing the returned data can take long.
-    pub(super) fn remove(&self, index: LogIndex) -> Option<LostData> {
+    pub(crate) fn remove(&self, index: LogIndex) -> Option<LostData> {
         rt::lock(&self.by_index).remove(&index).map(|(_, data)| data)
     }
 
     /// Waits until data was added since the last call.
-    pub(super) async fn added(&self) {
+    pub(crate) async fn added(&self) {
         self.added.notified().await;
     }
 }
