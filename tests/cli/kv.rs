@@ -10,7 +10,8 @@ use crate::{Muster, dev, run};
 #[track_caller]
 fn done(dev: &Muster, verb: &str, rest: &[&str]) -> String {
     let (code, out, err) = run(dev, &["kv", verb], rest);
-    assert_eq!((code, err.as_str()), (0, ""), "{verb} {rest:?}");
+    let is_quiet = err.lines().all(|line| line.contains("To take this back: muster undo"));
+    assert!(code == 0 && is_quiet, "{verb} {rest:?}: {code} {err}");
     out
 }
 

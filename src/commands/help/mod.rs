@@ -43,7 +43,10 @@ const TOPICS: [(&str, &[&str]); 6] = [
         "Applications",
         &["template", "session", "query", "traffic", "event", "exec", "config", "search"],
     ),
-    ("Operations", &["join", "leave", "force-leave", "maint", "reload", "snapshot", "operator"]),
+    (
+        "Operations",
+        &["join", "leave", "force-leave", "maint", "reload", "snapshot", "undo", "operator"],
+    ),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring", "connect", "intention"]),
     ("Diagnosis", &["top", "info", "monitor", "debug", "rtt", "containers"]),
     ("This program", &["help", "version", "completion", "man"]),

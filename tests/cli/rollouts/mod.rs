@@ -74,7 +74,8 @@ fn the_page_on_rollouts_is_true_for_apollo_nacos_and_a_template() {
 #[test]
 fn a_teams_publisher_rolls_out_an_approved_draft() {
     let tokens = format!("tokens {{ initial_management = {ROOT:?} agent = {ROOT:?} }}");
-    let settings = format!("acl {{ enabled = true default_policy = \"deny\" {tokens} }}");
+    let acl = format!("acl {{ enabled = true default_policy = \"deny\" {tokens} }}");
+    let settings = format!("trusted_networks = [\"10.0.0.0/24\"]\n{acl}");
     let Some(machines) = Machines::start(&settings) else { return };
     let agent = &machines.agent;
     let root = AppClient::of(agent).with("X-Consul-Token", ROOT);

@@ -104,7 +104,10 @@ fn the_token_that_a_wrong_snapshot_has_removed_undoes_the_restore() {
     };
     let restored = as_operator(&cluster.servers[0], "snapshot restore", &[&file]);
     assert!(restored.1.contains("warning: the snapshot is from another cluster"), "{}", restored.1);
-    let written = writer.stop();
+    // A write that was on its way can follow the restore. The undo drops it like all later ones.
+    let mut written = writer.stop();
+    let later = ask(&cluster.servers[0], FOREIGN, "GET", "/v1/kv/writer/?keys", "").text();
+    written.retain(|key| !later.contains(&format!("{key:?}")));
     replace_leader(&mut cluster);
 
     let agent = &cluster.servers[2];
