@@ -38,15 +38,12 @@ const EVERYDAY: [(&str, &str); 10] = [
 
 /// All other commands and groups, by topic.
 const TOPICS: [(&str, &[&str]); 6] = [
-    ("Setting up", &["migrate", "sync", "namespace", "team", "validate", "xds"]),
+    ("Setting up", &["migrate", "sync", "namespace", "team", "validate", "reload", "xds"]),
     (
         "Applications",
         &["template", "session", "query", "traffic", "event", "exec", "config", "search"],
     ),
-    (
-        "Operations",
-        &["join", "leave", "force-leave", "maint", "reload", "snapshot", "undo", "operator"],
-    ),
+    ("Operations", &["join", "leave", "force-leave", "maint", "snapshot", "undo", "operator"]),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring", "connect", "intention"]),
     ("Diagnosis", &["top", "info", "monitor", "debug", "rtt", "containers"]),
     ("This program", &["help", "version", "completion", "man"]),
