@@ -17,7 +17,7 @@ before(async () => {
 const put = (key, value) => agent.request('PUT', `/v1/kv/${key}`, value);
 
 async function stored(key) {
-  const response = await agent.request('GET', `/v1/kv/${key}${key.includes('?') ? '&' : '?'}raw`);
+  const response = await fetch(`${agent.url}/v1/kv/${key}${key.includes('?') ? '&' : '?'}raw`);
   return response.ok ? response.text() : undefined;
 }
 

@@ -14,6 +14,7 @@ use model::gossip::keyring::GossipKey;
 use model::row::SecretV1;
 use model::{DEFAULT_NAMESPACE, NodeId};
 use node::NodeConfig;
+use rt::net::SourceFilter;
 use server::config::ConnectCaSettings;
 use server::{AclConfig, BootstrapMode};
 
@@ -82,6 +83,8 @@ fn agent_config(
 ) -> agent::Config {
     let gossip_address = |ip| SocketAddr::new(ip, GOSSIP_PORT);
     let key = GossipKey::new(&[7; 32]).ok().filter(|_| scenario.has_gossip_key);
+    // Servers with ACLs and without a key form a cluster only if their settings name a network.
+    let sources = SourceFilter::new([ip]);
     let adapter_port = |it: &EnabledAdapter| AdapterPort {
         protocol: it.adapter.protocol().name(),
         address: it.listener.address(ip),
@@ -103,7 +106,11 @@ fn agent_config(
         serf_lan_bind: gossip_address(ip),
         serf_lan_advertise: gossip_address(ip),
         cluster_label: String::new(),
-        gossip_security: PoolSecurity { keys: key.into_iter().collect(), ..Default::default() },
+        gossip_security: PoolSecurity {
+            keys: key.into_iter().collect(),
+            sources,
+            ..Default::default()
+        },
         serf_wan_port: None,
         federation: Default::default(),
         server_port: RPC_PORT,
