@@ -112,7 +112,7 @@ pub fn check_snapshot_folder(folder: &Path) -> io::Result<()> {
 pub(crate) async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, String> {
-    match tokio::task::spawn_blocking(work).await {
+    match rt::spawn_blocking(work).await {
         Ok(done) => done.map_err(|error| error.to_string()),
         Err(_) => Err("the file operation was cancelled".to_owned()),
     }

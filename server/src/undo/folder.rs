@@ -15,7 +15,7 @@ use super::retention::{FileKind, KeptFile};
 use crate::backups::ArchiveName;
 use crate::config::Config;
 
-/// The least space in bytes that these files leave free on the disk.
+/// The least space in bytes that these files leave free, unless that is over a third of the disk.
 const FREE_BYTES_MIN: u64 = 64 << 20;
 
 /// The files of one server.
@@ -27,8 +27,7 @@ pub(crate) struct UndoFolder {
     cluster: Option<HistoryId>,
     /// 0 if undo is off.
     pub(super) bytes_max: u64,
-    /// Twice the reserve, so that these files have gone before the server refuses writes.
-    free_bytes_min: u64,
+    reserve_bytes: u64,
 }
 
 impl UndoFolder {
@@ -39,7 +38,7 @@ impl UndoFolder {
             configured: config.snapshot_schedule.as_ref().map(|schedule| schedule.path.clone()),
             cluster,
             bytes_max: if undo.replicated.is_enabled { undo.disk_bytes_max } else { 0 },
-            free_bytes_min: config.disk_reserve_bytes.saturating_mul(2).max(FREE_BYTES_MIN),
+            reserve_bytes: config.disk_reserve_bytes,
         }
     }
 
@@ -123,14 +122,21 @@ impl UndoFolder {
     /// Returns the maximum size of a new file of this kind. Without a data directory, nothing limits it.
     pub(crate) fn room(&self, kind: FileKind) -> io::Result<u64> {
         let Some(data_dir) = &self.data_dir else { return Ok(u64::MAX) };
-        let spare = rt::os::disk_space(data_dir)?.free.saturating_sub(self.free_bytes_min);
+        let disk = rt::os::disk_space(data_dir)?;
+        let spare = disk.free.saturating_sub(self.free_bytes_min(disk.total));
         Ok(spare.min(kind.quota(self.bytes_max)))
     }
 
     /// Returns the number of bytes by which the free space is too small.
     pub(super) fn missing_bytes(&self) -> io::Result<u64> {
         let Some(data_dir) = &self.data_dir else { return Ok(0) };
-        Ok(self.free_bytes_min.saturating_sub(rt::os::disk_space(data_dir)?.free))
+        let disk = rt::os::disk_space(data_dir)?;
+        Ok(self.free_bytes_min(disk.total).saturating_sub(disk.free))
+    }
+
+    /// At least twice the reserve, so that these files have gone before the server refuses writes.
+    fn free_bytes_min(&self, disk_bytes: u64) -> u64 {
+        self.reserve_bytes.saturating_mul(2).max(FREE_BYTES_MIN.min(disk_bytes / 3))
     }
 }
 

@@ -133,6 +133,15 @@ impl FileKeeper {
             return Ok(());
         }
 
+        // This test is cheap, so it needs no pause, and the problem ends as soon as there is space.
+        let folder = self.folder();
+        if on_disk(move || folder.missing_bytes()).await? > 0 {
+            if self.problem.fail("the disk is nearly full") {
+                tracing::warn!("cannot save default snapshots while the disk is nearly full");
+            }
+            return Ok(());
+        }
+
         let name = ArchiveName { wall_ms: now_ms, index: state.applied().0 };
         self.save(FileKind::DEFAULT_SNAPSHOT, name, &state).await
     }
