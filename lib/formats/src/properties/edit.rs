@@ -98,7 +98,9 @@ impl PropertiesFile {
             }
             match wanted {
                 Some(wanted) if wanted == value => new.keep(lines.clone()),
-                Some(wanted) => new.add_property(key, wanted),
+                Some(wanted) => {
+                    new.add_property(key, wanted, before_value(&self.text[lines.clone()]));
+                }
                 None => {}
             }
         }
@@ -107,7 +109,7 @@ impl PropertiesFile {
             if let Some(value) = change.value {
                 new.end_last_line();
                 new.add_comment(change.comment.unwrap_or_default());
-                new.add_property(change.key, value);
+                new.add_property(change.key, value, None);
             }
         }
         Self::parse(&encode_like(&new.text, &self.content).ok_or_else(unwritable_encoding)?)
@@ -164,10 +166,15 @@ impl<'a> EditedText<'a> {
         }
     }
 
-    fn add_property(&mut self, key: &str, value: &str) {
+    /// Adds a property. `start` is the text to write before the value, in place of the key and `=`.
+    fn add_property(&mut self, key: &str, value: &str, start: Option<&str>) {
+        let key = if start.is_some() { "" } else { key };
         let mut line = String::new();
         let is_ascii = key.is_ascii() && value.is_ascii();
         write_property(&mut line, key, value, self.uses_escapes && !is_ascii);
+        if let Some(start) = start {
+            line.replace_range(..1, start);
+        }
         self.add_line(line.trim_end_matches('\n'));
     }
 
@@ -183,6 +190,15 @@ impl<'a> EditedText<'a> {
             self.add_line("");
         }
     }
+}
+
+/// Returns the beginning of a property up to its value, if that is a key without escapes and `=` or `:`.
+fn before_value(property: &str) -> Option<&str> {
+    const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
+    let (key, rest) = property.split_once(['=', ':'])?;
+    let is_plain =
+        !key.trim_matches(BLANKS).contains(|c| BLANKS.contains(&c) || "\\\n".contains(c));
+    is_plain.then(|| &property[..property.len() - rest.trim_start_matches(BLANKS).len()])
 }
 
 /// Splits whole lines into the comment in the last one, if it has any, and the text before it.
@@ -204,6 +220,15 @@ mod tests {
     fn edited(content: &[u8], key: &str, value: Option<&str>) -> PropertiesFile {
         let change = PropertyChange { key, value, comment: None };
         PropertiesFile::parse(content).and_then(|file| file.edit(&[change])).expect("valid")
+    }
+
+    #[test]
+    fn a_changed_key_keeps_its_separator() {
+        for (before, after) in
+            [("t = 5\n", "t = 20\n"), ("  t : 5\n", "  t : 20\n"), ("t a=5\n", "t=20\n")]
+        {
+            assert_eq!(edited(before.as_bytes(), "t", Some("20")).text(), after);
+        }
     }
 
     #[test]
