@@ -78,6 +78,10 @@ impl fmt::Display for FailureEvidence {
             FailureEvidence::Refused { witnesses: 0 } => {
                 write!(f, "nothing listens on its port: the process is gone")
             }
+            FailureEvidence::Refused { witnesses: 1 } => write!(
+                f,
+                "nothing listens on its port, as 1 other member found too: the process is gone"
+            ),
             FailureEvidence::Refused { witnesses } => write!(
                 f,
                 "nothing listens on its port, as {witnesses} other members found too: the process \
@@ -109,6 +113,10 @@ mod tests {
     #[test]
     fn each_reason_is_a_sentence_with_its_figures() {
         for (evidence, text) in [
+            (
+                FailureEvidence::Refused { witnesses: 1 },
+                "nothing listens on its port, as 1 other member found too: the process is gone",
+            ),
             (SILENT, "no answer for 3.0 s; 3 of 8 other members that tried got no answer either"),
             (
                 FailureEvidence::Refused { witnesses: 0 },
