@@ -4,6 +4,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use model::acl::{Access, Resource};
 use model::appconfig::limits::BATCH_BYTES_MAX;
 use model::appconfig::{
     AppChangeV1, AppEditV1, AppRejectionV1, AppWrite, ContentBody, EncryptedCopyV1, FileEditV1,
@@ -15,6 +16,7 @@ use rt::Rng;
 
 use super::cipher::DataKey;
 use super::store::AppStore;
+use crate::acl::AclSubject;
 
 /// Changes that still have plain text, with everything that is needed to replace it. They do not
 /// borrow the request, so that large contents can be handled on another thread.
@@ -31,11 +33,19 @@ pub(crate) struct UnsealedChanges {
 
 impl UnsealedChanges {
     /// Decides which contents are secret. Fails if this server cannot encrypt them.
-    pub(crate) fn new(store: &AppStore<'_>, write: &AppWrite, rng: &Rng) -> Result<Self, RpcError> {
+    pub(crate) fn new(
+        store: &AppStore<'_>,
+        subject: &AclSubject,
+        write: &AppWrite,
+        rng: &Rng,
+    ) -> Result<Self, RpcError> {
         let mut changes = Vec::with_capacity(write.changes.len());
         for mut change in write.changes.iter().cloned() {
             let is_secret = match &mut change {
-                AppChangeV1::File(file, edit) => needs_encryption(store, write, file, edit),
+                AppChangeV1::File(file, edit) => {
+                    needs_encryption(store, write, file, edit)
+                        || has_secret_origin(store, subject, file, edit)
+                }
                 AppChangeV1::App(_, AppEditV1::SetPolicy(update))
                     if update.secret == Some(true) =>
                 {
@@ -132,6 +142,38 @@ fn needs_encryption(
         *content = Some(text);
     }
     edit.content().is_some()
+}
+
+/// Whether the content of a change may be made from a secret, although its file is not secret yet.
+///
+/// Grey rules try out drafts, so they are secret while the draft is, and then stay so. A publication
+/// without the attribute is secret if it repeats such a draft. That is checked only for a token that may
+/// read the draft, because the result would confirm a guess.
+fn has_secret_origin(
+    store: &AppStore<'_>,
+    subject: &AclSubject,
+    file: &AppFileIdV1,
+    edit: &FileEditV1<PlainText>,
+) -> bool {
+    let tables = store.tables();
+    let draft = tables.secret_draft(file);
+    match edit {
+        FileEditV1::SetRule(update) if update.content.is_some() => {
+            let mut rules = tables.live_file(file).into_iter().flat_map(|row| &row.rules);
+            let old = rules.find(|rule| Some(&rule.id) == update.id.as_ref());
+            let old = old.and_then(|rule| tables.release(file, rule.release));
+            draft.is_some() || old.is_some_and(|release| release.content.data_key.is_some())
+        }
+        FileEditV1::Publish { content, attributes, .. } if attributes.secret.is_none() => {
+            let may_read =
+                || subject.allows(Resource::AppConfigSecret, Access::Read, file.path().as_bytes());
+            let body = draft.filter(|_| may_read()).and_then(|number| store.draft(file, number));
+            body.is_some_and(|body| {
+                store.plain_text(file, body).is_ok_and(|it| it.as_ref() == Some(content))
+            })
+        }
+        _ => false,
+    }
 }
 
 /// Whether a change begins a variant of a secret file, and does not say that it is open. The leader

@@ -2,6 +2,7 @@
 
 mod access;
 mod files;
+mod origins;
 mod push;
 mod search;
 

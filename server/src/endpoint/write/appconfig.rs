@@ -86,6 +86,7 @@ impl Endpoint {
         let (index, mut body) = loop {
             let unsealed = UnsealedChanges::new(
                 &self.app_store(&consensus.state(), frame.namespace),
+                frame.subject,
                 write,
                 rng,
             )?;

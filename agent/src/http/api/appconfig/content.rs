@@ -23,6 +23,7 @@ use crate::http::response::ApiResponse;
 
 const RELEASE: HeaderName = HeaderName::from_static("x-muster-release");
 const RULE: HeaderName = HeaderName::from_static("x-muster-rule");
+const SECRET: HeaderName = HeaderName::from_static("x-muster-secret");
 const FORMAT: HeaderName = HeaderName::from_static("x-muster-format");
 
 pub(super) async fn get(call: Call) -> Result<ApiResponse, ApiError> {
@@ -180,8 +181,9 @@ pub(super) fn raw(bytes: &Bytes, is_secret: bool) -> ApiResponse {
     let content_type =
         if is_text { "text/plain; charset=utf-8" } else { "application/octet-stream" };
     let caching = if is_secret { "no-store" } else { "no-cache" };
-    ApiResponse::custom(bytes.clone(), content_type)
+    let response = ApiResponse::custom(bytes.clone(), content_type)
         .header(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"))
         .header(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"))
-        .header(header::CACHE_CONTROL, HeaderValue::from_static(caching))
+        .header(header::CACHE_CONTROL, HeaderValue::from_static(caching));
+    if is_secret { response.header(SECRET, HeaderValue::from_static("true")) } else { response }
 }

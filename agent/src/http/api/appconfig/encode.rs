@@ -69,7 +69,14 @@ pub(super) fn file(fields: &mut ObjectWriter<'_>, summary: &FileSummary) {
     fields.bool("Secret", row.is_some_and(|row| row.secret));
     fields.bool_if_true("Public", row.is_some_and(|row| row.public));
     fields.number("Draft", summary.draft_revision);
-    objects(fields.name("Rules"), row.map_or(&[][..], |row| &row.rules[..]), rule);
+    let rules = row.into_iter().flat_map(|row| &row.rules).enumerate();
+    fields.name("Rules").array(rules, |json, (place, one)| {
+        let release = summary.file.as_ref().and_then(|view| view.grey.get(place));
+        json.object(|fields| {
+            rule(fields, one);
+            fields.bool_if_true("Secret", release.is_some_and(|it| it.content.secret));
+        });
+    });
     if let Some(view) = &summary.file {
         let ReleaseView { info, content } = &view.current;
         let data = info.adapter_data.as_deref();

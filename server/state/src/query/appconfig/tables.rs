@@ -58,6 +58,12 @@ impl<'a> AppTables<'a> {
         self.space.appconfig.plain_sources(change)
     }
 
+    /// Returns the revision of a file's draft, if its content is encrypted.
+    pub fn secret_draft(self, id: &AppFileIdV1) -> Option<u64> {
+        let (row, content) = self.space.appconfig.draft(id)?;
+        content.data_key.map(|_| row.revision)
+    }
+
     /// Whether changes of an app need approvals.
     pub fn needs_approvals(self, app: &model::Name) -> bool {
         self.space.appconfig.review_policy(app).is_some()
