@@ -420,9 +420,27 @@ impl Call {
 
     /// Sends a write, or another operation that does not block, to the servers.
     pub async fn send(&self, options: &Options, op: Op) -> Result<Reply, ApiError> {
-        let mut reply = self.context.backend.ask(self.request(options, op, Duration::ZERO)).await?;
+        let if_index = if op.is_write() { self.if_index()? } else { None };
+        let request = Request { if_index, ..self.request(options, op, Duration::ZERO) };
+        let mut reply = self.context.backend.ask(request).await?;
         reply.meta.filtered = reply.meta.filtered && !self.token.is_anonymous();
         Ok(reply)
+    }
+
+    /// Returns the condition of a write, from `?if-index`.
+    fn if_index(&self) -> Result<Option<LogIndex>, ApiError> {
+        if !self.params.has("if-index") {
+            return Ok(None);
+        }
+        let wrong = || ApiError::BadRequest("if-index must be a number".to_owned());
+        options::parse_u64(&self.params.text("if-index"))
+            .map(|it| Some(LogIndex(it)))
+            .ok_or_else(wrong)
+    }
+
+    /// Returns the token to store with a registration; see `Authorizer::lasting_secret`.
+    pub(crate) async fn lasting_token(&self) -> Result<String, ApiError> {
+        Ok(self.context.authorizer.lasting_secret(&self.sent_token().into()).await?.to_string())
     }
 
     /// Like [`Call::send`], but returns only the body, as the type that the operation returns.

@@ -32,6 +32,9 @@ pub enum ApiError {
     /// The requested part of the history is not available.
     #[error("{0}")]
     Gone(String),
+    /// 409: the condition of a write does not hold.
+    #[error("{0}")]
+    Conflict(String),
     /// The path exists, but not with this method.
     #[error("method {method} not allowed")]
     Method {
@@ -87,6 +90,7 @@ impl ApiError {
             ApiError::Forbidden(_) => StatusCode::FORBIDDEN,
             ApiError::NotFound(_) => StatusCode::NOT_FOUND,
             ApiError::Gone(_) => StatusCode::GONE,
+            ApiError::Conflict(_) => StatusCode::CONFLICT,
             ApiError::Method { .. } => StatusCode::METHOD_NOT_ALLOWED,
             ApiError::TooLarge { .. } | ApiError::TooLong { .. } | ApiError::TooMuch(_) => {
                 StatusCode::PAYLOAD_TOO_LARGE
@@ -178,6 +182,7 @@ fn rpc_status(error: &RpcError) -> StatusCode {
             StatusCode::TOO_MANY_REQUESTS
         }
         RpcError::NotFound(_) => StatusCode::NOT_FOUND,
+        RpcError::Rejected(Rejection::Changed(_)) => StatusCode::CONFLICT,
         // With the status 404, clients would conclude that the key or service does not exist.
         RpcError::Rejected(_) if error.is_missing_namespace() => StatusCode::BAD_REQUEST,
         RpcError::Rejected(Rejection::AppConfig(reason)) => {
@@ -212,6 +217,8 @@ fn text_status(text: &str) -> StatusCode {
         "rate limit exceeded for operation that can only be performed by the leader, try again later",
     ) {
         StatusCode::SERVICE_UNAVAILABLE
+    } else if text.starts_with("Bad request: ") {
+        StatusCode::BAD_REQUEST
     } else {
         StatusCode::INTERNAL_SERVER_ERROR
     }

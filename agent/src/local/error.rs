@@ -16,6 +16,9 @@ pub enum LocalError {
         quote(.0)
     )]
     UnknownService(String),
+    /// The service with this id is not the one that the condition of a registration names.
+    #[error("the service {} has changed since it was read", quote(.0))]
+    Changed(String),
     /// No check with this id is registered on this agent.
     #[error(
         "Unknown check ID {}. Ensure that the check ID is passed, not the check name.",

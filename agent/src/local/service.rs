@@ -194,6 +194,17 @@ impl LocalRegistry {
         source: DefinitionSource,
         replace_existing_checks: bool,
     ) -> Result<(), LocalError> {
+        self.add_service_if(definition, source, replace_existing_checks, |_| true).await
+    }
+
+    /// Like [`LocalRegistry::add_service`], if `is_expected` accepts the service that has the id now.
+    pub(crate) async fn add_service_if(
+        &self,
+        definition: ServiceDefinition,
+        source: DefinitionSource,
+        replace_existing_checks: bool,
+        is_expected: impl FnOnce(Option<&ServiceV1>) -> bool,
+    ) -> Result<(), LocalError> {
         permit_service(&self.namespace, &definition)?;
         let of_sidecar = definition.sidecar.iter().flat_map(|sidecar| &sidecar.checks);
         for check in definition.checks.iter().chain(of_sidecar) {
@@ -201,6 +212,11 @@ impl LocalRegistry {
         }
         let now = self.shared.clock.now();
         self.edit(|state| {
+            let id = &definition.service.id;
+            if !is_expected(state.services.get(id).map(|entry| &*entry.row)) {
+                return Err(LocalError::Changed(id.to_string()));
+            }
+
             let registered = state.services.values().map(|entry| (&*entry.row, true));
             let services = with_sidecars(vec![definition], &self.shared.sidecar_ports, registered)?;
             // The sidecar may be refused after its service was added.

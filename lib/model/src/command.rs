@@ -151,6 +151,9 @@ pub enum Command {
     RemoveExpiredV1,
     /// Take back changes, or change what is kept for that.
     UndoV1(Box<UndoCommandV1>),
+    /// Apply a command, unless it would replace or delete a row that has changed after this index. So
+    /// the index 0 only lets it create rows. The outcome is otherwise [`Rejection::Changed`].
+    IfIndexV1(LogIndex, #[serde(deserialize_with = "crate::rpc::inner")] Box<Command>),
 }
 
 /// Identifies one restore; chosen by the leader.

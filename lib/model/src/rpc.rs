@@ -124,6 +124,10 @@ pub struct Request {
     /// first server sets it. A server that forwards a write sends it like `client`.
     #[serde(skip)]
     pub agent: Option<crate::NodeId>,
+    /// The condition of a write; see [`Command::IfIndexV1`](crate::command::Command::IfIndexV1). It is sent
+    /// like `client`.
+    #[serde(skip)]
+    pub if_index: Option<LogIndex>,
 }
 
 impl Request {
@@ -145,6 +149,7 @@ impl Request {
             protocol: ClientProtocol::RPC,
             known: None,
             agent: None,
+            if_index: None,
         }
     }
 
@@ -409,7 +414,9 @@ pub enum Retired {}
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that
 /// received bytes cannot cause unlimited recursion.
-fn inner<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<T, D::Error> {
+pub(crate) fn inner<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+) -> Result<T, D::Error> {
     thread_local!(static INSIDE: Cell<bool> = const { Cell::new(false) });
     struct Leave;
     impl Drop for Leave {

@@ -32,6 +32,8 @@ const FORWARDED: u8 = 1;
 const WAITS: u8 = 2;
 /// Flag in the head of a request: the known list is only padding, and [`Request::agent`] follows it.
 const WITH_AGENT: u8 = 4;
+/// Flag in the head of a request: the head ends with [`Request::if_index`].
+const WITH_CONDITION: u8 = 8;
 /// Size of the known list in the head of a request, in bytes.
 const KNOWN_BYTES: usize = 16;
 /// Flag in the head of an answer. See [`model::rpc::Meta::filtered`].
@@ -59,7 +61,9 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
         request.agent.filter(|_| forwarded != 0 && request.known.is_none() && allows_padding());
     let with_agent = if agent.is_some() { WITH_AGENT } else { 0 };
 
-    let mut head = vec![forwarded | waits | with_agent];
+    let with_condition = if request.if_index.is_some() { WITH_CONDITION } else { 0 };
+
+    let mut head = vec![forwarded | waits | with_agent | with_condition];
     match request.client {
         None => head.push(0),
         Some(IpAddr::V4(ip)) => {
@@ -71,7 +75,8 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
             head.extend(ip.octets());
         }
     }
-    if request.protocol != ClientProtocol::RPC || request.known.is_some() || agent.is_some() {
+    let has_more = request.known.is_some() || agent.is_some() || request.if_index.is_some();
+    if request.protocol != ClientProtocol::RPC || has_more {
         head.push(request.protocol.0);
     }
     if let Some(ListVersion { index, context }) = request.known {
@@ -80,6 +85,9 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
     if let Some(agent) = agent {
         head.extend([0; KNOWN_BYTES]);
         head.extend(agent.0);
+    }
+    if let Some(index) = request.if_index {
+        head.extend(index.0.to_be_bytes());
     }
     wire::append(prefixed(WireKind::Request, &head), WireKind::Request, request).into()
 }
@@ -106,7 +114,10 @@ pub fn decode_request(bytes: &[u8]) -> Result<ReceivedRequest, RpcError> {
                 (None, after.get(KNOWN_BYTES..).and_then(<[u8]>::first_chunk).copied().map(NodeId))
             }
         };
-        let request = Request { client: address(rest)?, protocol, known, agent, ..request };
+        let condition = after.last_chunk().filter(|_| flags & WITH_CONDITION != 0);
+        let if_index = condition.map(|index| LogIndex(u64::from_be_bytes(*index)));
+        let request =
+            Request { client: address(rest)?, protocol, known, agent, if_index, ..request };
         let forwarded = flags & FORWARDED != 0;
         Ok(ReceivedRequest { request, forwarded })
     });
@@ -253,6 +264,16 @@ mod tests {
             let request = Request { agent, ..Request::new(op) };
             let received = decode_request(&encode_request(&request, forwarded));
             assert_eq!(received.map(|it| it.request), Ok(Request { agent: expected, ..request }));
+        }
+    }
+
+    #[test]
+    fn condition_of_a_write_ends_the_head() {
+        for agent in [None, Some(NodeId([7; 16]))] {
+            let write = Request::new(Op::SessionDestroy { id: "s".into() });
+            let sent = Request { agent, if_index: Some(LogIndex(300)), ..write };
+            let received = decode_request(&encode_request(&sent, true));
+            assert_eq!(received.map(|it| it.request), Ok(sent));
         }
     }
 

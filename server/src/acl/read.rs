@@ -69,6 +69,7 @@ pub(crate) fn owner_of_read(read: &AclRead, config: &Config) -> Result<OwningDat
         | AclRead::User { .. }
         | AclRead::Users
         | AclRead::Members { .. }
+        | AclRead::SignedInUser
         | AclRead::Login { .. }
         | AclRead::SigningToken { .. } => Ok(OwningDatacenter::Primary(primary)),
         AclRead::AuthMethod { .. }
@@ -93,16 +94,26 @@ pub(crate) fn owner_of_read(read: &AclRead, config: &Config) -> Result<OwningDat
 /// Runs a read of the ACL tables. `secret` is the token of the request. Returns `None` for
 /// operations that do not read these tables.
 pub(crate) fn look(state: &State, op: &Op, secret: &str) -> Option<QueryResult> {
+    let mut own = None;
     let (accessor, expanded) = match op {
         Op::AclRead(AclRead::Token { accessor, expanded }) => (Name::clone(accessor), *expanded),
         Op::AclRead(AclRead::OwnToken { expanded }) => {
-            let own = state.acl().token_by_secret(secret).filter(|_| !secret.is_empty());
-            (own.map_or_else(Name::default, |own| own.accessor.to_string().into()), *expanded)
+            own = state.acl().acting_token(secret).filter(|_| !secret.is_empty());
+            (
+                own.as_ref().map_or_else(Name::default, |own| own.accessor.to_string().into()),
+                *expanded,
+            )
         }
         op => return query(state, NAMESPACE, op),
     };
     let token = Op::AclRead(AclRead::Token { accessor, expanded: false });
     let mut found = query(state, NAMESPACE, &token)?;
+    // A sign-in must not reveal the secret of its user.
+    if let Body::Acl(reply) = &mut found.body
+        && let (AclReply::Tokens(rows, _), Some(own)) = (&mut **reply, own)
+    {
+        *rows = vec![own];
+    }
     if let Body::Acl(reply) = &mut found.body
         && let AclReply::Tokens(rows, _) = &**reply
         && let Some(token) = rows.first().filter(|_| expanded)

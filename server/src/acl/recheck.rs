@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::acl::{
     ANONYMOUS_ACCESSOR, RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint,
-    TokenVerdict, secret_hash,
+    TokenVerdict,
 };
 use model::rpc::{Body, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name, wire};
@@ -31,11 +31,9 @@ pub(crate) async fn recheck(
     let mut subjects = BTreeMap::from([(ANONYMOUS_ACCESSOR, resolver.resolve("").await?)]);
     let (tables, mut tokens, mut bytes) = (state.acl(), Vec::new(), 0);
     for known in &request.tokens {
-        let subject = match tables.token(known.accessor) {
+        let subject = match tables.secret_with_hash(known.accessor, &known.secret_hash) {
             _ if known.accessor == ANONYMOUS_ACCESSOR => Ok(subjects[&ANONYMOUS_ACCESSOR].clone()),
-            Some(token) if secret_hash(&token.secret.0) == known.secret_hash => {
-                resolver.resolve(&token.secret.0).await
-            }
+            Some(secret) => resolver.resolve(&secret.0).await,
             _ if gone.contains(&known.secret_hash) => Err(RpcError::AclNotFound),
             _ if primary_datacenter(config).is_some() => Err(RpcError::NotReady),
             _ => Err(RpcError::AclNotFound),
@@ -83,8 +81,8 @@ async fn gone_in_primary(
 ) -> Option<BTreeSet<[u8; 32]>> {
     let (remote, tables) = (resolver.remote()?, consensus.state().acl());
     let is_missing = |known: &TokenFingerprint| {
-        let here = tables.token(known.accessor).map(|token| secret_hash(&token.secret.0));
-        known.accessor != ANONYMOUS_ACCESSOR && here != Some(known.secret_hash)
+        known.accessor != ANONYMOUS_ACCESSOR
+            && tables.secret_with_hash(known.accessor, &known.secret_hash).is_none()
     };
     let missing: Vec<_> = request.tokens.iter().copied().filter(is_missing).collect();
     if missing.is_empty() { None } else { remote.gone(missing).await }

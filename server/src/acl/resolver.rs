@@ -122,7 +122,7 @@ impl TokenResolver {
         let enabled = self.0.as_ref()?;
         let secret = secret_in(secret);
         let tables = enabled.consensus.state().acl();
-        if let Some(token) = tables.token_by_secret(secret) {
+        if let Some(token) = tables.acting_token(secret) {
             return Some(TokenHolder::of(&token, &tables));
         }
         let subject = enabled.known(secret)?.ok()?;
@@ -147,7 +147,7 @@ impl EnabledResolver {
         if ROOT_SECRETS.contains(&secret) {
             return Some(Err(rejected("Cannot resolve root ACL")));
         }
-        if let Some(token) = tables.token_by_secret(secret) {
+        if let Some(token) = tables.acting_token(secret) {
             if is_expired(&token, self.clock.wall_ms()) {
                 return Some(Err(RpcError::AclNotFound));
             }

@@ -301,6 +301,7 @@ fn describe_acl_write(write: &AclWrite) -> AuditedOperation {
             );
         }
         AclWrite::UserDelete { name } => ("acl.user.delete", "user", name),
+        AclWrite::SignIn => ("acl.sign-in", "", ""),
         AclWrite::Logout => ("acl.logout", "", ""),
     };
     (name, if id.is_empty() { Vec::new() } else { vec![object(kind, id)] })

@@ -453,6 +453,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         }
         // The handlers of this and of `MemberSet` check whether the token owns the namespace.
         Op::AclRead(AclRead::Members { .. }) => RequiredPermission::ValidToken,
+        Op::AclRead(AclRead::SignedInUser) => RequiredPermission::ValidToken,
         Op::AclRead(_) => RequiredPermission::Permission(Resource::Acl, Access::Read, b""),
         Op::AclWrite(write) => match **write {
             AclWrite::Bootstrap { .. }
@@ -461,7 +462,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             | AclWrite::OidcStart(_)
             | AclWrite::OidcCallback(_)
             | AclWrite::PasswordChange { .. } => RequiredPermission::Nothing,
-            AclWrite::MemberSet { .. } => RequiredPermission::ValidToken,
+            AclWrite::MemberSet { .. } | AclWrite::SignIn => RequiredPermission::ValidToken,
             _ => RequiredPermission::MANAGEMENT,
         },
     }

@@ -4,6 +4,7 @@
 //! the person. Drafts and votes store accessor ids, so they know the person after the token has ended.
 
 use model::AclId;
+use model::row::AclTokenV1;
 use sha2::{Digest as _, Sha256};
 
 /// Returns the accessor id for a new token. `person` must be a text that the person cannot choose.
@@ -13,6 +14,11 @@ pub fn accessor_of_person(random: AclId, person: &str) -> AclId {
     bytes[6] = 0x80 | bytes[6] & 0x0f;
     bytes[8] = 0x80 | bytes[8] & 0x3f;
     AclId(bytes)
+}
+
+/// Whether a sign-in was made with the secret that a user's token has now. That secret is its person.
+pub(crate) fn is_sign_in_of(sign_in: &AclTokenV1, user: &AclTokenV1) -> bool {
+    accessor_of_person(sign_in.accessor, &user.secret.0) == sign_in.accessor
 }
 
 /// Whether two accessor ids are from logins of one person.

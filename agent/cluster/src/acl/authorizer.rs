@@ -26,6 +26,7 @@ use super::login_cache::CredentialId;
 use super::other_namespaces::{self, NamespaceFollower, OtherNamespaces};
 use super::resolution::{TokenPermissions, TokenResolution};
 use super::sealed::LoginName;
+use super::sign_ins::SignIns;
 use super::{AclError, Caller, LoginError, SecretHash, SharedTokens, TokenStore, WriterTokens};
 use crate::contact::Contact;
 use crate::settings::{AclSettings, ClusterSettings};
@@ -61,6 +62,7 @@ pub struct Authorizer {
     recovery: Arc<Caller>,
     logins: Arc<Logins>,
     archive: LoginArchive,
+    sign_ins: SignIns,
     confirmation: ConfirmationWait,
     writers: WriterTokens,
     homes: WatchedHomes,
@@ -91,6 +93,7 @@ impl Authorizer {
                 contact.clone(),
                 clock.clone(),
             )),
+            sign_ins: SignIns::new(Arc::clone(&backend), contact.clone()),
             tokens,
             backend,
             contact,
@@ -297,6 +300,17 @@ impl Authorizer {
         let token = tokens.into_iter().find(|token| tls::has_signed(token, signed))?;
         let id = CredentialId::SigningKey(Name::clone(&signed.key_name), Name::clone(&token));
         Some(self.logins.restore(id, token))
+    }
+
+    /// Returns the secret under which the agent keeps registrations and answers for a token: that of the
+    /// user for a sign-in of the web UI, and otherwise the same one. It must never reach a client.
+    pub async fn lasting_secret(self: &Arc<Self>, secret: &Name) -> Result<Name, RpcError> {
+        let user = if self.settings.enabled { self.sign_ins.user_of(secret).await? } else { None };
+        let Some(user) = user else { return Ok(Name::clone(secret)) };
+
+        // Without servers, only the agent's own record shows that the sign-in has expired.
+        self.store_unless_known(secret).await;
+        if self.is_invalid(secret) { Err(RpcError::AclNotFound) } else { Ok(user) }
     }
 
     /// Fails if the leader says that a new service would take over a name of another one. Without

@@ -15,6 +15,7 @@
 //! | `failed_credentials` | recognises a wrong password that is repeated (no I/O) |
 //! | `origin`, `restore_guard` | notices that empty servers have replaced the cluster (no I/O); keeps its tokens valid |
 //! | `login_archive`, `sealed` | keeps the logins that survive a restart; encrypts their tokens |
+//! | `sign_ins` | finds the user behind a sign-in of the web UI |
 //! | `error` | why a token was refused, or could not be checked |
 //! | `tokens` | the tokens of the agent itself: configured, or set over HTTP |
 //! | `writers` | the tokens of clients that may register services |
@@ -37,6 +38,7 @@ mod resolution;
 mod restore_guard;
 mod sealed;
 mod shared;
+mod sign_ins;
 #[cfg(test)]
 mod tests;
 mod tokens;

@@ -20,7 +20,10 @@ async fn ports(call: Call) -> Result<ApiResponse, ApiError> {
     call.check_namespace()?;
     call.caller().await?;
     let config = &call.context.config;
-    let own = [(&config.http, false), (&config.tls.https, true)].map(|(listeners, tls)| {
+    let dns: Vec<_> = config.dns.iter().copied().map(HttpListen::Tcp).collect();
+    let own =
+        [("http", &config.http, false), ("http", &config.tls.https, true), ("dns", &dns, false)];
+    let own = own.map(|(protocol, listeners, tls)| {
         let addresses = listeners.iter().filter_map(|listener| match listener {
             HttpListen::Tcp(address) if address.ip().is_unspecified() => {
                 Some((SocketAddr::new(config.advertise, address.port()), true))
@@ -32,7 +35,7 @@ async fn ports(call: Call) -> Result<ApiResponse, ApiError> {
             addresses.min_by_key(|(address, _)| address.ip().is_loopback())?;
         let namespace = model::DEFAULT_NAMESPACE.into();
         Some(AdapterPort {
-            protocol: "http",
+            protocol,
             address,
             has_all_addresses,
             namespace,

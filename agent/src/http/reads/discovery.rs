@@ -6,6 +6,8 @@ use std::time::Duration;
 use cluster::view::{
     BlockingWait, ClientRead, ReadPolicy, RequestSender, ServerAttempt, ViewAnswer, ViewQuery,
 };
+use model::LogIndex;
+use model::acl::may_be_sign_in;
 use model::backend::BoxFuture;
 use model::rpc::{Consistency, Op, RpcResult};
 
@@ -17,6 +19,24 @@ impl Call {
     /// Like [`Call::ask`], for services, nodes, prepared queries and configuration files. Without a
     /// leader, any server may answer, or the last known answer is used. Peers correct both.
     pub(crate) fn discover<'a>(&'a self, options: &'a Options, op: Op) -> ReplyFuture<'a> {
+        if !may_be_sign_in(&options.token) {
+            return self.discover_with_token(options, op);
+        }
+
+        // The stored answers belong to the user, so that they serve the next sign-in too.
+        Box::pin(async move {
+            let authorizer = &self.context.authorizer;
+            let token = authorizer.lasting_secret(&options.token).await?;
+            let found = self.discover_with_token(&Options { token, ..options.clone() }, op).await?;
+            if options.min_index > LogIndex::ZERO {
+                // The sign-in may have ended during the wait.
+                authorizer.lasting_secret(&options.token).await?;
+            }
+            Ok(found)
+        })
+    }
+
+    fn discover_with_token<'a>(&'a self, options: &'a Options, op: Op) -> ReplyFuture<'a> {
         let view = &self.context.view;
         let is_correctable =
             options.dc.is_empty() && options.consistency != Consistency::Consistent;

@@ -74,6 +74,7 @@ impl Options {
             protocol: ClientProtocol::HTTP,
             known: None,
             agent: None,
+            if_index: None,
         }
     }
 }

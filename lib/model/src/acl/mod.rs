@@ -15,6 +15,7 @@
 //! | `grant` | signed permissions, with which agents prove registrations to each other |
 //! | `request` | requests and replies for tokens, policies and the other objects |
 //! | `user` | requests and replies for users, passwords and signatures |
+//! | `sign_in` | the short-lived tokens of users in the web UI |
 //! | `team` | the roles of a team, which the owner of its namespace hands out |
 
 mod authority;
@@ -28,6 +29,7 @@ mod recheck;
 mod request;
 mod rules;
 mod shared;
+mod sign_in;
 mod spelling;
 mod table;
 mod team;
@@ -55,6 +57,7 @@ pub use request::{
 };
 pub use rules::{AccessLevel, ListedRule, PolicyRules, RulesError};
 pub use shared::{ParsedPolicyCache, UnreadablePolicy};
+pub use sign_in::{may_be_sign_in, sign_in_method, sign_in_secret};
 pub use team::{HomePolicy, TeamEdition, TeamMember, TeamRole};
 pub use tokens::AgentTokens;
 pub use user::{

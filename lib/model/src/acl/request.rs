@@ -78,6 +78,9 @@ pub enum AclRead {
     MayRegister { service: Name },
     /// Lists the members of the team that has this namespace. Its owners need no `acl:read`.
     Members { namespace: Name },
+    /// Returns the token of the user, if the request has that of a sign-in, and otherwise no token. Needs
+    /// no permission. Agents keep it for what must outlast the sign-in, and never give it to a client.
+    SignedInUser,
 }
 
 /// Selects tokens. At most one field may be set; the others are empty.
@@ -155,6 +158,8 @@ pub enum AclWrite {
     /// Replaces the role of a user in the team that has this namespace, and returns its members.
     /// Owners need no `acl:write` to choose publishers, editors and readers.
     MemberSet { namespace: Name, user: Name, role: Option<TeamRole> },
+    /// Creates a sign-in for the user whose own token the request has. Needs no permission.
+    SignIn,
 }
 
 impl AclWrite {

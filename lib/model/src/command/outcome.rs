@@ -77,6 +77,10 @@ pub enum Rejection {
     /// etcd's users and roles do not permit the request.
     #[error("{0}")]
     EtcdAuth(EtcdAuthErrorV1),
+    /// The condition of [`Command::IfIndexV1`](super::Command::IfIndexV1) does not hold. The index is that
+    /// of the rejected log entry, and can be the condition of a write that follows a new read.
+    #[error("the object has changed since it was read; the current index is {0}")]
+    Changed(crate::LogIndex),
 }
 
 impl Rejection {

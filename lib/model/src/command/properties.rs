@@ -3,8 +3,9 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{
-    AclCommandV1, CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1,
-    NodeWriteV1, PreparedQueryCommandV1, RegisterV1, STATE_VERSION_MIN,
+    AclCommandV1, AclPutModeV1, AclRowV1, CatalogWriteV1, Command, ConfigEntryCommandV1,
+    KvCommandV1, LeaseCommandV1, NodeWriteV1, PreparedQueryCommandV1, RegisterV1,
+    STATE_VERSION_MIN,
 };
 use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
@@ -95,6 +96,13 @@ impl Command {
             }
             Command::AclV1(AclCommandV1::RecordSecret { .. }) => {
                 ("record of a configured secret", AclCommandV1::RECORDS_SECRETS_FROM, NO_PAYLOAD)
+            }
+            Command::AclV1(AclCommandV1::Put(rows, AclPutModeV1::Create)) if matches!(&rows[..], [AclRowV1::Token(row)] if row.signed_in_user().is_some()) => {
+                ("sign-in", 13, NO_PAYLOAD)
+            }
+            Command::IfIndexV1(_, command) => {
+                let inner = command.properties();
+                return CommandProperties { state_version: inner.state_version.max(13), ..inner };
             }
             Command::AclV1(_) => ("access control", RELEASED, NO_PAYLOAD),
             Command::ConfigEntryV1(write) => ("config entry", RELEASED, write.payload()),

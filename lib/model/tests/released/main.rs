@@ -512,6 +512,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(namespace::commands())
         .chain(traffic::commands())
         .chain(undo::commands())
+        .chain([("if index", Command::IfIndexV1(LogIndex(300), Box::new(Command::TickV1)))])
         .chain(clients::commands())
         .chain(znodes::commands())
         .chain(range::commands())

@@ -64,6 +64,8 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ),
         ("acl recheck", recheck()),
         ("acl may register", Op::AclRead(AclRead::MayRegister { service: "s".into() })),
+        ("acl signed-in user", Op::AclRead(AclRead::SignedInUser)),
+        ("acl sign in", write(AclWrite::SignIn)),
         ("acl user create", write(AclWrite::UserCreate(input()))),
         ("acl user update", write(AclWrite::UserUpdate(input()))),
         ("acl user delete", write(AclWrite::UserDelete { name: "u".into() })),

@@ -55,6 +55,7 @@ pub(crate) fn owner_of_write(
         | AclWrite::UserUpdateIf { .. }
         | AclWrite::PasswordChange { .. }
         | AclWrite::MemberSet { .. }
+        | AclWrite::SignIn
         | AclWrite::UserDelete { .. } => false,
         AclWrite::AuthMethodPut(_)
         | AclWrite::AuthMethodDelete { .. }

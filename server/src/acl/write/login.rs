@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::acl::{sign_in_method, sign_in_secret};
 use model::command::{AclKeyV1, AclRowV1};
 use model::row::{AclAuthMethodV1, AclTokenV1, NameMap, SecretV1};
 use model::rpc::RpcError;
@@ -85,6 +86,23 @@ pub(crate) fn log_in(
         expires_ms: if ttl_ms == 0 { 0 } else { context.now_ms.saturating_add(ttl_ms) },
         created_ms: context.now_ms,
         ..empty_token(accessor)
+    }))))
+}
+
+/// Validates a sign-in. The request must have the user's own token, so a sign-in cannot extend itself.
+pub(super) fn sign_in(context: &WriteContext<'_>) -> Result<AclChange, RpcError> {
+    let token = context.tables.token_by_secret(context.secret).ok_or(RpcError::AclNotFound)?;
+    let user = context.tables.user_of(token.accessor);
+    let user = user.ok_or_else(|| RpcError::Forbidden(PERMISSION_DENIED.to_owned()))?;
+
+    let end_ms = context.now_ms.saturating_add(PERSONS_LOGIN_MS);
+    Ok(AclChange::create(AclRowV1::Token(Box::new(AclTokenV1 {
+        secret: SecretV1(sign_in_secret(context.rng.bytes16())),
+        description: format!("Sign-in of {}", user.name).into(),
+        auth_method: sign_in_method(token.accessor),
+        expires_ms: if token.expires_ms == 0 { end_ms } else { end_ms.min(token.expires_ms) },
+        created_ms: context.now_ms,
+        ..empty_token(state::accessor_of_person(context.new_id, &token.secret.0))
     }))))
 }
 

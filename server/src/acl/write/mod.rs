@@ -124,6 +124,7 @@ pub(crate) fn plan(write: &AclWrite, context: &WriteContext<'_>) -> Result<AclCh
             let row = context.tables.binding_rule(lookup_id("binding rule", id)?);
             Ok(AclChange::delete(row, |row| AclKeyV1::BindingRule(row.id)))
         }
+        AclWrite::SignIn => login::sign_in(context),
         AclWrite::UserDelete { name } => user::delete(name, context),
         AclWrite::Bootstrap { .. }
         | AclWrite::UserCreate(_)

@@ -62,6 +62,7 @@ pub(crate) fn check_sizes(write: &AclWrite) -> Result<(), RpcError> {
         | AclWrite::BindingRuleDelete { .. }
         | AclWrite::UserDelete { .. }
         | AclWrite::PasswordChange { .. }
+        | AclWrite::SignIn
         | AclWrite::Logout => Vec::new(),
     };
     sizes.into_iter().try_for_each(|(field, bytes)| check_size(field, bytes, TEXT_BYTES_MAX))

@@ -86,6 +86,9 @@ pub(super) fn changed_row(
     let stored = context.tables.token(accessor).filter(|row| !is_expired(row, context.now_ms));
     let unknown = || rejected(format!("Cannot find token {}", quote(&input.accessor)));
     let stored = stored.ok_or_else(unknown)?;
+    if stored.signed_in_user().is_some() {
+        return Err(rejected("A sign-in has the permissions of its user; change the user instead"));
+    }
     if !input.secret.0.is_empty() && input.secret != stored.secret {
         return Err(rejected("Changing a token's SecretID is not permitted"));
     }
@@ -145,7 +148,10 @@ pub(super) fn delete(accessor: &str, context: &WriteContext<'_>) -> Result<AclCh
         return Err(rejected("Delete operation not permitted on the anonymous token"));
     }
     let stored = context.tables.token(accessor);
-    if stored.as_ref().is_some_and(|row| *row.secret.0 == *context.secret) {
+    let own = context.tables.acting_token(context.secret);
+    if stored.as_ref().is_some_and(|row| *row.secret.0 == *context.secret)
+        || own.is_some_and(|own| own.accessor == accessor)
+    {
         let text = "Deletion of the request's authorization token is not permitted";
         return Err(rejected(text));
     }

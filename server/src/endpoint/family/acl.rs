@@ -216,8 +216,20 @@ impl Endpoint {
                 }
                 if let AclRead::Members { namespace } = read {
                     self.confirm(confirm).await?;
+                    // The read cannot block, but its index can be the condition of a write.
+                    let index = self.parts.consensus.state().acl().index();
                     let members = Box::pin(self.read_members(request, namespace)).await?;
-                    return self.reply(LogIndex(1), Body::Acl(Box::new(members)));
+                    return self.reply(index, Body::Acl(Box::new(members)));
+                }
+                if *read == AclRead::SignedInUser {
+                    self.confirm(confirm).await?;
+                    self.authorize(request).await?;
+                    let tables = self.parts.consensus.state().acl();
+                    let user = tables.token_by_secret(&request.token).and_then(|own| {
+                        tables.acting_token(&own.secret.0).and(tables.token(own.signed_in_user()?))
+                    });
+                    let reply = AclReply::Tokens(Vec::from_iter(user), AclNames::default());
+                    return self.reply(LogIndex(1), Body::Acl(Box::new(reply)));
                 }
                 if let Err(malformed) = acl::check_id(read) {
                     self.confirm(confirm).await?;
@@ -413,6 +425,7 @@ fn changes_token(write: &AclWrite) -> bool {
             | AclWrite::PasswordChange { .. }
             | AclWrite::MemberSet { .. }
             | AclWrite::UserDelete { .. }
+            | AclWrite::SignIn
             | AclWrite::Logout
     )
 }

@@ -67,7 +67,7 @@ impl Endpoint {
         let (hash, token) = {
             let tables = self.parts.consensus.state().acl();
             let user = tables.user_named(&login.name);
-            match tables.token_by_secret(&login.password.0).filter(|_| accepts_secret) {
+            match tables.acting_token(&login.password.0).filter(|_| accepts_secret) {
                 Some(token) => (None, Some(token)),
                 None if acl::is_being_created(&login.password.0, &self.parts.config, &tables) => {
                     return Err(RpcError::NotReady);

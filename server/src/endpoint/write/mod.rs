@@ -36,7 +36,8 @@ use futures_util::future::join_all;
 use model::acl::Resource;
 use model::appconfig::AppReply;
 use model::command::{
-    AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, RetryV1,
+    AclCommandV1, AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NamespaceCommandV1,
+    NodeWriteV1, Outcome, RetryV1,
 };
 use model::rpc::{Body, CoordinateUpdate, KvWrite, Op, Request, RpcError, RpcResult};
 use model::undo::UndoReply;
@@ -58,6 +59,8 @@ pub(super) struct WriteScope<'a> {
     pub(super) namespace: &'a Name,
     pub(super) subject: &'a AclSubject,
     pub(super) retry: Option<RetryV1>,
+    /// The condition of the write; see [`Command::IfIndexV1`].
+    if_index: Option<LogIndex>,
     /// If an agent sent the write, the id of its node.
     agent: Option<NodeId>,
     /// Whether the write comes from another datacenter.
@@ -92,6 +95,7 @@ impl Endpoint {
             namespace: &request.namespace,
             subject: &subject,
             retry: request.retry,
+            if_index: request.if_index,
             agent: None,
             is_remote: !request.dc.is_empty(),
             last_entry,
@@ -302,6 +306,10 @@ impl Endpoint {
     }
 
     pub(super) async fn propose(&self, frame: &WriteScope<'_>, command: Command) -> WriteResult {
+        let command = match frame.if_index {
+            Some(seen) => self.with_condition(seen, command)?,
+            None => command,
+        };
         let proposal = Proposal {
             namespace: frame.namespace.clone(),
             retry: frame.retry,
@@ -312,6 +320,32 @@ impl Endpoint {
         let (index, outcome) = self.parts.consensus.propose(proposal).await?;
         frame.last_entry.fetch_max(index.0, Ordering::Relaxed);
         Ok((index, body_of(outcome)?))
+    }
+
+    /// Adds the condition to a command that stores what an operator has edited.
+    ///
+    /// Servers of the previous release ignore the condition, and so does a cluster that still has one.
+    fn with_condition(&self, seen: LogIndex, command: Command) -> Result<Command, RpcError> {
+        let is_edit = match &command {
+            Command::NamespaceV1(write) => !matches!(**write, NamespaceCommandV1::Delete(_)),
+            other => matches!(
+                other,
+                Command::AclV1(AclCommandV1::Put(..))
+                    | Command::AppConfigV1(_)
+                    | Command::ConfigEntryV1(_)
+                    | Command::InstancesV2(_)
+                    | Command::PreparedQueryV1(_)
+                    | Command::RegisterV1(_)
+            ),
+        };
+        if !is_edit {
+            return Err(rejected("Bad request: this write cannot have the condition if-index"));
+        }
+
+        let conditional = Command::IfIndexV1(seen, Box::new(command.clone()));
+        let is_known =
+            self.parts.consensus.state().version() >= conditional.properties().state_version;
+        Ok(if is_known { conditional } else { command })
     }
 
     /// Queues the network coordinate of a node, to be written later in a batch. Returns whether the

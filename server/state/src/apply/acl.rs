@@ -1,8 +1,11 @@
 //! Stores and deletes the objects of access control. Rejections contain Consul's error messages,
 //! where Consul has one.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use model::acl::sign_in_method;
 use model::command::{
     AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, EnvelopeV1, Outcome, Rejection,
 };
@@ -13,8 +16,13 @@ use model::{AclId, LogIndex, Name};
 use super::ApplyContext;
 use crate::change::{Changes, Row};
 use crate::fold::fold;
+use crate::person::is_sign_in_of;
 use crate::state::{CONFIGURED_SECRETS_MAX, State};
 use crate::table::Acl;
+use crate::versions;
+
+/// Maximum number of sign-ins of one user. A further one ends the oldest.
+const SIGN_INS_MAX: usize = 64;
 
 /// Applies [`AclCommandV1::Bootstrap`]: stores the token, and remembers the index of the log entry.
 pub(super) fn bootstrap(
@@ -56,7 +64,11 @@ pub(super) fn record_secret(state: &mut State, hash: [u8; 32], epoch: u64) {
 }
 
 impl ApplyContext<'_> {
-    pub(super) fn acl(&mut self, command: &AclCommandV1) -> Result<Outcome, Rejection> {
+    pub(super) fn acl(
+        &mut self,
+        command: &AclCommandV1,
+        version: u32,
+    ) -> Result<Outcome, Rejection> {
         match command {
             AclCommandV1::Bootstrap { token, reset } => self.put_first_token(token, *reset)?,
             AclCommandV1::Put(rows, AclPutModeV1::UpdateAt(index)) => {
@@ -75,7 +87,43 @@ impl ApplyContext<'_> {
             // It concerns no namespace, and has been applied before.
             AclCommandV1::RecordSecret { .. } => {}
         }
+        if version >= versions::SIGN_INS {
+            self.end_sign_ins();
+        }
         Ok(Outcome::Done)
+    }
+
+    /// Deletes the sign-ins that the changes so far have ended: all of a user whose token is gone or has
+    /// another secret, and the oldest of a user who has too many.
+    fn end_sign_ins(&mut self) {
+        let rows = self.changes.iter().flat_map(|change| change.rows());
+        let users: BTreeSet<AclId> = rows
+            .filter_map(|row| match row {
+                Row::AclToken(token) => Some(token.signed_in_user().unwrap_or(token.accessor)),
+                _ => None,
+            })
+            .collect();
+
+        for user in users {
+            let tokens = &self.space.acl.tokens;
+            let owner = tokens.get(user);
+            let is_deleted = || {
+                let mut gone = self.changes.iter().filter_map(|change| change.before.as_ref());
+                gone.any(|row| matches!(row, Row::AclToken(token) if token.accessor == user))
+            };
+            let method = sign_in_method(user);
+            // In a secondary datacenter, a sign-in can arrive before the token of its user.
+            let (mut valid, mut ended): (Vec<_>, Vec<_>) =
+                tokens.of_method(&method).partition(|token| match owner {
+                    Some(owner) => is_sign_in_of(token, owner),
+                    None => !is_deleted(),
+                });
+            valid.sort_by_key(|token| Reverse(token.created_ms));
+            ended.extend(valid.iter().skip(SIGN_INS_MAX));
+
+            let keys: Vec<_> = ended.iter().map(|token| AclKeyV1::Token(token.accessor)).collect();
+            keys.iter().for_each(|key| self.delete_acl_row(key));
+        }
     }
 
     fn put_first_token(&mut self, token: &AclTokenV1, reset: LogIndex) -> Result<(), Rejection> {
@@ -289,6 +337,7 @@ fn check_method(acl: &Acl, row: &AclRowV1, mode: AclPutModeV1) -> Result<(), Rej
         AclRowV1::Token(row)
             if mode == AclPutModeV1::Create
                 && !row.auth_method.is_empty()
+                && row.signed_in_user().is_none()
                 && missing(&row.auth_method) =>
         {
             Err(rejected(format!("No such auth method with Name: {}", row.auth_method)))

@@ -10,6 +10,7 @@ mod appconfig;
 mod catalog;
 mod clients;
 mod cluster;
+mod condition;
 mod config_entry;
 mod coordinate;
 mod etcd_auth;
@@ -80,12 +81,12 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
     let is_new = decision == RetryDecision::Apply;
     let (outcome, changes) = match decision {
         RetryDecision::Answer(outcome) => (outcome, Vec::new()),
-        RetryDecision::Apply => {
-            let before = state.copy_for_undo(envelope);
-            let (outcome, changes) = run(state, index, envelope);
-            state.record_for_undo(envelope, &changes, before);
-            (outcome, changes)
-        }
+        RetryDecision::Apply => match &envelope.command {
+            Command::IfIndexV1(seen, command) => {
+                condition::apply_if(state, envelope, *seen, command)
+            }
+            _ => run_for_undo(state, index, envelope),
+        },
     };
     let mut content = encoded_content(&outcome);
     // The leader makes such a command again, with the same stamp.
@@ -124,6 +125,14 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
         _ => {}
     }
     state.hash = hash.value();
+    (outcome, changes)
+}
+
+/// Runs a command, and records what is needed to take it back.
+fn run_for_undo(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, Changes) {
+    let before = state.copy_for_undo(envelope);
+    let (outcome, changes) = run(state, index, envelope);
+    state.record_for_undo(envelope, &changes, before);
     (outcome, changes)
 }
 
@@ -281,7 +290,7 @@ impl<'a> ApplyContext<'a> {
                 Ok(Outcome::Done)
             }
             Command::PreparedQueryV1(command) => self.prepared_query(command),
-            Command::AclV1(command) => self.acl(command),
+            Command::AclV1(command) => self.acl(command, version),
             Command::EtcdAuthV1(command) => self.etcd_auth(command),
             Command::ServiceCaV1(row) => Ok(self.service_ca(row)),
             Command::ConfigEntryV1(command) => Ok(self.config_entry(command)),
@@ -305,6 +314,7 @@ impl<'a> ApplyContext<'a> {
             | Command::ConnectCaSeedV1(_)
             | Command::NamespaceV1(_)
             | Command::UndoV1(_)
+            | Command::IfIndexV1(..)
             | Command::RestoreChunkV1(_)
             | Command::RestoreCommitV1(_)
             | Command::RestoreAbortV1(_) => Ok(Outcome::Done),

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::acl::{AclNames, AclRead, AclReply, AclUser, TokenFilter, secret_hash};
+use model::acl::{AclNames, AclRead, AclReply, AclUser, TokenFilter, secret_hash, sign_in_method};
 use model::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, SecretV1,
 };
@@ -15,6 +15,7 @@ use model::{AclId, LogIndex};
 use super::QueryResult;
 use crate::change::Table;
 use crate::fold::{fold, fold_str, same};
+use crate::person::is_sign_in_of;
 use crate::state::{Space, State};
 use crate::table::Acl;
 
@@ -53,6 +54,7 @@ pub(super) fn tables_of(read: &AclRead) -> &'static [Table] {
         | AclRead::Recheck(_)
         | AclRead::MayRegister { .. }
         | AclRead::Members { .. }
+        | AclRead::SignedInUser
         | AclRead::SigningToken { .. } => &[],
     }
 }
@@ -106,6 +108,7 @@ pub(super) fn read(space: &Space, read: &AclRead) -> Option<QueryResult> {
         | AclRead::Recheck(_)
         | AclRead::MayRegister { .. }
         | AclRead::Members { .. }
+        | AclRead::SignedInUser
         | AclRead::Replication => return None,
     };
     let missing = !is_list(read) && is_empty(&reply);
@@ -230,6 +233,28 @@ impl AclTables {
     /// Returns the token with this secret, even if it has expired.
     pub fn token_by_secret(&self, secret: &str) -> Option<Arc<AclTokenV1>> {
         self.space.acl.tokens.with_secret(secret).cloned()
+    }
+
+    /// Returns the token as which a secret counts, even if it has expired. For a sign-in, this is the token
+    /// of its user, with the secret, the auth method and the expiry of the sign-in.
+    pub fn acting_token(&self, secret: &str) -> Option<Arc<AclTokenV1>> {
+        let token = self.token_by_secret(secret)?;
+        let Some(user) = token.signed_in_user() else { return Some(token) };
+        let user = self.token(user).filter(|user| is_sign_in_of(&token, user))?;
+
+        Some(Arc::new(AclTokenV1 {
+            secret: token.secret.clone(),
+            auth_method: token.auth_method.clone(),
+            expires_ms: token.expires_ms,
+            ..AclTokenV1::clone(&user)
+        }))
+    }
+
+    /// Returns the secret with this hash that counts as a token: its own, or that of a sign-in.
+    pub fn secret_with_hash(&self, accessor: AclId, hash: &[u8; 32]) -> Option<SecretV1> {
+        let (tokens, method) = (&self.space.acl.tokens, sign_in_method(accessor));
+        let mut all = tokens.get(accessor).into_iter().chain(tokens.of_method(&method));
+        all.find(|token| secret_hash(&token.secret.0) == *hash).map(|token| token.secret.clone())
     }
 
     /// Returns the token with this accessor id, even if it has expired.

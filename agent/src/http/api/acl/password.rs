@@ -1,11 +1,13 @@
 //! Requests that need only a user's password: `/v1/acl/login/password` and `/v1/acl/password`.
 
+use std::time::Duration;
+
 use cluster::acl::{LoginClient, LoginError};
 use model::Name;
 use model::acl::{AclRead, AclReply, AclWrite, LOGIN_REFUSED, PASSWORD_BYTES_MAX, PasswordLogin};
 use model::api::acl::decode;
 use model::api::json::Json;
-use model::rpc::{Consistency, ErrorCause, Op};
+use model::rpc::{Consistency, ErrorCause, Op, RpcError};
 
 use super::login::without_token;
 use super::{body, only_object};
@@ -16,6 +18,9 @@ use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
 const UNDECODED: &str = "Failed to decode request body";
+
+/// Longest wait for a leader that writes a sign-in. An election takes less.
+const SIGN_IN_HOLD_MAX: Duration = Duration::from_secs(3);
 
 pub(super) fn routes() -> Vec<Route> {
     vec![Route::post("/v1/acl/login/password", log_in), Route::put("/v1/acl/password", change)]
@@ -33,6 +38,31 @@ async fn log_in(call: Call) -> Result<ApiResponse, ApiError> {
         Err(ApiError::Rpc(error)) if error.classify() == ErrorCause::LoginRefused => {
             call.context.authorizer.note_login(&login, None);
             Err(error.into())
+        }
+        answer => answer,
+    }
+}
+
+/// With `?sign-in`, exchanges a user's own token for a sign-in. If no leader writes one in time, the user
+/// keeps the own token, which has no `AuthMethod`.
+async fn signed_in(call: &Call, options: &Options, own: AclReply) -> Result<AclReply, ApiError> {
+    let AclReply::Tokens(tokens, _) = &own else { return Ok(own) };
+    let Some(token) = tokens.first().filter(|_| call.params.has("sign-in")) else { return Ok(own) };
+    let options = Options {
+        token: Name::clone(&token.secret.0),
+        consistency: Consistency::Default,
+        hold: options.hold.min(SIGN_IN_HOLD_MAX),
+        ..options.clone()
+    };
+
+    match call.send_for(&options, Op::AclWrite(Box::new(AclWrite::SignIn))).await {
+        // The password has just changed.
+        Err(ApiError::Rpc(RpcError::AclNotFound)) => {
+            Err(ApiError::Forbidden(LOGIN_REFUSED.to_owned()))
+        }
+        Err(ApiError::Rpc(error)) => {
+            tracing::debug!(%error, "sign-in not written, using the user's own token");
+            Ok(own)
         }
         answer => answer,
     }
@@ -94,5 +124,5 @@ async fn ask_for_token(
     {
         call.context.authorizer.note_login(login, tokens.first().map(|token| &token.secret.0));
     }
-    only_object(&reply)
+    only_object(&signed_in(call, options, reply).await?)
 }

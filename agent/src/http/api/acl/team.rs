@@ -22,7 +22,8 @@ pub(super) fn routes() -> Vec<Route> {
 
 async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let what = AclRead::Members { namespace: namespace(&call)? };
-    members(read(&call, what).await.map(|(reply, _)| reply))
+    let (reply, meta) = read(&call, what).await?;
+    Ok(members(Ok(reply))?.meta(&meta))
 }
 
 async fn grant(call: Call) -> Result<ApiResponse, ApiError> {

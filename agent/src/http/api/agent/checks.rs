@@ -58,7 +58,7 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
     let local = registry::find(&all, &call).await?;
     let mut definition = parse_api_check(&call.bytes()?)?;
     permission::to_register_check(&local, &call, &definition.check).await?;
-    definition.token = call.sent_token().to_owned();
+    definition.token = call.lasting_token().await?;
     let awaits_home = call.home_failure.is_some();
     definition.awaits_home = awaits_home;
 

@@ -119,6 +119,7 @@ impl From<LocalError> for ApiError {
             LocalError::UnknownService(_)
             | LocalError::UnknownCheck(_)
             | LocalError::MissingService(_) => ApiError::NotFound(text),
+            LocalError::Changed(_) => ApiError::Conflict(text),
             LocalError::SameId { .. }
             | LocalError::Taken { .. }
             | LocalError::OnlyInDefault(_)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::header::{HeaderName, HeaderValue};
 use model::acl::{Access, Resource};
 use model::api::json::Json;
+use model::row::ServiceV1;
 use model::text::filter::{self as filters, ServiceRecord};
 use tokio::time::Instant;
 
@@ -93,7 +94,7 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
     let local = registry::find(&all, &call).await?;
     let mut definition = parse_api_service(&call.bytes()?)?;
     permission::to_register(&local, &call, &definition).await?;
-    definition.token = call.sent_token().to_owned();
+    definition.token = call.lasting_token().await?;
     for check in &mut definition.checks {
         check.token.clone_from(&definition.token);
     }
@@ -120,7 +121,11 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
     let replace = call.params.has(name) && matches!(call.params.text(name).as_ref(), "" | "true");
     let adds = is_new || definition.checks.iter().any(|it| local.is_new_check(&it.check));
     let local = registry::open(&all, &call, adds).await?;
-    let added = local.add_service(definition, DefinitionSource::Api, replace).await;
+    let is_expected = |old: Option<&ServiceV1>| {
+        !call.params.has("if-hash")
+            || call.params.text("if-hash") == old.map(hash::content_hash).unwrap_or_default()
+    };
+    let added = local.add_service_if(definition, DefinitionSource::Api, replace, is_expected).await;
     if awaits_home {
         all.placement_wanted.notify_one();
     }
@@ -144,7 +149,9 @@ async fn maintenance(all: Arc<LocalRegistries>, call: Call) -> Result<ApiRespons
     let enable = enable(&call)?;
     let reason = call.params.text("reason");
     permission::to_change_service(&local, &call, &id).await?;
-    local.set_maintenance(Some(&id), enable.then_some(&*reason), call.sent_token()).await?;
+    local
+        .set_maintenance(Some(&id), enable.then_some(&*reason), &call.lasting_token().await?)
+        .await?;
     local.sync_now().await;
     Ok(ApiResponse::empty())
 }

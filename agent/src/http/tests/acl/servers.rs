@@ -127,7 +127,7 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             AclRead::User { .. } | AclRead::Users => AclReply::Users(Vec::new(), names()),
             AclRead::Login { .. } | AclRead::SigningToken { .. } => tokens(true),
             AclRead::Recheck(_) => unreachable!("no route sends this"),
-            AclRead::MayRegister { .. } => tokens(false),
+            AclRead::MayRegister { .. } | AclRead::SignedInUser => tokens(false),
             AclRead::Members { .. } => AclReply::Members(Vec::new()),
             AclRead::Grants(_) => AclReply::Grants(Default::default()),
             AclRead::Identity => return identity(request),
@@ -140,6 +140,7 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             | AclWrite::TokenClone { .. }
             | AclWrite::Login { .. }
             | AclWrite::PasswordChange { .. }
+            | AclWrite::SignIn
             | AclWrite::OidcCallback(_) => tokens(true),
             AclWrite::PolicyCreate(_) | AclWrite::PolicyUpdate(_) => policies(true),
             AclWrite::RoleCreate(_) | AclWrite::RoleUpdate(_) => roles(true),
