@@ -229,6 +229,7 @@ interface AppFile extends FileName, Indexes {
 }
 
 interface Release {
+  Secret: boolean;
   Release: number;
   Kind: 'publish' | 'rollback' | 'grey' | 'promote' | 'import' | 'key' | 'delete';
   Size: number;
@@ -283,10 +284,11 @@ interface BatchOutcome {
   /** Number of new releases. */
   Releases: number;
   /** For a whole app: the first 256 files that have changed. */
-  Files: (FileName & { Changed: boolean; EndedRules?: string[] })[];
+  Files: (FileName & { Changed: boolean; Deleted?: boolean; EndedRules?: string[] })[];
 }
 
 interface Draft {
+  Size: number;
   Format: import('./js/code/format.js').Format;
   Secret: boolean;
   Revision: number;
@@ -305,6 +307,8 @@ interface GreyCondition {
 }
 
 interface GreyRule {
+  /** Whether its content is secret. */
+  Secret?: boolean;
   ID: string;
   /** One of these must match. */
   Match: GreyCondition[];
@@ -855,7 +859,7 @@ interface Reads {
   /** `null` with `?wan` from an agent that is no server. */
   '/v1/agent/members': Member[];
   '/v1/agent/self': { DebugConfig: { DNSDomain: string } };
-  '/v1/agent/service/': NodeService;
+  '/v1/agent/service/': NodeService & { ContentHash: string; Datacenter: string };
   '/v1/agent/templates': TemplateStatus[];
   '/v1/appconfig/approvals': ProposedChange[];
   '/v1/appconfig/apps': AppSummary[];
@@ -884,6 +888,7 @@ interface Reads {
   '/v1/health/node/': HealthCheck[];
   '/v1/health/service/': ServiceInstance[];
   '/v1/health/state/': (HealthCheck & Indexes)[];
+  '/v1/internal/acl/namespace': { Namespace: string };
   '/v1/internal/ui/catalog-overview': CatalogOverview;
   /** With `?node`, only those of the node's sessions. */
   '/v1/internal/ui/locks': LockedKeys;
@@ -897,6 +902,8 @@ interface Reads {
   '/v1/internal/ui/services': ServiceSummary[];
   /** Names of keys with `?keys`. `null` if there are none. */
   '/v1/kv/': KeyEntry[] | string[] | null;
+  '/v1/lock/queue/': { Waiters: string[] };
+  '/v1/namespace/': Namespace;
   '/v1/namespaces': Namespace[];
   '/v1/operator/autopilot/state': AutopilotState;
   '/v1/query': PreparedQuery[];
@@ -952,7 +959,7 @@ interface Writes {
   '/v1/catalog/threshold/': { body: { Threshold: number | null }; answer: boolean };
   '/v1/catalog/override': { body: { Node: string; ServiceID: string; TakenOut?: boolean | null; Weight?: number | null; Meta?: Record<string, string> }; answer: true };
   '/v1/catalog/register': { body: CatalogRegistration; answer: true };
-  '/v1/event/fire/': { body: string; answer: UserEvent };
+  '/v1/event/fire/': { body: string | Blob; answer: UserEvent };
   '/v1/kv-history/': { body: undefined; answer: UndoReport };
   '/v1/kv/': { body: Blob; answer: boolean };
   '/v1/connect/intentions/': { body: Omit<Intention, 'Precedence'>; answer: unknown };

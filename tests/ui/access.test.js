@@ -159,9 +159,9 @@ test('a policy is written with a template, its mistakes are shown, and it is del
   await agent.put(`/v1/acl/policy/${id}`, { Name: 'shop', Rules: 'acl = "read"' });
   await retype(rules, 'operator = "read"');
   await save.click();
-  await page.getByText('Somebody else has changed this policy').waitFor();
+  await page.getByText('Somebody else has changed this in the meantime').waitFor();
   assert.equal((await agent.get(`/v1/acl/policy/${id}`)).Rules, 'acl = "read"');
-  await page.getByRole('button', { name: 'Replace their version' }).click();
+  await page.getByRole('button', { name: 'Save mine' }).click();
   await page.getByText('See the state of the servers').waitFor();
 
   await create('token', { Description: 'Shop', Policies: [{ Name: 'shop' }] });

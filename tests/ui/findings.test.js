@@ -22,7 +22,7 @@ test('the start page names another namespace that is down, and that access contr
   await findings.getByText(`in the namespace prod (1): ${Service}`).waitFor();
   assert.equal(await page.getByText(/All (services and nodes are )?healthy/).count(), 0);
   await findings.getByRole('link', { name: 'Open prod' }).press('Enter');
-  await page.locator('.problems').getByRole('link', { name: Service }).waitFor();
+  await page.locator('.problems').getByRole('link', { name: Service, exact: true }).waitFor();
   await page.locator('.servers li', { hasText: 's1' }).getByText('Leader').waitFor();
   assert.match(page.url(), /~prod\/dc1\/overview$/);
 

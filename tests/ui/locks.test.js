@@ -128,7 +128,7 @@ test('if the servers do not know the locks, the page says why, and shows the ses
   const body = 'rpc error making call: malformed; if a server runs an older release, upgrade it';
   await page.route('**/v1/internal/ui/locks*', (route) => route.fulfill({ status: 500, body }));
   await page.goto(`${agent.url}/ui/dc1/locks`);
-  await page.getByText('upgrade it').waitFor();
+  await page.getByText('once all servers have been upgraded').waitFor();
   assert.equal(await page.getByText('No lock is held').count(), 0);
   await page.getByRole('link', { name: /^Sessions/ }).click();
   await page.locator('.row', { hasText: 'idle' }).getByRole('link').click();

@@ -36,7 +36,7 @@ async function openAs(t, Name, path, locale = 'en-US') {
 testInEachLanguage('an editor starts with the state of the team, and sees only usable sections', async (t, { language, locale, say }) => {
   const page = await openAs(t, 'editor', '/ui/', locale);
   const panel = (name) => page.getByRole('region', { name: say(name) });
-  await panel('Needs attention').getByRole('link', { name: 'cart' }).waitFor();
+  await panel('Needs attention').getByRole('link', { name: 'cart', exact: true }).waitFor();
   await panel('Drafts').getByRole('link', { name: 'cart/new.yml' }).waitFor();
   await panel('Drafts').getByRole('listitem').filter({ hasText: 'till/plain.yml' }).getByText(say('not published')).waitFor();
   await panel('Latest releases').getByText(MARKUP).waitFor();
@@ -52,7 +52,7 @@ testInEachLanguage('each other role starts with the services and releases of the
   for (const role of ['owner', 'publisher', 'reader', 'app']) {
     const page = await openAs(t, role, '/ui/', locale);
     const panel = (name) => page.getByRole('region', { name: say(name) });
-    await panel('Needs attention').getByRole('link', { name: 'cart' }).waitFor();
+    await panel('Needs attention').getByRole('link', { name: 'cart', exact: true }).waitFor();
     await panel('Latest releases').getByText(MARKUP).waitFor();
     if (['owner', 'publisher'].includes(role)) await panel('Drafts').getByRole('link', { name: 'cart/new.yml' }).waitFor();
     assert.equal(await page.locator('main :is(.problem, .notice)').count(), 0, role);

@@ -41,7 +41,7 @@ test('the start page shows what is wrong, the worst first, and leads to it', asy
   const problems = page.locator('.problems li');
   await problems.first().getByText('beat: disk is full').waitFor();
   assert.match(page.url(), /\/ui\/dc1\/overview$/);
-  assert.deepEqual(await problems.getByRole('link').allTextContents(), ['db', 'mail']);
+  assert.deepEqual(await problems.getByRole('link').allTextContents(), ['db', 'db on s1', 'mail', 'mail on s1']);
   await page.locator('.servers li', { hasText: 's1' }).getByText('Leader').waitFor();
   await page.getByRole('link', { name: '1 critical' }).click();
   await page.getByRole('heading', { name: 'Services' }).waitFor();
@@ -54,7 +54,7 @@ test('the start page reads summaries, and no list of all checks or nodes', async
   const paths = new Set();
   page.on('request', (request) => paths.add(new URL(request.url()).pathname));
   await page.goto(`${agent.url}/ui/`);
-  await page.locator('.problems').getByRole('link', { name: 'mail' }).waitFor();
+  await page.locator('.problems').getByRole('link', { name: 'mail', exact: true }).waitFor();
   assert.ok(paths.has('/v1/internal/ui/health-summary'));
   for (const list of ['/v1/health/state/any', '/v1/catalog/nodes', '/v1/internal/ui/services']) assert.ok(!paths.has(list), list);
 });
@@ -77,7 +77,7 @@ test('changes appear while the page is open, and stay when the user returns', as
 test('without a permission, the rest is shown and the permission is named', async (t) => {
   const reader = await tokenWith('reader', 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }');
   const page = await openWith(t, reader, '/ui/');
-  await page.locator('.problems').getByRole('link', { name: 'db' }).waitFor();
+  await page.locator('.problems').getByRole('link', { name: 'db', exact: true }).waitFor();
   const servers = page.locator('.server-list');
   await servers.getByText('operator:read').waitFor();
   await page.locator('.changes').getByText('agent:read').waitFor();
@@ -91,7 +91,7 @@ test('without a permission, the rest is shown and the permission is named', asyn
 
 test('everything fits on a phone', async (t) => {
   const page = await openWith(t, ROOT, '/ui/', PHONE);
-  await page.locator('.problems').getByRole('link', { name: 'db' }).waitFor();
+  await page.locator('.problems').getByRole('link', { name: 'db', exact: true }).waitFor();
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 400);
 });
 

@@ -54,7 +54,7 @@ testInEachLanguage('keys are changed by keyboard, and all other lines keep their
   await button(page, say('Publish…')).press('Enter');
   await submit(page, say('Publish'));
   const stored = Buffer.from(await (await agent.request('GET', `/v1/appconfig/file/${file}`)).arrayBuffer());
-  assert.equal(stored.toString('latin1'), `${head}pool=2 \r\n# stays\r\nlast\t2\r\n<b>\\ c=\\u4E2D${MARKUP}\r\n`);
+  assert.equal(stored.toString('latin1'), `${head}pool = 2 \r\n# stays\r\nlast\t2\r\n<b>\\ c=\\u4E2D${MARKUP}\r\n`);
   assert.equal(await page.locator('main img, main b').count(), 0);
 });
 

@@ -53,7 +53,7 @@ test('a query is created with the form, shows its result, and is deleted', async
   await form.getByLabel('Then these datacenters').fill('dc2\ndc3');
   await form.getByLabel('DNS TTL').fill('soon');
   await submit.click();
-  await form.getByText("Bad DNS TTL 'soon'").waitFor();
+  await form.getByText('Use a number with a unit').waitFor();
   await form.getByLabel('DNS TTL').fill('10s');
   await submit.click();
 
@@ -125,13 +125,13 @@ test('a change of somebody else is shown before it is replaced', async (t) => {
   const query = await stored('shared');
   await agent.put(`/v1/query/${query.ID}`, { ...query, DNS: { TTL: '77s' } });
   await form.getByRole('button', { name: 'Save' }).click();
-  await form.getByText('Somebody has changed this query').waitFor();
-  await form.getByText('77s').waitFor();
+  await form.getByText('Somebody else has changed this').waitFor();
+  await form.locator('.conflict').getByText('77s').waitFor();
   assert.equal((await stored('shared')).Service.Tags, null);
   await form.getByRole('button', { name: 'Save' }).click();
   await form.waitFor({ state: 'detached' });
   const after = await stored('shared');
-  assert.deepEqual([after.Service.Tags, after.DNS.TTL], [['mine'], '']);
+  assert.deepEqual([after.Service.Tags, after.DNS.TTL], [['mine'], '77s']);
   // Fields that the form does not show keep their values.
   assert.deepEqual([after.Service.ServiceMeta, after.Service.IgnoreCheckIDs], [{ a: 'b' }, ['x']]);
 });

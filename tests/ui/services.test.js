@@ -72,7 +72,7 @@ test('a service is registered with the form, and its mistakes are shown', async 
   await form.getByLabel('Target').fill(agent.url.replace('http://', ''));
   await form.getByLabel('Interval').fill('soon');
   await submit.click();
-  await form.getByText('invalid duration').waitFor();
+  await form.getByText('Use a number with a unit').waitFor();
   await form.getByLabel('Interval').fill('1s');
   await submit.click();
   await page.getByRole('heading', { name: 'shop', level: 1 }).waitFor();

@@ -119,7 +119,7 @@ test('a login with an auth method creates a token, and signing out deletes it', 
   assert.equal(await page.evaluate(() => localStorage.length + sessionStorage.length), 0);
 });
 
-test('a user signs in with a name and password, and signing out keeps the token', async (t) => {
+test('a user signs in with a name and password, and signing out keeps the user', async (t) => {
   await agent.put('/v1/acl/user', { Name: 'ann', Password: ' pä ss ', ServiceIdentities: [{ ServiceName: 'cart' }] });
   const page = await open(t, agent, '/ui/dc1/acls/tokens/self');
   const dialog = page.getByRole('dialog');

@@ -9,7 +9,7 @@ import { Agent, choose, eventually, inEachLanguage, open, retype } from './suppo
 const ROOT = '11111111-1111-1111-1111-111111111111';
 const MARKUP = '<img src=x onerror=alert(1)>';
 
-const testInEachLanguage = inEachLanguage('users', 'sign-in', 'shell', 'namespaces', 'access');
+const testInEachLanguage = inEachLanguage('users', 'sign-in', 'shell', 'namespaces', 'access', 'edits');
 
 /** @type {Agent} */
 let agent;
@@ -67,6 +67,7 @@ testInEachLanguage('an administrator creates, changes and deletes a user', async
   await retype(page.getByRole('dialog').getByLabel(say('Name'), { exact: true }), 'builtin/global-read-only');
   await agent.put('/v1/acl/members/shop', { User: carl, Role: 'editor' });
   await press(page, say('Save'));
+  await press(page, say('Save mine'));
   await closed(page);
   const { Policies, Roles } = await agent.get(`/v1/acl/user/${carl}`);
   assert.deepEqual([...Policies, ...Roles].map(({ Name }) => Name), ['builtin/global-read-only', 'shop-editor']);

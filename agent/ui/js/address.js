@@ -59,6 +59,8 @@ function push(href) {
  * @param {string} href
  */
 export function replaceAddress(href) {
+  clearTimeout(queryTimer);
+  queryTimer = undefined;
   history.replaceState(history.state, '', href);
   query = new URLSearchParams(location.search);
 }

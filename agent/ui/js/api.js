@@ -17,6 +17,9 @@ const ANSWER_MAX = 64 << 20;
 /** Number of parts of a long list that are read. Each has up to 1,000 entries. */
 const PARTS_MAX = 200;
 
+/** Sends the event `doubt` if an answer suggests that the user's token is no longer valid. */
+export const tokenEvents = new EventTarget();
+
 /** An error of the agent, or a failed connection. */
 export class ApiError extends Error {
   /**
@@ -134,12 +137,29 @@ export async function request(method, path, options = {}) {
     // This status with an index is no error: the data does not exist yet, such as keys with a
     // prefix, but the client can wait for it.
     const isEmpty = response.status === 404 && text === '' && response.headers.has('x-consul-index');
+    if (response.status === 403 && text.includes('ACL not found') && !options.token) tokenEvents.dispatchEvent(new Event('doubt'));
     if (!response.ok && !isEmpty) throw new ApiError(response.status, text);
     return { ...answer(response.headers, text), size: bytes.length, ...options.isRaw && { data: bytes } };
   } catch (error) {
     // Pass on the errors of the agent and of cancelled requests. All others mean a lost connection.
     if (error instanceof ApiError || signal?.aborted) throw error;
     throw new ApiError(0, '');
+  }
+}
+
+/**
+ * Returns the answer of a request; `undefined` if it has one of these statuses.
+ *
+ * @template Data
+ * @param {number[]} statuses
+ * @param {Promise<Data>} sent
+ */
+export async function unless(statuses, sent) {
+  try {
+    return await sent;
+  } catch (error) {
+    if (error instanceof ApiError && statuses.includes(error.status)) return undefined;
+    throw error;
   }
 }
 

@@ -231,8 +231,9 @@ function setProps(element, before, next) {
  * @param {unknown} value
  */
 function setProperty(element, name, value) {
-  // Writing an equal value would move the cursor of a text field to its end.
-  if (element[name] !== value) element[name] = value ?? '';
+  // Writing an equal value would move the cursor of a text field to its end. An option only seems to have
+  // the value: without one of its own, it reports its text, which can change.
+  if (element[name] !== value || element.tagName === 'OPTION') element[name] = value ?? '';
 }
 
 /**

@@ -1,16 +1,19 @@
 /** Starts the interface. */
 
 import { ApiError } from './api.js';
-import { completeSignIn, followOtherTabs, greetVisitor, loadAccount } from './components/account.js';
+import { completeSignIn, followOtherTabs, greetVisitor, showWarning } from './components/account.js';
 import { applySettings } from './components/settings.js';
 import { loadDatacenters, shell } from './components/shell.js';
 import { failure } from './components/state.js';
 import { toast } from './components/toast.js';
 import { redraw, start } from './dom.js';
 import { followServers, outage } from './outage.js';
+import { loadRights } from './rights.js';
 import { current, startRouter } from './router.js';
+import { loadAccount } from './session.js';
+import { secret } from './token.js';
 
-/** How often relative times are drawn again, in milliseconds. */
+/** How often relative times are drawn again, and permissions are read again, in milliseconds. */
 const TICK = 10_000;
 
 // Errors of event handlers arrive here, so that pages need not show them themselves.
@@ -23,7 +26,7 @@ addEventListener('unhandledrejection', (event) => {
 
 applySettings();
 start(shell);
-setInterval(redraw, TICK);
+setInterval(tick, TICK);
 followOtherTabs();
 openPage();
 
@@ -31,9 +34,18 @@ async function openPage() {
   // Before the router, because the address that the provider opens is not a page.
   await completeSignIn();
   startRouter();
+  showWarning();
   greetVisitor(loadAccount());
   loadDatacenters();
-  followServers(readAgain);
+  followServers(() => current.page?.datacenter, readAgain);
+}
+
+function tick() {
+  redraw();
+  if (document.hidden || outage() || !secret() || !current.page) return;
+  loadAccount();
+  loadRights(current.page);
+  current.page.refreshPermissions();
 }
 
 /** Ends the waits and pauses of the page when an outage begins or ends. */

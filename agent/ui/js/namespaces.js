@@ -57,25 +57,45 @@ export async function loadNamespaces(datacenter, signal) {
 }
 
 /**
- * Finds a namespace in which the user may read something, and the sections that show it. Returns
- * `undefined` if there is none, or if the agent cannot tell.
+ * Finds a namespace in which the user may read something, and the sections that show it: the preferred one,
+ * else the token's home, else the one in which it may change the most. Returns `undefined` if there is none,
+ * or if the agent cannot tell.
  *
  * @param {string} datacenter
  * @param {string} preferred
  */
 export async function readableNamespace(datacenter, preferred) {
-  await loadNamespaces(datacenter, new AbortController().signal);
-  const body = Object.values(RESOURCES).map((Resource) => ({ Resource, Segment: '', Access: 'read-some' }));
   const dc = datacenter === agent.datacenter ? undefined : datacenter;
-  const names = [...known.names.filter((name) => name === preferred), ...known.names.filter((name) => name !== preferred)];
+  const [home] = await Promise.all([homeOf(dc), loadNamespaces(datacenter, new AbortController().signal)]);
+  const names = [...new Set([preferred, home, ...known.names])].filter((name) => known.names.includes(name)).slice(0, TRIED_MAX);
+  const ask = async (/** @type {string} */ name, /** @type {string} */ Access) => {
+    const body = Object.values(RESOURCES).map((Resource) => ({ Resource, Segment: '', Access }));
+    const { data } = await post('/v1/internal/acl/authorize', { body, query: { dc, ns: name } });
+    return Object.keys(RESOURCES).filter((_, i) => data[i]?.Allow);
+  };
+
   try {
-    for (const name of names.slice(0, TRIED_MAX)) {
-      const { data } = await post('/v1/internal/acl/authorize', { body, query: { dc, ns: name } });
-      const sections = Object.keys(RESOURCES).filter((_, i) => data[i]?.Allow);
-      if (sections.length > 0) return { name, sections };
+    const readable = [];
+    for (const name of names) {
+      const sections = await ask(name, 'read-some');
+      if (sections.length === 0) continue;
+      if (name === preferred || name === home) return { name, sections };
+      readable.push({ name, sections, changeable: (await ask(name, 'write-some')).length });
     }
+    return readable.sort((a, b) => b.changeable - a.changeable)[0];
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
+    return undefined;
   }
-  return undefined;
+}
+
+/**
+ * Returns the namespace of a token's requests that name none; `default` if the agent cannot tell.
+ *
+ * @param {string | undefined} dc another datacenter than ours
+ * @param {string} [token] the secret of another token than that of the user
+ */
+export async function homeOf(dc, token) {
+  const found = await get('/v1/internal/acl/namespace', { query: { dc }, token }).catch(() => undefined);
+  return found?.data.Namespace ?? DEFAULT_NAMESPACE;
 }

@@ -1,8 +1,9 @@
 /**
- * Finds out whether the servers of our agent's datacenter work. Pages cannot tell: they get last
+ * Finds out whether the servers work: those of our agent's datacenter, and those of the page's. Pages cannot tell: they get last
  * known data, or wait for a change that no server reports.
  */
 
+import { agent } from './agent.js';
 import { ApiError, get } from './api.js';
 import { redraw } from './dom.js';
 import { sleep } from './watch.js';
@@ -18,6 +19,7 @@ const PAUSE = 3_000;
  *
  * @typedef {object} Outage
  * @property {'unreachable' | 'leaderless'} kind no server responds, or those that do have no leader
+ * @property {string} datacenter
  * @property {FailedServer[]} failed empty if the token may not read their nodes
  */
 
@@ -30,17 +32,22 @@ const PAUSE = 3_000;
 /** @type {Outage | undefined} */
 let current;
 
-/** Returns the outage; `undefined` while there is a leader. */
+/** Returns the datacenter of the page. @type {() => string | undefined} */
+let shownDatacenter = () => undefined;
+
+/** Returns the outage that concerns the page; `undefined` while there are leaders. */
 export function outage() {
-  return current;
+  return current && [agent.datacenter, shownDatacenter()].includes(current.datacenter) ? current : undefined;
 }
 
 /**
  * Asks for the leader every few seconds while the tab is visible. Never returns.
  *
+ * @param {typeof shownDatacenter} datacenter
  * @param {() => void} changed called when an outage begins or ends
  */
-export async function followServers(changed) {
+export async function followServers(datacenter, changed) {
+  shownDatacenter = datacenter;
   for (;;) {
     if (!document.hidden) await look(changed);
     const shown = new AbortController();
@@ -53,25 +60,34 @@ export async function followServers(changed) {
 /** @param {() => void} changed */
 async function look(changed) {
   const before = current;
-  const kind = await kindOfOutage();
-  current = kind && { kind, failed: before?.failed ?? [] };
+  // Requests for another datacenter pass through the servers of ours.
+  const own = await kindOfOutage(agent.datacenter);
+  const datacenter = own ? agent.datacenter : shownDatacenter() ?? agent.datacenter;
+  const kind = datacenter === agent.datacenter ? own : await kindOfOutage(datacenter);
+
+  current = kind && { kind, datacenter, failed: own ? before?.failed ?? [] : [] };
   if (kind !== before?.kind) changed();
-  if (kind) current = { kind, failed: await failedServers() };
+  if (own) current = { kind: own, datacenter, failed: await failedServers() };
   else failureTimes.clear();
   if (current || before) redraw();
 }
 
-/** @returns {Promise<Outage['kind'] | undefined>} */
-async function kindOfOutage() {
+/**
+ * @param {string} datacenter
+ * @returns {Promise<Outage['kind'] | undefined>}
+ */
+async function kindOfOutage(datacenter) {
+  const query = { dc: datacenter === agent.datacenter ? undefined : datacenter };
   try {
-    if ((await get('/v1/status/leader')).data !== '') return undefined;
+    if ((await get('/v1/status/leader', { query })).data !== '') return undefined;
     // Only a server can answer this.
-    await get('/v1/status/peers');
+    await get('/v1/status/peers', { query });
     return 'leaderless';
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     // Other errors, such as a lost connection to the agent, say nothing about the servers.
-    return error.status === 500 ? 'unreachable' : current?.kind;
+    if (error.status === 500) return 'unreachable';
+    return current?.datacenter === datacenter ? current.kind : undefined;
   }
 }
 

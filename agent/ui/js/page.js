@@ -18,6 +18,7 @@ import * as api from './api.js';
 import { ChangeStream, subjectOf } from './changes.js';
 import { showDialog } from './components/dialog.js';
 import { DEFAULT_NAMESPACE, namespaceNames, namespaceTitle } from './namespaces.js';
+import { outage } from './outage.js';
 import { Permissions } from './permissions.js';
 import { NAMESPACED } from './routes.js';
 import { Watch } from './watch.js';
@@ -76,6 +77,11 @@ export class Page {
     return times.length > 0 ? new Date(Math.min(...times)) : undefined;
   }
 
+  /** Whether the page's main data may have changed without our knowledge. Nothing is green then. */
+  get isOutdated() {
+    return outage() !== undefined || (this.#watches[0]?.isOutdated ?? false);
+  }
+
   /** @param {string} text */
   set title(text) {
     document.title = [text, ...this.namespace === DEFAULT_NAMESPACE ? [] : [namespaceTitle(this.namespace)], this.datacenter, 'Muster'].join(' · ');
@@ -109,6 +115,12 @@ export class Page {
   /** Reads the data of all watches again now. */
   refresh() {
     for (const watch of this.#watches) watch.refresh();
+    this.refreshPermissions();
+  }
+
+  /** Asks again what the token may do, because roles can change while the page is open. */
+  refreshPermissions() {
+    for (const permissions of this.#permissions.values()) permissions.refresh();
   }
 
   /**
@@ -136,8 +148,18 @@ export class Page {
    * @returns {Promise<Reads[Path]>}
    */
   async get(path, options = {}) {
-    const query = this.query(options);
-    return (await api.get(path, { ...options, query, signal: this.signal })).data;
+    return (await this.answer(path, options)).data;
+  }
+
+  /**
+   * Like `get`, and returns the whole answer.
+   *
+   * @template {keyof Reads} Path
+   * @param {Path} path
+   * @param {ReadOptions} [options]
+   */
+  answer(path, options = {}) {
+    return api.get(path, { ...options, query: this.query(options), signal: this.signal });
   }
 
   /**

@@ -14,7 +14,7 @@ import { redraw } from './dom.js';
 /** Number of questions that the agent accepts in one request. */
 const QUESTIONS_MAX = 64;
 
-/** The answers for one page. Each question is asked once. */
+/** The answers for one page. Each question is asked once, and again after `refresh`. */
 export class Permissions {
   /** @type {Map<string, boolean | undefined>} */
   #answers = new Map();
@@ -43,15 +43,21 @@ export class Permissions {
     return this.#answers.get(key);
   }
 
+  /** Asks all questions again. The earlier answers stay in the meantime. */
+  refresh() {
+    this.#unasked = [...this.#answers.keys()].map((key) => JSON.parse(key));
+    this.#askAll();
+  }
+
   async #askAll() {
     const all = this.#unasked.splice(0);
     while (all.length > 0) {
       const questions = all.splice(0, QUESTIONS_MAX);
       const answers = await this.#ask(questions).catch((error) => {
         if (!(error instanceof ApiError)) throw error;
-        // An unknown token may do nothing. After other errors, offer the action: the agent decides
-        // when the user tries it.
-        return questions.map(() => ({ Allow: error.status !== 403 }));
+        // An unknown token may do nothing. After other errors, keep the answer, or else offer the action:
+        // the agent decides when the user tries it.
+        return questions.map((question) => ({ Allow: error.status !== 403 && this.#answers.get(JSON.stringify(question)) !== false }));
       });
       questions.forEach((question, i) => this.#answers.set(JSON.stringify(question), answers[i]?.Allow ?? true));
       redraw();

@@ -39,6 +39,21 @@ export function write(name, value, scope = 'browser') {
 }
 
 /**
+ * Removes the browser's settings whose names begin with a text.
+ *
+ * @param {string} start
+ */
+export function removeAll(start) {
+  try {
+    for (const key of Object.keys(localStorage)) {
+      if (key.startsWith(PREFIX + start)) localStorage.removeItem(key);
+    }
+  } catch {
+    // The browser has stored nothing.
+  }
+}
+
+/**
  * Calls this function when another tab has changed a setting.
  *
  * @param {string} name

@@ -9,6 +9,8 @@
 import { follow, read, write } from './stored.js';
 
 const NAME = 'token';
+const USER = 'user';
+const LOGIN = 'login';
 
 /** Returns the secret; `undefined` if nobody has signed in. */
 export function secret() {
@@ -21,12 +23,31 @@ export function isForTab() {
 }
 
 /**
- * @param {string} value
- * @param {import('./stored.js').Scope} scope
+ * How the user has got the token.
+ *
+ * @typedef {object} TokenOrigin
+ * @property {string | undefined} [user] the name, after signing in with a password
+ * @property {boolean} isLogin whether the token exists only for this sign-in, and ends with it
  */
-export function keep(value, scope) {
-  forget();
-  write(NAME, value, scope);
+
+/** @returns {TokenOrigin} */
+export function tokenOrigin() {
+  const scope = isForTab() ? 'tab' : 'browser';
+  return { user: read(USER, scope), isLogin: read(LOGIN, scope) !== undefined };
+}
+
+/**
+ * @param {string | undefined} value
+ * @param {import('./stored.js').Scope} scope
+ * @param {TokenOrigin} origin
+ */
+export function keep(value, scope, { user, isLogin }) {
+  for (const place of /** @type {const} */ (['tab', 'browser'])) {
+    const isChosen = place === scope;
+    write(USER, isChosen ? user : undefined, place);
+    write(LOGIN, isChosen && isLogin ? 'true' : undefined, place);
+    write(NAME, isChosen ? value : undefined, place);
+  }
 }
 
 /**
@@ -39,6 +60,5 @@ export function onChange(callback) {
 }
 
 export function forget() {
-  write(NAME, undefined, 'tab');
-  write(NAME, undefined);
+  keep(undefined, 'tab', { isLogin: false });
 }

@@ -93,7 +93,8 @@ export class Watch {
 
   /** Whether the data may have changed without our knowledge, because its source has failed. */
   get isOutdated() {
-    return this.error !== undefined || this.answer?.hasLeader === false;
+    const { status = 200 } = this.error ?? {};
+    return status === 0 || status >= 429 || this.answer?.hasLeader === false;
   }
 
   /** Reads the data again now, for example after a change by the user. */
@@ -168,6 +169,8 @@ export class Watch {
       && answer.hasLeader === before.hasLeader;
     // Equal data remains the same object, so that nothing is sorted again.
     this.answer = isSame ? { ...answer, data: before.data } : answer;
+    // A server without a leader counts the age from its own start, although its data is older.
+    if (before && !answer.hasLeader && answer.index <= before.index && before.confirmed < answer.confirmed) this.answer.confirmed = before.confirmed;
     this.error = undefined;
     latest.delete(this.#key);
     latest.set(this.#key, this.answer);

@@ -18,6 +18,7 @@ export const createEditor = (root, first) => {
   /** The text in the editor. A text from outside replaces it only if it differs. */
   let { text } = first;
   const changeable = new Compartment();
+  const undoable = new Compartment();
   const view = new EditorView({
     root,
     parent: root,
@@ -26,7 +27,7 @@ export const createEditor = (root, first) => {
       look,
       changeable.of(extensionsOf(first)),
       lintGutter(),
-      history(),
+      undoable.of(history()),
       indentOnInput(),
       bracketMatching(),
       highlightActiveLine(),
@@ -67,6 +68,10 @@ export const createEditor = (root, first) => {
       if (next.text !== text) {
         ({ text } = next);
         view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: text } });
+      }
+      if (next.origin !== before.origin) {
+        view.dispatch({ effects: undoable.reconfigure([]) });
+        view.dispatch({ effects: undoable.reconfigure(history()) });
       }
       if (next.language !== before.language || next.label !== before.label || !next.oninput !== !before.oninput) {
         view.dispatch({ effects: changeable.reconfigure(extensionsOf(next)) });

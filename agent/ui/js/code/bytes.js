@@ -13,12 +13,26 @@ export function decode(base64) {
 
 /** @param {Uint8Array} bytes */
 export function encode(bytes) {
+  return btoa(latinOf(bytes));
+}
+
+/**
+ * Returns bytes as a text in ISO-8859-1. `TextDecoder` would read them as Windows-1252.
+ *
+ * @param {Uint8Array} bytes
+ */
+export function latinOf(bytes) {
   let characters = '';
   // A call has a limited number of arguments.
   for (let i = 0; i < bytes.length; i += 8_192) {
     characters += String.fromCharCode(...bytes.subarray(i, i + 8_192));
   }
-  return btoa(characters);
+  return characters;
+}
+
+/** @param {string} characters */
+export function isText(characters) {
+  return !BINARY.test(characters);
 }
 
 /**
@@ -31,7 +45,7 @@ export function encode(bytes) {
 export function textOf(bytes, encoding = 'utf-8') {
   try {
     const text = new TextDecoder(encoding, { fatal: true, ignoreBOM: true }).decode(bytes);
-    return BINARY.test(text) ? undefined : text;
+    return isText(text) ? text : undefined;
   } catch {
     return undefined;
   }

@@ -3,15 +3,16 @@
  * content remembers its encoding, byte order mark and line ends, and an edited text gets them back.
  */
 
-import { textOf } from './bytes.js';
+import { isText, latinOf, textOf } from './bytes.js';
 
 /**
  * @typedef {object} Content
  * @property {Uint8Array<ArrayBuffer>} bytes as they were before the user typed anything
  * @property {string | undefined} text what the user sees and types; `undefined` if the bytes are no text
  * @property {string} original the text of `bytes` with its own line ends, without the byte order mark
- * @property {'UTF-8' | 'UTF-16LE' | 'UTF-16BE'} encoding
+ * @property {'UTF-8' | 'UTF-16LE' | 'UTF-16BE' | 'ISO-8859-1' | 'GBK'} encoding
  * @property {boolean} hasMark whether it begins with a byte order mark
+ * @property {boolean} [isSecret] whether it is a secret, or is made from one. Whatever stores it must encrypt it
  */
 
 const MARK = '\ufeff';
@@ -29,6 +30,34 @@ export function contentOf(bytes) {
   return { bytes, text: decoded === undefined ? undefined : withoutReturns(original), original, encoding, hasMark };
 }
 
+/**
+ * Like `contentOf`, and also reads the encodings of older configuration files. Java reads properties as
+ * ISO-8859-1. Chinese words in GBK are longer runs of high bytes than the accents of that encoding are.
+ *
+ * @param {Uint8Array<ArrayBuffer>} bytes
+ * @returns {Content}
+ */
+export function fileContentOf(bytes) {
+  const content = contentOf(bytes);
+  if (content.text !== undefined || content.encoding !== 'UTF-8') return content;
+
+  const latin = latinOf(bytes);
+  const chinese = /[\xa1-\xfe]{4}/.test(latin) ? textOf(bytes, 'gbk') : undefined;
+  const original = chinese ?? (isText(latin) ? latin : undefined);
+  return original === undefined ? content : { ...content, text: withoutReturns(original), original, encoding: chinese ? 'GBK' : 'ISO-8859-1' };
+}
+
+/**
+ * Whether typed text can be written in the encoding of a content. Only properties have escapes for the
+ * characters that ISO-8859-1 lacks.
+ *
+ * @param {Content} content
+ * @param {string} format
+ */
+export function isEditable({ encoding }, format) {
+  return encoding.startsWith('UTF') || (encoding === 'ISO-8859-1' && format === 'properties');
+}
+
 /** A content without any bytes. */
 export const EMPTY = contentOf(new Uint8Array());
 
@@ -41,6 +70,10 @@ export function bytesOf({ bytes, text, original, encoding, hasMark }) {
   if (text === undefined || text === withoutReturns(original)) return bytes;
   const whole = (hasMark ? MARK : '') + withLineEnds(text, original);
   if (encoding === 'UTF-8') return new TextEncoder().encode(whole);
+  if (encoding === 'ISO-8859-1') {
+    const escaped = whole.replace(/[\u0100-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+    return Uint8Array.from(escaped, (character) => character.charCodeAt(0));
+  }
   const units = new DataView(new ArrayBuffer(2 * whole.length));
   for (let i = 0; i < whole.length; i += 1) units.setUint16(2 * i, whole.charCodeAt(i), encoding === 'UTF-16LE');
   return new Uint8Array(units.buffer);

@@ -4,7 +4,7 @@ import { asked } from '../asked.js';
 import { toast } from '../components/toast.js';
 import { cached, h } from '../dom.js';
 import { say } from '../text/code.js';
-import { USUAL_FORM, formOf } from './content.js';
+import { USUAL_FORM, formOf, isEditable } from './content.js';
 import { FILE_MAX, chooseFile } from './files.js';
 import { formatJson } from './indent.js';
 import { findProblems } from './problems.js';
@@ -22,6 +22,7 @@ export const PAUSE = 300;
  * @property {Child} start what the line above the editor begins with, such as the choice of the format
  * @property {boolean} [takesFocus]
  * @property {number} [line] the line to show at first
+ * @property {number} [origin] changes when the text is replaced by that of somebody else, which cannot be undone
  * @property {{ text: (text: string) => void, file: (file: File) => unknown } | undefined} onchange called when
  *   the user types or loads a file. Without it, the content cannot be changed
  */
@@ -39,6 +40,11 @@ export function contentField(page) {
   const form = cached(formOf);
   const bytes = byteView();
 
+  // The page may first show an older release, which it remembers.
+  const showLineAgain = cached((/** @type {number | undefined} */ Line, /** @type {number | undefined} */ _origin) => {
+    if (Line && editor) queueMicrotask(() => editor?.show({ Line, Column: 1, Text: '' }));
+  });
+
   /** @param {(file: File) => unknown} use */
   async function load(use) {
     const file = await chooseFile();
@@ -46,23 +52,26 @@ export function contentField(page) {
     else if (file) await use(file);
   }
 
-  return ({ content, format, label, start, takesFocus, line, onchange }) => {
+  return ({ content, format, label, start, takesFocus, line, origin, onchange }) => {
     const { text } = content;
+    showLineAgain(line, origin);
     const { data, latest: problems, error } = check(content, format);
     const [problem] = problems ?? [];
+    const isTypable = isEditable(content, format);
     const isValid = problems?.length === 0 && format !== 'text' && text?.trim() !== '';
     return [
       h('div.value-line',
         start,
-        text !== undefined && form(content) !== USUAL_FORM && h('span.tag', { title: say.formKept }, form(content)),
+        content.isSecret && h('span.tag', say.secretMark),
+        text !== undefined && form(content) !== USUAL_FORM && h('span.tag', { title: isTypable ? say.formKept : say.onlyShown }, form(content)),
         h('span', { role: 'status' }, problem
           ? h('button.quiet.problem-link', { type: 'button', onclick: () => editor?.show(problem) }, say.problem(problem), say.moreProblems((problems?.length ?? 1) - 1))
           : h('span.muted', error ? say.notChecked : isValid && say.noProblem)),
         onchange && h('div.actions',
-          isValid && format === 'json'
+          isValid && isTypable && format === 'json'
             && h('button.quiet', { type: 'button', onclick: () => data && text && onchange.text(formatJson(text)) }, say.indent),
           h('button.quiet', { type: 'button', onclick: () => load(onchange.file) }, say.loadFile))),
-      text === undefined ? bytes(content.bytes, label) : editorView({ text, label, language: format, problems: data, oninput: onchange?.text }, (created) => {
+      text === undefined ? bytes(content.bytes, label) : editorView({ text, label, origin, language: format, problems: data, oninput: isTypable ? onchange?.text : undefined }, (created) => {
         editor = created;
         if (takesFocus) created.select(0, 0);
         if (line) created.show({ Line: line, Column: 1, Text: '' });

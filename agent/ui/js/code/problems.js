@@ -1,6 +1,7 @@
 /** Mistakes in the syntax of files and values. The UI has no parsers of its own. */
 
 import { post } from '../api.js';
+import { translated } from '../text/reported.js';
 import { bytesOf } from './content.js';
 
 /**
@@ -12,5 +13,6 @@ import { bytesOf } from './content.js';
  */
 export async function findProblems(content, format) {
   if (format === 'text' || content.text?.trim() === '') return [];
-  return (await post('/v1/appconfig/check', { query: { format }, body: new Blob([bytesOf(content)]) })).data.Problems;
+  const { data } = await post('/v1/appconfig/check', { query: { format }, body: new Blob([bytesOf(content)]) });
+  return data.Problems.map((problem) => ({ ...problem, Text: translated(problem.Text) }));
 }

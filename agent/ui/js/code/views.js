@@ -10,7 +10,7 @@ import { currentLanguage } from '../i18n.js';
 import { loadCodeMirror } from '../routes.js';
 import { phrases, say } from '../text/code.js';
 import { say as common } from '../text/shell.js';
-import { contentOf, formOf, isEqual } from './content.js';
+import { fileContentOf, formOf, isEqual } from './content.js';
 
 /** @typedef {import('../vendor/codemirror.js').Editor} Editor */
 /** @typedef {Omit<import('../vendor/codemirror.js').EditorSettings, 'phrases'>} EditorSettings */
@@ -116,7 +116,7 @@ export function editorView(settings, created) {
  */
 export function differenceView() {
   const read = cached((/** @type {Side['bytes']} */ a, /** @type {Side['bytes']} */ b) => {
-    const [before, after] = [contentOf(a), contentOf(b)];
+    const [before, after] = [fileContentOf(a), fileContentOf(b)];
     return { before: before.text, after: after.text, isSame: isEqual(a, b), formBefore: formOf(before), formAfter: formOf(after) };
   });
   return (a, b, language) => {

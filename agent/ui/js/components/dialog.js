@@ -9,6 +9,7 @@ import { icon } from './icon.js';
  * @property {number} id
  * @property {string} title
  * @property {string} namespace
+ * @property {boolean} isOfPage
  * @property {() => Child} view
  * @property {HTMLDialogElement | undefined} element
  * @property {() => void} cancel
@@ -44,6 +45,7 @@ export function showDialog(title, view, end, namespace = '') {
       id: (lastId += 1),
       title,
       namespace,
+      isOfPage: end !== undefined,
       view: () => view(close),
       element: undefined,
       cancel: () => close(),
@@ -61,8 +63,19 @@ export function showDialog(title, view, end, namespace = '') {
   });
 }
 
-/** Describes all open dialogs, for the frame around the pages. */
-export function dialogs() {
+/** Takes the place of a page for dialogs that stay when the page ends. @type {import('./form.js').DialogHost} */
+export const withoutPage = { dialog: (title, view) => showDialog(title, view) };
+
+export function hasPageDialog() {
+  return open.some(({ isOfPage }) => isOfPage);
+}
+
+/**
+ * Describes all open dialogs, for the frame around the pages.
+ *
+ * @param {Child} cover hides the dialogs of the page, which keep what the user has typed
+ */
+export function dialogs(cover) {
   return open.map((dialog) => h('dialog', {
     key: dialog.id,
     'aria-labelledby': `dialog-${dialog.id}`,
@@ -79,5 +92,6 @@ export function dialogs() {
     h('h2', { id: `dialog-${dialog.id}` }, dialog.title),
     dialog.namespace && h('span.tag', { title: dialog.namespace }, `${say.namespace} ${dialog.namespace}`),
     h('button.quiet.square', { type: 'button', 'aria-label': say.close, onclick: dialog.cancel }, icon('close'))),
-  h('div.dialog-body', dialog.view())));
+  cover && dialog.isOfPage && h('div.dialog-body', cover),
+  h('div.dialog-body', { hidden: Boolean(cover) && dialog.isOfPage }, dialog.view())));
 }

@@ -12,7 +12,10 @@
  * open and shows the error: next to its field for a `FieldError`, else above the buttons.
  */
 
+import { ApiError } from '../api.js';
 import { h } from '../dom.js';
+import { say as sayEdit } from '../text/edits.js';
+import { explain } from '../text/errors.js';
 import { say } from '../text/shell.js';
 import { failure } from './state.js';
 
@@ -35,12 +38,28 @@ export class Form {
   /** Why the last attempt to submit the form failed. */
   error = /** @type {unknown} */ (undefined);
   isBusy = false;
+  /** The fields that the user has changed. @type {Set<string>} */
+  touched = new Set();
+  /** The value that each field was last given. @type {Map<string, unknown>} */
+  #given = new Map();
 
   /**
    * @param {(values: Record<string, string>) => Promise<unknown>} submit
    */
   constructor(submit) {
     this.submit = submit;
+  }
+
+  /**
+   * Returns the value to give a field. It follows the stored object until the user changes the field.
+   *
+   * @template Value
+   * @param {string} name
+   * @param {Value} value
+   */
+  startValue(name, value) {
+    if (!this.touched.has(name)) this.#given.set(name, value);
+    return /** @type {Value} */ (this.#given.get(name));
   }
 
   /**
@@ -63,9 +82,11 @@ export class Form {
       await this.submit(values);
       return true;
     } catch (error) {
-      this.error = error;
-      if (error instanceof FieldError) {
-        const wrong = element.elements.namedItem(error.field);
+      const { text, field: blamed = '' } = explain(error);
+      const isOfField = error instanceof ApiError && element.elements.namedItem(blamed) !== null;
+      this.error = isOfField ? new FieldError(blamed, text) : error;
+      if (this.error instanceof FieldError) {
+        const wrong = element.elements.namedItem(this.error.field);
         if (wrong instanceof HTMLElement) wrong.focus();
       }
       return false;
@@ -85,31 +106,55 @@ function isMissing(element) {
 }
 
 /**
- * Asks for values in a dialog.
+ * Asks for values in a dialog. A form that changes an existing object uses `askEdit` (`edit.js`) instead.
  *
  * @param {DialogHost} page
  * @param {object} options
  * @param {string} options.title
- * @param {string} options.action text of the button that submits the form
+ * @param {string | (() => string)} options.action text of the button that submits the form
  * @param {boolean} [options.isDangerous] whether the action destroys something
+ * @param {(form: Form) => boolean} [options.isChanged] whether Escape asks first. By default, it does once a field was changed
  * @param {(form: Form) => Child} options.fields
  * @param {(values: Record<string, string>) => Promise<unknown>} options.submit
  * @returns {Promise<boolean>} whether the form was submitted
  */
-export async function askForm(page, { title, action, isDangerous = false, fields, submit }) {
+export async function askForm(page, { title, action, isDangerous = false, isChanged = isTouched, fields, submit }) {
   const form = new Form(submit);
   const isDone = await page.dialog(title, (/** @type {(isDone?: boolean) => void} */ close) => h('form', {
     onsubmit: async (event) => {
       event.preventDefault();
       if (await form.send(event.currentTarget)) close(true);
     },
+    oninput: ({ target }) => {
+      const { name } = /** @type {HTMLInputElement} */ (target);
+      if (name) form.touched.add(name);
+    },
+    onkeydown: async (event) => {
+      if (event.key !== 'Escape' || event.defaultPrevented || event.isComposing || !isChanged(form)) return;
+      event.preventDefault();
+      const question = { title: sayEdit.discardTitle, text: sayEdit.discardText, action: sayEdit.discard, run: async () => undefined };
+      if (await confirm(page, question)) close();
+    },
   },
   h('div.fields', fields(form)),
   form.error && !(form.error instanceof FieldError) ? failure(form.error) : '',
   h('footer.dialog-foot',
     h('button', { type: 'button', onclick: () => close() }, say.cancel),
-    h(`button.${isDangerous ? 'danger' : 'primary'}`, { type: 'submit', disabled: form.isBusy }, action))));
+    h(`button.${isDangerous ? 'danger' : 'primary'}`, { type: 'submit', disabled: form.isBusy }, now(action)))));
   return isDone ?? false;
+}
+
+/** @param {Form} form */
+export function isTouched({ touched }) {
+  return touched.size > 0;
+}
+
+/**
+ * @template {Child} Text
+ * @param {Text | (() => Text)} text
+ */
+function now(text) {
+  return typeof text === 'function' ? text() : text;
 }
 
 /**
@@ -138,7 +183,7 @@ export function field(form, options) {
   return labelled(form, options, (described) => h(isArea ? 'textarea' : 'input', {
     ...described,
     name,
-    value,
+    value: form.startValue(name, value),
     placeholder,
     class: options.isCode && 'code',
     // Use a text field for numbers. A number field would hide invalid text from the form.
@@ -162,7 +207,7 @@ export function choice(form, options) {
   return labelled(form, options, (described) => h('select', {
     ...described,
     name,
-    value,
+    value: form.startValue(name, value),
     onchange: (event) => onchange?.(event.currentTarget.value),
   }, Object.entries(choices).map(([key, text]) => h('option', { key, value: key }, text))));
 }
@@ -170,11 +215,20 @@ export function choice(form, options) {
 /**
  * A box to tick. The form's values have its name only if it is ticked.
  *
- * @param {{ name: string, label: Child, hint?: Child, isChecked?: boolean }} options
+ * @param {{ name: string, label: Child, hint?: Child, isChecked?: boolean, form?: Form }} options with `form`, it shows its error
  */
-export function checkbox({ name, label, hint, isChecked = false }) {
+export function checkbox({ name, label, hint, isChecked = false, form }) {
+  const error = form && errorOf(form, name);
   return h('label.check', { key: name }, h('input', { type: 'checkbox', name, checked: isChecked }),
-    h('span', label, h('span.hint', hint)));
+    h('span', label, h('span.hint', { class: error && 'error' }, error || hint)));
+}
+
+/**
+ * @param {Form} form
+ * @param {string} name
+ */
+function errorOf({ error }, name) {
+  return error instanceof FieldError && error.field === name ? error.message : '';
 }
 
 /**
@@ -184,7 +238,7 @@ export function checkbox({ name, label, hint, isChecked = false }) {
  */
 function labelled(form, options, input) {
   const { name, label, hint } = options;
-  const error = form.error instanceof FieldError && form.error.field === name ? form.error.message : '';
+  const error = errorOf(form, name);
   const id = `field-${name}`;
   return h('div.field', { class: options.class, key: name },
     h('label', { for: id }, label),
@@ -198,19 +252,22 @@ function labelled(form, options, input) {
  * @param {DialogHost} page
  * @param {object} options
  * @param {string} options.title
- * @param {Child} options.text consequences of the action
- * @param {string} options.action text of the button
+ * @param {Child | (() => Child)} options.text what the action does
+ * @param {Child | (() => Child)} [options.also] what else it changes, as `notice`s
+ * @param {string | (() => string)} options.action text of the button
  * @param {string} [options.typed] a name that the user must type, if the action destroys much
  * @param {() => Promise<unknown>} options.run
  * @returns {Promise<boolean>} whether the action was carried out
  */
-export function confirm(page, { title, text, action, typed, run }) {
+export function confirm(page, { title, text, also, action, typed, run }) {
   return askForm(page, {
     title,
     action,
     isDangerous: true,
+    isChanged: () => false,
     fields: (form) => [
-      h('p', text),
+      h('p', now(text)),
+      h('div.consequences', now(also)),
       typed !== undefined && field(form, { name: 'typed', label: say.typeName(typed), isCode: true }),
     ],
     submit: async (values) => {

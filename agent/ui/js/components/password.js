@@ -4,17 +4,17 @@ import { ApiError, put } from '../api.js';
 import { h } from '../dom.js';
 import { say as saySignIn } from '../text/sign-in.js';
 import { say } from '../text/users.js';
-import { showDialog } from './dialog.js';
+import { withoutPage } from './dialog.js';
 import { FieldError, askForm, field } from './form.js';
 
 /**
  * @param {string} Name
- * @returns {Promise<AclToken | undefined>} the user's token with its new secret
+ * @returns {Promise<AclToken | undefined>} a new sign-in
  */
 export async function askForNewPassword(Name) {
   /** @type {AclToken | undefined} */
   let token;
-  await askForm({ dialog: (title, view) => showDialog(title, view) }, {
+  await askForm(withoutPage, {
     title: say.changePassword,
     action: say.changePassword,
     fields: (form) => [
@@ -26,7 +26,7 @@ export async function askForNewPassword(Name) {
       const body = { Name, Password: values.password ?? '', NewPassword: readNewPassword(values) };
       if (body.NewPassword === body.Password) throw new FieldError('new-password', say.samePassword);
       try {
-        token = (await put('/v1/acl/password', { body })).data;
+        token = (await put('/v1/acl/password', { query: { 'sign-in': true }, body })).data;
       } catch (error) {
         throw passwordError(error, say.wrongOldPassword);
       }

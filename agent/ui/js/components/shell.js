@@ -8,8 +8,9 @@ import { DEFAULT_NAMESPACE, namespaceNames, namespaceTitle } from '../namespaces
 import { isMember, isOffered, mayUse } from '../rights.js';
 import { UNKNOWN, current } from '../router.js';
 import { NAMESPACED, groups } from '../routes.js';
+import { account } from '../session.js';
 import { say } from '../text/shell.js';
-import { account, accountMenu } from './account.js';
+import { accountMenu, invalidTokenCover } from './account.js';
 import { dialogs } from './dialog.js';
 import { icon, logo } from './icon.js';
 import { outageBanner } from './outage-banner.js';
@@ -48,7 +49,7 @@ export function shell() {
       h('button.quiet.square.narrow', {
         type: 'button', 'aria-label': say.navigation, popovertarget: 'navigation',
       }, icon('menu')),
-      h('a.brand', { href: namespace === DEFAULT_NAMESPACE ? agent.path : pathOf(datacenter, [], namespace) }, logo(), h('span', 'Muster')),
+      h('a.brand', { 'aria-label': 'Muster', href: namespace === DEFAULT_NAMESPACE ? agent.path : pathOf(datacenter, [], namespace) }, logo(), h('span', 'Muster')),
       datacenterChoice(datacenter, section, isMember() ? namespace : DEFAULT_NAMESPACE),
       current.page && namespaceChoice(current.page),
       h('div.actions', searchButton(pathOf(datacenter, ['search'], namespace)), accountMenu(), settingsMenu())),
@@ -70,8 +71,9 @@ export function shell() {
     !agent.hasAcl && h('a.unprotected', { href: pathOf(datacenter, ['acls'], namespace) }, icon('warning'), say.unprotected)),
     // The styles of a section apply only inside this element.
     h('div.section', { 'data-section': section },
-      h('main', { id: 'main', tabindex: -1, key: current.path }, outageBanner(current.page), content()),
-      dialogs()),
+      h('main', { id: 'main', tabindex: -1, key: current.path, class: current.page?.isOutdated && 'is-outdated' },
+        outageBanner(current.page), invalidTokenCover() || content()),
+      dialogs(invalidTokenCover())),
     toasts());
 }
 

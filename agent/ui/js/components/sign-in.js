@@ -5,10 +5,11 @@
 
 import { ApiError, get, post, put } from '../api.js';
 import { drawNow, h, redraw } from '../dom.js';
+import { explain } from '../text/errors.js';
 import { say as common } from '../text/shell.js';
 import { say } from '../text/sign-in.js';
 import { copyable } from './copy.js';
-import { showDialog } from './dialog.js';
+import { showDialog, withoutPage } from './dialog.js';
 import { FieldError, askForm, checkbox, field } from './form.js';
 import { passwordError } from './password.js';
 import { openProvider, providerMethods } from './provider.js';
@@ -75,7 +76,10 @@ function withMethod() {
       field(form, { name: 'bearer', label: say.bearer, type: 'password', value: bearer, required: true, isCode: true }),
       h('label.field', { key: 'file' }, h('span', say.bearerFile), h('input', {
         type: 'file',
-        onchange: async ({ currentTarget: { files } }) => (bearer = (await files?.[0]?.text() ?? '').trim()),
+        onchange: async ({ currentTarget: { files } }) => {
+          bearer = (await files?.[0]?.text() ?? '').trim();
+          form.touched.delete('bearer');
+        },
       })),
     ],
     getToken: logIn,
@@ -96,7 +100,8 @@ const withFirstToken = {
  * @typedef {object} SignedIn
  * @property {AclToken} token
  * @property {boolean} stays whether the browser keeps the secret for all tabs
- * @property {boolean} isLogin whether an auth method has created the token just now
+ * @property {boolean} isLogin whether the token was created for this sign-in
+ * @property {boolean} [isFirst] whether it is the first token of the cluster
  * @property {string | undefined} [user] the name, after a login with a password
  */
 
@@ -126,9 +131,10 @@ export async function askForToken() {
   });
   /** @type {SignedIn | undefined} */
   let result;
-  await askForm({ dialog: (title, view) => showDialog(title, view) }, {
+  await askForm(withoutPage, {
     title: common.signIn,
     action: common.signIn,
+    isChanged: () => false,
     fields: (form) => [
       chosen.fields(form),
       checkbox({ name: 'stay', label: common.stay, hint: common.stayHint, isChecked: true }),
@@ -147,10 +153,10 @@ export async function askForToken() {
     ],
     submit: async (values) => {
       const token = await chosen.getToken(values);
-      result = { token, stays: Boolean(values.stay), isLogin: Boolean(token.AuthMethod) && chosen !== withToken, user: chosen === withPassword ? values.user : undefined };
+      const isLogin = Boolean(token.AuthMethod) && chosen !== withToken;
+      result = { token, stays: Boolean(values.stay), isLogin, isFirst: chosen === withFirstToken, user: chosen === withPassword ? values.user : undefined };
     },
   });
-  if (result && chosen === withFirstToken) await showSecret(result.token.SecretID);
   return result;
 }
 
@@ -186,9 +192,9 @@ async function readToken({ secret = '' }) {
 }
 
 /** @param {Record<string, string>} values */
-async function logInWithPassword({ user: Name = '', password: Password = '' }) {
+export async function logInWithPassword({ user: Name = '', password: Password = '' }) {
   try {
-    return (await post('/v1/acl/login/password', { body: { Name, Password } })).data;
+    return (await post('/v1/acl/login/password', { query: { 'sign-in': true }, body: { Name, Password } })).data;
   } catch (error) {
     throw passwordError(error, say.wrongPassword);
   }
@@ -205,7 +211,7 @@ async function logIn({ method: AuthMethod = '', bearer: BearerToken = '' }) {
   } catch (error) {
     if (!(error instanceof ApiError) || error.status === 0) throw error;
     if (/auth method .* not found/.test(error.text)) throw new FieldError('method', say.unknownMethod);
-    throw new FieldError('bearer', error.text === 'Permission denied' ? say.noBinding : error.text);
+    throw new FieldError('bearer', error.text === 'Permission denied' ? say.noBinding : explain(error).text);
   }
 }
 
@@ -224,7 +230,7 @@ async function createFirstToken() {
  *
  * @param {string} secret
  */
-function showSecret(secret) {
+export function showFirstSecret(secret) {
   return showDialog(say.firstCreated, (close) => [
     h('p', say.firstStore),
     h('p.new-secret', copyable(secret)),

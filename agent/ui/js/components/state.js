@@ -4,6 +4,7 @@ import { agent } from '../agent.js';
 import { ApiError } from '../api.js';
 import { h } from '../dom.js';
 import { outage } from '../outage.js';
+import { explain } from '../text/errors.js';
 import { say as sayOutage } from '../text/outage.js';
 import { say } from '../text/shell.js';
 import { secret } from '../token.js';
@@ -26,11 +27,11 @@ export function loaded(watch, view, { expectsFiltering = false } = {}) {
   // The banner above the page explains an outage, and says how old the data is.
   const isOutage = outage() !== undefined && (!error || error.status === 500);
   if (error && !answer && isOutage) return problem('warning', sayOutage.unavailable, sayOutage.unavailableText);
-  if (error && (error.status === 403 || !answer)) return failure(error);
+  if (error && ([403, 404].includes(error.status) || !answer)) return failure(error, { isRetried: true });
   if (!answer) return skeleton();
   const age = [say.lastUpdate, ' ', relativeTime(answer.confirmed)];
   return [
-    !isOutage && error && notice(error.status === 0 ? say.offline : [say.failed, ': ', error.text], '. ', age),
+    !isOutage && error && notice(error.status === 0 ? say.offline : [say.failed, ': ', explain(error).text.replace(/[.。]$/, '')], '. ', age),
     !isOutage && !error && !answer.hasLeader && notice(say.leaderless, ' ', age),
     answer.isFiltered && !expectsFiltering && notice(say.filtered),
     view(answer.data),
@@ -50,7 +51,7 @@ export function whenAnswered({ data, error }, view) {
   if (!error) return skeleton();
   return outage() && error instanceof ApiError && error.status === 500
     ? problem('warning', sayOutage.unavailable, sayOutage.unavailableText)
-    : failure(error);
+    : failure(error, { isRetried: true });
 }
 
 /** @param {...Child} text */
@@ -89,23 +90,42 @@ export function emptyList({ answer }, rule, view) {
 }
 
 /**
+ * Explains why the agent has not returned an object: as a missing permission if that is the reason, and
+ * otherwise with `view`.
+ *
+ * @param {import('../page.js').Page} page
+ * @param {string} resource as in a rule
+ * @param {string} name
+ * @param {Child} view
+ * @returns {Child}
+ */
+export function absent(page, resource, name, view) {
+  const mayRead = page.may(resource, name, 'read');
+  if (mayRead === undefined) return skeleton();
+  return mayRead ? view : problem('lock', say.denied, say.needs(`${resource}:read`, name), signInButton());
+}
+
+/**
  * Explains an error. If the token lacks a permission, names it and offers to sign in.
  *
  * @param {unknown} error
+ * @param {{ isRetried?: boolean }} [options] whether the request is repeated without the user
  */
-export function failure(error) {
+export function failure(error, { isRetried = false } = {}) {
   const { status, text, permission } = error instanceof ApiError ? error : new ApiError(-1, String(error));
+  const explained = explain(error);
   if (permission) {
     return problem('lock', say.denied, say.needs(permission.rule, permission.name), signInButton());
   }
   if (status === 403 && text.includes('ACL not found')) {
-    return problem('lock', say.unknownSession, say.unknownSessionText, signInButton());
+    // The frame covers the page if it is our own token that does not exist.
+    return empty(say.missing, say.missingText);
   }
-  if (status === 403) return problem('lock', say.denied, text, signInButton());
-  if (status === 0) return problem('warning', say.offline, say.offlineText);
-  if (status === 404 && text === '') return empty(say.missing, say.missingText);
-  if (status === 409 || status === 422) return problem('warning', say.refused, text);
-  return problem('warning', say.failed, h('code', text || `HTTP ${status}`));
+  if (status === 403) return problem('lock', say.denied, explained.text, signInButton());
+  if (status === 0) return problem('warning', say.offline, isRetried ? say.offlineText : say.tryAgain);
+  if (status === 404 && isRetried) return empty(say.missing, say.missingText);
+  if ([400, 404, 409, 413, 422].includes(status) && !isRetried) return problem('warning', say.refused, explained.text);
+  return problem('warning', say.failed, explained.isKnown ? explained.text : h('code', explained.text));
 }
 
 /**
@@ -114,10 +134,10 @@ export function failure(error) {
  * @param {Child} text
  * @param {Child} [action]
  */
-function problem(name, title, text, action) {
+export function problem(name, title, text, action) {
   return h('div.problem', { role: 'alert' }, icon(name), h('div', h('strong', title), h('p', text), action));
 }
 
 function signInButton() {
-  return h('button', { type: 'button', onclick: () => signIn() }, say.signIn);
+  return h('button', { type: 'button', onclick: () => signIn() }, secret() ? say.signInAsOther : say.signIn);
 }

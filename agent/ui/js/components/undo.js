@@ -3,7 +3,7 @@
 import * as api from '../api.js';
 import { h } from '../dom.js';
 import { say } from '../text/undo.js';
-import { showDialog } from './dialog.js';
+import { withoutPage } from './dialog.js';
 import { askForm } from './form.js';
 import { failure } from './state.js';
 import { toast } from './toast.js';
@@ -14,9 +14,6 @@ const OFFERED = 30_000;
 const TIMEOUT = 600_000;
 /** Number of skipped objects that a dialog names. */
 const NAMED_MAX = 100;
-
-/** The offer outlasts its page, so its dialog belongs to none. */
-const host = { dialog: /** @type {import('../page.js').Page['dialog']} */ ((title, view) => showDialog(title, view)) };
 
 /**
  * Returns the index of a write from its answer; 0 if the agent does not say it.
@@ -66,7 +63,8 @@ export async function takeBack(title, action, path, options) {
   const preview = await send({ 'dry-run': true }).catch((error) => toast(failure(error), { isError: true }));
   if (!preview) return false;
 
-  return askForm(host, {
+  // The offer outlasts its page.
+  return askForm(withoutPage, {
     title,
     action,
     fields: () => describe(preview),

@@ -1,15 +1,16 @@
 /** All datacenters: whether they can be reached, their servers, and the distances between them. */
 
-import { agent } from '../agent.js';
 import { pathOf } from '../address.js';
-import { healthOf } from '../components/health.js';
+import { agent } from '../agent.js';
 import { heading } from '../components/heading.js';
+import { healthOf } from '../components/health.js';
 import { icon } from '../components/icon.js';
 import { emptyList, loaded } from '../components/state.js';
 import { relativeTime } from '../components/time.js';
 import { milliseconds, roundTripBetween } from '../coordinates.js';
 import { cached, h } from '../dom.js';
 import { compareNames } from '../i18n.js';
+import { outage } from '../outage.js';
 import { say } from '../text/datacenters.js';
 import { releaseOf } from './node/members.js';
 import { SERVERS } from './service/instance.js';
@@ -26,12 +27,20 @@ export default function datacenters(page) {
   /** Servers of each datacenter. Reading them also shows whether the datacenter can be reached. */
   const servers = /** @type {Map<string, ServerWatch>} */ (new Map());
 
+  const leaders = /** @type {Map<string, import('../watch.js').Watch<string>>} */ (new Map());
   const releasesOf = cached((/** @type {Member[] | null} */ list) => new Map(list?.map((member) => [member.Name, releaseOf(member)])));
 
   /** @param {string} name */
   function serversOf(name) {
     const watch = servers.get(name) ?? page.watch('/v1/health/service/', { name: SERVERS, query: { dc: name } });
     servers.set(name, watch);
+    return watch;
+  }
+
+  /** The agent has last known answers for the servers, so only this read shows whether they respond. @param {string} dc */
+  function leaderOf(dc) {
+    const watch = leaders.get(dc) ?? page.watch('/v1/status/leader', { query: { dc } });
+    leaders.set(dc, watch);
     return watch;
   }
 
@@ -46,7 +55,7 @@ export default function datacenters(page) {
       const time = timesOf(coordinates.answer?.data ?? NONE);
       const releases = releasesOf(members.answer?.data ?? null);
       return [
-        h('ul.datacenters', all.map((name) => datacenter(name, serversOf(name), time(agent.datacenter, name), releases))),
+        h('ul.datacenters', all.map((name) => datacenter(name, serversOf(name), stateOf(name, leaderOf(name)), time(agent.datacenter, name), releases))),
         all.length === 1 && h('p.muted', say.onlyOne),
         all.length > 2 && distances(all, time),
       ];
@@ -60,22 +69,24 @@ const NONE = [];
 /**
  * @param {string} name
  * @param {ServerWatch} watch
+ * @param {ReturnType<typeof stateOf>} state
  * @param {number | undefined} time round-trip time from our datacenter in milliseconds
  * @param {Map<string, string>} releases by server and datacenter, as in `s1.dc1`
  */
-function datacenter(name, watch, time, releases) {
-  const { answer, error } = watch;
+function datacenter(name, watch, state, time, releases) {
+  const { answer } = watch;
+  const isSilent = state !== 'reachable' && state !== 'noLeader';
   const isOwn = name === agent.datacenter;
   return h('li.panel', { key: name },
     h('header.title-line',
       h('h2', h('a', { href: pathOf(name, ['overview']) }, name)),
-      stateOf(watch)),
-    h('p.muted', isOwn ? say.own : !error && time !== undefined && say.away(milliseconds(time))),
-    error && answer && h('p', say.lastAnswer, ' ', relativeTime(answer.time)),
-    error && h('code', error.text),
+      state === 'reachable' ? h('span.badge.passing', icon('passing'), say.reachable)
+        : state === 'unreachable' || state === 'noLeader' ? h('span.badge.critical', icon('critical'), say[state]) : h('span.muted', say[state])),
+    h('p.muted', isOwn ? say.own : !isSilent && time !== undefined && say.away(milliseconds(time))),
+    isSilent && state !== 'asking' && answer && h('p', say.lastAnswer, ' ', relativeTime(answer.confirmed)),
     answer?.data.length === 0 && emptyList(watch, 'service:read', h('p.muted', say.noServers)),
     h('ul.servers', answer?.data.toSorted(byName).map(({ Node, Checks }) => {
-      const health = error ? undefined : healthOf(Checks);
+      const health = state !== 'reachable' || watch.isOutdated ? undefined : healthOf(Checks);
       return h('li', { key: Node.Node },
         health && h(`span.${health}`, icon(health)),
         h('a', { href: pathOf(name, ['nodes', Node.Node]) }, Node.Node),
@@ -85,16 +96,16 @@ function datacenter(name, watch, time, releases) {
 }
 
 /**
- * Says whether a datacenter can be reached and can accept changes.
- *
- * @param {ServerWatch} watch
+ * @param {string} name
+ * @param {import('../watch.js').Watch<string>} leader
  */
-function stateOf({ answer, error }) {
-  // Without a connection to our agent, nothing is known about the datacenter.
-  if (error) return error.status === 0 ? '' : h('span.badge.critical', icon('critical'), say.unreachable);
-  if (!answer) return h('span.muted', say.asking);
-  if (!answer.hasLeader) return h('span.badge.critical', icon('critical'), say.noLeader);
-  return h('span.badge.passing', icon('passing'), say.reachable);
+function stateOf(name, { answer, error }) {
+  // Requests for other datacenters pass through our agent and its servers.
+  const own = outage()?.datacenter === agent.datacenter ? outage()?.kind : undefined;
+  if (error?.status === 0 || (own === 'unreachable' && name !== agent.datacenter)) return 'unknown';
+  if (error || own === 'unreachable') return 'unreachable';
+  if (!answer) return 'asking';
+  return answer.data === '' ? 'noLeader' : 'reachable';
 }
 
 /**

@@ -11,7 +11,7 @@ import { cached, h } from '../dom.js';
 import { compareNames } from '../i18n.js';
 import { say } from '../text/intentions.js';
 import { say as common } from '../text/shell.js';
-import { editIntention, isAboutHttp, removeIntention } from './intentions/edit.js';
+import { createIntention, editIntention, isAboutHttp, removeIntention } from './intentions/edit.js';
 
 /** The name that stands for all services. */
 const ALL = '*';
@@ -37,7 +37,7 @@ export default function intentions(page) {
     if (intention.SourcePeer || !page.may('intention', DestinationName)) return '';
     const label = say.more(SourceName, DestinationName);
     return menu({ name: `intention-${keyOf(intention)}`, label, class: 'quiet square', button: icon('more') }, [
-      !intention.Permissions && action(`${say.edit}…`, () => refreshAfter(editIntention(page, [], intention))),
+      !intention.Permissions && action(`${say.edit}…`, () => refreshAfter(editIntention(page, intention))),
       action(`${say.remove}…`, () => refreshAfter(removeIntention(page, intention)), { isDangerous: true }),
     ]);
   }
@@ -51,7 +51,7 @@ export default function intentions(page) {
     columns: [
       { name: 'source', title: () => say.source, width: 'minmax(0, 2fr)', cell: (row) => nameOf(sourceOf(row)), compare: bySource },
       { name: 'action', title: () => say.action, width: '12rem', cell: verdict, narrow: 'side' },
-      { name: 'destination', title: () => say.destination, width: 'minmax(0, 2fr)', cell: (row) => nameOf(row.DestinationName), compare: byDestination, narrow: 'below' },
+      { name: 'destination', title: () => say.destination, width: 'minmax(0, 2fr)', cell: (row) => h('span.destination', nameOf(row.DestinationName)), compare: byDestination, narrow: 'below' },
       { name: 'description', title: () => say.description, width: 'minmax(0, 3fr)', cell: ({ Description = '' }) => h('span.muted', { title: Description }, Description), narrow: 'hidden' },
     ],
   });
@@ -98,7 +98,7 @@ export default function intentions(page) {
   return () => {
     const service = page.state('service') === ALL ? '' : page.state('service');
     const fallback = allowsByDefault();
-    const create = () => refreshAfter(editIntention(page, list.answer?.data ?? []));
+    const create = () => refreshAfter(createIntention(page));
     return [
       heading(page, {
         title: service || common.intentions,

@@ -6,8 +6,8 @@
  */
 
 import { ApiError } from '../api.js';
-import { healthOf } from '../components/health.js';
 import { heading } from '../components/heading.js';
+import { healthOf } from '../components/health.js';
 import { icon } from '../components/icon.js';
 import { matcher, search } from '../components/search.js';
 import { FirstSeen } from '../components/since.js';
@@ -19,6 +19,7 @@ import { say as common } from '../text/shell.js';
 import { lockList } from './locks/locks.js';
 import { overviewOf } from './locks/overview.js';
 import { holdingOf } from './locks/parts.js';
+import { lockQueues } from './locks/queues.js';
 import { SemaphoreReader } from './locks/semaphores.js';
 import { sessionList } from './locks/sessions.js';
 
@@ -34,9 +35,10 @@ export default function locks(page) {
   const semaphores = new SemaphoreReader(page);
   const seen = new FirstSeen(`locks.${page.scope}`);
 
+  const queues = lockQueues(page);
   const overview = cached(overviewOf);
   const current = () => ({
-    overview: overview(sessions.answer?.data ?? [], sessions.answer?.isFiltered ?? false, semaphores.found),
+    overview: overview(sessions.answer?.data ?? [], sessions.answer?.isFiltered ?? false, semaphores.found, sessions.answer && queues(semaphores.found.locked, sessions.answer.data)),
     isComplete: semaphores.found.isComplete,
   });
 

@@ -1,15 +1,16 @@
 /** The members of a namespace's team, whom its owners choose. */
 
 import { ApiError } from '../api.js';
-import { account } from '../components/account.js';
+import { askEdit, createNew, versionOf } from '../components/edit.js';
 import { FieldError, askForm, choice, confirm, field } from '../components/form.js';
 import { heading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
 import { action, menu } from '../components/menu.js';
-import { empty, loaded } from '../components/state.js';
+import { empty, loaded, notice } from '../components/state.js';
 import { toast } from '../components/toast.js';
 import { h } from '../dom.js';
 import { namespaceTitle } from '../namespaces.js';
+import { account } from '../session.js';
 import { say as access } from '../text/access.js';
 import { say as common } from '../text/shell.js';
 import { say, teamRights, teamRoles } from '../text/users.js';
@@ -24,36 +25,85 @@ export default function members(page) {
   const isOwner = () => page.may('acl', '', 'read') === false || account()?.Roles?.some(({ Name }) => Name === `${name}-owner`);
   const mayChange = (/** @type {string} */ role) => page.may('acl') || (role !== 'owner' && isOwner());
 
-  /** @param {TeamMember} [member] missing for a new one */
-  async function edit(member) {
-    let role = member?.Role ?? 'reader';
+  /** @param {string} user */
+  const versionOfMember = (user) => versionOf(page, '/v1/acl/members/', { name }, (all) => {
+    const Roles = all.filter(({ User }) => User.toLowerCase() === user.toLowerCase()).map(({ Role }) => Role);
+    return Roles.length > 0 ? { Roles } : undefined;
+  });
+
+  /** @param {string} user */
+  function isLastOwner(user) {
+    const owners = list.answer?.data.filter(({ Role }) => Role === 'owner') ?? [];
+    return owners.length === 1 && owners[0]?.User === user;
+  }
+
+  /** Prepares the choice of a role. */
+  function roleChoice() {
     const choices = Object.fromEntries(Object.entries(teamRoles).filter(([key]) => mayChange(key)));
-    const isDone = await askForm(page, {
-      title: member ? say.changeRoleTitle(member.User) : say.addMember,
-      action: member ? access.save : say.addMember,
-      fields: (form) => [
-        !member && field(form, { name: 'user', label: say.user, hint: say.memberHint, required: true, isCode: true }),
-        choice(form, {
-          name: 'role', label: access.role, value: role, choices, hint: teamRights[role], onchange: (value) => (role = /** @type {typeof role} */ (value)),
-        }),
-      ],
-      submit: async ({ user: User = member?.User ?? '' }) => {
-        // An owner cannot read the rules of others, and can give no role that moves a token to other locks.
-        if (page.may('acl')) await confirmMoves(page, { Kind: 'member', ID: User, Object: { Namespace: name, Role: role } });
-        await page.put('/v1/acl/members/', { name, body: { User, Role: role } }).catch((error) => {
-          throw error instanceof ApiError && error.status === 404 ? new FieldError(member ? 'role' : 'user', say.unknownMember) : error;
-        });
-      },
+    /** @type {TeamMember['Role'] | undefined} */
+    let chosen;
+    return (/** @type {import('../components/form.js').Form} */ form, /** @type {TeamMember['Role']} */ stored, isOnlyOwner = false) => {
+      const role = chosen ?? stored;
+      return [
+        choice(form, { name: 'role', label: access.role, value: role, choices, hint: teamRights[role], onchange: (value) => (chosen = /** @type {typeof role} */ (value)) }),
+        isOnlyOwner && role !== 'owner' && notice(say.lastOwner),
+      ];
+    };
+  }
+
+  /**
+   * Asks about the consequences of a role, and returns the function that gives it.
+   *
+   * @param {string} User
+   * @param {string} Role
+   * @param {string} blamed the field that shows the error if the user cannot get the role
+   */
+  async function prepareGrant(User, Role, blamed) {
+    // An owner cannot read the rules of others, and can give no role that moves a token to other locks.
+    if (page.may('acl')) await confirmMoves(page, { Kind: 'member', ID: User, Object: { Namespace: name, Role } });
+    return (/** @type {import('../components/edit.js').Condition} */ query) => page.put('/v1/acl/members/', { name, query, body: { User, Role } }).catch((error) => {
+      throw error instanceof ApiError && error.status === 404 ? new FieldError(blamed, say.unknownMember) : error;
     });
-    if (!isDone) return;
-    toast(access.saved);
+  }
+
+  /** @param {boolean} isDone */
+  function announce(isDone) {
+    if (isDone) toast(access.saved);
     list.refresh();
+  }
+
+  async function add() {
+    const roles = roleChoice();
+    announce(await askForm(page, {
+      title: say.addMember,
+      action: say.addMember,
+      fields: (form) => [field(form, { name: 'user', label: say.user, hint: say.memberHint, required: true, isCode: true }), roles(form, 'reader')],
+      submit: async ({ user = '', role = '' }) => {
+        const taken = new FieldError('user', say.alreadyMember);
+        if ((await versionOfMember(user)()).value) throw taken;
+        await createNew(versionOfMember(user), taken, await prepareGrant(user, role, 'user'));
+      },
+    }));
+  }
+
+  /** @param {TeamMember} member */
+  async function edit({ User, Role }) {
+    const roles = roleChoice();
+    announce(await askEdit(page, versionOfMember(User), {
+      title: say.changeRoleTitle(User),
+      fields: (form, { Roles }) => roles(form, Roles.includes(Role) ? Role : Roles.find(mayChange) ?? Role, isLastOwner(User)),
+      submit: async ({ role = '' }, write) => {
+        const grant = await prepareGrant(User, role, 'role');
+        await write((_, condition) => grant(condition));
+      },
+    }));
   }
 
   /** @param {string} user */
   async function remove(user) {
     const run = () => page.remove('/v1/acl/members/', { name, query: { user } });
-    if (await confirm(page, { title: say.removeMemberTitle(user), text: say.removeMemberText, action: say.removeMember, run })) list.refresh();
+    const also = isLastOwner(user) && notice(say.lastOwner);
+    if (await confirm(page, { title: say.removeMemberTitle(user), text: say.removeMemberText, also, action: say.removeMember, run })) list.refresh();
   }
 
   /**
@@ -80,7 +130,7 @@ export default function members(page) {
       title: say.membersOf(namespaceTitle(name)),
       parents: [{ title: common.namespaces, href: page.link('namespaces') }],
       actions: list.answer && !list.error && mayChange('reader')
-        && h('button.primary', { type: 'button', onclick: () => edit() }, icon('plus'), say.addMember),
+        && h('button.primary', { type: 'button', onclick: add }, icon('plus'), say.addMember),
     }),
     list.error?.status === 404
       ? empty(say.noTeam, say.noTeamText(name))

@@ -5,12 +5,12 @@
  * ones show the details instead of the list once an instance is selected.
  */
 
-import { URGENCY, healthFilter, healthOf } from '../components/health.js';
 import { heading } from '../components/heading.js';
+import { URGENCY, healthFilter, healthOf } from '../components/health.js';
 import { icon } from '../components/icon.js';
 import { permitted } from '../components/permitted.js';
 import { matcher, search } from '../components/search.js';
-import { empty, emptyList, loaded } from '../components/state.js';
+import { empty, emptyList, loaded, notice } from '../components/state.js';
 import { table } from '../components/table.js';
 import { tags } from '../components/tags.js';
 import { cached, h } from '../dom.js';
@@ -24,6 +24,9 @@ import { serviceThreshold } from './service/threshold.js';
 
 /** Minimum number of instances for which the search field and the filter are shown. */
 const MANY = 6;
+
+/** Number of tags that the row of an instance shows. */
+const TAGS_SHOWN = 2;
 
 /** @param {import('../page.js').Page} page */
 export default function service(page) {
@@ -44,8 +47,9 @@ export default function service(page) {
 
   // Consul's addresses of an instance continue with `instances/<node>/<id>`.
   const [part, node, id] = page.rest;
+  const linked = part === 'instances' && node && id ? `${node}/${id}` : '';
   /** Key of the instance that is shown while the user has not selected any. */
-  let first = part === 'instances' && node && id ? `${node}/${id}` : '';
+  let first = '';
 
   const rows = table(page, {
     label: () => say.instances,
@@ -71,16 +75,17 @@ export default function service(page) {
   /** @param {ServiceInstance[]} all */
   function view(all) {
     const { filter, shown } = filtered(found(all, page.state('q')));
-    const chosen = page.state('instance');
+    const chosen = page.state('instance') || linked;
     if (!all.some((instance) => keyOf(instance) === first)) first = keyOf(all.toSorted(byHealth)[0]);
     const selected = all.find((instance) => keyOf(instance) === (chosen || first));
-    return h('div.split', { class: chosen && 'has-choice' },
+    return h('div.split', { class: chosen && selected && 'has-choice' },
       h('section.split-list', { 'aria-label': say.instances },
+        chosen && !selected && notice(say.instanceGone(chosen)),
         all.length >= MANY && h('div.filters', search(page, say.searchInstances), filter),
         shown.length > 0 ? rows(shown, selected && keyOf(selected)) : empty(say.noMatches),
         all.some(isOfNacos) && [metadata(), threshold()]),
       selected && h('section.split-details', { 'aria-label': say.details, key: keyOf(selected) },
-        h('a.back', { href: page.linkTo({ instance: '' }) }, icon('back'), say.allInstances),
+        h('a.back', { href: linked ? page.link('services', name) : page.linkTo({ instance: '' }) }, icon('back'), say.allInstances),
         instanceDetails(page, selected, instances, registrationOf(selected))));
   }
 
@@ -128,7 +133,7 @@ function clusterOf({ Service }) {
  */
 function tagsOf({ Service }, isOfNacos) {
   const shown = Service.Tags.filter((tag) => !isOfNacos || !tag.startsWith('cluster='));
-  return shown.length > 0 && tags(shown);
+  return shown.length > 0 && tags(shown, TAGS_SHOWN);
 }
 
 /** @param {ServiceInstance} instance */

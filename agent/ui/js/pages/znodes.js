@@ -17,10 +17,12 @@ import { say } from '../text/znodes.js';
 
 /** @param {import('../page.js').Page} page */
 export default function znodes(page) {
-  const parts = page.rest;
+  const [parts, path] = [page.rest, location.pathname];
   const link = (/** @type {string[]} */ names) => page.link('znodes', ...names);
   /** The name after which the list of children begins. */
   const after = page.state('after');
+  // The watch is for one page of children, also after the back button.
+  addEventListener('popstate', () => location.pathname === path && page.state('after') !== after && reopen(), { signal: page.signal });
   const znode = page.watch('/v1/znodes/', { name: parts.join('/'), query: { after } });
   const [showText, showBytes, decoded] = [textView(), byteView(), cached(decode)];
 
@@ -40,8 +42,8 @@ export default function znodes(page) {
   });
 
   /** @param {Znode} found */
-  function data({ Data }) {
-    if (Data === undefined) return h('p.muted', say.hidden);
+  function data({ Data, Path }) {
+    if (Data === undefined) return h('p.muted', page.may('znode', Path, 'read') ? say.private : say.hidden);
     const bytes = decoded(Data);
     const text = textOf(bytes);
     return bytes.length > 0 && [subheading(say.data), text === undefined ? showBytes(bytes, say.data) : showText(text, say.data)];
@@ -49,11 +51,7 @@ export default function znodes(page) {
 
   /** @param {string} title @param {string} last the child before the wanted page */
   function pageButton(title, last) {
-    const onclick = () => {
-      navigate(page.linkTo({ after: last }));
-      return reopen();
-    };
-    return h('button', { type: 'button', onclick }, title);
+    return h('button', { type: 'button', onclick: () => navigate(page.linkTo({ after: last })) }, title);
   }
 
   /** @param {Znode} found */

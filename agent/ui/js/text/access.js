@@ -127,10 +127,6 @@ export const say = texts({
   editTitle: (/** @type {string} */ name) => ({ en: `Edit ${name}`, zh: `编辑 ${name}` }),
   save: { en: 'Save', zh: '保存' },
   saved: { en: 'Saved', zh: '已保存' },
-  changedMeanwhile: {
-    en: 'Somebody else has changed this in the meantime. Save again to replace their change, or cancel to see it.',
-    zh: '其他人在此期间更改了该对象。再次保存将覆盖其更改，取消则可查看。',
-  },
   moveTitle: { en: 'Move tokens to another namespace?', zh: '将令牌移到另一个命名空间？' },
   moveText: (/** @type {string} */ from, /** @type {string} */ to, /** @type {string} */ tokens) => ({
     en: `Requests that name no namespace move from ${from} to ${to} for: ${tokens}.`,
@@ -213,5 +209,19 @@ export const say = texts({
   switchOnRunningText: {
     en: ['Begin with ', h('code', 'default_policy = "allow"'), ', so that programs without a token continue to work. Restart the servers one by one, then the other agents. Create tokens and give them to your programs. Then set ', h('code', 'default_policy = "deny"'), ', and restart all of them again.'],
     zh: ['先使用 ', h('code', 'default_policy = "allow"'), '，使没有令牌的程序继续工作。逐一重启服务器，再重启其他 Agent。创建令牌并分发给程序，然后设置 ', h('code', 'default_policy = "deny"'), '，并再次全部重启。'],
+  },
+  moveEffect: {
+    en: 'Their programs then no longer find the keys, files and services of the old namespace.',
+    zh: '此后，使用这些令牌的程序将找不到原命名空间中的键、文件和服务。',
+  },
+  ofTeam: (/** @type {string} */ team) => ({
+    en: `This belongs to the team ${team}. Once it is changed or deleted, the team's Members page no longer works, and its owners cannot choose members.`,
+    zh: `此对象属于团队 ${team}。更改或删除后，该团队的成员页面将无法使用，其负责人也无法再管理成员。`,
+  }),
+  signIn: { en: 'Sign-in to the web UI', zh: 'Web 界面登录' },
+  likeUser: { en: 'Those of its user', zh: '与其用户相同' },
+  removeSignIn: {
+    en: 'The user is signed out of this browser. The user and the password stay.',
+    zh: '该用户将从对应的浏览器退出登录，用户及其密码保持不变。',
   },
 });

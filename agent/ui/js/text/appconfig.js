@@ -138,10 +138,31 @@ export const say = texts({
     zh: `开始编辑之后，已发布了版本 ${release}。发布前将显示差异。`,
   }),
   conflictTitle: { en: 'The draft has changed', zh: '草稿已被更改' },
-  draftChanged: {
-    en: 'Somebody has saved the draft since you began. Nothing of yours is saved yet.',
-    zh: '在您编辑期间，他人保存了草稿。您的更改尚未保存。',
+  draftChanged: (/** @type {string} */ author) => ({
+    en: `${author || 'Somebody'} has saved the draft since you began. Nothing of yours is saved yet.`,
+    zh: `在您开始编辑后，${author ? `${author} ` : '有人'}保存了草稿。您的更改尚未保存。`,
+  }),
+  saveMineText: { en: 'Saving yours discards their changes.', zh: '保存您的版本将丢弃对方的更改。' },
+  keepBoth: { en: 'Edit with both changes', zh: '合并双方更改并继续编辑' },
+  draftReplaced: (/** @type {string} */ author) => ({
+    en: `${author || 'Somebody'} has replaced the draft that you saved.`,
+    zh: `${author ? `${author} ` : '有人'}替换了您保存的草稿。`,
+  }),
+  draftEnded: {
+    en: 'The draft that you saved is gone: somebody has dropped it, or published another text.',
+    zh: '您保存的草稿已不存在：有人丢弃了它，或发布了其他内容。',
   },
+  restoreDraft: { en: 'Bring back mine', zh: '恢复我的版本' },
+  dismiss: { en: 'Dismiss', zh: '忽略' },
+  fileGone: {
+    en: 'Somebody has dropped the draft, which was all that this file had. Save your text as a draft to keep it.',
+    zh: '有人丢弃了草稿，而此文件只有该草稿。如需保留您的内容，请将其保存为草稿。',
+  },
+  hitInRelease: (/** @type {number} */ release) => ({
+    en: `The search has found this line in release ${release}. The file also has changes that are not published.`,
+    zh: `搜索在版本 ${release} 中找到了此行。该文件另有尚未发布的更改。`,
+  }),
+  showDraft: { en: 'Show them', zh: '查看更改' },
   draftGone: {
     en: 'Somebody has published or dropped the draft since you began. Nothing of yours is saved yet.',
     zh: '在您编辑期间，他人发布或丢弃了草稿。您的更改尚未保存。',
@@ -282,6 +303,25 @@ export const say = texts({
     en: `The file already has a draft in ${namespace}. Publish or drop it first.`,
     zh: `该文件在 ${namespace} 中已有草稿，请先发布或丢弃。`,
   }),
+
+  // Secrets and consequences
+  secretDraft: { en: 'secret draft', zh: '加密草稿' },
+  secretGrey: { en: 'secret grey release', zh: '加密灰度' },
+  secretContentTitle: { en: 'This content is secret', zh: '此内容已加密' },
+  becomesSecret: {
+    en: 'This content is secret, so the file becomes secret too. Its clients then need appconfig_secret:read.',
+    zh: '此内容已加密，因此文件也将变为加密文件。其客户端届时需要 appconfig_secret:read 权限。',
+  },
+  cannotWriteSecret: {
+    en: 'You could not open this file again: that needs appconfig_secret:read.',
+    zh: '您将无法再打开此文件：这需要 appconfig_secret:read 权限。',
+  },
+  wouldDelete: (/** @type {number} */ count) => ({
+    en: plural(count, '# file did not exist then, and will be deleted.', '# files did not exist then, and will be deleted.'),
+    zh: `有 ${number(count)} 个文件当时尚不存在，将被删除。`,
+  }),
+  willBeDeleted: { en: 'will be deleted', zh: '将被删除' },
+  removalEndsRules: (/** @type {string} */ rules) => ({ en: `These grey rules end too: ${rules}`, zh: `以下灰度规则也将结束：${rules}` }),
 });
 
 /** How a release was made, by its kind. Each gets the release that it is based on. */

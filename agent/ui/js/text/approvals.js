@@ -54,4 +54,8 @@ export const say = texts({
   proposedBy: { en: 'Proposed by', zh: '申请人' },
   approvedBy: { en: 'Approved by', zh: '批准人' },
   overriddenBy: { en: 'Approval overridden by', zh: '跳过审批的操作人' },
+  belowNamespace: (/** @type {number} */ least) => ({ en: `The namespace requires ${least} for all apps`, zh: `命名空间要求所有应用至少 ${least} 个批准` }),
+  deletionProposed: { en: 'The deletion of this file is proposed', zh: '已申请删除此文件' },
+  endsDeletion: { en: 'Saving your changes withdraws the proposal to delete this file.', zh: '保存您的更改将撤回删除此文件的申请。' },
+  endsApprovals: { en: 'Saving your changes ends the approvals that the draft has.', zh: '保存您的更改后，草稿已获得的批准将失效。' },
 });

@@ -1,6 +1,7 @@
 /** Texts of the editor and of differences. */
 
 import { number, plural, texts } from '../i18n.js';
+import { translated } from './reported.js';
 
 const KIB = 1_024;
 
@@ -25,12 +26,14 @@ export const say = texts({
   loadFile: { en: 'Load a file', zh: '从文件加载' },
   fileTooLarge: { en: 'This file is too large.', zh: '文件过大。' },
   indent: { en: 'Indent', zh: '格式化' },
+  secretMark: { en: 'secret', zh: '加密' },
+  onlyShown: { en: 'This encoding can be shown here, but not edited.', zh: '此编码的内容可以查看，但不能在此编辑。' },
   formKept: { en: 'Saving keeps this encoding and these line ends', zh: '保存时将保留此编码和换行符' },
   noProblem: { en: 'No mistakes found', zh: '未发现语法错误' },
   notChecked: { en: 'The agent could not check this text', zh: 'Agent 无法检查此文本' },
-  problem: (/** @type {Problem} */ { Line, Column, Text }) => (Line === 0 ? { en: Text, zh: Text } : {
+  problem: (/** @type {Problem} */ { Line, Column, Text }) => (Line === 0 ? { en: Text, zh: translated(Text) } : {
     en: `Line ${number(Line)}${Column > 0 ? `, column ${number(Column)}` : ''}: ${Text}`,
-    zh: `第 ${number(Line)} 行${Column > 0 ? `第 ${number(Column)} 列` : ''}：${Text}`,
+    zh: `第 ${number(Line)} 行${Column > 0 ? `第 ${number(Column)} 列` : ''}：${translated(Text)}`,
   }),
   moreProblems: (/** @type {number} */ count) => (count === 0 ? { en: '', zh: '' } : {
     en: plural(count, ' (and # more mistake)', ' (and # more mistakes)'),

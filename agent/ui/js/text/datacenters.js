@@ -17,4 +17,5 @@ export const say = texts({
     zh: '当其他数据中心的 Server 与本数据中心的 Server 相连后，将显示在此处。',
   },
   distances: { en: 'Round-trip times', zh: '往返时延' },
+  unknown: { en: 'Cannot be checked from here', zh: '无法从此处检查' },
 });

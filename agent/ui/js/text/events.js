@@ -55,4 +55,8 @@ export const say = texts({
     zh: `超出 ${number(bytes)} 字节。请将内容保存为键，仅发送其名称。`,
   }),
   sent: (/** @type {string} */ name) => ({ en: `Event ${name} is sent`, zh: `事件 ${name} 已发送` }),
+  binaryKept: (/** @type {number} */ count) => ({
+    en: `The ${count} bytes of the binary payload are sent again, unless you type another one.`,
+    zh: `除非输入新的内容，否则将再次发送原有的 ${count} 字节二进制内容。`,
+  }),
 });

@@ -49,4 +49,12 @@ export const say = texts({
   emptyCondition: { en: 'Fill in at least one field', zh: '请至少填写一项' },
   percentRange: { en: 'A number from 0 to 100', zh: '0 到 100 之间的数字' },
   labelsForm: { en: 'Write name=value, with commas between labels', zh: '格式为 名称=值，多个标签用逗号分隔' },
+  secretLikeDraft: {
+    en: 'The draft of this file is secret, so the rule is too. Its clients need appconfig_secret:read.',
+    zh: '此文件的草稿已加密，因此该规则也将加密。其客户端需要 appconfig_secret:read 权限。',
+  },
+  secretGone: {
+    en: 'This content is secret, but neither the file nor its draft is. Save it as a draft first.',
+    zh: '此内容已加密，但文件及其草稿均未加密。请先将其保存为草稿。',
+  },
 });

@@ -172,4 +172,13 @@ export const say = texts({
   useOther: { en: 'Discard mine', zh: '放弃我的版本' },
   saveMine: { en: 'Save mine', zh: '保存我的版本' },
   saveAnyway: { en: '. You can save it anyway.', zh: '。仍可保存。' },
+  folderWithValue: {
+    en: 'A name that ends with a slash is a folder, which has no value. Add the name of the key.',
+    zh: '以斜杠结尾的名称表示文件夹，不能有值。请补上键名。',
+  },
+  folderNeedsName: { en: 'A folder needs a name besides slashes', zh: '文件夹名称不能只有斜杠' },
+  lockedKeys: (/** @type {number} */ count) => ({
+    en: plural(count, '# of these keys is locked. Its holder loses the lock.', '# of these keys are locked. Their holders lose the locks.'),
+    zh: `其中有 ${number(count)} 个键已被锁定，其持有者将失去锁。`,
+  }),
 });

@@ -65,8 +65,8 @@ export const say = texts({
   released: { en: 'Nobody holds this lock any more', zh: '此锁已无人持有' },
   releasedText: { en: 'When it is acquired again, it appears here.', zh: '再次被获取后，将显示在此处。' },
   noneWaiting: {
-    en: ['No session is known to wait. This page recognizes only waiting sessions of ', h('code', 'muster lock'), ', ', h('code', 'consul lock'), ' and semaphores.'],
-    zh: ['未发现等待中的会话。仅能识别 ', h('code', 'muster lock'), '、', h('code', 'consul lock'), ' 和信号量的会话。'],
+    en: 'No session is known to wait. Clients that only try again and again, without joining the queue, cannot be seen.',
+    zh: '未发现等待中的会话。不加入队列而只是反复重试的客户端无法显示。',
   },
   more: (/** @type {number} */ count) => ({ en: `and ${number(count)} more`, zh: `还有 ${number(count)} 个` }),
 

@@ -57,4 +57,5 @@ export const say = texts({
   removeBinding: { en: 'Delete binding rule', zh: '删除绑定规则' },
   removeBindingText: { en: 'New logins no longer get these permissions. Tokens of current logins keep them.', zh: '新的登录将不再获得此权限。当前登录的令牌保持不变。' },
   bindingRemoved: { en: 'The binding rule is deleted', zh: '绑定规则已删除' },
+  methodExists: { en: 'An auth method with this name exists', zh: '已存在同名的认证方法' },
 });

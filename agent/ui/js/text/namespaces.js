@@ -1,5 +1,6 @@
 /** Texts of the page about namespaces. */
 
+import { h } from '../dom.js';
 import { texts } from '../i18n.js';
 
 export const say = texts({
@@ -31,4 +32,19 @@ export const say = texts({
     zh: '将删除其中的所有配置文件及历史、键、Znode 和服务。',
   },
   removed: (/** @type {string} */ name) => ({ en: `${name} is deleted`, zh: `${name} 已删除` }),
+  rulesStay: {
+    en: 'Policies keep their rules for this name, which then apply to a new namespace of the same name.',
+    zh: '策略中针对此名称的规则将保留，并适用于今后的同名命名空间。',
+  },
+  rolesStay: (/** @type {string} */ name, /** @type {string} */ roles) => ({
+    en: [`The team keeps its roles (${roles}), and would own a new namespace of this name. `, h('code', `muster team delete ${name}`), ' removes them too.'],
+    zh: [`该团队的角色（${roles}）将保留，今后的同名命名空间仍归其所有。`, h('code', `muster team delete ${name}`), ' 可一并删除这些角色。'],
+  }),
+  oldTeamTitle: { en: 'This name belongs to a team', zh: '此名称属于一个团队' },
+  oldTeam: (/** @type {string} */ name, /** @type {string} */ roles) => ({
+    en: [`The roles ${roles} still exist, so their members get their rights in the new namespace. `, h('code', `muster team delete ${name}`), ' removes the old team.'],
+    zh: [`角色 ${roles} 仍然存在，其成员将获得新命名空间中的权限。`, h('code', `muster team delete ${name}`), ' 可删除原团队。'],
+  }),
+  createForTeam: { en: 'Create it for this team', zh: '为该团队创建' },
+  chooseOther: { en: 'Choose another name, or delete the old team first', zh: '请换一个名称，或先删除原团队' },
 });

@@ -27,7 +27,7 @@ export const say = texts({
     en: 'Discovery can fail, because the settings of this agent do not let it keep the last known data.',
     zh: '服务发现可能失败，因为此 Agent 的设置不允许保留最后已知的数据。',
   },
-  changesFail: { en: 'Changes fail.', zh: '目前无法进行更改。' },
+  changesFail: { en: 'Changes fail if they need a server.', zh: '需要 Server 的更改目前无法进行。' },
   dataAge: (/** @type {Child} */ time) => ({
     en: ['The data on this page was last confirmed ', time, '.'],
     zh: ['此页面数据的最后确认时间：', time, '。'],

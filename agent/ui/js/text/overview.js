@@ -131,4 +131,9 @@ export const say = texts({
     en: 'Changes appear here while this tab is open.',
     zh: '此标签页打开期间的变更会显示在此处。',
   },
+  instanceOn: (/** @type {string} */ id, /** @type {string} */ node) => ({ en: `${id} on ${node}`, zh: `${node} 上的 ${id}` }),
+  moreInstances: (/** @type {number} */ count) => ({
+    en: plural(count, 'and # more instance', 'and # more instances'),
+    zh: `还有 ${number(count)} 个实例`,
+  }),
 });

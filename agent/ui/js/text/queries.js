@@ -175,10 +175,6 @@ export const say = texts({
     en: 'All clients run this query with the permissions of a token that you may not see. Enter it again.',
     zh: '所有客户端都以某个令牌的权限执行此查询，但您无权查看该令牌，请重新输入。',
   },
-  changedMeanwhile: {
-    en: 'Somebody has changed this query since you opened this window. Nothing is saved yet. Save again to replace their version, which is:',
-    zh: '在您编辑期间，此查询已被他人更改。您的更改尚未保存。再次保存将覆盖对方的版本，其内容为：',
-  },
 
   // The end of a query
   moreActions: { en: 'More actions', zh: '更多操作' },
@@ -189,4 +185,8 @@ export const say = texts({
     zh: '通过 HTTP 或 DNS 使用此查询的客户端将找不到任何实例。此操作无法撤销。',
   },
   removed: (/** @type {string} */ name) => ({ en: `${name} is deleted`, zh: `${name} 已删除` }),
+  unknownDatacenter: (/** @type {string} */ name, /** @type {string} */ known) => ({
+    en: `There is no datacenter ${name}. These are known: ${known}`,
+    zh: `数据中心 ${name} 不存在。已知的数据中心：${known}`,
+  }),
 });

@@ -18,6 +18,25 @@ const CHINESE = [
   [/^Taken out by an operator$/, '已被运维人员下线'],
   [/^Taken out by its client$/, '已被其客户端下线'],
 
+  // Mistakes in files
+  [/^duplicate key$/, '键重复'],
+  [/^duplicate attribute$/, '属性重复'],
+  [/^JSON allows no comma after the last item$/, 'JSON 的最后一项之后不能有逗号'],
+  [/^the file ends too early.*$/, '文件提前结束：引号或括号未闭合'],
+  [/^the file is empty.*$/, '文件为空；空对象请写 {}'],
+  [/^nested more than (\d+) levels deep$/, '嵌套超过 $1 层'],
+  [/^without a space after the colon.*$/, '冒号后缺少空格，因此这是一段文本，而不是键值对'],
+  [/^.*this line or the one before has a no-break space$/, '此行或上一行包含不换行空格'],
+  [/^.*u needs four hexadecimal digits.*$/, '\\u 之后需要四位十六进制数字；反斜杠请写 \\\\'],
+  [/^& begins no entity.*$/, '& 之后不是实体；该字符请写 &amp;'],
+  [/^mapping values are not allowed.*$/, '此处不能出现键值对，请检查缩进和冒号'],
+  [/^.*\btabs?\b.*(?:indent|disallowed).*$/, '不能使用制表符缩进'],
+  [/^while (?:parsing|scanning) .*$/, '语法错误，请检查缩进、引号和括号'],
+  [/^expected (`.+`)$/, '此处应为 $1'],
+  [/^expected value$/, '此处应为一个值'],
+  [/^key must be a string$/, '键必须是字符串'],
+  [/^trailing characters$/, '末尾有多余的字符'],
+
   // Why an instance does or does not get calls
   [/^healthy$/, '健康'],
   [/^unhealthy, but too few are healthy$/, '不健康，但健康实例过少'],

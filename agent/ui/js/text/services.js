@@ -162,4 +162,13 @@ export const say = texts({
   }),
   deregistered: (/** @type {string} */ id) => ({ en: `${id} is deregistered`, zh: `${id} 已注销` }),
   more: { en: 'More actions', zh: '更多操作' },
+  idInUse: (/** @type {string} */ id) => ({
+    en: `The ID ${id} is in use on this node. Choose another one.`,
+    zh: `该节点上已有 ID 为 ${id} 的实例，请换一个 ID。`,
+  }),
+  otherAddress: (/** @type {string} */ address) => ({
+    en: `This node exists, and has the address ${address}. Use that, or another name for the node.`,
+    zh: `该节点已存在，地址为 ${address}。请使用该地址，或换一个节点名称。`,
+  }),
+  instanceGone: (/** @type {string} */ key) => ({ en: `The instance ${key} is not registered any more.`, zh: `实例 ${key} 已不存在。` }),
 });

@@ -53,6 +53,24 @@ export const say = texts({
   dark: { en: 'Dark', zh: '深色' },
   signIn: { en: 'Sign in', zh: '登录' },
   signOut: { en: 'Sign out', zh: '退出登录' },
+  signInAsOther: { en: 'Sign in as somebody else', zh: '以其他身份登录' },
+  signInEnds: { en: 'Ends', zh: '到期时间' },
+  signOutUnsaved: {
+    en: 'This tab has changes that you have not saved. Signing out discards them.',
+    zh: '此标签页中有尚未保存的更改，退出登录将丢弃这些更改。',
+  },
+  unsavedStays: {
+    en: 'What you have not saved stays if you sign in again as the same user.',
+    zh: '以同一用户重新登录后，尚未保存的内容将会保留。',
+  },
+  lastingToken: {
+    en: 'No leader could record this sign-in, so it uses your lasting token. Signing out removes that from this browser, but does not end it.',
+    zh: '没有 Leader 能记录此次登录，因此使用了您的长期令牌。退出登录只会将其从此浏览器中移除，不会使其失效。',
+  },
+  notEnded: {
+    en: 'This browser has forgotten your token, but no server could end it. It stays valid until it expires.',
+    zh: '此浏览器已清除您的令牌，但没有 Server 能使其失效。该令牌在过期前仍然有效。',
+  },
   account: { en: 'Account', zh: '账户' },
   defaultToken: { en: "The agent's default token", zh: 'Agent的默认令牌' },
   ownAccess: { en: 'What you may do', zh: '您的权限' },
@@ -98,6 +116,10 @@ export const say = texts({
   missingText: { en: 'It may have been deleted.', zh: '它可能已被删除。' },
   offline: { en: 'The agent cannot be reached', zh: '无法连接Agent' },
   offlineText: { en: 'Trying again.', zh: '正在重试。' },
+  tryAgain: {
+    en: 'It is not known whether this has worked. Check the connection, and then do it again.',
+    zh: '无法确认操作是否成功。请检查网络连接后重新操作。',
+  },
   denied: { en: 'You lack a permission', zh: '权限不足' },
   needs: (/** @type {string} */ rule, /** @type {string} */ name) => ({
     en: ['This needs ', h('code', rule), name && [' for ', h('code', name)], '.'],
@@ -111,8 +133,8 @@ export const say = texts({
   unknownSessionText: { en: 'It was deleted, or it has expired.', zh: '它已被删除或已过期。' },
   lastUpdate: { en: 'Last update:', zh: '上次更新：' },
   leaderless: {
-    en: 'The cluster has no leader. The data may be out of date, and changes fail.',
-    zh: '集群当前没有 Leader。数据可能已过时，且无法进行更改。',
+    en: 'No leader confirms this data, so it may be out of date.',
+    zh: '没有 Leader 确认这些数据，数据可能已过时。',
   },
   filtered: {
     en: 'Your token does not have permission to see everything here.',

@@ -26,7 +26,6 @@ export const say = texts({
   noneText: { en: 'A user signs in with a name and a password, here and in the clients of Nacos.', zh: '用户使用用户名和密码登录控制台或 Nacos 客户端。' },
   actionsFor: (/** @type {string} */ name) => ({ en: `Actions for ${name}`, zh: `${name} 的操作` }),
   removeText: { en: 'The user and its token are deleted, and all its logins end at once.', zh: '将删除该用户及其令牌，其所有登录立即失效。' },
-  changedMeanwhile: { en: 'The roles of this user have just changed. Save again.', zh: '该用户的角色刚刚发生变化，请再次保存。' },
 
   // Passwords
   changePassword: { en: 'Change password', zh: '修改密码' },
@@ -62,4 +61,14 @@ export const say = texts({
     en: ['Create its roles and its owner with ', h('code', `muster team create ${name} -user=USER`), '.'],
     zh: ['请使用 ', h('code', `muster team create ${name} -user=USER`), ' 创建其角色和负责人。'],
   }),
+  named: (/** @type {string} */ name) => ({ en: `User ${name}`, zh: `用户 ${name}` }),
+  alreadyMember: { en: 'This user is already a member. Change the role in the list.', zh: '该用户已是成员，请在列表中更改其角色。' },
+  lastOwner: {
+    en: 'This is the only owner. Without one, only administrators can choose the members of this team.',
+    zh: '这是唯一的负责人。没有负责人时，只有管理员才能管理该团队的成员。',
+  },
+  passwordEndsLogins: {
+    en: 'A new password ends all sign-ins of this user, and its programs must log in again.',
+    zh: '设置新密码后，该用户的所有登录都将失效，其程序需要重新登录。',
+  },
 });

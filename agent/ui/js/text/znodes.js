@@ -27,4 +27,8 @@ export const say = texts({
   next: { en: 'Next page', zh: '下一页' },
   missing: { en: 'This znode does not exist', zh: '该 Znode 不存在' },
   missingText: { en: 'It may have been deleted, or its session may have ended.', zh: '它可能已被删除，或其会话已结束。' },
+  private: {
+    en: "The znode's own ACL does not let everybody read it. Seeing its data here needs acl:write.",
+    zh: '该 Znode 自身的 ACL 不允许所有人读取。在此查看其数据需要 acl:write 权限。',
+  },
 });

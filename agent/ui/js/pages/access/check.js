@@ -11,7 +11,7 @@ import { copyable } from '../../components/copy.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
 import { h } from '../../dom.js';
-import { DEFAULT_NAMESPACE, namespaceNames, namespaceTitle } from '../../namespaces.js';
+import { DEFAULT_NAMESPACE, homeOf, namespaceNames, namespaceTitle } from '../../namespaces.js';
 import { accesses as accessTexts, resources, say } from '../../text/policies.js';
 import { say as common } from '../../text/shell.js';
 import { colored } from './rules/colors.js';
@@ -45,7 +45,10 @@ export function permissionCheck(page) {
   /** @type {Access} */
   let access = 'read';
   let name = '';
-  let namespace = DEFAULT_NAMESPACE;
+  /** The namespace that the user has chosen. */
+  let chosen = '';
+  let namespace = page.selectedNamespace;
+  const home = asked(page, async (/** @type {string | undefined} */ secret) => (secret === undefined ? DEFAULT_NAMESPACE : homeOf(page.query({}).dc, secret || undefined)));
 
   const answerTo = asked(page, async (/** @type {string} */ json) => {
     /** @type {{ question: PermissionQuestion, ns: string | undefined, secret?: string, Policies?: string[], DefaultAllow: boolean }} */
@@ -107,7 +110,13 @@ export function permissionCheck(page) {
     return ruleText({ Resource: resource, Prefix: access === 'write-prefix', Name: name, Level, Namespace: block() });
   }
 
-  return (examined) => h('div.permission-check', { role: 'group', 'aria-label': say.check },
+  /** @param {{ secret?: string | undefined }} examined */
+  function startNamespace({ secret }) {
+    return page.selectedNamespace === DEFAULT_NAMESPACE ? home(secret).data ?? DEFAULT_NAMESPACE : page.selectedNamespace;
+  }
+
+  /** @type {ReturnType<typeof permissionCheck>} */
+  const view = (examined) => h('div.permission-check', { role: 'group', 'aria-label': say.check },
     h('div.question',
       h('select', {
         'aria-label': say.access,
@@ -139,9 +148,14 @@ export function permissionCheck(page) {
         'aria-label': common.namespace,
         title: common.namespace,
         value: namespace,
-        onchange: (event) => (namespace = event.currentTarget.value),
+        onchange: (event) => (chosen = event.currentTarget.value),
       }, namespaceNames().map((value) => h('option', { key: value, value }, namespaceTitle(value))))),
     h('div.answer', { role: 'status' }, result(examined)));
+
+  return (examined) => {
+    namespace = chosen || startNamespace(examined);
+    return view(examined);
+  };
 }
 
 /** @param {Resource} resource */
@@ -151,7 +165,7 @@ function hasNames(resource) {
 
 /** @param {Resource} resource */
 function isInNamespaces(resource) {
-  return /^(?:key|service|node|session|query|appconfig\w*)$/.test(resource);
+  return /^(?:key|service|node|session|query|znode|appconfig\w*)$/.test(resource);
 }
 
 /**

@@ -5,10 +5,9 @@ import { copyable } from '../../components/copy.js';
 import { heading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { permitted } from '../../components/permitted.js';
-import { empty, loaded, notice } from '../../components/state.js';
+import { notice } from '../../components/state.js';
 import { h } from '../../dom.js';
 import { parts, say } from '../../text/access.js';
-import { say as common } from '../../text/shell.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 /** @typedef {keyof typeof parts} Part */
@@ -45,19 +44,6 @@ export function accessList(page, { part, list, actions }, content) {
     content,
     isDenied && h('p.own-access', h('a', { href: page.link('acls', 'tokens', 'self') }, say.ownAccess, icon('right'))),
   ];
-}
-
-/**
- * Like `loaded`, for one object, which may have been deleted.
- *
- * @template Data
- * @param {import('../../watch.js').Watch<Data>} watch
- * @param {(data: Data) => Child} view
- */
-export function loadedObject(watch, view) {
-  // Without the name of an object, `ACL not found` means that our own token is invalid.
-  const isMissing = watch.error?.text.includes('does not exist: ACL not found');
-  return isMissing ? empty(common.missing, common.missingText) : loaded(watch, view);
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Recognizes the token of the user, and the tokens and policies that every cluster has. */
 
-import { account } from '../../components/account.js';
+import { account } from '../../session.js';
 
 /** Id of the policy that allows everything. */
 export const MANAGEMENT = '00000000-0000-0000-0000-000000000001';
@@ -19,4 +19,13 @@ export function isAnonymous({ AccessorID }) {
  */
 export function isOwn({ AccessorID }) {
   return AccessorID === account()?.AccessorID;
+}
+
+/**
+ * Whether a token stands for a user who has signed in with a password.
+ *
+ * @param {AclToken} token
+ */
+export function isSignIn({ AuthMethod }) {
+  return AuthMethod?.startsWith('password:') ?? false;
 }

@@ -12,9 +12,9 @@ import { parts, say as access } from '../../text/access.js';
 import { bindTypes, say } from '../../text/methods.js';
 import { card, columns } from './cards.js';
 import { askBinding, deleteBinding, deleteMethod, editMethod } from './forms/method-form.js';
-import { accessPage, changes, loadedObject } from './frame.js';
-import { colored } from './rules/colors.js';
+import { accessPage, changes } from './frame.js';
 import { lifetimeText } from './methods.js';
+import { colored } from './rules/colors.js';
 
 /** The settings that are secret. Their names can be written in any case. */
 const SECRETS = new Set(['serviceaccountjwt', 'oidcclientsecret', 'bindpassword']);
@@ -88,7 +88,7 @@ export default accessPage((page) => {
         parents: [{ title: parts['auth-methods'], href: page.link('acls', 'auth-methods') }],
         actions: method && !watch.error && changes(page, actions(method)),
       }),
-      loadedObject(watch, view),
+      loaded(watch, view),
     ];
   };
 });

@@ -31,14 +31,14 @@ async function preview(page, edit) {
 }
 
 /**
- * Asks before an edit that moves tokens to a namespace in which they may lock. Fails if the user declines, so
- * that the form stays open.
+ * Asks before an edit that moves tokens to another namespace. Fails if the user declines, so that the form
+ * stays open.
  *
  * @param {Page} page
  * @param {AclEdit} edit
  */
 export async function confirmMoves(page, edit) {
-  const moves = (await preview(page, edit))?.Moves.filter((move) => move.NeedsConfirmation) ?? [];
+  const moves = (await preview(page, edit))?.Moves ?? [];
   if (moves.length === 0) return;
 
   const text = moves.map(({ From, To, Tokens }) => {
@@ -46,7 +46,7 @@ export async function confirmMoves(page, edit) {
     return `${say.moveText(From, To, names)} `;
   });
   const isConfirmed = await confirm(page, {
-    title: say.moveTitle, text: [text, say.moveRisk], action: say.move, run: async () => undefined,
+    title: say.moveTitle, text: [text, moves.some((move) => move.NeedsConfirmation) ? say.moveRisk : say.moveEffect], action: say.move, run: async () => undefined,
   });
   if (!isConfirmed) throw new ApiError(409, say.notMoved);
 }

@@ -9,7 +9,7 @@ import { heading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { action, menu } from '../../components/menu.js';
 import { pairs } from '../../components/pairs.js';
-import { notice } from '../../components/state.js';
+import { loaded, notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
 import { parts, say } from '../../text/access.js';
@@ -18,13 +18,14 @@ import { card, columns } from './cards.js';
 import { permissionCheck } from './check.js';
 import { beginDraft, draftOf } from './editor/drafts.js';
 import { policyEditor } from './editor/policy-editor.js';
-import { accessPage, changes, loadedObject } from './frame.js';
+import { accessPage, changes } from './frame.js';
 import { phraseList } from './grants/grant-list.js';
 import { watchUsage } from './grants/usage.js';
 import { confirmMoves } from './moves.js';
 import { colored } from './rules/colors.js';
 import { readPolicy } from './rules/read.js';
 import { summary } from './rules/summary.js';
+import { teamNotice } from './teams.js';
 
 /** The ids of the built-in policies, which every cluster has, begin with this text. */
 const BUILT_IN = '00000000-0000-0000-0000-0000000000';
@@ -73,6 +74,7 @@ function showPolicy(page) {
     const isDone = await confirm(page, {
       title: say.removeTitle(Name),
       text: usage.isUsed(Name) ? say.removeUsed(usage.count(Name)) : say.removeUnused,
+      also: teamNotice(Name),
       action: say.remove,
       typed: usage.isUsed(Name) ? Name : undefined,
       run: async () => {
@@ -114,7 +116,7 @@ function showPolicy(page) {
         parents: parentsOf(page),
         actions: policy && !draft && !watch.error && changes(page, actions(policy)),
       }),
-      draft ? editor(draft) : loadedObject(watch, view),
+      draft ? editor(draft) : loaded(watch, view),
     ];
   };
 }

@@ -5,11 +5,12 @@ import { heading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { action, menu } from '../../components/menu.js';
 import { pairs } from '../../components/pairs.js';
+import { loaded } from '../../components/state.js';
 import { h } from '../../dom.js';
 import { parts, say } from '../../text/access.js';
 import { card, columns } from './cards.js';
 import { deleteRole, editRole } from './forms/role-form.js';
-import { accessPage, changes, loadedObject } from './frame.js';
+import { accessPage, changes } from './frame.js';
 import { grantList } from './grants/grant-list.js';
 import { policyWords } from './grants/policy-words.js';
 import { watchUsage } from './grants/usage.js';
@@ -36,7 +37,7 @@ export default accessPage((page) => {
         parents: [{ title: parts.roles, href: page.link('acls', 'roles') }],
         actions: role && !watch.error && changes(page, actions(role)),
       }),
-      loadedObject(watch, (current) => columns([
+      loaded(watch, (current) => columns([
         current.Description && h('p.lead', current.Description),
         card(say.allows, grantList(page, current, wordsOf)),
       ], [

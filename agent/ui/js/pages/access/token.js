@@ -11,19 +11,22 @@ import { loaded, notice } from '../../components/state.js';
 import { relativeTime } from '../../components/time.js';
 import { toast } from '../../components/toast.js';
 import { titleOf } from '../../components/token-title.js';
-import { h } from '../../dom.js';
+import { cached, h } from '../../dom.js';
 import { parts, say } from '../../text/access.js';
 import { say as policies } from '../../text/policies.js';
 import { say as common } from '../../text/shell.js';
+import { say as saySignIn } from '../../text/sign-in.js';
+import { say as sayUsers } from '../../text/users.js';
 import { secret as ownSecret } from '../../token.js';
 import { card, columns } from './cards.js';
 import { permissionCheck } from './check.js';
 import { cloneToken, deleteToken, editToken } from './forms/token-form.js';
-import { accessPage, changes, loadedObject } from './frame.js';
+import { deleteUser } from './forms/user-form.js';
+import { accessPage, changes } from './frame.js';
 import { grantList } from './grants/grant-list.js';
 import { ruleList } from './grants/rule-list.js';
 import { isValidIn, sourceOf } from './grants/sources.js';
-import { isAnonymous, isOwn } from './known-tokens.js';
+import { isAnonymous, isOwn, isSignIn } from './known-tokens.js';
 import { readPolicy, strongestRules } from './rules/read.js';
 import { summary } from './rules/summary.js';
 
@@ -34,6 +37,8 @@ export default accessPage((page) => {
   const { id = '' } = page.params;
   const isSelf = id === 'self';
   const watch = page.watch('/v1/acl/token/', { name: id, query: { expanded: true } });
+  const users = cached(() => page.watch('/v1/acl/users'));
+  const userOf = (/** @type {AclToken} */ token) => page.may('acl', '', 'read') ? users().answer?.data.find(({ AccessorID }) => AccessorID === token.AccessorID) : undefined;
   const check = permissionCheck(page);
   const rules = ruleList();
   let isSecretShown = false;
@@ -57,12 +62,16 @@ export default accessPage((page) => {
 
   /** @param {ExpandedToken} token */
   function actions(token) {
+    // Until the users are known, a deletion could take a user for a mere token.
+    if (!users().answer && !users().error) return '';
+    const user = userOf(token);
+    const remove = async () => (user ? await deleteUser(page, user) && page.open('acls', 'users') : deleteToken(page, token));
     return [
-      h('button', { type: 'button', onclick: () => editToken(page, token, watch) }, say.edit),
+      (user || !isSignIn(token)) && h('button', { type: 'button', onclick: () => editToken(page, token, watch) }, say.edit),
       menu({ name: 'token', label: say.more, class: 'square', button: icon('more') }, [
         !token.AuthMethod && action(`${say.clone}…`, () => cloneToken(page, token)),
         // The servers refuse to delete the anonymous token, and the token that sends the request.
-        !isOwn(token) && !isAnonymous(token) && action(`${say.remove}…`, () => deleteToken(page, token), { isDangerous: true }),
+        !isOwn(token) && !isAnonymous(token) && action(`${say.remove}…`, remove, { isDangerous: true }),
       ]),
     ];
   }
@@ -93,9 +102,10 @@ export default accessPage((page) => {
     const secret = token.SecretID === HIDDEN ? undefined : token.SecretID;
     return [
       isAnonymous(token) && h('p.lead', say.anonymousText),
+      userOf(token) && token.Description !== `User ${userOf(token)?.Name}` && h('p.lead', token.Description),
       unreadable.length > 0 && notice(say.unreadable(unreadable.join(', '))),
       columns([
-        card(say.permissions, grantList(page, token, words, token.ExpandedRoles ?? []), allowsByDefault && h('p.hint', say.defaultToo)),
+        card(say.permissions, isSignIn(token) && !isSelf ? h('p', say.likeUser) : grantList(page, token, words, token.ExpandedRoles ?? []), allowsByDefault && h('p.hint', say.defaultToo)),
         h('div.last', card(say.resultingRules, latest && rules(latest.strongest, source))),
       ], [
         card(say.details, pairs([
@@ -104,7 +114,7 @@ export default accessPage((page) => {
           [say.created, relativeTime(new Date(token.CreateTime))],
           [say.expires, token.ExpirationTime ? relativeTime(new Date(token.ExpirationTime)) : say.never],
           [say.validIn, token.Local ? page.datacenter : say.everywhere],
-          [say.loginWith, token.AuthMethod && h('a', { href: page.link('acls', 'auth-methods', token.AuthMethod) }, token.AuthMethod)],
+          [say.loginWith, isSignIn(token) ? saySignIn.password : token.AuthMethod && h('a', { href: page.link('acls', 'auth-methods', token.AuthMethod) }, token.AuthMethod)],
         ])),
         card(isSelf ? policies.checkOwn : policies.checkToken, check({ policies: latest?.valid, allowsByDefault, secret, source })),
       ]),
@@ -113,16 +123,15 @@ export default accessPage((page) => {
 
   return () => {
     const token = watch.answer?.data;
+    const user = token && userOf(token);
     return [
       heading(page, {
-        title: token ? titleOf(token) : isSelf ? common.ownAccess : say.token,
+        title: user ? sayUsers.named(user.Name) : token ? titleOf(token) : isSelf ? common.ownAccess : say.token,
         note: token && isOwn(token) && h('span.tag', say.own),
-        parents: [{ title: parts.tokens, href: page.link('acls', 'tokens') }],
+        parents: [user ? { title: parts.users, href: page.link('acls', 'users') } : { title: parts.tokens, href: page.link('acls', 'tokens') }],
         actions: token && !watch.error && changes(page, actions(token)),
       }),
-      isSelf && !ownSecret() && watch.error?.status === 403 ? signedOut()
-        : isSelf ? loaded(watch, view)
-          : loadedObject(watch, view),
+      isSelf && !ownSecret() && watch.error?.status === 403 ? signedOut() : loaded(watch, view),
     ];
   };
 

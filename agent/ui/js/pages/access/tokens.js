@@ -16,7 +16,7 @@ import { accessList, accessPage } from './frame.js';
 import { accessCell } from './grants/grant-list.js';
 import { grantsOf } from './grants/grants.js';
 import { policyWords } from './grants/policy-words.js';
-import { MANAGEMENT, isAnonymous, isOwn } from './known-tokens.js';
+import { MANAGEMENT, isAnonymous, isOwn, isSignIn } from './known-tokens.js';
 
 /** The choices of the filter, with the tokens that each one shows. */
 const KINDS = {
@@ -36,7 +36,7 @@ export default accessPage((page) => {
     sort: '-created',
     columns: [
       { name: 'token', title: () => say.token, width: 'minmax(0, 2fr)', cell: nameCell, compare: (a, b) => compareNames(titleOf(a), titleOf(b)) },
-      { name: 'access', title: () => say.permissions, width: 'minmax(0, 3fr)', cell: (token) => accessCell(token, wordsOf, list.answer?.deniesByDefault ? say.nothing : say.onlyDefault), narrow: 'below' },
+      { name: 'access', title: () => say.permissions, width: 'minmax(0, 3fr)', cell: (token) => accessCell(token, wordsOf, isSignIn(token) ? say.likeUser : list.answer?.deniesByDefault ? say.nothing : say.onlyDefault), narrow: 'below' },
       { name: 'expires', title: () => say.expires, width: '8rem', cell: expiryCell, compare: byExpiry, narrow: 'hidden' },
       { name: 'created', title: () => say.created, width: '8rem', cell: ({ CreateTime }) => relativeTime(new Date(CreateTime)), compare: (a, b) => a.CreateIndex - b.CreateIndex, narrow: 'side' },
       { name: 'id', title: () => common.accessor, width: '7rem', cell: ({ AccessorID }) => h('code', { title: AccessorID }, lastDigits(AccessorID)), narrow: 'hidden' },
@@ -72,7 +72,7 @@ export default accessPage((page) => {
 
 /** @param {AclToken} token */
 function nameCell(token) {
-  const note = isOwn(token) ? say.own : isAnonymous(token) ? say.anonymous : token.AuthMethod;
+  const note = isOwn(token) ? say.own : isAnonymous(token) ? say.anonymous : isSignIn(token) ? say.signIn : token.AuthMethod;
   return [h('span', { title: token.Description }, titleOf(token)), note && h('small', note)];
 }
 

@@ -9,7 +9,7 @@ import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
 import { parts, say as access } from '../../text/access.js';
 import { say } from '../../text/users.js';
-import { deleteUser, editUser } from './forms/user-form.js';
+import { createUser, deleteUser, editUser } from './forms/user-form.js';
 import { accessList, accessPage } from './frame.js';
 import { accessCell } from './grants/grant-list.js';
 import { grantsOf } from './grants/grants.js';
@@ -51,6 +51,6 @@ export default accessPage((page) => {
   return () => accessList(page, {
     part: 'users',
     list,
-    actions: h('button.primary', { type: 'button', onclick: () => editUser(page) }, icon('plus'), say.create),
+    actions: h('button.primary', { type: 'button', onclick: () => createUser(page) }, icon('plus'), say.create),
   }, loaded(list, view));
 });

@@ -1,5 +1,6 @@
 /** One app: its files, its tags, and how its files are stored. */
 
+import { asked } from '../../asked.js';
 import { heading } from '../../components/heading.js';
 import { matcher, search } from '../../components/search.js';
 import { empty, emptyList, loaded } from '../../components/state.js';
@@ -15,9 +16,12 @@ import { fileLink, labelOf } from './address.js';
 import { byline, compareButton, marksOf } from './labels.js';
 import { linkButton, newFileButton } from './new-file.js';
 import { appSettings } from './settings.js';
-import { currentOf } from './store.js';
+import { currentOf, readDraft } from './store.js';
 import { appTags } from './tags.js';
 import { transferMenu } from './transfer/actions.js';
+
+/** Number of drafts for which the list asks whether they are secret. Each takes a request. */
+const MARKED_DRAFTS_MAX = 100;
 
 /** The filters of the list, by their value in the address. @type {Record<string, (file: AppFile) => boolean>} */
 const FILTERS = {
@@ -35,6 +39,13 @@ export default function app(page) {
   const tags = cached(() => appTags(page, name));
   const settings = cached(() => appSettings(page, name));
   const transfers = transferMenu(page, name);
+  const secretDrafts = asked(page, async (/** @type {AppFile[] | undefined} */ all = []) => {
+    const found = new Set();
+    for (const file of all.filter(({ Draft, Secret }) => Draft > 0 && !Secret).slice(0, MARKED_DRAFTS_MAX)) {
+      if ((await readDraft(page, file))?.Secret) found.add(labelOf(file));
+    }
+    return found;
+  });
 
   const rows = table(page, {
     label: () => say.files,
@@ -43,7 +54,7 @@ export default function app(page) {
     sort: 'name',
     columns: [
       { name: 'name', title: () => say.file, width: 'minmax(0, 3fr)', cell: nameCell, compare: (a, b) => compareNames(labelOf(a), labelOf(b)) },
-      { name: 'marks', title: () => '', width: 'minmax(0, 2fr)', cell: (file) => [marksOf(file), file.Labels?.map((label) => h('span.tag', label))], narrow: 'side' },
+      { name: 'marks', title: () => '', width: 'minmax(0, 2fr)', cell: (file) => [marksOf(file, secretDrafts(list.answer?.data).latest?.has(labelOf(file))), file.Labels?.map((label) => h('span.tag', label))], narrow: 'side' },
       { name: 'format', title: () => code.format, width: '6rem', cell: ({ Format }) => code.formatName(Format), narrow: 'hidden' },
       { name: 'release', title: () => say.releaseTitle, width: '5rem', cell: ({ Release }) => (Release > 0 ? Release : '–'), narrow: 'hidden' },
       { name: 'time', title: () => say.published, width: 'minmax(0, 2fr)', cell: (file) => h('span.muted', byline(file) ?? say.notPublished), compare: byTime, narrow: 'below' },

@@ -2,19 +2,19 @@
 
 import { asked } from '../../asked.js';
 import { differenceView } from '../../code/views.js';
-import { account } from '../../components/account.js';
-import { askForm, confirm, field } from '../../components/form.js';
+import { askForm, field } from '../../components/form.js';
 import { heading } from '../../components/heading.js';
 import { pairs } from '../../components/pairs.js';
 import { permitted } from '../../components/permitted.js';
 import { matcher, search } from '../../components/search.js';
 import { empty, emptyList, loaded, notice, whenAnswered } from '../../components/state.js';
 import { h } from '../../dom.js';
+import { account, personOf } from '../../session.js';
 import { say as files } from '../../text/appconfig.js';
 import { say } from '../../text/approvals.js';
 import { say as common } from '../../text/shell.js';
-import { fileLink, labelOf, pathOf } from './address.js';
-import { publish } from './file/release.js';
+import { fileLink, pathOf } from './address.js';
+import { publish, removeFile } from './file/release.js';
 import { byline, secretCover, statusTag, verdict } from './labels.js';
 import { namespaceApprovals } from './namespace-approvals.js';
 import { about, currentOf, explained, permissionsFor, readFile, readNewest, readRelease } from './store.js';
@@ -84,16 +84,6 @@ function proposalView(page, name) {
     page.refresh();
   }
 
-  async function remove() {
-    await confirm(page, {
-      title: files.removeTitle(labelOf(name)),
-      text: files.removeText,
-      action: files.remove,
-      run: () => page.remove('/v1/appconfig/file/', about(name)),
-    });
-    page.refresh();
-  }
-
   return (proposal) => {
     const { Revision, Delete, Comment, Editors, Status, Votes } = proposal;
     const { mayPublish, mayReveal } = permissionsFor(page, name);
@@ -105,11 +95,12 @@ function proposalView(page, name) {
       h('header.title-line',
         h('div.title', h('h2', h('a', { href: fileLink(page, name) }, pathOf(name))),
           statusTag(proposal),
-          Delete && h('span.tag.critical', say.deletes)),
+          Delete && h('span.tag.critical', say.deletes),
+          (seen?.next.content.isSecret || (answer.data && !answer.data.shown)) && h('span.tag', files.secretMark)),
         Status !== 'outdated' && h('div.actions', permitted(mayPublish, 'appconfig:write', [
           !isOwn && h('button.danger', { key: 'reject', type: 'button', onclick: () => vote('reject', Revision) }, `${say.reject}…`),
           Status === 'approved'
-            ? h('button.primary', { key: 'publish', type: 'button', disabled: !seen, onclick: () => (Delete ? remove() : seen && publish(page, seen.file, seen.next)) },
+            ? h('button.primary', { key: 'publish', type: 'button', disabled: !seen, onclick: () => seen && (Delete ? removeFile(page, seen.file) : publish(page, seen.file, seen.next)) },
               `${Delete ? files.remove : files.publish}…`)
             : isOwn ? h('span.muted', { key: 'own' }, say.ownDraft)
               : h('button.primary', { key: 'approve', type: 'button', disabled: !seen, onclick: () => vote('approve', Revision) }, `${say.approve}…`),
@@ -133,13 +124,4 @@ function proposalView(page, name) {
       }),
     ];
   };
-}
-
-/**
- * Returns what the accessor ids of all logins of a person have in common; see `server/state/src/person.rs`.
- *
- * @param {string} accessor
- */
-function personOf(accessor) {
-  return accessor[14] === '8' ? accessor.slice(19) : accessor;
 }

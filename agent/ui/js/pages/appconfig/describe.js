@@ -1,6 +1,7 @@
 /** What a file says about itself: its description, its labels, and whether it is public. */
 
-import { askForm, checkbox, field } from '../../components/form.js';
+import { askEdit, versionOf } from '../../components/edit.js';
+import { checkbox, field } from '../../components/form.js';
 import { h } from '../../dom.js';
 import { say } from '../../text/appconfig.js';
 import { labelOf } from './address.js';
@@ -43,14 +44,15 @@ export function descriptionQuery(file, values) {
  * @param {AppFile} file
  */
 export async function describe(page, file) {
-  await askForm(page, {
+  await askEdit(page, versionOf(page, '/v1/appconfig/file/', about(file, { meta: true }), (found) => (found.Deleted ? undefined : found)), {
     title: say.settingsTitle(labelOf(file)),
-    action: say.save,
-    fields: (form) => [descriptionFields(form, file), h('p.hint', say.describeText)],
-    submit: async (values) => {
-      const { bytes } = await readRelease(page, file, file.Release);
-      await explained(page.put('/v1/appconfig/file/', { ...about(file, { ...descriptionQuery(file, values), cas: file.Release }), body: new Blob([bytes]) }));
-    },
+    shownPart: ({ Description, Labels, Public }) => ({ Description, Labels, Public }),
+    fields: (form, known) => [descriptionFields(form, known), h('p.hint', say.describeText)],
+    submit: (values, write) => write(async (current, condition) => {
+      const { bytes } = await readRelease(page, current, current.Release);
+      const query = { ...descriptionQuery(current, values), ...condition, cas: current.Release };
+      await explained(page.put('/v1/appconfig/file/', { ...about(file, query), body: new Blob([bytes]) }));
+    }),
   });
   page.refresh();
 }

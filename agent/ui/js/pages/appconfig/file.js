@@ -3,14 +3,14 @@
 import { navigate } from '../../address.js';
 import { asked } from '../../asked.js';
 import { download } from '../../code/files.js';
+import { formatOfName } from '../../code/format.js';
 import { askForm, field } from '../../components/form.js';
 import { heading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { labelLinks } from '../../components/matches.js';
 import { action, menu } from '../../components/menu.js';
-import { empty, loaded, notice } from '../../components/state.js';
+import { loaded, notice } from '../../components/state.js';
 import { tabs } from '../../components/tabs.js';
-import { toast } from '../../components/toast.js';
 import { cached, h } from '../../dom.js';
 import { say } from '../../text/appconfig.js';
 import { say as approvals } from '../../text/approvals.js';
@@ -19,12 +19,14 @@ import { approvalsLink, fileLink, labelOf, pathOf } from './address.js';
 import { describe } from './describe.js';
 import { deliverySummary, fileClients } from './file/clients.js';
 import { fileEditor } from './file/editor.js';
+import { Edit } from './file/edits.js';
 import { greyRules } from './file/grey.js';
 import { fileHistory } from './file/history.js';
 import { linkedFile } from './file/public.js';
+import { removeFile } from './file/release.js';
 import { marksOf, secretCover } from './labels.js';
 import { createVariant } from './new-file.js';
-import { about, currentOf, explained, permissionsFor, readRelease } from './store.js';
+import { about, askMayReveal, currentOf, explained, permissionsFor, readDraftState, readRelease } from './store.js';
 
 /**
  * What the parts of the page share.
@@ -35,8 +37,9 @@ import { about, currentOf, explained, permissionsFor, readRelease } from './stor
  * @property {() => import('../../watch.js').Watch<Subscriber[]>} subscribers
  * @property {() => boolean} needsApproval
  * @property {() => AppFile | undefined} linked the public file whose values this one replaces
- * @property {(file: AppFile) => Child} cover what hides the contents of a secret file; `false` if they
- *   may be shown. Parts do not read any content while it is hidden
+ * @property {(file: AppFile) => import('../../asked.js').Asked<import('./store.js').DraftState>} draftOf
+ * @property {(file: AppFile, isSecret?: boolean) => Child} cover what hides the contents of a secret file, or
+ *   another content that `isSecret`; `false` if they may be shown. Parts do not read any content while it is hidden
  */
 
 /** @param {import('../../page.js').Page} page */
@@ -44,7 +47,15 @@ export default function file(page) {
   /** @type {FileName} */
   const name = { App: page.params.app ?? '', Name: page.params.name ?? '', Variant: page.rest[0] };
   const watch = page.watch('/v1/appconfig/file/', about(name, { meta: true }));
-  const policy = asked(page, () => page.get('/v1/appconfig/policy/', { name: name.App, query: { stale: true } }));
+  const policy = page.watch('/v1/appconfig/policy/', { name: name.App });
+  const reviews = cached(() => page.watch('/v1/appconfig/approvals', { query: { app: name.App, name: name.Name } }));
+  // The second argument makes the page ask again after a vote.
+  const drafts = asked(page, async (/** @type {AppFile} */ known, /** @type {unknown} */ _reviews) => {
+    const state = await readDraftState(page, known);
+    // The empty draft of a new file has nothing to hide from the user who is about to write it.
+    if (state.draft?.Secret && state.draft.Size === 0 && known.Release === 0) isRevealed = await askMayReveal(page, name);
+    return state;
+  });
   const linked = asked(page, () => linkedFile(page, name));
   let isRevealed = false;
 
@@ -53,10 +64,16 @@ export default function file(page) {
     page,
     name,
     subscribers: cached(() => page.watch('/v1/appconfig/subscribers/', about(name))),
-    needsApproval: () => Boolean(policy().data?.Approvals),
+    needsApproval: () => Boolean(policy.answer?.data.Approvals),
     linked: () => (watch.answer?.data.Public ? undefined : linked().data),
-    cover: ({ Secret }) => Secret && !isRevealed && secretCover(permissionsFor(page, name).mayReveal, () => (isRevealed = true)),
+    draftOf: (known) => drafts(known, known.Draft > 0 && context.needsApproval() && reviews().answer?.data),
+    cover: ({ Secret }, isSecret = false) => (Secret || isSecret) && !isRevealed
+      && secretCover(permissionsFor(page, name).mayReveal, () => (isRevealed = true), Secret ? undefined : say.secretContentTitle),
   };
+  const edit = new Edit(context);
+  /** Stands for a file that is gone, so that the user can still see and save unsaved text. */
+  const withoutRows = cached((/** @type {AppFile | undefined} */ last) => /** @type {AppFile} */ (
+    { ...name, Format: last?.Format ?? formatOfName(name.Name) ?? 'text', Description: '', Release: 0, Draft: 0, Deleted: false, Secret: false, Rules: /** @type {GreyRule[]} */ ([]) }));
   // Each part begins to read its data when it is first shown.
   const parts = new Map(Object.entries({ '': fileEditor, history: fileHistory, grey: greyRules, clients: fileClients })
     .map(([part, prepare]) => [part, cached(() => prepare(context))]));
@@ -73,19 +90,6 @@ export default function file(page) {
       value: Variant,
       onchange: (event) => navigate(fileLink(page, { ...name, Variant: event.currentTarget.value })),
     }, all.map((value) => h('option', { key: value, value }, value || say.noVariant)));
-  }
-
-  /** @param {AppFile} known */
-  async function remove(known) {
-    const isDone = await askForm(page, {
-      title: say.removeTitle(labelOf(name)),
-      action: say.remove,
-      isDangerous: true,
-      fields: (form) => [h('p', say.removeText), field(form, { name: 'comment', label: say.comment })],
-      submit: ({ comment }) => explained(page.remove('/v1/appconfig/file/', about(name, { cas: known.Release, comment }))),
-    });
-    if (isDone) toast(say.removed(labelOf(name)));
-    page.refresh();
   }
 
   /** @param {AppFile} known */
@@ -109,13 +113,13 @@ export default function file(page) {
     const { mayEdit, mayPublish } = permissionsFor(page, name);
     const isShown = !context.cover(known);
     return [
-      known.Secret && isShown && h('button', { type: 'button', onclick: () => (isRevealed = false) }, icon('lock'), say.hide),
+      isRevealed && h('button', { type: 'button', onclick: () => (isRevealed = false) }, icon('lock'), say.hide),
       variantChoice(),
       currentOf(known) > 0 && (isShown || mayPublish) && menu({ name: 'file', label: say.more, class: 'square', button: icon('more') }, [
         isShown && action(say.download, async () => download(name.Name, (await readRelease(page, name, known.Release)).bytes)),
         isShown && mayPublish && !needsApproval && action(`${say.describe}…`, () => describe(page, known)),
         isShown && mayEdit && action(`${say.newVariant}…`, () => createVariant(page, known)),
-        (needsApproval ? mayEdit : mayPublish) && action(`${say.remove}…`, () => (needsApproval ? proposeRemoval : remove)(known), { isDangerous: true }),
+        (needsApproval ? mayEdit : mayPublish) && action(`${say.remove}…`, () => (needsApproval ? proposeRemoval(known) : removeFile(page, known)), { isDangerous: true }),
       ]),
     ];
   }
@@ -128,11 +132,11 @@ export default function file(page) {
     return [
       heading(page, {
         title: name.Name,
-        note: known && h('span', marksOf(known), labelLinks(page, known.Labels)),
+        note: known && h('span', marksOf(known, context.draftOf(known).latest?.draft?.Secret), labelLinks(page, known.Labels)),
         parents: [{ title: common.appconfig, href: page.link('appconfig') }, { title: name.App, href: page.link('appconfig', name.App) }],
         actions: known && actions(known),
       }),
-      isMissing ? empty(common.missing, common.missingText) : loaded(watch, (data) => [
+      isMissing && edit.hasText ? [notice(say.fileGone), h('div', { key: '' }, parts.get('')?.()(withoutRows(watch.answer?.data)))] : loaded(watch, (data) => [
         data.Description && h('p.about', data.Description),
         other && h('p.about', say.linkedTo, h('a', { href: fileLink(page, other) }, pathOf(other))),
         currentOf(data) > 0 && deliverySummary(context),

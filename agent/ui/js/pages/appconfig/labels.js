@@ -12,12 +12,13 @@ import { say as approvals } from '../../text/approvals.js';
  * Says what is special about a file.
  *
  * @param {AppFile} file
+ * @param {boolean} [isDraftSecret]
  */
-export function marksOf({ Deleted, Secret, Public, Draft, Rules }) {
+export function marksOf({ Deleted, Secret, Public, Draft, Rules }, isDraftSecret = false) {
   return [
     Deleted && h('span.tag.critical', say.deletedMark),
-    Draft > 0 && h('span.tag.warning', say.draft),
-    Rules.length > 0 && h('span.tag.maintenance', say.greyMark),
+    Draft > 0 && h('span.tag.warning', isDraftSecret && !Secret ? say.secretDraft : say.draft),
+    Rules.length > 0 && h('span.tag.maintenance', Rules.some((rule) => rule.Secret) && !Secret ? say.secretGrey : say.greyMark),
     Secret && h('span.tag', say.secretMark),
     Public && h('span.tag.passing', say.publicMark),
   ];
@@ -29,9 +30,13 @@ export function marksOf({ Deleted, Secret, Public, Draft, Rules }) {
  * @param {{ Author?: string, Time?: string }} change
  */
 export function byline({ Author, Time }) {
-  // An accessor id is recognized by its beginning.
-  const name = Author?.replace(/^([\da-f]{8})-[\da-f-]{27}$/, '$1');
+  const name = authorName(Author);
   return Time && [relativeTime(new Date(Time)), name && [' · ', h('span', { title: Author }, name)]];
+}
+
+/** Shortens an accessor id to its beginning, by which it is recognized. */
+export function authorName(author = '') {
+  return author.replace(/^([\da-f]{8})-[\da-f-]{27}$/, '$1');
 }
 
 /**
@@ -50,9 +55,10 @@ export function compareButton(page, app) {
  *
  * @param {boolean | undefined} isAllowed
  * @param {() => unknown} reveal
+ * @param {string} [title]
  */
-export function secretCover(isAllowed, reveal) {
-  return h('div.state.cover', icon('lock'), h('h2', say.secretTitle),
+export function secretCover(isAllowed, reveal, title = say.secretTitle) {
+  return h('div.state.cover', icon('lock'), h('h2', title),
     h('p', isAllowed === false ? say.secretDenied : say.secretText),
     isAllowed && h('div.actions', h('button', { type: 'button', onclick: reveal }, say.reveal)));
 }

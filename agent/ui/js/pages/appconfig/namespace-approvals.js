@@ -1,16 +1,21 @@
 /** The number of approvals that all apps of a namespace need. */
 
-import { FieldError, askForm, field } from '../../components/form.js';
+import { askEdit, versionOf } from '../../components/edit.js';
+import { field } from '../../components/form.js';
 import { subheading } from '../../components/heading.js';
 import { pairs } from '../../components/pairs.js';
 import { permitted } from '../../components/permitted.js';
 import { h } from '../../dom.js';
+import { wholeNumber } from '../../input.js';
 import { say as files } from '../../text/appconfig.js';
 import { say } from '../../text/approvals.js';
 import { say as common } from '../../text/shell.js';
 
 /** Stands in the place of an app's name. */
-const ALL_APPS = '*';
+export const ALL_APPS = '*';
+
+/** Highest number of approvals that the servers accept. */
+export const APPROVALS_MAX = 10;
 
 /**
  * Shows nothing to a token that may not read the policy.
@@ -21,18 +26,16 @@ const ALL_APPS = '*';
 export function namespaceApprovals(page) {
   const watch = page.watch('/v1/appconfig/policy/', { name: ALL_APPS });
 
-  /** @param {number} known */
-  async function edit(known) {
-    await askForm(page, {
+  async function edit() {
+    await askEdit(page, versionOf(page, '/v1/appconfig/policy/', { name: ALL_APPS }, ({ Approvals }) => ({ Approvals })), {
       title: say.allApps,
-      action: files.save,
-      fields: (form) => [
+      fields: (form, known) => [
         h('p', say.allAppsText),
-        field(form, { name: 'approvals', label: say.required, value: known, hint: say.requiredHint, type: 'number', required: true }),
+        field(form, { name: 'approvals', label: say.required, value: known.Approvals, hint: say.requiredHint, type: 'number', required: true }),
       ],
-      submit: async ({ approvals }) => {
-        if (!(Number(approvals) >= 0)) throw new FieldError('approvals', files.notANumber);
-        await page.put('/v1/appconfig/policy/', { name: ALL_APPS, body: { Approvals: Number(approvals) } });
+      submit: ({ approvals }, write) => {
+        const body = { Approvals: wholeNumber('approvals', approvals, APPROVALS_MAX) };
+        return write((_, query) => page.put('/v1/appconfig/policy/', { name: ALL_APPS, query, body }));
       },
     });
     page.refresh();
@@ -41,7 +44,7 @@ export function namespaceApprovals(page) {
   return () => {
     const required = watch.answer?.data.Approvals;
     return required !== undefined && h('section.panel',
-      subheading(say.allApps, '', permitted(page.may('operator'), 'operator:write', h('button', { type: 'button', onclick: () => edit(required) }, `${files.edit}…`))),
+      subheading(say.allApps, '', permitted(page.may('operator'), 'operator:write', h('button', { type: 'button', onclick: edit }, `${files.edit}…`))),
       pairs([[say.required, required > 0 ? String(required) : common.none]]));
   };
 }

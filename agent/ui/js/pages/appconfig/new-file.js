@@ -11,7 +11,7 @@ import { say } from '../../text/appconfig.js';
 import { say as code } from '../../text/code.js';
 import { fileLink, pathOf } from './address.js';
 import { OWN_FILE, publicFiles } from './file/public.js';
-import { about, currentOf, explained, mayCreate, readFile, readRelease } from './store.js';
+import { about, askMayReveal, currentOf, explained, mayCreate, readFile, readRelease } from './store.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 
@@ -46,12 +46,13 @@ function createFile(page, app) {
       field(form, { name: 'name', label: say.name, placeholder: 'application.yml', required: true, isCode: true }),
       choice(form, { name: 'format', label: code.format, value: '', choices: { '': say.byExtension, ...formats() }, class: 'half' }),
       field(form, { name: 'variant', label: say.variant, hint: say.variantHint, isCode: true, class: 'half' }),
-      checkbox({ name: 'secret', label: say.makeSecret, hint: say.secretHint }),
+      checkbox({ name: 'secret', label: say.makeSecret, hint: say.secretHint, form }),
       checkbox({ name: 'public', label: say.makePublic, hint: say.publicHint }),
     ],
-    submit: ({ app: App = app, name: Name = '', variant: Variant, format, secret, public: isPublic }) => {
+    submit: async ({ app: App = app, name: Name = '', variant: Variant, format, secret, public: isPublic }) => {
       if (!/^[\w.:@-]+$/.test(App)) throw new FieldError('app', say.appHint);
       const [file, query] = [{ App, Name, Variant }, { format: format || undefined, secret: secret ? true : undefined }];
+      if (secret && !await askMayReveal(page, file)) throw new FieldError('secret', say.cannotWriteSecret);
       return isPublic ? beginPublic(page, file, query) : begin(page, file, 'name', query, new Blob());
     },
   });

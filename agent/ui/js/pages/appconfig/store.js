@@ -1,7 +1,8 @@
 /** Reads files, and says what the user may do with them. */
 
-import { ApiError } from '../../api.js';
-import { EMPTY, contentOf } from '../../code/content.js';
+import { agent } from '../../agent.js';
+import { ApiError, unless } from '../../api.js';
+import { EMPTY, fileContentOf } from '../../code/content.js';
 import { outage } from '../../outage.js';
 import { say } from '../../text/appconfig.js';
 import { say as code } from '../../text/code.js';
@@ -15,6 +16,12 @@ import { say as code } from '../../text/code.js';
  * @property {import('../../code/content.js').Content} content
  * @property {number} revision of the draft; 0 if there is no draft
  * @property {number} base the release; 0 for a new file
+ */
+
+/**
+ * A file with the description of its draft, and the review of that if the app needs approvals.
+ *
+ * @typedef {{ file: AppFile, draft?: Draft | undefined, proposal?: ProposedChange | undefined }} DraftState
  */
 
 /**
@@ -57,7 +64,35 @@ export function readFile(page, file, ns) {
  */
 export async function readRelease(page, file, release, ns) {
   if (release === 0) return EMPTY;
-  return contentOf((await page.bytes('/v1/appconfig/file/', about(file, { release, ...consistency(), ...ns && { ns } }))).data);
+  return contentIn(await page.bytes('/v1/appconfig/file/', about(file, { release, ...consistency(), ...ns && { ns } })));
+}
+
+/**
+ * @param {import('../../api.js').Answer<Uint8Array<ArrayBuffer>>} answer
+ * @returns {import('../../code/content.js').Content}
+ */
+function contentIn({ data, headers }) {
+  return { ...fileContentOf(data), isSecret: headers.has('x-muster-secret') };
+}
+
+/**
+ * @param {Page} page
+ * @param {AppFile} file
+ * @returns {Promise<Draft | undefined>} `undefined` if there is none, or if the token may not read drafts
+ */
+export async function readDraft(page, file) {
+  return file.Draft > 0 ? unless([403, 404], page.get('/v1/appconfig/draft/', about(file, { meta: true, ...consistency() }))) : undefined;
+}
+
+/**
+ * @param {Page} page
+ * @param {AppFile} file
+ * @returns {Promise<DraftState>}
+ */
+export async function readDraftState(page, file) {
+  const query = { app: file.App, name: file.Name, ...consistency() };
+  const [draft, proposals] = await Promise.all([readDraft(page, file), file.Draft > 0 ? page.get('/v1/appconfig/approvals', { query }) : []]);
+  return { file, draft, proposal: proposals.find(({ Variant = '' }) => Variant === (file.Variant ?? '')) };
 }
 
 /**
@@ -68,26 +103,13 @@ export async function readRelease(page, file, release, ns) {
  * @returns {Promise<Version>}
  */
 export async function readNewest(page, file) {
-  const draft = file.Draft > 0 && await unless([403, 404], page.bytes('/v1/appconfig/draft/', about(file, consistency())));
+  const draft = file.Draft > 0 && await unless([404], page.bytes('/v1/appconfig/draft/', about(file, consistency()))).catch((error) => {
+    // Readers of the file get its release. But a secret draft must not pass for a missing one.
+    if (!(error instanceof ApiError) || !error.permission?.rule.startsWith('appconfig_draft')) throw error;
+  });
   if (!draft) return { content: await readRelease(page, file, currentOf(file)), revision: 0, base: currentOf(file) };
-  const { data, headers } = draft;
-  return { content: contentOf(data), revision: Number(headers.get('x-muster-revision')), base: Number(headers.get('x-muster-base')) };
-}
-
-/**
- * Returns the answer of a request; `undefined` if it has one of these statuses.
- *
- * @template Data
- * @param {number[]} statuses
- * @param {Promise<Data>} request
- */
-export async function unless(statuses, request) {
-  try {
-    return await request;
-  } catch (error) {
-    if (error instanceof ApiError && statuses.includes(error.status)) return undefined;
-    throw error;
-  }
+  const { headers } = draft;
+  return { content: contentIn(draft), revision: Number(headers.get('x-muster-revision')), base: Number(headers.get('x-muster-base')) };
 }
 
 /**
@@ -116,6 +138,17 @@ export function permissionsFor(page, { App, Name }) {
   const name = `${App}/${Name}`;
   const [mayPublish, mayDraft] = [page.may('appconfig', name), page.may('appconfig_draft', name)];
   return { mayPublish, mayEdit: mayPublish || mayDraft, mayReveal: page.may('appconfig_secret', name, 'read') };
+}
+
+/**
+ * Whether the token may read the secrets of a file.
+ *
+ * @param {Page} page
+ * @param {FileName} file
+ */
+export async function askMayReveal(page, file) {
+  const body = [{ Resource: 'appconfig_secret', Segment: about(file).name, Access: 'read' }];
+  return !agent.hasAcl || Boolean((await page.post('/v1/internal/acl/authorize', { body }))[0]?.Allow);
 }
 
 /**

@@ -1,12 +1,14 @@
 /** The tags of an app, and rolling back all its files to a tag or to a point in time. */
 
 import { asked } from '../../asked.js';
+import { createNew, versionOf } from '../../components/edit.js';
 import { FieldError, askForm, confirm, field } from '../../components/form.js';
 import { icon } from '../../components/icon.js';
 import { permitted } from '../../components/permitted.js';
-import { empty, loaded, whenAnswered } from '../../components/state.js';
+import { empty, loaded, notice, whenAnswered } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
+import { objectName } from '../../input.js';
 import { say } from '../../text/appconfig.js';
 import { fileLink, labelOf } from './address.js';
 import { byline } from './labels.js';
@@ -27,9 +29,10 @@ export function appTags(page, app) {
       title: say.newTag,
       action: say.create,
       fields: (form) => [h('p', say.newTagText), field(form, { name: 'name', label: say.name, required: true, isCode: true })],
-      submit: ({ name }) => {
-        if (list.answer?.data.some(({ Name }) => Name === name)) throw new FieldError('name', say.tagExists);
-        return page.put('/v1/appconfig/tag/', { name: `${app}/${name}` });
+      submit: (values) => {
+        const name = `${app}/${objectName('name', values.name ?? '')}`;
+        const read = versionOf(page, '/v1/appconfig/tag/', { name });
+        return createNew(read, new FieldError('name', say.tagExists), (query) => page.put('/v1/appconfig/tag/', { name, query }));
       },
     });
     list.refresh();
@@ -61,12 +64,16 @@ export function appTags(page, app) {
     await askForm(page, {
       title: tag === undefined ? say.rollBackApp : say.applyTitle(tag),
       action: tag === undefined ? say.rollBack : say.apply,
+      isDangerous: true,
       fields: (form) => [
         tag === undefined && h('div', { oninput: ({ target }) => target instanceof HTMLInputElement && (time = target.value) },
           field(form, { name: 'at', label: say.time, hint: say.timeHint, type: 'datetime-local', required: true })),
         h('div', (tag !== undefined || time !== '') && whenAnswered(preview(time), (outcome) => [
           h('p', say.wouldChange(changedFiles(outcome))),
-          h('ul.names', outcome.Files.map((file) => h('li', h('code', labelOf(file)), file.EndedRules && [' · ', say.rulesEnd(file.EndedRules.join(', '))]))),
+          outcome.Files.some(({ Deleted }) => Deleted) && notice(say.wouldDelete(outcome.Files.filter(({ Deleted }) => Deleted).length)),
+          h('ul.names', outcome.Files.map((file) => h('li', h('code', labelOf(file)),
+            file.Deleted && [' ', h('span.tag.critical', say.willBeDeleted)],
+            file.EndedRules && [' · ', say.rulesEnd(file.EndedRules.join(', '))]))),
         ])),
         field(form, { name: 'comment', label: say.comment }),
       ],

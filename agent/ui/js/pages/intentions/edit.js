@@ -1,5 +1,6 @@
 /** The dialogs that create, change and delete an intention. */
 
+import { askEdit, createNew, versionOf } from '../../components/edit.js';
 import { FieldError, askForm, choice, confirm, field } from '../../components/form.js';
 import { say } from '../../text/intentions.js';
 
@@ -14,30 +15,57 @@ export function isAboutHttp({ Permissions, JWT }) {
 
 /**
  * @param {import('../../page.js').Page} page
- * @param {Intention[]} all the intentions that a new one must not replace
- * @param {Intention} [known] the intention to change
  * @returns {Promise<boolean>} whether it was saved
  */
-export function editIntention(page, all, known) {
+export function createIntention(page) {
   return askForm(page, {
-    title: known ? say.editTitle(known.SourceName, known.DestinationName) : say.create,
-    action: known ? say.save : say.create,
+    title: say.create,
+    action: say.create,
     fields: (form) => [
-      !known && [
-        field(form, { name: 'source', label: say.source, hint: say.sourceHint, required: true, isCode: true, class: 'half' }),
-        field(form, { name: 'destination', label: say.destination, hint: say.destinationHint, required: true, isCode: true, class: 'half' }),
-      ],
-      choice(form, { name: 'action', label: say.action, value: known?.Action ?? 'allow', choices: { allow: say.allowed, deny: say.denied } }),
-      field(form, { name: 'description', label: say.description, value: known?.Description ?? '' }),
+      field(form, { name: 'source', label: say.source, hint: say.sourceHint, required: true, isCode: true, class: 'half' }),
+      field(form, { name: 'destination', label: say.destination, hint: say.destinationHint, required: true, isCode: true, class: 'half' }),
+      intentionFields(form),
     ],
-    submit: async ({ source = known?.SourceName ?? '', destination = known?.DestinationName ?? '', action: Action = '', description: Description = '' }) => {
-      const exists = all.some((row) => !row.SourcePeer && row.SourceName === source && row.DestinationName.toLowerCase() === destination.toLowerCase());
-      if (exists) throw new FieldError('source', say.exists);
-      if (!known?.ID) return page.put('/v1/connect/intentions/exact', { query: { source, destination }, body: { Action, Description } });
-      const body = { SourceName: source, DestinationName: destination, Action, Description, Meta: known.Meta ?? {} };
-      return page.put('/v1/connect/intentions/', { name: known.ID, body });
-    },
+    submit: ({ source = '', destination = '', action: Action = '', description: Description = '' }) =>
+      createNew(intentionVersion(page, source, destination), new FieldError('source', say.exists), (condition) =>
+        page.put('/v1/connect/intentions/exact', { query: { ...condition, source, destination }, body: { Action, Description } })),
   });
+}
+
+/**
+ * @param {import('../../page.js').Page} page
+ * @param {Intention} intention
+ * @returns {Promise<boolean>} whether it was saved
+ */
+export function editIntention(page, { SourceName: source, DestinationName: destination }) {
+  return askEdit(page, intentionVersion(page, source, destination), {
+    title: say.editTitle(source, destination),
+    fields: intentionFields,
+    submit: ({ action: Action = '', description: Description = '' }, write) => write(({ ID, Meta = {} }, query) => (ID
+      ? page.put('/v1/connect/intentions/', { name: ID, query, body: { SourceName: source, DestinationName: destination, Action, Description, Meta } })
+      : page.put('/v1/connect/intentions/exact', { query: { ...query, source, destination }, body: { Action, Description } }))),
+  });
+}
+
+/**
+ * @param {import('../../components/form.js').Form} form
+ * @param {Intention} [known]
+ */
+function intentionFields(form, known) {
+  return [
+    choice(form, { name: 'action', label: say.action, value: known?.Action ?? 'allow', choices: { allow: say.allowed, deny: say.denied } }),
+    field(form, { name: 'description', label: say.description, value: known?.Description ?? '' }),
+  ];
+}
+
+/**
+ * @param {import('../../page.js').Page} page
+ * @param {string} source
+ * @param {string} destination
+ */
+function intentionVersion(page, source, destination) {
+  return versionOf(page, '/v1/connect/intentions', {}, (all) =>
+    all.find((row) => !row.SourcePeer && row.SourceName === source && row.DestinationName.toLowerCase() === destination.toLowerCase()));
 }
 
 /**

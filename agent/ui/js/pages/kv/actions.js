@@ -5,7 +5,7 @@ import { notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { announceDeletion } from '../../components/undo.js';
 import { say } from '../../text/kv.js';
-import { visible } from './address.js';
+import { lastPart, movedName, visible } from './address.js';
 import { deleteKey, moveKey } from './store.js';
 
 /** @typedef {import('../../page.js').Page} Page */
@@ -24,7 +24,10 @@ export async function renameKey(page, entry) {
       entry.Session !== undefined && notice(say.renameLocked),
       field(form, { name: 'name', label: say.newName, value: entry.Key, hint: say.renameHint, required: true, isCode: true }),
     ],
-    submit: async ({ name = '' }) => {
+    submit: async (values) => {
+      const place = movedName(values.name ?? '', entry.Key);
+      // A name that ends with a slash is a folder, into which the key moves.
+      const name = place === '' || place.endsWith('/') ? place + lastPart(entry.Key).replace(/\/$/, '') : place;
       if (name === entry.Key) throw new FieldError('name', say.sameName);
       const problem = await moveKey(page, entry, name);
       if (problem) throw new FieldError('name', problem === 'exists' ? say.nameExists : say.notRenamed);

@@ -59,6 +59,17 @@ export function lastPart(name) {
 }
 
 /**
+ * Returns the whole name that the user has typed as the new place of a key or folder. The HTTP API and the
+ * commands cannot name a key that begins with a slash, so only keys that have one already, as etcd's do, keep it.
+ *
+ * @param {string} typed
+ * @param {string} old
+ */
+export function movedName(typed, old) {
+  return old.startsWith('/') ? typed : typed.replace(/^\/+/, '');
+}
+
+/**
  * Returns the address of a folder, with a selected key if there is one.
  *
  * @param {import('../../page.js').Page} page

@@ -10,13 +10,13 @@ import { icon } from '../../components/icon.js';
 import { action, menu } from '../../components/menu.js';
 import { pairs } from '../../components/pairs.js';
 import { permitted } from '../../components/permitted.js';
-import { empty, failure, notice, skeleton } from '../../components/state.js';
+import { absent, empty, failure, notice, skeleton } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { cached, h } from '../../dom.js';
 import { number } from '../../i18n.js';
 import { say as code } from '../../text/code.js';
-import { say as common } from '../../text/shell.js';
 import { say } from '../../text/kv.js';
+import { say as common } from '../../text/shell.js';
 import { fileLink } from '../appconfig/address.js';
 import { removeKey, renameKey } from './actions.js';
 import { lastPart, visible } from './address.js';
@@ -131,11 +131,11 @@ export function keyDetails(page, list, folder) {
     if (draft) {
       // What the user has typed stays visible, even if the key cannot be read.
       const newest = data ? data.entry : draft.known;
-      return [subheading(say.editTitle(name)), draftNotice(draft, newest), editor(draft, newest)];
+      return [subheading(say.editTitle(name)), page.may('key', key, 'read') && draftNotice(draft, newest), editor(draft, newest)];
     }
-    if (!data) return [subheading(name), error ? failure(error) : skeleton()];
+    if (!data) return [subheading(name), error ? failure(error, { isRetried: true }) : skeleton()];
     const { entry } = data;
-    if (!entry) return missing(key, page.may('key', key) && h('button', { type: 'button', onclick: () => history(key) }, `${say.history}…`));
+    if (!entry) return absent(page, 'key', key, missing(key, page.may('key', key) && h('button', { type: 'button', onclick: () => history(key) }, `${say.history}…`)));
     const { note, before } = changed.describe(entry);
     const file = fileOf(key).data;
     return [

@@ -1,11 +1,11 @@
 /**
- * What the user has typed and not saved yet. Drafts are kept while the user visits other pages.
- * They are lost when the tab is closed, so the browser asks for a confirmation first.
+ * What the user has typed and not saved yet. See `unsaved.js`.
  */
 
 import { decode } from '../../code/bytes.js';
 import { contentOf } from '../../code/content.js';
 import { formatOf } from '../../code/format.js';
+import { unsavedMap } from '../../unsaved.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 /** @typedef {import('../../code/content.js').Content} Content */
@@ -25,11 +25,7 @@ import { formatOf } from '../../code/format.js';
  */
 
 /** @type {Map<string, Draft>} */
-const drafts = new Map();
-
-addEventListener('beforeunload', (event) => {
-  if ([...drafts.values()].some(isChanged)) event.preventDefault();
-});
+const drafts = unsavedMap(isChanged);
 
 /**
  * @param {Page} page

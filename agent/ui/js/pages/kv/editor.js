@@ -1,5 +1,6 @@
 /** Edits a draft: the value, the flags, and the name of a new key. */
 
+import { bytesOf } from '../../code/content.js';
 import { contentField } from '../../code/field.js';
 import { FORMATS } from '../../code/format.js';
 import { FieldError, Form, confirm, field } from '../../components/form.js';
@@ -7,8 +8,8 @@ import { failure } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
 import { say as code } from '../../text/code.js';
-import { say as common } from '../../text/shell.js';
 import { say } from '../../text/kv.js';
+import { say as common } from '../../text/shell.js';
 import { visible } from './address.js';
 import { dropDraft, isChanged, loadFile, recognizeFormat } from './draft.js';
 import { saveDraft } from './save.js';
@@ -38,6 +39,7 @@ export function keyEditor(page, finish, cancelled) {
     if (!draft) return;
     const { flags } = draft;
     if (!/^\d+$/.test(flags) || BigInt(flags) > FLAGS_MAX) throw new FieldError('flags', say.flagsRange);
+    if (draft.key === '' && (draft.name === '' || (draft.name.endsWith('/') && bytesOf(draft.content).length > 0))) throw new FieldError('name', say.folderWithValue);
     const result = await saveDraft(page, draft, stored);
     if (!result) return;
     dropDraft(draft);
@@ -73,7 +75,7 @@ export function keyEditor(page, finish, cancelled) {
       oninput: ({ target }) => {
         if (!(target instanceof HTMLInputElement)) return;
         const text = target.value.trim();
-        if (target.name === 'name') draft.name = text.replace(/^\//, '');
+        if (target.name === 'name') draft.name = text.replace(/^\/+/, '');
         if (target.name === 'flags') draft.flags = text;
       },
       onkeydown: (event) => {

@@ -1,12 +1,14 @@
 /** Creates, renames and deletes folders. A folder exists as long as a key begins with its name. */
 
+import { unless } from '../../api.js';
 import { FieldError, askForm, confirm, field } from '../../components/form.js';
+import { notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { announceDeletion } from '../../components/undo.js';
 import { h, redraw } from '../../dom.js';
 import { say } from '../../text/kv.js';
-import { visible } from './address.js';
-import { Conflict, OPERATIONS_MAX, TRANSACTION_VALUE_MAX, deleteTree, moveKey, moveOf, readNames, transact, writeKey } from './store.js';
+import { movedName, visible } from './address.js';
+import { Conflict, OPERATIONS_MAX, TRANSACTION_VALUE_MAX, deleteKey, deleteTree, moveKey, moveOf, readNames, transact, writeKey } from './store.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 
@@ -22,7 +24,9 @@ export async function createFolder(page, parent) {
     action: say.create,
     fields: (form) => field(form, { name: 'name', label: say.name, hint: say.nameHint(visible(parent)), required: true, isCode: true }),
     submit: async ({ name = '' }) => {
-      folder = `${parent}${name.replace(/^\/|\/$/g, '')}/`;
+      const inner = name.replace(/^\/+|\/$/g, '');
+      if (inner === '') throw new FieldError('name', say.folderNeedsName);
+      folder = `${parent}${inner}/`;
       // Like Consul, keeps an empty folder as a key without a value.
       if (!await writeKey(page, folder, new Uint8Array(), '0')) throw new FieldError('name', say.nameExists);
     },
@@ -37,11 +41,14 @@ export async function createFolder(page, parent) {
  */
 export async function removeFolder(page, folder) {
   let count = (await readNames(page, folder)).length;
+  const locks = await unless([403], page.get('/v1/internal/ui/locks'));
+  const locked = locks?.Locks.filter(({ Key }) => Key.startsWith(folder)).length ?? 0;
   let index = 0;
   const isDone = await confirm(page, {
     title: say.removeTitle(visible(folder)),
-    text: h('span', say.removeFolderText(count)),
-    action: say.removeKeys(count),
+    text: () => say.removeFolderText(count),
+    also: locked > 0 && notice(say.lockedKeys(locked)),
+    action: () => say.removeKeys(count),
     typed: visible(folder).trim(),
     run: async () => {
       const now = (await readNames(page, folder)).length;
@@ -77,19 +84,24 @@ export async function renameFolder(page, folder) {
         h('progress', { value: moved, max: all, 'aria-label': say.rename }), ' ', say.moved(moved, all)),
     ],
     submit: async ({ name = '' }) => {
-      target = `${name.replace(/\/$/, '')}/`;
+      const place = movedName(name, folder);
+      target = place && `${place.replace(/\/$/, '')}/`;
       if (target === folder) throw new FieldError('name', say.sameName);
       const entries = await entriesToMove(page, folder, target);
+      // The top has no marker, as other folders can have.
+      const marker = target === '' ? entries.find(({ Key }) => Key === folder) : undefined;
+      if (marker?.Value) throw new FieldError('name', say.folderNeedsName);
       [moved, all] = [0, entries.length];
-      for (const group of groupsOf(entries)) {
+      for (const group of groupsOf(entries.filter((entry) => entry !== marker))) {
         await moveGroup(page, group, folder, target);
         moved += group.length;
         redraw();
       }
+      if (marker) await deleteKey(page, marker);
     },
   });
   if (!isDone) return undefined;
-  toast(say.renamed(visible(target)));
+  toast(say.renamed(visible(target || '/')));
   return target;
 }
 

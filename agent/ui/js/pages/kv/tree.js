@@ -146,7 +146,7 @@ export function keyTree(page, folder, list, linkTo) {
      */
     results(searched, selected, nothing) {
       const { data, error } = all.get(folder);
-      if (!data) return error ? failure(error) : h('p.muted', { role: 'status' }, say.searching);
+      if (!data) return error ? failure(error, { isRetried: true }) : h('p.muted', { role: 'status' }, say.searching);
       drawn = found(data, searched);
       return [
         h('p.muted.result', { role: 'status' }, say.found(drawn.length, data.length)),

@@ -25,9 +25,10 @@ const COMMAND = /^Consul lock for '(.*)' at '(.*)'$/s;
  * @param {Session[]} sessions
  * @param {boolean} isFiltered whether there are sessions that the token may not see
  * @param {import('./semaphores.js').Found} found
+ * @param {Map<string, string>} [queued] the key in whose queue a session is
  * @returns {Overview}
  */
-export function overviewOf(sessions, isFiltered, { locked, semaphores, isComplete }) {
+export function overviewOf(sessions, isFiltered, { locked, semaphores, isComplete }, queued) {
   const known = new Map(sessions.map((session) => [session.ID, session]));
   /** @type {Map<string, Lock>} */
   const locks = new Map();
@@ -52,6 +53,12 @@ export function overviewOf(sessions, isFiltered, { locked, semaphores, isComplet
     const semaphore = isOfSemaphore(key, id) ? semaphores.get(semaphoreOf(key, id)) : undefined;
     if (!semaphore) lockOf(key).holders.push(session);
     else lockOf(semaphoreOf(key, id), semaphore.limit)[semaphore.holders.has(id) ? 'holders' : 'waiting'].push(session);
+  }
+  for (const [id, key] of queued ?? []) {
+    const session = known.get(id);
+    if (!session || locks.get(key)?.holders.includes(session)) continue;
+    busy.add(session);
+    lockOf(key).waiting.push(session);
   }
   // As long as some locks are not known, a session that seems to wait may hold one of them.
   for (const session of isComplete ? sessions : []) {

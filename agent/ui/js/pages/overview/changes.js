@@ -90,10 +90,10 @@ export function recentChanges(page) {
       log.changes = [...changes, ...log.changes].slice(0, KEPT);
     }
     log.states = states;
-    if (services.reduce((sum, { InstanceCount }) => sum + InstanceCount, 0) <= ENTRIES_MAX) readEntries();
+    if (services.reduce((sum, { InstanceCount }) => sum + InstanceCount, 0) <= ENTRIES_MAX) readEntries(log.changes[0]);
   });
 
-  const readEntries = cached(async () => {
+  const readEntries = cached(async (/** @type {Change | undefined} */ _newest) => {
     try {
       entries = newestEntries(await page.get('/v1/internal/ui/nodes', { query: { stale: true } }));
       redraw();

@@ -5,7 +5,9 @@ import { icon } from '../../components/icon.js';
 import { skeleton } from '../../components/state.js';
 import { h } from '../../dom.js';
 import { DEFAULT_NAMESPACE } from '../../namespaces.js';
+import { explain } from '../../text/errors.js';
 import { say } from '../../text/findings.js';
+import { say as common } from '../../text/shell.js';
 
 /** The findings about the services of one namespace. */
 const OF_SERVICES = ['services-down', 'services-degraded'];
@@ -59,7 +61,7 @@ export function findingPanel(page) {
     view() {
       const shown = all()?.filter((finding) => isShown(finding) && !isClusterFailure(finding));
       return h('section.panel.findings', h('h2', say.title),
-        watch.error ? h('p.muted', say.notChecked(watch.error.text))
+        watch.error ? h('p.muted', say.notChecked(watch.error.status === 0 ? common.offline : explain(watch.error).text))
           : !shown ? skeleton()
             : shown.length > 0 ? list(shown) : h('p.muted', say.none));
     },

@@ -5,13 +5,13 @@ import { icon } from '../../components/icon.js';
 import { h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
 import { say } from '../../text/overview.js';
-import { byUrgency, reasonOf, summaryOf } from '../node/reason.js';
+import { byUrgency, causeOf, reasonOf, summaryOf } from '../node/reason.js';
 import { countsOf, healthOf } from '../services.js';
 
 /** Number of problems that are shown. The lists of services and nodes contain all problems. */
 const SHOWN = 10;
-/** Number of characters of a check's output that are shown. The page of the service has all. */
-const OUTPUT_MAX = 80;
+/** Number of instances that the problem of a service names. */
+const INSTANCES_SHOWN = 3;
 
 /**
  * @typedef {object} Problem
@@ -101,7 +101,7 @@ export function problemList(page, problems, members, isOutdated, only) {
         h('div.problem-title',
           h('a', { href: page.link(section, name) }, name),
           h('span.extent', section === 'nodes' ? say.nodeProblem(problem.instances) : say.serviceProblem(problem))),
-        h('p.muted', reason));
+        section === 'services' && problem.checks.some(({ ServiceID }) => ServiceID !== '') ? instanceLines(page, problem) : h('p.muted', reason));
     })),
     rest.length > 0 && h('p.more', say.moreProblems(rest.length),
       /** @type {const} */ (['services', 'nodes']).map((section) => rest.some((problem) => problem.section === section)
@@ -110,10 +110,23 @@ export function problemList(page, problems, members, isOutdated, only) {
 }
 
 /** @param {Problem} problem */
-function whyOf({ checks, health }) {
-  const ofNode = checks.filter(({ ServiceID }) => ServiceID === '');
-  const [first] = ofNode.length > 0 ? ofNode : checks.toSorted(byUrgency);
-  if (!first) return '';
-  if (ofNode.length > 0) return say.becauseOf(first.Node, reasonOf(ofNode.filter(({ Node }) => Node === first.Node)));
-  return health === 'maintenance' ? first.Notes : summaryOf(first, OUTPUT_MAX);
+function whyOf({ checks }) {
+  const [first] = checks;
+  return first ? say.becauseOf(first.Node, reasonOf(checks.filter(({ Node }) => Node === first.Node))) : '';
+}
+
+/**
+ * Names the instances of a service that have the problem, each with its reason.
+ *
+ * @param {import('../../page.js').Page} page
+ * @param {Problem} problem
+ */
+function instanceLines(page, { name, checks, health }) {
+  const instances = [...Map.groupBy(checks.toSorted(byUrgency), ({ Node, ServiceID }) => `${Node}/${ServiceID}`)];
+  return [
+    instances.slice(0, INSTANCES_SHOWN).map(([instance, [check]]) => check && h('p.muted.instance', { key: instance },
+      h('a', { href: `${page.link('services', name)}?${new URLSearchParams({ instance })}` }, say.instanceOn(check.ServiceID, check.Node)),
+      ' · ', health === 'maintenance' ? check.Notes : causeOf(summaryOf(check)))),
+    instances.length > INSTANCES_SHOWN && h('p.muted', say.moreInstances(instances.length - INSTANCES_SHOWN)),
+  ];
 }

@@ -6,8 +6,9 @@ import { skeleton } from '../../components/state.js';
 import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
 import { outage } from '../../outage.js';
-import { say as common } from '../../text/shell.js';
+import { explain } from '../../text/errors.js';
 import { say } from '../../text/overview.js';
+import { say as common } from '../../text/shell.js';
 import { ALIVE, releaseOf } from '../node/members.js';
 
 /** Order of the servers. */
@@ -68,7 +69,7 @@ export function serverList(page, members) {
           h('p.muted', health === 'critical' && member && say.notAlive));
       })),
       isLeaderless ? h('p.critical', say.noLeader)
-        : error && h('p.muted', error.permission ? [say.moreWith, ' ', common.needs(error.permission.rule, '')] : error.text),
+        : error && h('p.muted', error.permission ? [say.moreWith, ' ', common.needs(error.permission.rule, '')] : explain(error).text),
     ];
   }
 

@@ -1,5 +1,6 @@
 /** The start page of a team's member: unhealthy services, drafts, and the latest releases. */
 
+import { unless } from '../../api.js';
 import { asked } from '../../asked.js';
 import { heading } from '../../components/heading.js';
 import { loaded, whenAnswered } from '../../components/state.js';
@@ -13,7 +14,7 @@ import { say } from '../../text/overview.js';
 import { say as common } from '../../text/shell.js';
 import { approvalsLink, fileLink, pathOf } from '../appconfig/address.js';
 import { byline, statusTag } from '../appconfig/labels.js';
-import { about, mayReadDrafts, unless } from '../appconfig/store.js';
+import { about, mayReadDrafts } from '../appconfig/store.js';
 import { problemList, problemsOf } from './problems.js';
 
 /** Number of drafts of each kind that are shown. The pages of the approvals and of the apps have all. */

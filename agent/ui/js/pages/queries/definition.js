@@ -1,6 +1,8 @@
 /** Reads the definition of a prepared query from the fields of its form. */
 
 import { FieldError } from '../../components/form.js';
+import { duration } from '../../input.js';
+import { itemsOf } from '../../lists.js';
 import { say } from '../../text/queries.js';
 import { datacentersOf } from './explained.js';
 
@@ -61,7 +63,7 @@ export function readDefinition(values, before) {
       ServiceMeta: metaIn('serviceMeta', values.serviceMeta, Service.ServiceMeta),
       Connect: hasMore ? values.connect !== undefined : Service.Connect,
     },
-    DNS: { TTL: ttl },
+    DNS: { TTL: duration('ttl', ttl) },
     Session: values.session ?? before.Session,
     Token: values.token ?? before.Token,
   };
@@ -76,7 +78,7 @@ function readFailover({ nearest = '', datacenters = '' }, before) {
   const NearestN = Number(nearest);
   if (!Number.isSafeInteger(NearestN) || NearestN < 0) throw new FieldError('nearest', say.numberWrong);
   const isSame = NearestN === before.NearestN && datacenters === datacentersOf(before).join('\n');
-  return isSame ? before : { NearestN, Datacenters: lines(datacenters), Targets: null };
+  return isSame ? before : { NearestN, Datacenters: itemsOf(datacenters, /[\s,]/), Targets: null };
 }
 
 /** @param {Record<string, string> | null} meta */

@@ -1,12 +1,12 @@
 /** The form that creates and changes prepared queries. */
 
+import { askEdit, versionOf } from '../../components/edit.js';
 import { FieldError, askForm, choice, field } from '../../components/form.js';
-import { notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { h, redraw } from '../../dom.js';
 import { say } from '../../text/queries.js';
 import { HIDDEN, metaText, newQuery, readDefinition } from './definition.js';
-import { datacentersOf, differences, titleOf } from './explained.js';
+import { datacentersOf, titleOf } from './explained.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 /** @typedef {import('../../components/form.js').Form} Form */
@@ -17,13 +17,14 @@ import { datacentersOf, differences, titleOf } from './explained.js';
  * @param {Page} page
  */
 export async function createQuery(page) {
+  const fields = queryFields();
   let id = '';
   const isDone = await askForm(page, {
     title: say.create,
     action: say.create,
-    fields: queryFields(newQuery),
+    fields: (form) => fields(form, newQuery),
     submit: async (values) => {
-      const body = readDefinition(values, newQuery);
+      const body = await checkedDefinition(page, values, newQuery);
       id = (await page.post('/v1/query', { body })).ID;
     },
   });
@@ -33,32 +34,18 @@ export async function createQuery(page) {
 }
 
 /**
- * Changes a query. The API always replaces the whole definition. So if somebody else has changed
- * the query in the meantime, the form first shows these changes.
- *
  * @param {Page} page
- * @param {PreparedQuery} opened the query as the user knows it
+ * @param {PreparedQuery} opened
  * @returns {Promise<boolean>} whether it was changed
  */
 export async function editQuery(page, opened) {
-  let known = opened;
-  const fields = queryFields(opened);
-  const isDone = await askForm(page, {
+  const { ID: name } = opened;
+  const isDone = await askEdit(page, versionOf(page, '/v1/query/', { name }, (found) => /** @type {PreparedQuery[]} */ (found)[0]), {
     title: say.editTitle(titleOf(opened)),
-    action: say.save,
-    fields: (form) => [
-      fields(form),
-      known !== opened && [notice(say.changedMeanwhile), differences(page, opened, known)],
-    ],
-    submit: async (values) => {
-      const body = readDefinition(values, opened);
-      const [stored] = /** @type {PreparedQuery[]} */ (await page.get('/v1/query/', { name: opened.ID }));
-      if (stored && stored.ModifyIndex !== known.ModifyIndex) {
-        known = stored;
-        // Keep the form open without an error text. The form now shows the other changes.
-        throw new FieldError('', '');
-      }
-      await page.put('/v1/query/', { name: opened.ID, body });
+    fields: queryFields(),
+    submit: async (values, write, known) => {
+      const body = await checkedDefinition(page, values, known);
+      await write((_, query) => page.put('/v1/query/', { name, query, body }));
     },
   });
   if (isDone) toast(say.saved(titleOf(opened)));
@@ -66,26 +53,54 @@ export async function editQuery(page, opened) {
 }
 
 /**
+ * Reads the form. The servers would accept a datacenter that does not exist, and never try it.
+ *
+ * @param {Page} page
+ * @param {Record<string, string>} values
+ * @param {QueryDefinition} before
+ */
+async function checkedDefinition(page, values, before) {
+  const definition = readDefinition(values, before);
+  const added = datacentersOf(definition.Service.Failover).filter((name) => !datacentersOf(before.Service.Failover).includes(name));
+  const known = added.length > 0 ? await page.get('/v1/catalog/datacenters') : [];
+  // A template can fill in the name.
+  const unknown = added.find((name) => !known.includes(name.toLowerCase()) && !name.includes('$'));
+  if (unknown) throw new FieldError('datacenters', say.unknownDatacenter(unknown, known.join(', ')));
+  return definition;
+}
+
+/**
  * Prepares the fields of a definition.
  *
- * @param {QueryDefinition} query what they contain at first
- * @returns {(form: Form) => Child}
+ * @returns {(form: Form, query: QueryDefinition) => Child}
  */
-function queryFields(query) {
+function queryFields() {
+  /** What the user has chosen. Other fields depend on it. @type {Choices} */
+  const chosen = {};
+  return (form, query) => definitionFields(form, query, chosen);
+}
+
+/** @typedef {{ kind?: string, near?: string, hasMore?: boolean }} Choices */
+
+/**
+ * @param {Form} form
+ * @param {QueryDefinition} query
+ * @param {Choices} chosen
+ */
+function definitionFields(form, query, chosen) {
   const { Name, Template, Service, DNS } = query;
   const { Near, Failover } = Service;
-  let kind = Template.Type;
-  let near = Near === '' || Near === '_agent' || Near === '_ip' ? Near : 'node';
+  const { kind = Template.Type, near = ['', '_agent', '_ip'].includes(Near) ? Near : 'node' } = chosen;
   // If the token is hidden, show its field, because the query cannot be saved without a token.
-  let hasMore = query.Token === HIDDEN;
+  const hasMore = chosen.hasMore || query.Token === HIDDEN;
 
-  return (form) => [
+  return [
     choice(form, {
       name: 'kind',
       label: say.kind,
       value: kind,
       choices: { '': say.oneName, name_prefix_match: say.manyNames },
-      onchange: (value) => (kind = value === '' ? '' : 'name_prefix_match'),
+      onchange: (value) => (chosen.kind = value),
     }),
     kind === ''
       ? field(form, { name: 'name', label: say.name, value: Name, hint: say.nameHint, isCode: true, class: 'half' })
@@ -100,7 +115,7 @@ function queryFields(query) {
       label: say.order,
       value: near,
       choices: { '': say.random, _agent: say.nearAgent, _ip: say.nearClient, node: say.nearNode },
-      onchange: (value) => (near = value),
+      onchange: (value) => (chosen.near = value),
       class: near === 'node' ? 'half' : undefined,
     }),
     near === 'node' && field(form, { name: 'node', label: say.node, value: Near.startsWith('_') ? '' : Near, required: true, isCode: true, class: 'half' }),
@@ -109,7 +124,7 @@ function queryFields(query) {
     field(form, { name: 'ttl', label: say.ttl, value: DNS.TTL, hint: say.ttlHint, isCode: true }),
     hasMore
       ? rareFields(form, query)
-      : h('button.quiet.more-settings', { type: 'button', onclick: () => (hasMore = true) }, say.more),
+      : h('button.quiet.more-settings', { type: 'button', onclick: () => (chosen.hasMore = true) }, say.more),
   ];
 }
 

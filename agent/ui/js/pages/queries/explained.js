@@ -101,16 +101,3 @@ export function explained(page, query) {
     [say.id, copyable(query.ID)],
   ]);
 }
-
-/**
- * Explains the fields in which two versions of a query differ, as they are in the newer one.
- *
- * @param {import('../../page.js').Page} page
- * @param {PreparedQuery} older
- * @param {PreparedQuery} newer
- */
-export function differences(page, older, newer) {
-  const before = fieldsOf(page, older);
-  const changed = fieldsOf(page, newer).filter(({ stored }, i) => JSON.stringify(stored) !== JSON.stringify(before[i]?.stored));
-  return pairs(changed.map(({ label, view }) => [label, view || '–']));
-}

@@ -16,6 +16,7 @@ const KNOWN_MAX = 500;
  * @property {QueryOutcome | undefined} outcome of the last run that succeeded
  * @property {unknown} error why the last run failed
  * @property {Date | undefined} time of the last run
+ * @property {Date | undefined} answered when the result arrived
  * @property {PreparedQuery | undefined} rendered the query to which a name has led, with its template filled in
  */
 
@@ -60,7 +61,7 @@ export class Runs {
    */
   get(query, version, isTemplate = false) {
     const known = this.#known.get(query)
-      ?? { outcome: undefined, error: undefined, time: undefined, rendered: undefined, version: undefined, isBusy: false };
+      ?? { outcome: undefined, error: undefined, time: undefined, answered: undefined, rendered: undefined, version: undefined, isBusy: false };
     const isOld = !known.time || known.version !== version || Date.now() - known.time.getTime() > this.pause;
     if (isOld && !known.isBusy && this.#running < RUNNING_MAX) {
       const [oldest] = this.#known.keys();
@@ -90,8 +91,9 @@ export class Runs {
       known.outcome = /** @type {QueryOutcome} */ (await execution);
       known.rendered = isTemplate ? await this.#render(query) : undefined;
       known.error = undefined;
+      known.answered = new Date();
     } catch (error) {
-      // While the agent cannot be reached, the last result remains.
+      // While the agent cannot be reached, the last result remains, with its time.
       const isOffline = error instanceof ApiError && error.status === 0;
       if (!isOffline || !known.outcome) known.error = error;
     }

@@ -12,6 +12,7 @@ import { tags } from '../../components/tags.js';
 import { relativeTime } from '../../components/time.js';
 import { h, redraw } from '../../dom.js';
 import { DEFAULT_NAMESPACE } from '../../namespaces.js';
+import { outage } from '../../outage.js';
 import { say } from '../../text/queries.js';
 import { addressOf } from '../service/instance.js';
 import { isTemplate } from './explained.js';
@@ -35,6 +36,7 @@ export function testRun(page) {
   /** The domain for DNS, once it is known. */
   let domain = '';
   const isDefault = page.namespace === DEFAULT_NAMESPACE;
+  const place = [...page.isLocal ? [] : [`dc=${page.datacenter}`], ...isDefault ? [] : [`ns=${page.namespace}`]];
 
   async function readDomain() {
     try {
@@ -75,15 +77,15 @@ export function testRun(page) {
     const run = runs.get(isTemplate(query) ? name : query.ID, query.ModifyIndex, isTemplate(query));
     return [
       subheading(say.now,
-        run.time && h('small', say.updated(relativeTime(run.time))),
+        run.answered && run.error === undefined && !outage() && h('small', say.updated(relativeTime(run.answered))),
         !isTemplate(query) && h('button', { type: 'button', onclick: () => runs.refresh() }, say.runAgain)),
       isTemplate(query) && [nameForm(query), run.rendered && target(query, run.rendered)],
-      run.error !== undefined ? failure(run.error) : run.outcome ? outcome(run.outcome) : skeleton(),
+      run.error !== undefined ? failure(run.error, { isRetried: true }) : run.outcome ? outcome(run.outcome) : skeleton(),
       pairs([
         [say.datacenter, run.outcome && run.outcome.Nodes.length > 0 && run.outcome.Datacenter],
         [say.failovers, run.outcome && say.failoverCount(run.outcome.Failovers)],
         [say.dnsName, dnsName(name)],
-        [say.httpPath, copyable(`/v1/query/${encodeURIComponent(name)}/execute${isDefault ? '' : `?ns=${page.namespace}`}`)],
+        [say.httpPath, copyable(`/v1/query/${encodeURIComponent(name)}/execute${place.length > 0 ? `?${place.join('&')}` : ''}`)],
       ]),
     ];
   };

@@ -1,6 +1,7 @@
 /** Changes the tags, weights and metadata of an instance. */
 
-import { askForm } from '../../components/form.js';
+import { unless } from '../../api.js';
+import { askEdit, versionOf } from '../../components/edit.js';
 import { toast } from '../../components/toast.js';
 import { say } from '../../text/services.js';
 import { managerOf } from './actions.js';
@@ -15,26 +16,48 @@ import { labelFields, readLabels } from './fields.js';
  * @param {import('../../watch.js').Watch<ServiceInstance[]>} watch
  */
 export async function editInstance(page, instance, watch) {
-  const { Node: { Node }, Service } = instance;
-  const isDone = await askForm(page, {
-    title: say.editTitle(Service.ID),
-    action: say.save,
-    fields: (form) => labelFields(form, Service),
-    submit: async (values) => {
-      const labels = readLabels(values, Service);
-      if (managerOf(page, instance) === 'catalog') {
-        const body = { Node, SkipNodeUpdate: true, Service: { ...Service, ...labels } };
-        return page.put('/v1/catalog/register', { body });
-      }
-      // Read the other settings from the agent, because the catalog can be out of date.
-      const known = await page.get('/v1/agent/service/', { name: Service.ID });
-      const { ID, Service: Name, Kind, Address, Port, Ports, SocketPath, TaggedAddresses, EnableTagOverride, Proxy, Connect } = known;
-      const body = { ID, Name, Kind, Address, Port, Ports, SocketPath, TaggedAddresses, EnableTagOverride, Proxy, Connect, ...labels };
-      return page.put('/v1/agent/service/register', { body });
-    },
+  const { Node: { Node }, Service: { ID } } = instance;
+  const isInCatalog = managerOf(page, instance) === 'catalog';
+  const isDone = await askEdit(page, isInCatalog ? catalogVersion(page, Node, ID) : agentVersion(page, ID), {
+    title: say.editTitle(ID),
+    shownPart: ({ Tags, Meta, Weights }) => ({ Tags, Meta, Weights }),
+    fields: labelFields,
+    submit: (values, write) => write(async (current, query) => {
+      const changed = { ...current, ...readLabels(values, current) };
+      if (isInCatalog) return page.put('/v1/catalog/register', { query, body: { Node, SkipNodeUpdate: true, Service: changed } });
+      const { Service: Name, ...settings } = changed;
+      return page.put('/v1/agent/service/register', { query, body: { ...settings, Name } });
+    }),
   });
   if (isDone) {
     toast(say.saved);
     watch.refresh();
   }
+}
+
+/**
+ * Returns the function that reads an instance without an agent.
+ *
+ * @param {import('../../page.js').Page} page
+ * @param {string} node
+ * @param {string} id
+ */
+export function catalogVersion(page, node, id) {
+  return versionOf(page, '/v1/internal/ui/node/', { name: node }, (found) => found?.Services.find(({ ID }) => ID.toLowerCase() === id.toLowerCase()));
+}
+
+/**
+ * Returns the function that reads an instance from our agent, because the catalog can be out of date.
+ *
+ * @param {import('../../page.js').Page} page
+ * @param {string} id
+ * @returns {() => Promise<import('../../components/edit.js').Version<NodeService>>}
+ */
+export function agentVersion(page, id) {
+  return async () => {
+    const found = await unless([404], page.get('/v1/agent/service/', { name: id }));
+    if (!found) return { value: undefined, condition: { 'if-hash': '' } };
+    const { ContentHash, Datacenter: _, ...value } = found;
+    return { value, condition: { 'if-hash': ContentHash } };
+  };
 }

@@ -1,6 +1,7 @@
 /** The metadata that a service has in Nacos, as opposed to that of its instances. */
 
-import { askForm, field } from '../../components/form.js';
+import { askEdit, versionOf } from '../../components/edit.js';
+import { field } from '../../components/form.js';
 import { subheading } from '../../components/heading.js';
 import { pairs } from '../../components/pairs.js';
 import { toast } from '../../components/toast.js';
@@ -19,12 +20,10 @@ export function serviceMetadata(page, name) {
   let watch;
 
   async function edit() {
-    const current = { Meta: await page.get('/v1/catalog/metadata/', { name }) };
-    const isDone = await askForm(page, {
+    const isDone = await askEdit(page, versionOf(page, '/v1/catalog/metadata/', { name }, (Meta) => ({ Meta })), {
       title: say.serviceMetadata,
-      action: say.save,
-      fields: (form) => field(form, { name: 'meta', label: say.metadata, type: 'textarea', value: metaText(current), hint: say.metadataHint, isCode: true }),
-      submit: ({ meta = '' }) => page.put('/v1/catalog/metadata/', { name, body: readMeta(meta, current) ?? {} }),
+      fields: (form, known) => field(form, { name: 'meta', label: say.metadata, type: 'textarea', value: metaText(known), hint: say.metadataHint, isCode: true }),
+      submit: ({ meta = '' }, write) => write((current, query) => page.put('/v1/catalog/metadata/', { name, query, body: readMeta(meta, current) ?? {} })),
     });
     if (!isDone) return;
     toast(say.saved);

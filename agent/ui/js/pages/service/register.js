@@ -1,13 +1,18 @@
 /** Registers an instance of a service, on the node of our agent or on a machine without an agent. */
 
 import { agent } from '../../agent.js';
+import { unless } from '../../api.js';
+import { createNew } from '../../components/edit.js';
 import { FieldError, askForm, choice, field } from '../../components/form.js';
 import { toast } from '../../components/toast.js';
 import { h, redraw } from '../../dom.js';
-import { say as common } from '../../text/shell.js';
+import { duration, host, hostAndPort, httpUrl, objectName } from '../../input.js';
 import { say } from '../../text/services.js';
+import { say as common } from '../../text/shell.js';
 import { secret } from '../../token.js';
+import { agentVersion, catalogVersion } from './edit.js';
 import { labelFields, noLabels, readLabels, readNumber } from './fields.js';
+import { SERVERS } from './instance.js';
 
 /** The checks that the form offers, with an example of their target. */
 const CHECKS = /** @type {const} */ ({
@@ -67,24 +72,28 @@ export async function registerService(page, service = '') {
 
   /** @param {Record<string, string>} values */
   const submit = async (values) => {
-    const { name: Name = '', id, address: Address = '', port = '' } = values;
-    const ID = id || Name;
+    const { id, port = '' } = values;
+    const Name = objectName('name', values.name ?? '', [SERVERS]);
+    const ID = objectName('id', id || Name, [SERVERS]);
+    const Address = host('address', values.address);
     const Port = port === '' ? 0 : readNumber('port', port, 0, say.portRange);
     const labels = readLabels(values, noLabels);
+    const taken = new FieldError('id', say.idInUse(ID));
     name = Name;
     if (place === 'agent') {
       const body = { ID, Name, Address, Port, ...labels, Check: checkOf(values) };
-      await page.put('/v1/agent/service/register', { body });
-    } else {
-      const { node: Node = '', nodeAddress } = values;
-      // Refuse a node with an agent, because the agent would remove a service that it does not
-      // know.
-      const checks = await page.get('/v1/health/node/', { name: Node });
-      if (checks.some(({ CheckID }) => CheckID === 'serfHealth')) throw new FieldError('node', say.hasAgent);
-      // With `SkipNodeUpdate`, an existing node stays as it is.
-      const body = { Node, Address: nodeAddress, SkipNodeUpdate: true, Service: { ID, Service: Name, Address, Port, ...labels } };
-      await page.put('/v1/catalog/register', { body });
+      await createNew(agentVersion(page, ID), taken, (query) => page.put('/v1/agent/service/register', { query, body }));
+      return;
     }
+
+    const [Node, nodeAddress] = [objectName('node', values.node ?? ''), host('nodeAddress', values.nodeAddress)];
+    const known = await unless([404], page.get('/v1/internal/ui/node/', { name: Node }));
+    // Refuse a node with an agent, because the agent would remove a service that it does not know.
+    if (known?.Checks.some(({ CheckID }) => CheckID === 'serfHealth')) throw new FieldError('node', say.hasAgent);
+    if (known && known.Address !== nodeAddress) throw new FieldError('nodeAddress', say.otherAddress(known.Address));
+    // With `SkipNodeUpdate`, an existing node stays as it is.
+    const body = { Node, Address: nodeAddress, SkipNodeUpdate: true, Service: { ID, Service: Name, Address, Port, ...labels } };
+    await createNew(catalogVersion(page, Node, ID), taken, (query) => page.put('/v1/catalog/register', { query, body }));
   };
 
   const title = service ? say.registerInstance : say.register;
@@ -101,5 +110,10 @@ export async function registerService(page, service = '') {
  */
 function checkOf({ check = '', target = '', interval, ttl }) {
   if (check === '') return undefined;
-  return check === 'TTL' ? { TTL: ttl } : { [check]: target, Interval: interval };
+  if (check === 'TTL') return { TTL: duration('ttl', ttl) };
+
+  // The target of a gRPC check can end with the name of a service.
+  if (check === 'HTTP') httpUrl('target', target);
+  else hostAndPort('target', check === 'GRPC' ? target.replace(/(:\d+)\/.*/, '$1') : target);
+  return { [check]: target, Interval: duration('interval', interval) };
 }

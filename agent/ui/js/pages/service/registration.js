@@ -1,7 +1,8 @@
 /** How an instance of Nacos or Eureka has registered, and the override that outlasts its registrations. */
 
 import { asked } from '../../asked.js';
-import { FieldError, askForm, field } from '../../components/form.js';
+import { askEdit, versionOf } from '../../components/edit.js';
+import { FieldError, field } from '../../components/form.js';
 import { badge, healthOf } from '../../components/health.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
@@ -104,15 +105,16 @@ export async function takeOut(page, { Node, ServiceID, Protocol, Registration },
  * @param {RegisteredInstance} instance
  * @param {InstanceWatch} watch
  */
-export async function changeWeight(page, { Node, ServiceID, Override }, watch) {
-  const isDone = await askForm(page, {
+export async function changeWeight(page, instance, watch) {
+  const { Node, ServiceID } = instance;
+  const isDone = await askEdit(page, registeredVersion(page, instance), {
     title: `${say.changeWeight}: ${ServiceID}`,
-    action: say.save,
-    fields: (form) => field(form, { name: 'weight', label: say.weight, value: String(Override?.Weight ?? ''), hint: say.overrideHint }),
-    submit: ({ weight = '' }) => {
+    shownPart: ({ Override }) => ({ Weight: Override?.Weight }),
+    fields: (form, { Override }) => field(form, { name: 'weight', label: say.weight, value: String(Override?.Weight ?? ''), hint: say.overrideHint }),
+    submit: ({ weight = '' }, write) => {
       const Weight = weight.trim() === '' ? null : Number(weight);
       if (Weight !== null && !(Weight >= 0 && Weight <= WEIGHT_MAX)) throw new FieldError('weight', say.portRange);
-      return page.put('/v1/catalog/override', { body: { Node, ServiceID, Weight } });
+      return write((_, query) => page.put('/v1/catalog/override', { query, body: { Node, ServiceID, Weight } }));
     },
   });
   if (isDone) {
@@ -130,30 +132,40 @@ export async function changeWeight(page, { Node, ServiceID, Override }, watch) {
  * @param {InstanceWatch} watch
  */
 export async function changeMetadata(page, instance, watch) {
-  const { Node, ServiceID, Meta, Override } = instance;
-  const isOverridden = (/** @type {string} */ key) => Object.hasOwn(Override?.Meta ?? {}, key);
+  const { Node, ServiceID } = instance;
   // Pairs that one line cannot show exactly stay as they are.
   const fits = (/** @type {[string, string]} */ [key, value]) => /^[^\s=]+$/.test(key) && value === value.trim() && !/[\r\n]/.test(value);
-  const shown = { Meta: Object.fromEntries(Object.entries(Meta).filter(fits)) };
-  const kept = Object.entries(Meta).filter((pair) => !fits(pair));
-
-  const isDone = await askForm(page, {
+  const shownPart = (/** @type {RegisteredInstance} */ { Meta }) => ({ Meta: Object.fromEntries(Object.entries(Meta).filter(fits)) });
+  const isDone = await askEdit(page, registeredVersion(page, instance), {
     title: say.editMetadata,
-    action: say.save,
-    fields: (form) => [
+    shownPart,
+    fields: (form, known) => [
       h('p', say.overrideMetadataText),
-      field(form, { name: 'meta', label: say.metadata, type: 'textarea', value: metaText(shown), hint: say.metadataHint, isCode: true, class: 'tall' }),
+      field(form, { name: 'meta', label: say.metadata, type: 'textarea', value: metaText(shownPart(known)), hint: say.metadataHint, isCode: true, class: 'tall' }),
     ],
-    submit: ({ meta = '' }) => {
+    submit: ({ meta = '' }, write) => write((current, query) => {
+      const { Meta, Override } = current;
+      const isOverridden = (/** @type {string} */ key) => Object.hasOwn(Override?.Meta ?? {}, key);
+      const shown = shownPart(current);
       const typed = readMeta(meta, shown) ?? {};
       const removed = Object.keys(shown.Meta).find((key) => !Object.hasOwn(typed, key) && !isOverridden(key));
       if (removed) throw new FieldError('meta', say.keyOfClient(removed));
+
+      const kept = Object.entries(Meta).filter((pair) => !fits(pair));
       const changed = [...kept, ...Object.entries(typed)].filter(([key, value]) => isOverridden(key) || Meta[key] !== value);
-      return page.put('/v1/catalog/override', { body: { Node, ServiceID, Meta: Object.fromEntries(changed) } });
-    },
+      return page.put('/v1/catalog/override', { query, body: { Node, ServiceID, Meta: Object.fromEntries(changed) } });
+    }),
   });
   if (isDone) {
     toast(say.saved);
     watch.refresh();
   }
+}
+
+/**
+ * @param {Page} page that of the service
+ * @param {RegisteredInstance} instance
+ */
+function registeredVersion(page, { Node, ServiceID }) {
+  return versionOf(page, '/v1/catalog/instances/', { name: page.params.name ?? '' }, (all) => all.find((one) => one.Node === Node && one.ServiceID === ServiceID));
 }

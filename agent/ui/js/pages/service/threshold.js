@@ -1,6 +1,7 @@
 /** The protection threshold that a service has in Nacos. */
 
-import { FieldError, askForm, field } from '../../components/form.js';
+import { askEdit, versionOf } from '../../components/edit.js';
+import { FieldError, field } from '../../components/form.js';
 import { subheading } from '../../components/heading.js';
 import { toast } from '../../components/toast.js';
 import { cached, h } from '../../dom.js';
@@ -15,16 +16,14 @@ import { say } from '../../text/services.js';
 export function serviceThreshold(page, name) {
   const watch = cached(() => page.watch('/v1/catalog/threshold/', { name }));
 
-  /** @param {number | null} known */
-  async function edit(known) {
-    const isDone = await askForm(page, {
+  async function edit() {
+    const isDone = await askEdit(page, versionOf(page, '/v1/catalog/threshold/', { name }), {
       title: say.threshold,
-      action: say.save,
-      fields: (form) => [h('p', say.thresholdText), field(form, { name: 'threshold', label: say.threshold, value: known ?? '', hint: say.thresholdHint })],
-      submit: ({ threshold = '' }) => {
+      fields: (form, known) => [h('p', say.thresholdText), field(form, { name: 'threshold', label: say.threshold, value: known.Threshold ?? '', hint: say.thresholdHint })],
+      submit: ({ threshold = '' }, write) => {
         const Threshold = threshold === '' ? null : Number(threshold);
         if (Threshold !== null && !(Threshold >= 0 && Threshold <= 1)) throw new FieldError('threshold', say.thresholdHint);
-        return page.put('/v1/catalog/threshold/', { name, body: { Threshold } });
+        return write((_, query) => page.put('/v1/catalog/threshold/', { name, query, body: { Threshold } }));
       },
     });
     if (!isDone) return;
@@ -35,7 +34,7 @@ export function serviceThreshold(page, name) {
   return () => {
     const known = watch().answer?.data.Threshold;
     return known !== undefined && h('section.service-metadata', { 'aria-label': say.threshold },
-      subheading(say.threshold, '', page.may('service', name) && h('button', { type: 'button', onclick: () => edit(known) }, `${say.edit}…`)),
+      subheading(say.threshold, '', page.may('service', name) && h('button', { type: 'button', onclick: edit }, `${say.edit}…`)),
       known === null ? h('p.muted', say.noThreshold) : h('p', String(known)));
   };
 }

@@ -1,7 +1,8 @@
 /**
- * Policies that the user is editing. Drafts are kept while the user visits other pages. They are
- * lost when the tab is closed, so the browser asks for a confirmation first.
+ * Policies that the user is editing. See `unsaved.js`.
  */
+
+import { unsavedMap } from '../../../unsaved.js';
 
 /**
  * @typedef {object} Draft
@@ -13,11 +14,7 @@
  */
 
 /** @type {Map<string, Draft>} */
-const drafts = new Map();
-
-addEventListener('beforeunload', (event) => {
-  if ([...drafts.values()].some(isChanged)) event.preventDefault();
-});
+const drafts = unsavedMap(isChanged);
 
 /**
  * @param {import('../../../page.js').Page} page

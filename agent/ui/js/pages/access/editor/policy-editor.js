@@ -1,26 +1,25 @@
 /** Edits a policy, and shows next to it what its rules allow. */
 
-import { ApiError } from '../../../api.js';
 import { asked } from '../../../asked.js';
-import { withoutReturns } from '../../../code/content.js';
 import { PAUSE } from '../../../code/field.js';
-import { textView } from '../../../code/viewer.js';
+import { EditGuard, versionOf } from '../../../components/edit.js';
 import { FieldError, Form, confirm, field } from '../../../components/form.js';
 import { failure, notice } from '../../../components/state.js';
 import { toast } from '../../../components/toast.js';
-import { h, redraw } from '../../../dom.js';
+import { cached, h, redraw } from '../../../dom.js';
 import { itemsOf } from '../../../lists.js';
 import { say as access } from '../../../text/access.js';
 import { say as code } from '../../../text/code.js';
+import { say as sayEdit } from '../../../text/edits.js';
 import { say } from '../../../text/policies.js';
 import { say as common } from '../../../text/shell.js';
 import { card, columns } from '../cards.js';
 import { permissionCheck } from '../check.js';
 import { phraseList } from '../grants/grant-list.js';
 import { confirmMoves } from '../moves.js';
-import { colored } from '../rules/colors.js';
 import { checkRules } from '../rules/read.js';
 import { summary } from '../rules/summary.js';
+import { teamNotice } from '../teams.js';
 import { beginDraft, dropDraft, isChanged } from './drafts.js';
 import { RulesField } from './rules-field.js';
 
@@ -34,11 +33,9 @@ import { RulesField } from './rules-field.js';
  */
 export function policyEditor(page, id, finish) {
   const rules = new RulesField();
-  const othersCode = textView(colored);
   const check = permissionCheck(page);
   const read = asked(page, async (/** @type {string} */ text) => ({ text, ...await checkRules(text) }), PAUSE);
-  /** The policy as somebody else has saved it while the user was editing. @type {AclPolicy | undefined} */
-  let other;
+  const guardOf = cached((/** @type {AclPolicy | undefined} */ known) => known && new EditGuard(known, versionOf(page, '/v1/acl/policy/', { name: id })));
   /** @type {Draft} */
   let draft = { name: '', description: '', rules: '', datacenters: '', known: undefined };
   /** @type {string[]} */
@@ -53,7 +50,9 @@ export function policyEditor(page, id, finish) {
   const form = new Form(async () => {
     const [problem] = (await checkRules(draft.rules)).Problems;
     if (problem) return rules.show(problem);
-    if (draft.known && await isChangedByOthers(draft.known)) return;
+
+    const guard = guardOf(draft.known);
+    await guard?.check();
     const body = {
       Name: draft.name.trim(),
       Description: draft.description.trim(),
@@ -61,29 +60,13 @@ export function policyEditor(page, id, finish) {
       Datacenters: itemsOf(draft.datacenters),
     };
     if (id) await confirmMoves(page, { Kind: 'policy', ID: id, Object: body });
-    try {
-      const saved = id ? await page.put('/v1/acl/policy/', { name: id, body }) : await page.put('/v1/acl/policy', { body });
-      dropDraft(page, id);
-      other = undefined;
-      toast(access.saved);
-      finish(saved.ID);
-    } catch (error) {
-      throw error instanceof ApiError && error.text.startsWith('Invalid Policy') ? new FieldError('name', error.text) : error;
-    }
+    const saved = await (guard
+      ? guard.write((_, query) => page.put('/v1/acl/policy/', { name: id, query, body }))
+      : page.put('/v1/acl/policy', { body }));
+    dropDraft(page, id);
+    toast(access.saved);
+    finish(saved.ID);
   });
-
-  /**
-   * Whether somebody else has saved a version of the policy that the user has not seen yet. The
-   * page then shows this version, so the next attempt to save replaces it.
-   *
-   * @param {AclPolicy} known
-   */
-  async function isChangedByOthers(known) {
-    const newest = await page.get('/v1/acl/policy/', { name: id });
-    if ([known, other].some((seen) => seen?.ModifyIndex === newest.ModifyIndex)) return false;
-    other = newest;
-    return true;
-  }
 
   async function cancel() {
     const isSure = !isChanged(draft) || await confirm(page, {
@@ -91,13 +74,7 @@ export function policyEditor(page, id, finish) {
     });
     if (!isSure) return;
     dropDraft(page, id);
-    other = undefined;
     finish(id);
-  }
-
-  function useOther() {
-    beginDraft(page, id, other);
-    other = undefined;
   }
 
   function fields() {
@@ -121,6 +98,8 @@ export function policyEditor(page, id, finish) {
 
   return (current) => {
     draft = current;
+    const guard = guardOf(draft.known);
+    const other = guard?.conflict?.after;
     return h('form.policy-editor', {
       onsubmit: (event) => {
         event.preventDefault();
@@ -136,15 +115,15 @@ export function policyEditor(page, id, finish) {
         event.currentTarget.requestSubmit();
       },
     },
-    other && h('div.others',
-      notice(say.policyChangedMeanwhile, ' ', h('button', { type: 'button', onclick: useOther }, say.useOther)),
-      othersCode(withoutReturns(other.Rules).trimEnd(), say.othersRules)),
+    draft.known && teamNotice(draft.known.Name),
+    guard?.view(sayEdit.replacesTheirs),
     columns([
       fields(),
       form.error !== undefined && !(form.error instanceof FieldError) && failure(form.error),
       h('footer.editor-foot',
         h('button', { type: 'button', onclick: cancel }, common.cancel),
-        h('button.primary', { type: 'submit', disabled: form.isBusy }, other ? say.saveMine : access.save)),
+        other && h('button', { key: 'other', type: 'button', onclick: () => beginDraft(page, id, other) }, say.useOther),
+        h('button.primary', { key: 'save', type: 'submit', disabled: form.isBusy }, other ? sayEdit.saveMine : access.save)),
     ], preview()));
   };
 }

@@ -4,7 +4,7 @@ import { icon } from '../../../components/icon.js';
 import { cached, h } from '../../../dom.js';
 import { compareNames } from '../../../i18n.js';
 import { grantHints, grantKinds, say } from '../../../text/access.js';
-import { grantText } from '../grants/grants.js';
+import { grantText, grantsOf } from '../grants/grants.js';
 
 /** Templates that need no name. */
 const NAMELESS = new Set(['builtin/dns', 'builtin/nomad-server', 'builtin/nomad-client']);
@@ -20,6 +20,8 @@ export class GrantFields {
   constructor(page, grants, isRole) {
     this.page = page;
     this.grants = grants;
+    /** The stored permissions to which the user's changes apply. */
+    this.stored = grants;
     this.isRole = isRole;
     /** @type {keyof typeof grantKinds} */
     this.kind = 'policy';
@@ -46,15 +48,24 @@ export class GrantFields {
     const datacenters = kind === 'node' ? [this.page.datacenter] : [];
     if (!isKnown) this.grants = [...this.grants, { kind, name, id: '', datacenters }];
     this.name = '';
+    // A kind that stayed chosen would be added again at the end, even if the user has removed it.
+    if (NAMELESS.has(kind)) this.kind = 'policy';
   }
 
-  /** Returns all permissions, including one that was typed without a click on the button. */
+  /** Returns all permissions, including one that was chosen or typed without a click on the button. */
   finish() {
-    if (this.name !== '') this.add();
+    this.add();
     return this.grants;
   }
 
-  view() {
+  /** @param {AclGrants} [owner] as it is stored now. What others have given or taken is taken over */
+  view(owner) {
+    if (owner) {
+      const now = grantsOf(owner);
+      const kept = without(now, without(this.stored, this.grants));
+      this.grants = [...kept, ...without(without(this.grants, this.stored), kept)];
+      this.stored = now;
+    }
     const names = this.names.get(this.kind) ?? [];
     return h('fieldset.grant-fields',
       h('legend', say.permissions),
@@ -63,7 +74,7 @@ export class GrantFields {
         h('button.quiet.square.small', {
           type: 'button',
           'aria-label': say.take(grant.name || grant.kind),
-          onclick: () => (this.grants = this.grants.filter((other) => other !== grant)),
+          onclick: () => (this.grants = without(this.grants, [grant])),
         }, icon('close'))))),
       h('div.adding',
         h('select', {
@@ -96,4 +107,14 @@ export class GrantFields {
       h('p.hint', grantHints[this.kind]),
       this.options(names));
   }
+}
+
+/**
+ * @param {Grant[]} grants
+ * @param {Grant[]} others
+ */
+function without(grants, others) {
+  const identity = (/** @type {Grant} */ { kind, name, datacenters }) => JSON.stringify([kind, name, datacenters]);
+  const left = new Set(others.map(identity));
+  return grants.filter((grant) => !left.has(identity(grant)));
 }

@@ -1,9 +1,11 @@
 /** Creates, changes and deletes auth methods and their binding rules. */
 
+import { askEdit, createNew, versionOf } from '../../../components/edit.js';
 import { FieldError, askForm, choice, confirm, field } from '../../../components/form.js';
 import { RETURN_ADDRESS } from '../../../components/provider.js';
 import { toast } from '../../../components/toast.js';
 import { h } from '../../../dom.js';
+import { duration, objectName } from '../../../input.js';
 import { say as access } from '../../../text/access.js';
 import { bindTypes, say } from '../../../text/methods.js';
 
@@ -35,7 +37,9 @@ export async function createMethod(page) {
     ],
     submit: async (values) => {
       name = values.name ?? '';
-      await page.put('/v1/acl/auth-method', { body: { Name: name, Type: type, ...readMethod(values) } });
+      const body = { Name: objectName('name', name), Type: type, ...readMethod(values) };
+      const read = versionOf(page, '/v1/acl/auth-method/', { name });
+      await createNew(read, new FieldError('name', say.methodExists), (query) => page.put('/v1/acl/auth-method', { query, body }));
     },
   });
   if (!isDone) return;
@@ -49,22 +53,12 @@ export async function createMethod(page) {
  * @param {import('../../../watch.js').Watch<AuthMethod>} watch
  */
 export async function editMethod(page, method, watch) {
-  const { Name, Type, DisplayName, TokenLocality } = method;
-  let known = method.ModifyIndex;
-  const isDone = await askForm(page, {
-    title: access.editTitle(Name),
-    action: access.save,
-    fields: (form) => methodFields(form, method),
-    submit: async (values) => {
-      const body = { Name, Type, DisplayName, TokenLocality, ...readMethod(values) };
-      const { ModifyIndex } = await page.get('/v1/acl/auth-method/', { name: Name });
-      if (ModifyIndex !== known) {
-        // Show the error only once. If the user saves again, the other change is replaced.
-        known = ModifyIndex;
-        throw new FieldError('description', access.changedMeanwhile);
-      }
-      await page.put('/v1/acl/auth-method/', { name: Name, body });
-    },
+  const { Name: name } = method;
+  const isDone = await askEdit(page, versionOf(page, '/v1/acl/auth-method/', { name }), {
+    title: access.editTitle(name),
+    fields: methodFields,
+    submit: (values, write) => write(({ Name, Type, DisplayName, TokenLocality }, query) =>
+      page.put('/v1/acl/auth-method/', { name, query, body: { Name, Type, DisplayName, TokenLocality, ...readMethod(values) } })),
   });
   if (!isDone) return;
   toast(access.saved);
@@ -92,7 +86,7 @@ function readMethod({ description: Description = '', lifetime: MaxTokenTTL, conf
   } catch (error) {
     throw new FieldError('config', `${say.notJson} ${error instanceof Error ? error.message : ''}`);
   }
-  return { Description, MaxTokenTTL: MaxTokenTTL || undefined, Config: /** @type {Record<string, unknown>} */ (Config) };
+  return { Description, MaxTokenTTL: duration('lifetime', MaxTokenTTL) || undefined, Config: /** @type {Record<string, unknown>} */ (Config) };
 }
 
 /**
@@ -122,33 +116,39 @@ export async function deleteMethod(page, { Name }, tokens) {
  * @param {import('../../../watch.js').Watch<BindingRule[]>} watch
  */
 export async function askBinding(page, AuthMethod, rule, watch) {
-  let type = rule?.BindType ?? 'role';
-  let known = rule?.ModifyIndex;
-  const isDone = await askForm(page, {
-    title: rule ? say.editBinding : say.createBinding,
-    action: access.save,
-    fields: (form) => [
-      field(form, { name: 'selector', label: say.selector, value: rule?.Selector, hint: say.selectorHint, placeholder: 'value.project == "shop/web"', isCode: true }),
+  /** The type that the user has chosen. @type {BindingRule['BindType'] | undefined} */
+  let chosen;
+
+  /**
+   * @param {import('../../../components/form.js').Form} form
+   * @param {BindingRule} [known]
+   */
+  function fields(form, known) {
+    const type = chosen ?? known?.BindType ?? 'role';
+    return [
+      field(form, { name: 'selector', label: say.selector, value: known?.Selector, hint: say.selectorHint, placeholder: 'value.project == "shop/web"', isCode: true }),
       choice(form, {
         name: 'type', label: say.gives, value: type, class: 'half',
         choices: bindTypes,
-        onchange: (value) => (type = /** @type {typeof type} */ (value)),
+        onchange: (value) => (chosen = /** @type {typeof type} */ (value)),
       }),
-      field(form, { name: 'name', label: access.name, value: rule?.BindName, hint: say.bindNameHint, required: true, isCode: true, class: 'half' }),
-      type === 'templated-policy' && field(form, { name: 'variable', label: say.variable, value: rule?.BindVars?.name, isCode: true }),
-      field(form, { name: 'description', label: access.description, value: rule?.Description }),
-    ],
-    submit: async ({ selector: Selector = '', name: BindName = '', variable, description: Description = '' }) => {
-      const body = { AuthMethod, Selector, BindType: type, BindName, BindVars: variable ? { name: variable } : undefined, Description };
-      if (!rule) return page.put('/v1/acl/binding-rule', { body });
-      const { ModifyIndex } = await page.get('/v1/acl/binding-rule/', { name: rule.ID });
-      if (ModifyIndex !== known) {
-        known = ModifyIndex;
-        throw new FieldError('selector', access.changedMeanwhile);
-      }
-      return page.put('/v1/acl/binding-rule/', { name: rule.ID, body });
-    },
-  });
+      field(form, { name: 'name', label: access.name, value: known?.BindName, hint: say.bindNameHint, required: true, isCode: true, class: 'half' }),
+      type === 'templated-policy' && field(form, { name: 'variable', label: say.variable, value: known?.BindVars?.name, isCode: true }),
+      field(form, { name: 'description', label: access.description, value: known?.Description }),
+    ];
+  }
+
+  /** @param {Record<string, string>} values */
+  const bodyOf = ({ selector: Selector = '', type, name: BindName = '', variable, description: Description = '' }) => (
+    { AuthMethod, Selector, BindType: /** @type {BindingRule['BindType']} */ (type), BindName, BindVars: variable ? { name: variable } : undefined, Description });
+
+  const isDone = await (rule
+    ? askEdit(page, versionOf(page, '/v1/acl/binding-rule/', { name: rule.ID }), {
+      title: say.editBinding,
+      fields: (form, known) => fields(form, known),
+      submit: (values, write) => write((_, query) => page.put('/v1/acl/binding-rule/', { name: rule.ID, query, body: bodyOf(values) })),
+    })
+    : askForm(page, { title: say.createBinding, action: access.save, fields, submit: (values) => page.put('/v1/acl/binding-rule', { body: bodyOf(values) }) }));
   if (!isDone) return;
   toast(access.saved);
   watch.refresh();

@@ -1,20 +1,28 @@
 /** Creates, changes and deletes roles. */
 
-import { FieldError, askForm, confirm, field } from '../../../components/form.js';
+import { askEdit, versionOf } from '../../../components/edit.js';
+import { askForm, confirm, field } from '../../../components/form.js';
 import { toast } from '../../../components/toast.js';
 import { say } from '../../../text/access.js';
-import { fieldsOf, grantsOf } from '../grants/grants.js';
+import { fieldsOf } from '../grants/grants.js';
 import { confirmMoves } from '../moves.js';
+import { teamNotice } from '../teams.js';
 import { GrantFields } from './grant-fields.js';
 
 /** @typedef {import('../../../page.js').Page} Page */
 
 /** @param {Page} page */
 export async function createRole(page) {
+  const grants = new GrantFields(page, [], true);
   /** @type {AclRole | undefined} */
   let created;
-  await askRole(page, say.createRole, undefined, async (body) => {
-    created = await page.put('/v1/acl/role', { body });
+  await askForm(page, {
+    title: say.createRole,
+    action: say.createRole,
+    fields: (form) => roleFields(form, grants),
+    submit: async (values) => {
+      created = await page.put('/v1/acl/role', { body: readRole(values, grants) });
+    },
   });
   if (!created) return;
   toast(say.saved);
@@ -26,17 +34,16 @@ export async function createRole(page) {
  * @param {AclRole} role
  * @param {import('../../../watch.js').Watch<AclRole>} watch
  */
-export async function editRole(page, role, watch) {
-  let known = role.ModifyIndex;
-  const isDone = await askRole(page, say.editTitle(role.Name), role, async (body) => {
-    const { ModifyIndex } = await page.get('/v1/acl/role/', { name: role.ID });
-    if (ModifyIndex !== known) {
-      // Show the error only once. If the user saves again, the other change is replaced.
-      known = ModifyIndex;
-      throw new FieldError('name', say.changedMeanwhile);
-    }
-    await confirmMoves(page, { Kind: 'role', ID: role.ID, Object: body });
-    await page.put('/v1/acl/role/', { name: role.ID, body });
+export async function editRole(page, { ID: name, Name }, watch) {
+  const grants = new GrantFields(page, [], true);
+  const isDone = await askEdit(page, versionOf(page, '/v1/acl/role/', { name }), {
+    title: say.editTitle(Name),
+    fields: (form, known) => [teamNotice(known.Name), roleFields(form, grants, known)],
+    submit: async (values, write) => {
+      const body = readRole(values, grants);
+      await confirmMoves(page, { Kind: 'role', ID: name, Object: body });
+      await write((_, query) => page.put('/v1/acl/role/', { name, query, body }));
+    },
   });
   if (!isDone) return;
   toast(say.saved);
@@ -44,26 +51,25 @@ export async function editRole(page, role, watch) {
 }
 
 /**
- * @param {Page} page
- * @param {string} title
- * @param {AclRole | undefined} role
- * @param {(body: RoleDefinition) => Promise<void>} save
+ * @param {import('../../../components/form.js').Form} form
+ * @param {GrantFields} grants
+ * @param {AclRole} [role]
  */
-function askRole(page, title, role, save) {
-  const grants = new GrantFields(page, role ? grantsOf(role) : [], true);
-  return askForm(page, {
-    title,
-    action: role ? say.save : say.createRole,
-    fields: (form) => [
-      field(form, { name: 'name', label: say.name, value: role?.Name, hint: say.roleNameHint, required: true, isCode: true, class: 'half' }),
-      field(form, { name: 'description', label: say.description, value: role?.Description, class: 'half' }),
-      grants.view(),
-    ],
-    submit: ({ name: Name = '', description: Description = '' }) => {
-      const { Roles, ...permissions } = fieldsOf(grants.finish());
-      return save({ Name, Description, ...permissions });
-    },
-  });
+function roleFields(form, grants, role) {
+  return [
+    field(form, { name: 'name', label: say.name, value: role?.Name, hint: say.roleNameHint, required: true, isCode: true, class: 'half' }),
+    field(form, { name: 'description', label: say.description, value: role?.Description, class: 'half' }),
+    grants.view(role),
+  ];
+}
+
+/**
+ * @param {Record<string, string>} values
+ * @param {GrantFields} grants
+ */
+function readRole({ name: Name = '', description: Description = '' }, grants) {
+  const { Roles: _, ...permissions } = fieldsOf(grants.finish());
+  return { Name, Description, ...permissions };
 }
 
 /**
@@ -76,6 +82,7 @@ export async function deleteRole(page, { ID, Name }, usage) {
   const isDone = await confirm(page, {
     title: say.removeTitle(Name),
     text: isUsed ? say.removeUsed(usage.count(Name)) : say.removeUnused,
+    also: teamNotice(Name),
     action: say.remove,
     typed: isUsed ? Name : undefined,
     run: async () => {

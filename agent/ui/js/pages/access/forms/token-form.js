@@ -1,11 +1,13 @@
 /** Creates, changes, clones and deletes tokens. */
 
-import { FieldError, askForm, choice, confirm, field } from '../../../components/form.js';
+import { askEdit, versionOf } from '../../../components/edit.js';
+import { askForm, choice, confirm, field } from '../../../components/form.js';
 import { toast } from '../../../components/toast.js';
 import { titleOf } from '../../../components/token-title.js';
 import { h } from '../../../dom.js';
 import { lifetimes, say } from '../../../text/access.js';
-import { fieldsOf, grantsOf } from '../grants/grants.js';
+import { fieldsOf } from '../grants/grants.js';
+import { isSignIn } from '../known-tokens.js';
 import { confirmMoves, withHomePolicy } from '../moves.js';
 import { GrantFields } from './grant-fields.js';
 
@@ -47,25 +49,17 @@ export async function createToken(page) {
  */
 export async function editToken(page, token, watch) {
   const { AccessorID, Local } = token;
-  const grants = new GrantFields(page, grantsOf(token), false);
-  let known = token.ModifyIndex;
-  const isDone = await askForm(page, {
+  const grants = new GrantFields(page, [], false);
+  const isDone = await askEdit(page, versionOf(page, '/v1/acl/token/', { name: AccessorID }), {
     title: say.editTitle(titleOf(token)),
-    action: say.save,
-    fields: (form) => [
-      field(form, { name: 'description', label: say.description, value: token.Description }),
-      grants.view(),
+    fields: (form, known) => [
+      field(form, { name: 'description', label: say.description, value: known.Description }),
+      grants.view(known),
     ],
-    submit: async ({ description: Description = '' }) => {
-      const { ModifyIndex } = await page.get('/v1/acl/token/', { name: AccessorID, query: { expanded: true } });
-      if (ModifyIndex !== known) {
-        // Show the error only once. If the user saves again, the other change is replaced.
-        known = ModifyIndex;
-        throw new FieldError('description', say.changedMeanwhile);
-      }
+    submit: async ({ description: Description = '' }, write) => {
       const body = { AccessorID, Description, Local, ...fieldsOf(grants.finish()) };
       await confirmMoves(page, { Kind: 'token', ID: AccessorID, Object: body });
-      await page.put('/v1/acl/token/', { name: AccessorID, body });
+      await write((_, query) => page.put('/v1/acl/token/', { name: AccessorID, query, body }));
     },
   });
   if (!isDone) return;
@@ -103,7 +97,7 @@ export async function cloneToken(page, token) {
 export async function deleteToken(page, token) {
   const isDone = await confirm(page, {
     title: say.removeTitle(titleOf(token)),
-    text: say.removeTokenText,
+    text: isSignIn(token) ? say.removeSignIn : say.removeTokenText,
     action: say.remove,
     run: () => page.remove('/v1/acl/token/', { name: token.AccessorID }),
   });

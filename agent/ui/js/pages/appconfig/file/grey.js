@@ -57,15 +57,16 @@ export function greyRules(context) {
    * @param {GreyRule} rule
    */
   function ruleView(file, rule) {
-    const { ID, Match, Priority, Release, Comment } = rule;
+    const { ID, Match, Priority, Release, Comment, Secret } = rule;
+    const hidden = cover(file, Secret);
     const isOpen = opened === ID;
     return h('li', { key: ID },
       h('header.title-line',
-        h('div.title', h('h2', say.rule(ID)), Comment && h('span.muted', Comment)),
+        h('div.title', h('h2', say.rule(ID)), Secret && !file.Secret && h('span.tag', say.secretMark), Comment.trim() && h('span.muted', Comment)),
         h('div.actions', permissionsFor(page, name).mayPublish && [
           h('button', { type: 'button', onclick: () => askRule(context, file, rule) }, `${grey.change}…`),
           h('button.danger', { type: 'button', onclick: () => end(ID) }, `${grey.end}…`),
-          !cover(file) && h('button.primary', { type: 'button', onclick: () => promote(page, file, rule) }, `${say.promote}…`),
+          !hidden && h('button.primary', { type: 'button', onclick: () => promote(page, file, rule) }, `${say.promote}…`),
         ])),
       pairs([
         [grey.selects, Match.map((condition, i) => h('p', i > 0 && h('span.muted', grey.or), conditionView(condition)))],
@@ -74,7 +75,8 @@ export function greyRules(context) {
         [say.content, [say.release(Release), ' ', h('button.quiet.link', { type: 'button', 'aria-expanded': isOpen, onclick: () => (opened = isOpen ? '' : ID) },
           isOpen ? grey.hideChanges : grey.showChanges)]],
       ]),
-      isOpen && !cover(file) && whenAnswered(read(currentOf(file), Release), ([before, after]) =>
+      !file.Secret && hidden,
+      isOpen && !hidden && whenAnswered(read(currentOf(file), Release), ([before, after]) =>
         difference({ title: say.currentRelease(file.Release), bytes: before.bytes }, { title: say.release(Release), bytes: after.bytes }, file.Format)));
   }
 

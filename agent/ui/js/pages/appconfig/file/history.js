@@ -56,7 +56,7 @@ export function fileHistory({ page, name, cover }) {
     const other = page.state('with') === ''
       ? all.find((one) => one.Release < number && one.Kind !== 'grey')
       : all.find((one) => String(one.Release) === page.state('with'));
-    const hidden = cover(file);
+    const hidden = cover(file, release.Secret || other?.Secret);
     const contents = hidden ? undefined : read(contentNumber(other), contentNumber(release));
     const bytes = Kind !== 'delete' && contents?.data?.[1].bytes;
     return [
@@ -118,8 +118,9 @@ function contentNumber(release) {
  * @param {AppFile} file
  * @param {Release} release
  */
-function marks(file, { Release }) {
+function marks(file, { Release, Secret }) {
   return [
+    Secret && !file.Secret && h('span.tag', say.secretMark),
     Release === file.Release && h('span.tag.passing', say.current),
     file.Rules.filter((rule) => rule.Release === Release).map(({ ID }) => h('span.tag.maintenance', say.rule(ID))),
   ];

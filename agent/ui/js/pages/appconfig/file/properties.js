@@ -2,7 +2,7 @@
 
 import { asked } from '../../../asked.js';
 import { decode, encode } from '../../../code/bytes.js';
-import { bytesOf, contentOf } from '../../../code/content.js';
+import { bytesOf, fileContentOf } from '../../../code/content.js';
 import { FieldError, askForm, checkbox, field } from '../../../components/form.js';
 import { icon } from '../../../components/icon.js';
 import { matcher, search } from '../../../components/search.js';
@@ -54,7 +54,7 @@ export function propertiesTable({ page, name, linked }) {
    */
   async function apply({ content, onchange }, change) {
     const { ContentBase64 = '' } = await send(content, [change]);
-    onchange?.(contentOf(decode(ContentBase64)));
+    onchange?.(fileContentOf(decode(ContentBase64)));
   }
 
   /** @param {PropertyRow} [row] */
@@ -125,7 +125,7 @@ export function propertiesTable({ page, name, linked }) {
     shown = options;
     const { latest, error } = own(options.content);
     return [
-      h('div.value-line', options.start),
+      h('div.value-line', options.start, options.content.isSecret && h('span.tag', say.secretMark)),
       whenAnswered({ data: latest, error }, (properties) => {
         const before = released(currentOf(options.file)).data;
         all = joined(properties, before, inherited(linked()).data);

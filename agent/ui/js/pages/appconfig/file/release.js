@@ -11,6 +11,7 @@ import { toast } from '../../../components/toast.js';
 import { h } from '../../../dom.js';
 import { say } from '../../../text/appconfig.js';
 import { say as code } from '../../../text/code.js';
+import { explain } from '../../../text/errors.js';
 import { labelOf } from '../address.js';
 import { descriptionFields, descriptionQuery } from '../describe.js';
 import { about, currentOf, explained, readFile, readRelease } from '../store.js';
@@ -26,7 +27,7 @@ import { about, currentOf, explained, readFile, readRelease } from '../store.js'
  * @param {object} options
  * @param {string} options.title
  * @param {string} options.action
- * @param {import('../../../code/views.js').Side} options.next the new content
+ * @param {import('../../../code/views.js').Side & { isSecret: boolean | undefined }} options.next the new content
  * @param {string} [options.rule] the grey rule that ends
  * @param {(file: AppFile) => Child} [options.notes]
  * @param {(form: import('../../../components/form.js').Form) => Child} [options.fields]
@@ -50,6 +51,7 @@ async function askRelease(page, known, { title, action, next, rule, notes, field
       return [
         h('div.review',
           notes?.(file),
+          next.isSecret && !file.Secret && notice(say.becomesSecret),
           others.length > 0 && notice(say.rulesStay(others.join(', '))),
           difference({ title: currentOf(file) > 0 ? say.currentRelease(file.Release) : say.noFile, bytes }, next, file.Format)),
         field(form, { name: 'comment', label: say.comment, placeholder: say.commentHint }),
@@ -66,7 +68,7 @@ async function askRelease(page, known, { title, action, next, rule, notes, field
     },
   });
   if (outcome) toast(outcome.Changed ? say.isCurrent(outcome.Release) : say.nothingChanged);
-  for (const warning of outcome?.Warnings ?? []) toast(warning, { isError: true });
+  for (const warning of outcome?.Warnings ?? []) toast(explain(warning).text, { isError: true });
   page.refresh();
   return outcome;
 }
@@ -82,14 +84,14 @@ export function publish(page, file, { content, revision, base }) {
   return askRelease(page, file, {
     title: say.publishTitle(labelOf(file)),
     action: say.publish,
-    next: { title: revision > 0 ? say.draftState : say.yourVersion, bytes },
+    next: { title: revision > 0 ? say.draftState : say.yourVersion, bytes, isSecret: content.isSecret },
     notes: (now) => [
       currentOf(now) > 0 && now.Release !== base && notice(say.replacesNewer(now.Release)),
       problems().data?.slice(0, 3).map((problem) => notice(code.problem(problem))),
     ],
     fields: (form) => [
       descriptionFields(form, file),
-      !file.Secret && checkbox({ name: 'secret', label: say.makeSecret }),
+      !file.Secret && !content.isSecret && checkbox({ name: 'secret', label: say.makeSecret }),
       Boolean(problems().data?.length) && checkbox({ name: 'force', label: say.force }),
     ],
     send: (cas, values) => {
@@ -99,7 +101,7 @@ export function publish(page, file, { content, revision, base }) {
         comment,
         draft: revision || undefined,
         ...descriptionQuery(file, values),
-        secret: secret ? true : undefined,
+        secret: secret || content.isSecret ? true : undefined,
         force: force ? true : undefined,
       };
       return page.put('/v1/appconfig/file/', { ...about(file, query), body: revision > 0 ? undefined : new Blob([bytes]) });
@@ -113,11 +115,11 @@ export function publish(page, file, { content, revision, base }) {
  * @param {number} to
  */
 export async function rollBack(page, file, to) {
-  const { bytes } = await readRelease(page, file, to);
+  const { bytes, isSecret } = await readRelease(page, file, to);
   return askRelease(page, file, {
     title: say.rollBackTitle(to),
     action: say.rollBack,
-    next: { title: say.release(to), bytes },
+    next: { title: say.release(to), bytes, isSecret },
     notes: () => h('p', say.rollBackText),
     send: async (cas, { comment }) => /** @type {ReleaseOutcome} */ (await page.put('/v1/appconfig/rollback/', about(file, { to, cas, comment }))),
   });
@@ -129,18 +131,38 @@ export async function rollBack(page, file, to) {
  * @param {GreyRule} rule
  */
 export async function promote(page, file, { ID: rule, Release }) {
-  const { bytes } = await readRelease(page, file, Release);
+  const { bytes, isSecret } = await readRelease(page, file, Release);
   return askRelease(page, file, {
     title: say.promoteTitle(rule),
     action: say.promote,
-    next: { title: say.release(Release), bytes },
+    next: { title: say.release(Release), bytes, isSecret },
     rule,
     notes: (now) => [h('p', say.promoteText), now.Release > Release && notice(say.replacesNewer(now.Release))],
     send: async (cas, { comment }) => {
       // The request names only the rule, which may have got another content than the one that is shown.
-      const now = (await readFile(page, file))?.Rules.find(({ ID }) => ID === rule);
-      if (now?.Release !== Release) throw new ApiError(409, say.changedMeanwhile);
-      return page.put('/v1/appconfig/promote/', about(file, { rule, cas, comment }));
+      const now = await readFile(page, file);
+      if (now?.Rules.find(({ ID }) => ID === rule)?.Release !== Release) throw new ApiError(409, say.changedMeanwhile);
+      return page.put('/v1/appconfig/promote/', about(file, { rule, cas, comment, 'if-index': now?.ModifyIndex }));
     },
   });
+}
+
+/**
+ * @param {Page} page
+ * @param {AppFile} file
+ */
+export async function removeFile(page, file) {
+  const isDone = await askForm(page, {
+    title: say.removeTitle(labelOf(file)),
+    action: say.remove,
+    isDangerous: true,
+    fields: (form) => [
+      h('p', say.removeText),
+      file.Rules.length > 0 && notice(say.removalEndsRules(file.Rules.map(({ ID }) => ID).join(', '))),
+      field(form, { name: 'comment', label: say.comment }),
+    ],
+    submit: ({ comment }) => explained(page.remove('/v1/appconfig/file/', about(file, { cas: file.Release, comment }))),
+  });
+  if (isDone) toast(say.removed(labelOf(file)));
+  page.refresh();
 }

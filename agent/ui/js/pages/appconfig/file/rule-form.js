@@ -2,15 +2,18 @@
 
 import { ApiError } from '../../../api.js';
 import { encode } from '../../../code/bytes.js';
-import { bytesOf, contentOf } from '../../../code/content.js';
+import { bytesOf, fileContentOf } from '../../../code/content.js';
 import { contentField } from '../../../code/field.js';
-import { FieldError, askForm, checkbox, field } from '../../../components/form.js';
+import { askEdit, versionOf } from '../../../components/edit.js';
+import { FieldError, askForm, checkbox, field, isTouched } from '../../../components/form.js';
 import { icon } from '../../../components/icon.js';
+import { notice } from '../../../components/state.js';
 import { h } from '../../../dom.js';
 import { addressesOf, itemsOf } from '../../../lists.js';
 import { say } from '../../../text/appconfig.js';
 import { say as grey } from '../../../text/grey.js';
-import { about, explained, readNewest, readRelease } from '../store.js';
+import { authorName } from '../labels.js';
+import { about, explained, readDraft, readDraftState, readFile, readNewest, readRelease } from '../store.js';
 import { pickClients } from './client-picker.js';
 import { Edit } from './edits.js';
 
@@ -35,77 +38,189 @@ export function textsOf({ Percent, Labels = {}, Addresses = [], Apps = [], Nodes
 }
 
 /**
+ * A rule as the form shows it.
+ *
+ * @typedef {Pick<GreyRule, 'Match' | 'Priority' | 'Comment'> & { content: Content | undefined, release: number }} EditedRule
+ */
+
+/** @typedef {import('../../../code/content.js').Content} Content */
+
+/**
  * @param {import('../file.js').FileContext} context
  * @param {AppFile} file
  * @param {GreyRule} [rule] the rule to change
  */
 export async function askRule(context, file, rule) {
+  await (rule ? changeRule(context, file, rule.ID) : createRule(context, file));
+  context.page.refresh();
+}
+
+/**
+ * @param {import('../file.js').FileContext} context
+ * @param {AppFile} file
+ */
+async function createRule(context, file) {
   const { page, cover } = context;
   // A new rule begins with what the editor shows.
-  const first = cover(file) ? undefined
-    : rule ? await readRelease(page, file, rule.Release) : (new Edit(context).version ?? await readNewest(page, file)).content;
-  let content = first;
-  let conditions = (rule?.Match ?? [{}]).map((known, id) => ({ id, known }));
-  let lastId = conditions.length;
-  let hasProblems = false;
+  const { draft, proposal } = await readDraftState(page, file);
+  const stored = async () => (proposal?.Delete || cover(file, draft?.Secret) ? readRelease(page, file, file.Release) : (await readNewest(page, file)).content);
+  const content = new Edit(context).version?.content ?? await stored();
+  const known = { Match: [{}], Priority: 0, Comment: '', content, release: 0 };
+  const parts = ruleParts(context, file, known);
+
+  await askForm(page, {
+    title: grey.create,
+    action: grey.start,
+    isChanged: parts.isChanged,
+    fields: (form) => [draft?.Secret && !file.Secret && notice(grey.secretLikeDraft), parts.fields(form, known)],
+    submit: (values) => parts.send(values, known, {}),
+  });
+}
+
+/**
+ * @param {import('../file.js').FileContext} context
+ * @param {AppFile} file
+ * @param {string} id
+ */
+async function changeRule(context, file, id) {
+  const { page, cover } = context;
+  /** @type {ReturnType<typeof ruleParts> | undefined} */
+  let parts;
+  const partsFor = (/** @type {EditedRule} */ known) => (parts ??= ruleParts(context, file, known));
+  const readRule = versionOf(page, '/v1/appconfig/file/', about(file, { meta: true }), ({ Rules }) => Rules.find(({ ID }) => ID === id));
+  let firstRelease = 0;
+
+  /** @returns {Promise<import('../../../components/edit.js').Version<EditedRule>>} */
+  async function read() {
+    const { value, condition } = await readRule();
+    if (!value) return { value, condition };
+    const { Match, Priority, Comment, Release, Secret } = value;
+    const content = cover(file, Secret) ? undefined : await readRelease(page, file, Release);
+    // Only a new content has an author.
+    firstRelease ||= Release;
+    const history = Release === firstRelease ? [] : await page.get('/v1/appconfig/history/', about(file));
+    const author = authorName(history.find((one) => one.Release === Release)?.Author);
+    return { value: { Match, Priority, Comment: Comment.trim(), content, release: Release }, condition, author };
+  }
+
+  await askEdit(page, read, {
+    title: grey.changeTitle(id),
+    shownPart: ({ content, release, ...rest }) => ({ ...rest, Content: content?.text ?? release }),
+    isChanged: (form) => parts?.isChanged(form) ?? false,
+    fields: (form, known) => partsFor(known).fields(form, known),
+    submit: (values, write) => write((current, condition) => partsFor(current).send(values, current, { ...condition, rule: id })),
+  });
+}
+
+/**
+ * Prepares the fields of a rule, and the request that stores them.
+ *
+ * @param {import('../file.js').FileContext} context
+ * @param {AppFile} file
+ * @param {EditedRule} first
+ */
+function ruleParts(context, file, first) {
+  const { page } = context;
   const editor = contentField(page);
+  /** What the user has typed or loaded. @type {Content | undefined} */
+  let typed;
+  let conditions = first.Match.map((known, id) => ({ id, known }));
+  let lastId = conditions.length;
+  let [shownMatch, hasOwnConditions, hasProblems] = [first.Match, false, false];
 
   /** @param {number} id of the condition */
   const pickButton = (id) => h('button.quiet.link', {
     type: 'button',
-    onclick: ({ currentTarget }) => pickClients(context, /** @type {HTMLInputElement} */ (currentTarget.form?.elements.namedItem(`Addresses-${id}`))),
+    onclick: ({ currentTarget }) => {
+      hasOwnConditions = true;
+      return pickClients(context, /** @type {HTMLInputElement} */ (currentTarget.form?.elements.namedItem(`Addresses-${id}`)));
+    },
   }, `${grey.pick}…`);
+
+  /** @param {typeof conditions} next */
+  function setConditions(next) {
+    [conditions, hasOwnConditions] = [next, true];
+  }
 
   /**
    * @param {import('../../../components/form.js').Form} form
    * @param {typeof conditions[number]} condition
    * @param {number} position
    */
-  const conditionFields = (form, { id, known }, position) => h('fieldset.condition', { key: id },
+  const conditionFields = (form, { id, known }, position) => h('fieldset.condition', { key: id, oninput: () => (hasOwnConditions = true) },
     h('legend', position === 0 ? grey.firstCondition : grey.otherCondition),
     PARTS.map((part) => field(form, {
       name: `${part}-${id}`, label: grey[part], value: textsOf(known)[part], placeholder: grey.example(EXAMPLES[part]), isCode: true, hint: part === 'Addresses' && pickButton(id),
     })),
     conditions.length > 1 && h('button.quiet.square', {
-      type: 'button', 'aria-label': grey.removeCondition, title: grey.removeCondition, onclick: () => (conditions = conditions.filter((one) => one.id !== id)),
+      type: 'button', 'aria-label': grey.removeCondition, title: grey.removeCondition, onclick: () => setConditions(conditions.filter((one) => one.id !== id)),
     }, icon('close')));
 
-  await askForm(page, {
-    title: rule ? grey.changeTitle(rule.ID) : grey.create,
-    action: rule ? say.save : grey.start,
-    fields: (form) => [
-      h('div.conditions',
-        conditions.map((condition, i) => conditionFields(form, condition, i)),
-        h('button.quiet.link', { key: 'add', type: 'button', onclick: () => conditions.push({ id: lastId += 1, known: {} }) }, icon('plus'), grey.addCondition)),
-      content && h('div.editor', editor({
-        content,
-        format: file.Format,
-        label: grey.content,
-        start: h('strong', grey.content),
-        onchange: {
-          text: (text) => (content &&= { ...content, text }),
-          file: async (chosen) => (content = contentOf(new Uint8Array(await chosen.arrayBuffer()))),
-        },
-      })),
-      field(form, { name: 'comment', label: say.comment, value: rule?.Comment ?? '', class: 'half' }),
-      field(form, { name: 'priority', label: grey.priority, value: rule?.Priority ?? 0, hint: grey.priorityHint, type: 'number', class: 'half' }),
-      hasProblems && checkbox({ name: 'force', label: say.force }),
-    ],
-    submit: async (values) => {
+  return {
+    isChanged: (/** @type {import('../../../components/form.js').Form} */ form) => typed !== undefined || hasOwnConditions || isTouched(form),
+
+    /**
+     * @param {import('../../../components/form.js').Form} form
+     * @param {EditedRule} known
+     */
+    fields(form, known) {
+      if (known.Match !== shownMatch && !hasOwnConditions) [shownMatch, conditions] = [known.Match, known.Match.map((one) => ({ id: lastId += 1, known: one }))];
+      const content = typed ?? known.content;
+      return [
+        h('div.conditions',
+          conditions.map((condition, i) => conditionFields(form, condition, i)),
+          h('button.quiet.link', { key: 'add', type: 'button', onclick: () => setConditions([...conditions, { id: lastId += 1, known: {} }]) }, icon('plus'), grey.addCondition)),
+        content && h('div.editor', editor({
+          content,
+          format: file.Format,
+          label: grey.content,
+          start: h('strong', grey.content),
+          origin: known.release,
+          onchange: {
+            text: (text) => (typed = { ...typed ?? content, text }),
+            file: async (chosen) => (typed = { ...fileContentOf(new Uint8Array(await chosen.arrayBuffer())), isSecret: Boolean(content.isSecret) }),
+          },
+        })),
+        field(form, { name: 'comment', label: say.comment, value: known.Comment, class: 'half' }),
+        field(form, { name: 'priority', label: grey.priority, value: known.Priority, hint: grey.priorityHint, type: 'number', class: 'half' }),
+        hasProblems && checkbox({ name: 'force', label: say.force }),
+      ];
+    },
+
+    /**
+     * @param {Record<string, string>} values
+     * @param {EditedRule} known
+     * @param {import('../../../api.js').Options['query']} query
+     */
+    async send(values, known, query) {
       const Priority = Number(values.priority);
-      if (!Number.isInteger(Priority)) throw new FieldError('priority', say.notANumber);
-      const Match = conditions.map(({ id, known }) => conditionOf(values, id, known));
-      const ContentBase64 = content && (!rule || content !== first) ? encode(bytesOf(content)) : undefined;
-      const body = { Match, Priority, Comment: values.comment ?? '', ContentBase64 };
+      if (!Number.isInteger(Priority) || Math.abs(Priority) >= 2 ** 31) throw new FieldError('priority', say.notANumber);
+      const Match = conditions.map((one) => conditionOf(values, one.id, one.known));
+      const content = typed ?? (known.release === 0 ? known.content : undefined);
+      if (content?.isSecret && known.release === 0) await requireSecret(page, file);
+
+      // The servers keep the comment if the new one is empty.
+      const Comment = values.comment || (known.Comment && ' ');
+      const body = { Match, Priority, Comment, ContentBase64: content && encode(bytesOf(content)) };
       try {
-        await explained(page.put('/v1/appconfig/grey/', { ...about(file, { rule: rule?.ID, force: values.force ? true : undefined }), body }));
+        await explained(page.put('/v1/appconfig/grey/', { ...about(file, { ...query, force: values.force ? true : undefined }), body }));
       } catch (error) {
         hasProblems ||= error instanceof ApiError && error.status === 422;
         throw error;
       }
     },
-  });
-  page.refresh();
+  };
+}
+
+/**
+ * Fails unless the servers will encrypt a new rule. They do while the file or its draft is secret.
+ *
+ * @param {import('../../../page.js').Page} page
+ * @param {FileName} name
+ */
+async function requireSecret(page, name) {
+  const file = await readFile(page, name);
+  if (file && !file.Secret && !(await readDraft(page, file))?.Secret) throw new ApiError(409, grey.secretGone);
 }
 
 /**

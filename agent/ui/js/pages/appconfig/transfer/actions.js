@@ -40,7 +40,7 @@ export function transferMenu(page, app) {
     const mayDelete = app && (page.may('appconfig', `${app}/`, 'write-some') || (mayImport && isReviewed().data));
     const mayClone = app && (mayImport || (mayImport === false && targetsOf(page).length > 0));
     return (mayImport || hasFiles) && menu({ name: 'files', label: files.more, class: 'square', button: icon('more') }, [
-      mayImport && action(`${say.importFiles}…`, () => importFiles(page)),
+      mayImport && action(`${say.importFiles}…`, () => importFiles(page, app)),
       hasFiles && [
         action(`${say.exportFiles}…`, () => exportFiles(page, app)),
         mayClone && action(`${say.cloneFiles}…`, () => cloneFiles(page, app)),

@@ -1,12 +1,12 @@
 /** Compares imported or cloned files with those that exist, and saves the chosen ones as drafts. */
 
-import { ApiError } from '../../../api.js';
+import { ApiError, unless } from '../../../api.js';
 import { askForm, checkbox, field } from '../../../components/form.js';
 import { h, redraw } from '../../../dom.js';
 import { say as files } from '../../../text/appconfig.js';
 import { say } from '../../../text/transfer.js';
 import { pathOf } from '../address.js';
-import { about, currentOf, needsApproval, readRelease, unless } from '../store.js';
+import { about, currentOf, needsApproval, readRelease } from '../store.js';
 import { checklist } from './checklist.js';
 import { changeEach, report } from './outcome.js';
 

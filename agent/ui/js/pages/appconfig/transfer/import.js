@@ -7,14 +7,18 @@ import { FieldError, askForm, choice, field } from '../../../components/form.js'
 import { notice } from '../../../components/state.js';
 import { h } from '../../../dom.js';
 import { say as files } from '../../../text/appconfig.js';
+import { explain } from '../../../text/errors.js';
 import { say } from '../../../text/transfer.js';
 import { offerDrafts, planDrafts } from './drafts.js';
 
 /** Number of paths that a warning names. */
 const PATHS_SHOWN = 5;
 
-/** @param {import('../../../page.js').Page} page */
-export async function importFiles(page) {
+/**
+ * @param {import('../../../page.js').Page} page
+ * @param {string} shownApp the app of the page, which gets the files that name none
+ */
+export async function importFiles(page, shownApp) {
   /** @type {File | undefined} */
   let upload;
   /** @type {string[]} */
@@ -39,13 +43,18 @@ export async function importFiles(page) {
       })),
       environments.length > 0
         ? choice(form, { name: 'env', label: say.environment, value: '', choices: Object.fromEntries(['', ...environments].map((name) => [name, name])) })
-        : field(form, { name: 'app', label: files.app, hint: say.importAppHint, isCode: true }),
+        : field(form, { name: 'app', label: files.app, value: shownApp, hint: say.importAppHint, isCode: true }),
     ],
     submit: async ({ app, env }) => {
       if (!upload) throw new ApiError(422, say.chooseArchive);
       if (upload.size > FILE_MAX) throw new ApiError(422, say.tooLarge(FILE_MAX >> 20));
       const query = { name: upload.name, app: app || undefined, env: env || undefined };
-      const { Files, Warnings, Environments } = await page.post('/v1/appconfig/unpack', { query, body: upload });
+      const unpack = (/** @type {object} */ more) => page.post('/v1/appconfig/unpack', { query: { ...query, ...more }, body: upload });
+      const { Files, Warnings, Environments } = await unpack({}).catch((error) => {
+        if (app !== shownApp || explain(error).field !== 'app') throw error;
+        // The user has not chosen the app, and the file is an export.
+        return unpack({ app: undefined });
+      });
       if (Environments.length > 0) {
         environments = Environments;
         throw new FieldError('env', say.chooseEnvironment);

@@ -4,6 +4,7 @@ import { pathOf as addressOf } from '../../../address.js';
 import { ApiError } from '../../../api.js';
 import { h } from '../../../dom.js';
 import { say as approvals } from '../../../text/approvals.js';
+import { explain } from '../../../text/errors.js';
 import { say } from '../../../text/transfer.js';
 import { partsOf, pathOf } from '../address.js';
 import { explained } from '../store.js';
@@ -35,7 +36,7 @@ export async function changeEach(files, change) {
       else await explained(change(file, result));
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      result.error = error.text || say.noAnswer;
+      result.error = error.text ? explain(error).text : say.noAnswer;
       isStopped = error.status === 0 || error.status >= 500;
     }
   }

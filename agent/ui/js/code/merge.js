@@ -1,0 +1,77 @@
+/** Joins the changes that two people have made to the same text. */
+
+/** Maximum number of pairs of lines that are compared, after the equal beginnings and ends. */
+const PAIRS_MAX = 4_000_000;
+
+/** @typedef {{ from: number, to: number, lines: string[] }} Change replaces the original lines before `to`, beginning at `from` */
+
+/**
+ * Returns the text with the changes of both; `undefined` if they have changed the same lines.
+ *
+ * @param {string} original
+ * @param {string} ours
+ * @param {string} theirs
+ */
+export function merged(original, ours, theirs) {
+  const lines = original.split('\n');
+  const changes = [ours, theirs].flatMap((text) => changesOf(lines, text.split('\n'))).sort((a, b) => a.from - b.from || a.to - b.to);
+
+  const parts = [];
+  /** @type {Change | undefined} */
+  let last;
+  for (const change of changes) {
+    if (JSON.stringify(change) === JSON.stringify(last)) continue;
+    if (last && (change.from < last.to || change.from === last.from)) return undefined;
+    parts.push(lines.slice(last?.to, change.from), change.lines);
+    last = change;
+  }
+  return [...parts, lines.slice(last?.to)].flat().join('\n');
+}
+
+/**
+ * @param {string[]} before
+ * @param {string[]} after
+ * @returns {Change[]}
+ */
+function changesOf(before, after) {
+  let [start, endBefore, endAfter] = [0, before.length, after.length];
+  while (start < endBefore && start < endAfter && before[start] === after[start]) start += 1;
+  while (endBefore > start && endAfter > start && before[endBefore - 1] === after[endAfter - 1]) [endBefore, endAfter] = [endBefore - 1, endAfter - 1];
+  const [a, b] = [before.slice(start, endBefore), after.slice(start, endAfter)];
+  if (a.length * b.length > PAIRS_MAX) return [{ from: start, to: endBefore, lines: b }];
+
+  const common = commonLengths(a, b);
+  /** @type {Change[]} */
+  const changes = [];
+  /** @type {Change | undefined} */
+  let open;
+  for (let [i, j] = [0, 0]; i < a.length || j < b.length;) {
+    if (a[i] === b[j]) {
+      [i, j, open] = [i + 1, j + 1, undefined];
+      continue;
+    }
+    if (!open) {
+      open = { from: start + i, to: start + i, lines: [] };
+      changes.push(open);
+    }
+    if (j < b.length && (i === a.length || common(i, j + 1) >= common(i + 1, j))) open.lines.push(b[j++] ?? '');
+    else open.to = start + ++i;
+  }
+  return changes;
+}
+
+/**
+ * Returns a function for the length of the longest common subsequence of two lists, from two positions on.
+ *
+ * @param {string[]} a
+ * @param {string[]} b
+ */
+function commonLengths(a, b) {
+  const width = b.length + 1;
+  const lengths = new Uint16Array((a.length + 1) * width);
+  const at = (/** @type {number} */ i, /** @type {number} */ j) => lengths[i * width + j] ?? 0;
+  for (let i = a.length - 1; i >= 0; i -= 1) {
+    for (let j = b.length - 1; j >= 0; j -= 1) lengths[i * width + j] = a[i] === b[j] ? at(i + 1, j + 1) + 1 : Math.max(at(i + 1, j), at(i, j + 1));
+  }
+  return at;
+}
