@@ -827,6 +827,35 @@ interface UndoReport {
   Skipped: { Kind: string; Effect: string; Name: string }[];
 }
 
+interface TimelineEvent {
+  Index: number;
+  Time: string;
+  Kind: string;
+  Text: string;
+  Node: string;
+  Service: string;
+  ServiceID: string;
+  OfNode: boolean;
+  Status: '' | 'passing' | 'warning' | 'critical' | 'maintenance';
+  Healthy: number | null;
+  Check?: string;
+  CheckStatus?: string;
+  Detail?: string;
+  Port?: number;
+  Cause?: string;
+  By?: string;
+  Key?: string;
+  OtherKeys?: number;
+}
+
+interface Timeline {
+  Events: TimelineEvent[];
+  More: boolean;
+  KeptSince: string;
+  Now: string;
+  HealthyBefore: number | null;
+}
+
 interface KeyVersion {
   Index: number;
   Time: string | null;
@@ -877,6 +906,7 @@ interface Reads {
   '/v1/kv-history/': { Versions: KeyVersion[]; More: boolean; Since: string | null };
   '/v1/search': SearchResults;
   '/v1/catalog/datacenters': string[];
+  '/v1/catalog/history': Timeline;
   '/v1/catalog/nodes': (CatalogNode & Indexes)[];
   '/v1/coordinate/datacenters': DatacenterCoordinates[];
   '/v1/coordinate/nodes': NodeCoordinate[];

@@ -32,6 +32,17 @@ groups:
           summary: '{{ $labels.job }} has the failure {{ $labels.code }}.'
           description: '"muster doctor" has the details and the remedy.'
 
+      # Only the leader has these counts. A service without instances has them for an hour.
+      - alert: MusterTooFewHealthyInstances
+        expr: >-
+          sum by (job, ns, service_name) (max without (instance, muster) (muster_service_instances{status=~"passing|warning"}))
+          < clamp_min(sum by (job, ns, service_name) (max without (instance, muster) (muster_service_instances)) / 2, 0.5)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The service {{ $labels.service_name }} in {{ $labels.job }} has too few healthy instances: {{ $value }}.'
+          description: '"muster catalog history -namespace={{ $labels.ns }} {{ $labels.service_name }}" says what has happened.'
+
       - alert: MusterTaskFailing
         expr: muster_problems > 0
         for: 5m

@@ -20,8 +20,8 @@ use listener::HttpsTls;
 use model::Name;
 use model::acl::AgentTokens;
 use model::text::network::is_this_machine;
-use reqwest::{Client, Method};
-use rt::{ProblemHandle, Rng, Tasks};
+use reqwest::{Client, Method, StatusCode};
+use rt::{Backoff, ProblemHandle, Rng, Tasks};
 use serde_json::Value;
 use tls::ClientTls;
 use tls::http::{ResponseBodyError, client_builder, limited_body};
@@ -37,6 +37,8 @@ const ANSWER_BYTES_MAX: usize = 256 << 20;
 /// Wait of a blocking query for events if the watch has two tokens. The query does not end for an
 /// event that only the second token may read, so it must end by itself.
 const EVENT_WAIT: Duration = Duration::from_secs(1);
+/// Pauses before an HTTP handler gets the same data again.
+const REPEAT_PAUSES: Backoff = Backoff::from_millis(1_000, 60_000);
 
 /// All watches of the current settings.
 pub(crate) struct Watches {
@@ -168,29 +170,65 @@ struct WatchResponse {
     body: Vec<u8>,
 }
 
+/// Why a handler has failed.
+#[derive(Debug)]
+struct HandlerFailure {
+    text: String,
+    /// Whether the same call may succeed later: after a failed connection, 429 or 5xx.
+    is_temporary: bool,
+}
+
+impl From<String> for HandlerFailure {
+    fn from(text: String) -> Self {
+        Self { text, is_temporary: false }
+    }
+}
+
 impl WatchTask {
     async fn run(&self) {
-        let mut state = WatchState::new(&self.definition.spec);
-        let name = &self.definition.spec.path;
+        let spec = &self.definition.spec;
+        let mut state = WatchState::new(spec);
         let mut handler_problem = problems::WATCH_HANDLER.handle();
+        // The result that the handler has not taken, and the number of its failures.
+        let (mut refused, mut failures) = (None, 0);
+
         loop {
-            let Ok((index, data)) = tokio::select! {
+            let pause = self.agent.rng.spread(REPEAT_PAUSES.nth(failures));
+            // A list of releases is not part of the next one, so it cannot be replaced.
+            let takes_newer = refused.is_none() || !spec.is_of_releases();
+            let newer = tokio::select! {
                 biased;
                 () = self.over.stopping() => return,
-                change = next_change(self, &mut state) => change,
+                Ok(change) = next_change(self, &mut state), if takes_newer => Some(change),
+                () = tokio::time::sleep(pause), if refused.is_some() => None,
             };
-            let handled = match &self.definition.handler {
-                WatchHandler::Program { words, shell } => {
-                    program(name, words, *shell, index, &data, &self.stop).await
-                }
-                WatchHandler::Http(call) => {
-                    request(call, &self.agent.trust, index, &data, &self.stop).await
-                }
+            failures = if newer.is_some() { 0 } else { failures.saturating_add(1) };
+            let Some((index, data)) = newer.or(refused.take()) else { continue };
+
+            let Err(failure) = self.handle(index, &data).await else {
+                handler_problem.succeed();
+                continue;
             };
-            handler_problem.set(handled.as_ref().err().map(|error| format!("{name}: {error}")));
-            if let Err(error) = handled {
-                tracing::error!(watch = %name, %error,
+            let (watch, error) = (&spec.path, failure.text);
+            handler_problem.fail(format!("{watch}: {error}"));
+            if failure.is_temporary && !spec.is_of_events() {
+                tracing::error!(%watch, %error, "the handler of this watch failed; retrying");
+                refused = Some((index, data));
+            } else {
+                tracing::error!(%watch, %error,
                     "the handler of this watch failed; it runs again after the next change");
+            }
+        }
+    }
+
+    async fn handle(&self, index: u64, data: &Value) -> Result<(), HandlerFailure> {
+        match &self.definition.handler {
+            WatchHandler::Program { words, shell } => {
+                Ok(program(&self.definition.spec.path, words, *shell, index, data, &self.stop)
+                    .await?)
+            }
+            WatchHandler::Http(call) => {
+                request(call, &self.agent.trust, index, data, &self.stop).await
             }
         }
     }
@@ -372,7 +410,7 @@ async fn request(
     index: u64,
     data: &Value,
     stop: &Tasks,
-) -> Result<(), String> {
+) -> Result<(), HandlerFailure> {
     let origin = call.url.origin().ascii_serialization();
     let method = Method::from_bytes(call.method.as_bytes()).map_err(|error| error.to_string())?;
     let client = handler_client(call, trust).await.map_err(|why| format!("{origin}: {why}"))?;
@@ -390,11 +428,17 @@ async fn request(
         () = stop.stopping() => return Ok(()),
         answer = request.send() => answer,
     };
-    let answer = answer.map_err(|error| format!("{origin}: {}", chain(&error.without_url())))?;
-    if answer.status().is_success() {
+    let answer = answer.map_err(|error| HandlerFailure {
+        is_temporary: error.is_connect(),
+        text: format!("{origin}: {}", chain(&error.without_url())),
+    })?;
+
+    let status = answer.status();
+    if status.is_success() {
         return Ok(());
     }
-    Err(format!("{origin} answered {}", answer.status()))
+    let is_temporary = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
+    Err(HandlerFailure { text: format!("{origin} answered {status}"), is_temporary })
 }
 
 #[cfg(test)]
@@ -412,7 +456,7 @@ mod tests {
             panic!("an HTTP handler");
         };
         let (trust, stop) = (ClientTls::default(), Tasks::default());
-        request(&call, &trust, 1, &Value::Null, &stop).await.expect_err("it fails")
+        request(&call, &trust, 1, &Value::Null, &stop).await.expect_err("it fails").text
     }
 
     #[tokio::test]

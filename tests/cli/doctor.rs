@@ -91,9 +91,51 @@ fn names_of_dns_and_of_queries_lead_to_their_service_and_a_typo_gets_a_suggestio
     for name in ["nearest", "nearest.query.consul"] {
         assert_eq!(finds(&dev, &[name], "query-target", "nearest asks for web"), 0);
     }
-    assert_eq!(finds(&dev, &["v2.web.service.consul"], "no-instances", "web has"), 2);
+    assert_eq!(
+        finds(&dev, &["v2.web.service.consul"], "no-tag", "the tag v2, of 1. Their tags: v1"),
+        2
+    );
     assert_eq!(finds(&dev, &["web.query.consul"], "no-query", "web"), 2);
     assert_eq!(finds(&dev, &["wbe"], "similar-service", "web"), 2);
+}
+
+#[test]
+fn verdict_on_a_query_or_a_name_of_dns_is_that_of_its_answer() {
+    let (_dir, dev) = dev_with(&["-nacos-port=8848"]);
+    register(&dev, "", "orders", "passing", &json!({"Tags": ["green"]}));
+    assert_eq!(run(&dev, &["query", "put"], &["-name=live", "-service=orders", "-tag=gren"]).0, 0);
+    assert_eq!(finds(&dev, &["live.query.consul"], "query-empty", "live returns no instance"), 2);
+    finds(&dev, &["live"], "no-tag", "the tag gren");
+
+    register(&dev, "", "a.b", "passing", &Value::Null);
+    assert_eq!(finds(&dev, &["a.b"], "no-dns-name", "a.b"), 1);
+    assert_eq!(finds(&dev, &["a.b.service.consul"], "no-dns-name", "a.b"), 2);
+
+    register(&dev, "", "slow", "warning", &Value::Null);
+    assert_eq!(finds(&dev, &["slow.service.consul"], "gets-calls", "1 of 1"), 1);
+    let path = "/nacos/v1/ns/instance?serviceName=com.acme.pay&ip=127.0.0.9&port=80";
+    support::http::http(&dev.address().replace(":8500", ":8848"), "POST", path, b"")
+        .expect("an answer");
+    for name in ["com-acme-pay.service.consul", "x.node.consul"] {
+        assert_eq!(finds(&dev, &[name], "dns-answers", name), 0);
+    }
+    for name in ["orders.servce.consul", "orders.service.admin.port.consul", "y.node.consul"] {
+        assert_eq!(finds(&dev, &[name], "dns-no-answer", "NXDOMAIN"), 2, "{name}");
+    }
+}
+
+#[test]
+fn service_is_not_called_healthy_while_most_of_it_is_drained() {
+    let (_dir, dev) = dev();
+    for id in ["w1", "w2", "w3"] {
+        dev.put("/v1/agent/service/register", json!({"Name": "web", "ID": id}).to_string());
+    }
+    dev.put("/v1/agent/service/maintenance/w1?enable=true", "");
+    finds(&dev, &[], "services-ok", "apart from drained instances");
+
+    dev.put("/v1/agent/service/maintenance/w2?enable=true", "");
+    finds(&dev, &[], "services-degraded", "web");
+    assert_eq!(finds(&dev, &["web"], "mostly-drained", "2 of 3"), 1);
 }
 
 #[test]

@@ -174,6 +174,15 @@ pub(crate) fn hook_over<S: std::io::Read + std::io::Write>(
     address: &str,
     wrap: impl Fn(std::net::TcpStream) -> S + Send + 'static,
 ) -> std::sync::mpsc::Receiver<String> {
+    hook_with(address, wrap, |_| 200)
+}
+
+/// Like [`hook_over`]. `status` chooses the response to a request.
+fn hook_with<S: std::io::Read + std::io::Write>(
+    address: &str,
+    wrap: impl Fn(std::net::TcpStream) -> S + Send + 'static,
+    mut status: impl FnMut(&str) -> u16 + Send + 'static,
+) -> std::sync::mpsc::Receiver<String> {
     let listener = std::net::TcpListener::bind(address).expect("a free port");
     let (sender, requests) = std::sync::mpsc::sync_channel(16);
     support::thread(move || {
@@ -187,8 +196,10 @@ pub(crate) fn hook_over<S: std::io::Read + std::io::Write>(
                     _ => break,
                 }
             }
-            let _ = stream
-                .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+            let status = status(&text);
+            let response =
+                format!("HTTP/1.1 {status} -\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+            let _ = stream.write_all(response.as_bytes());
             if sender.send(text).is_err() {
                 return;
             }
@@ -321,4 +332,45 @@ fn each_release_reaches_the_program_with_its_difference_unless_it_is_secret() {
     assert_eq!(newest[0]["Namespace"], "default");
     assert_eq!(now(&dev, &["-token=root", "-type=appconfig", "-name=shop/login.yml"]), newest);
     assert!(!format!("{found:?}{newest}").contains("hunter2"));
+}
+
+#[test]
+fn http_handler_gets_a_result_again_until_it_takes_it_or_there_is_a_newer_one() {
+    // The values `one` and `two`, in Base64.
+    const ONE: &str = "b25l";
+    const TWO: &str = "dHdv";
+    let dir = tempfile::tempdir().expect("a directory");
+    let ip = crate::Network::new().ip(1);
+    let watch = |mut watch: Value, port: u16| {
+        watch["handler_type"] = json!("http");
+        watch["http_handler_config"] = json!({"path": format!("http://{ip}:{port}/")});
+        watch
+    };
+    let watches =
+        [watch(json!({"type": "key", "key": "k"}), 9000), watch(json!({"type": "event"}), 9001)];
+    let config = dir.path().join("watches.json");
+    std::fs::write(&config, json!({"watches": watches}).to_string()).expect("written");
+    let dev = Muster::dev(dir.path(), &ip, &[&format!("-config-file={}", config.display())]);
+    dev.wait_for_leader();
+
+    // Both handlers refuse connections so far.
+    dev.put("/v1/kv/k", "one");
+    dev.put("/v1/event/fire/deploy", "");
+    let log = dev.wait_for_log("it runs again after the next change");
+    let mut given_up =
+        log.lines().filter(|line| line.contains("it runs again after the next change"));
+    assert!(given_up.all(|line| line.contains("watch=/v1/event")), "{log}");
+
+    let mut answers_to_two = [429, 200].into_iter();
+    let status = move |request: &str| {
+        if request.contains(TWO) { answers_to_two.next().unwrap_or(200) } else { 503 }
+    };
+    let requests = hook_with(&format!("{ip}:9000"), |stream| stream, status);
+    let mut requests =
+        std::iter::repeat_with(|| requests.recv_timeout(support::PATIENCE).expect("a request"));
+    assert_eq!(requests.by_ref().filter(|it| it.contains(ONE)).take(2).count(), 2);
+
+    dev.put("/v1/kv/k", "two");
+    let newer: Vec<_> = requests.skip_while(|it| it.contains(ONE)).take(2).collect();
+    assert!(newer.iter().all(|request| request.contains(TWO)), "{newer:?}");
 }

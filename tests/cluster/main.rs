@@ -24,6 +24,7 @@ mod form;
 mod forwarding;
 mod handover;
 mod histories;
+mod incidents;
 mod large;
 mod large_archive;
 mod leave;

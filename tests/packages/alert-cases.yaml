@@ -264,3 +264,19 @@ tests:
         eval_time: 0m30s
       - {expr: *defect, eval_time: 1m, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: *defect, eval_time: 62m}
+
+  - name: a service loses most of its instances, another one all, and a third one half
+    interval: 1m
+    input_series:
+      - {series: 'muster_service_instances{job="j",instance="a",ns="default",service_name="most",status="passing"}', values: 3 1x13 3}
+      - {series: 'muster_service_instances{job="j",instance="a",ns="default",service_name="most",status="maintenance"}', values: 0 2x13 0}
+      - {series: 'muster_service_instances{job="j",instance="a",ns="default",service_name="gone",status="passing"}', values: 1 0x13 1}
+      - {series: 'muster_service_instances{job="j",instance="a",ns="default",service_name="half",status="warning"}', values: 2 1x13 2}
+      - {series: 'muster_service_instances{job="j",instance="a",ns="default",service_name="half",status="critical"}', values: 0 1x13 0}
+    promql_expr_test:
+      - expr: &too-few count by (service_name) (ALERTS{alertname="MusterTooFewHealthyInstances", alertstate="firing"})
+        eval_time: 2m30s
+      - expr: *too-few
+        eval_time: 3m
+        exp_samples: [{labels: '{service_name="most"}', value: 1}, {labels: '{service_name="gone"}', value: 1}]
+      - {expr: *too-few, eval_time: 15m}

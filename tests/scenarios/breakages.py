@@ -57,7 +57,7 @@ def blocked_port(cluster: Cluster, doctor: Doctor) -> None:
 
 
 def blocked_client(cluster: Cluster, doctor: Doctor) -> None:
-    """The servers name a client agent that gets no datagrams of gossip."""
+    """The servers name a client agent that gets no datagrams of gossip, or cannot send any."""
 
     def is_named() -> bool:
         found = doctor.ask(cluster.servers[0])
@@ -65,6 +65,9 @@ def blocked_client(cluster: Cluster, doctor: Doctor) -> None:
 
     with cluster.caller.host.dropping("udp dport 8301"):
         eventually("a server names the client agent", is_named, NOTICE_TIME)
+    eventually("the finding ends", lambda: not is_named(), NOTICE_TIME)
+    with cluster.caller.host.dropping(leaving="udp sport 8301"):
+        eventually("a server names the client agent whose datagrams get lost", is_named, NOTICE_TIME)
 
 
 def expired_certificate(cluster: Cluster, doctor: Doctor) -> None:

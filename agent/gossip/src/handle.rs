@@ -93,6 +93,8 @@ pub(crate) struct SharedState {
     pub(crate) coordinates: Mutex<Arc<BTreeMap<NodeId, CoordinateV1>>>,
     /// See [`Membership::deafness`].
     pub(crate) is_deaf: watch::Sender<bool>,
+    /// See [`Gossip::is_mute`].
+    pub(crate) is_mute: std::sync::atomic::AtomicBool,
     /// Notified when a datagram arrives while this node knows no live member.
     pub(crate) sought: Notify,
     /// See [`Membership::join_failure`].
@@ -325,6 +327,11 @@ impl Gossip {
     /// Returns the failed members that another member could not reach either.
     pub async fn confirmed_failures(&self) -> BTreeSet<NodeId> {
         self.ask(|done| DriverCommand::ConfirmedFailures { done }).await.unwrap_or_default()
+    }
+
+    /// Whether the members answer this node only over TCP, so that its datagrams seem to get lost.
+    pub fn is_mute(&self) -> bool {
+        self.link.is_mute.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// Returns a receiver that says whether this node is [deaf](Membership::deafness).

@@ -33,7 +33,7 @@ pub static COORDINATE: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(60);
 
-/// This node is deaf, so only pings over TCP keep it in the pool.
+/// Datagrams to or from this node get lost, so only pings over TCP keep it in the pool.
 pub static DATAGRAMS: ProblemKind = ProblemKind::new(
     "gossip-udp",
     "use gossip over UDP",

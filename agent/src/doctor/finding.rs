@@ -74,6 +74,10 @@ impl Finding {
         (self.kind.level >= FindingLevel::Warning).then(|| (self.kind.code, self.kind.level.word()))
     }
 
+    pub(super) fn is_failure(&self) -> bool {
+        self.kind.level == FindingLevel::Failure
+    }
+
     /// Inserts the arguments into a text. Braces in their values stay as they are.
     fn filled(&self, text: &str) -> String {
         let mut parts = text.split('{');

@@ -240,7 +240,7 @@ pub(super) static SERVICES_DOWN: FindingKind = problem(
 );
 pub(super) static SERVICES_DEGRADED: FindingKind = problem(
     ("services-degraded", Warning, "services"),
-    "Services with unhealthy instances in the namespace {namespace} ({count}): {services}",
+    "Services with unhealthy or mostly drained instances in the namespace {namespace} ({count}): {services}",
     "Run `muster doctor -namespace={namespace} SERVICE`.",
 );
 pub(super) static SERVICES_OUTDATED: FindingKind = problem(
@@ -432,7 +432,62 @@ pub(super) static NO_QUERY: FindingKind = problem(
 pub(super) static QUERY_TARGET: FindingKind = fine(
     "query-target",
     "queries",
-    "The prepared query {query} asks for {service}. Its filters and failover were not checked.",
+    "The prepared query {query} asks for {service}, and returns this number of instances: {count}.",
+);
+pub(super) static QUERY_FAILOVER: FindingKind = problem(
+    ("query-failover", Warning, "queries"),
+    "The prepared query {query} finds no instance of {service} here, and returns those of the \
+     datacenter {datacenter}: {count}.",
+    "Callers are served. To bring the calls back, repair the local instances.",
+);
+pub(super) static QUERY_EMPTY: FindingKind = problem(
+    ("query-empty", Failure, "queries"),
+    "The prepared query {query} returns no instance of {service}.",
+    "Compare its filters and failover in `muster query get {query}` with the instances.",
+);
+pub(super) static NO_TAG: FindingKind = problem(
+    ("no-tag", Failure, "instances"),
+    "No instance of {service} has the tag {tag}, of {all}. Their tags: {tags}",
+    "Correct the tag in the caller or in the registration.",
+);
+pub(super) static NO_DNS_NAME: FindingKind = problem(
+    ("no-dns-name", Warning, "dns"),
+    "DNS cannot find the service {other}: a name must be one label, without dots and of at most 63 bytes.",
+    "Use hyphens in its name, or find it through a prepared query or the HTTP API.",
+);
+pub(super) static DNS_NO_ANSWER: FindingKind = problem(
+    ("dns-no-answer", Failure, "dns"),
+    "The DNS of this agent has no record for {name}: {response}",
+    "A name has the form [TAG.]SERVICE.service, NODE.node or QUERY.query, and then the domain. An \
+     instance needs a valid address, and the token of DNS must be able to read it.",
+);
+pub(super) static DNS_ANSWERS: FindingKind =
+    fine("dns-answers", "dns", "The DNS of this agent has records for {name}.");
+pub(super) static MOSTLY_DRAINED: FindingKind = problem(
+    ("mostly-drained", Warning, "maintenance"),
+    "Most instances of {service} are taken out: {drained} of {all}. Those that get calls: {included}.",
+    "End the drains that are no longer needed. `muster maint -list` shows all.",
+);
+pub(super) static STATUS_SINCE: FindingKind = fine(
+    "status-since",
+    "history",
+    "{instance} on {node} has had the status {status} since {since}.",
+);
+pub(super) static STATUS_OLDER: FindingKind = fine(
+    "status-older",
+    "history",
+    "{instance} on {node} has had the status {status} at least since {since}.",
+);
+pub(super) static CHECK_FLAPS: FindingKind = problem(
+    ("check-flaps", Warning, "checks"),
+    "The check {check} of {instance} on {node} flaps: it has changed {count} times in ten minutes.",
+    "`muster catalog history {service}` has the outputs. Repair the instance, or raise \
+     failures_before_critical and success_before_passing.",
+);
+pub(super) static LAST_REMOVED: FindingKind = problem(
+    ("last-removed", Warning, "history"),
+    "The last instance, {instance} on {node}, was deregistered at {since}: {reason}",
+    "`muster catalog history {service}` shows what happened before.",
 );
 pub(super) static NO_CALLS: FindingKind = problem(
     ("no-calls", Failure, "instances"),

@@ -12,11 +12,15 @@
 //! | `reports` | the problems that agents have reported to the leader |
 //! | `trials` | the tokens, the DNS and the registrations of this agent |
 //! | `service` | the calls of one service |
+//! | `history` | its recent events |
+//! | `answers` | the results of prepared queries, and the responses of DNS |
 
 mod agents;
+mod answers;
 mod cluster;
 mod finding;
 mod gossip;
+mod history;
 mod kinds;
 mod reports;
 mod service;
@@ -24,10 +28,14 @@ mod service;
 mod tests;
 mod trials;
 
+pub(crate) use self::answers::{
+    judge_dns_label, judge_dns_response, judge_missing_query, judge_query,
+};
 pub(crate) use self::cluster::{ClusterEvidence, LocalEvidence, judge_cluster};
-pub(crate) use self::finding::report;
+pub(crate) use self::finding::{Finding, report};
 pub(crate) use self::gossip::GossipEvidence;
+pub(crate) use self::history::HistoryEvidence;
 pub(crate) use self::service::{
-    InstanceEvidence, IntentionsWithDefault, ServiceEvidence, judge_missing_query, judge_service,
+    InstanceEvidence, IntentionsWithDefault, ServiceEvidence, judge_service,
 };
 pub(crate) use self::trials::AgentTrials;

@@ -6,15 +6,18 @@ use std::sync::Arc;
 
 use cluster::traffic::{ClientRejection, ExclusionReason};
 use model::catalog::maintenance::{drained_with, is_drain};
-use model::catalog::protection::is_maintenance_check;
+use model::catalog::protection::{in_maintenance, is_maintenance_check};
 use model::connect::{Intention, WILDCARD, decide};
+use model::instance::names::nacos_service;
 use model::instance::owners::is_kept;
 use model::row::{CheckV1, SERF_HEALTH, Status};
 use model::rpc::Instance;
 use model::text::case;
 use model::{DEFAULT_NAMESPACE, Name};
 
+use super::answers::judge_dns_label;
 use super::finding::{Finding, FindingKind, listed};
+use super::history::{HistoryEvidence, judge_history, last_removal};
 use super::kinds::*;
 use super::trials::{AgentTrials, judge_trials};
 
@@ -49,10 +52,21 @@ pub(crate) struct ServiceEvidence {
     pub(crate) rejection: Option<Arc<ClientRejection>>,
     /// A client of that port that follows the service, and whose stream was refused.
     pub(crate) refusal: Option<Arc<ClientRejection>>,
-    /// The prepared query that has led to the service.
-    pub(crate) query: Option<Name>,
+    /// The instances before the caller's tags have selected among them.
+    pub(crate) unselected: Arc<[Instance]>,
+    /// These tags.
+    pub(crate) tags: Vec<Name>,
+    /// `None` if the servers have not sent it.
+    pub(crate) history: Option<HistoryEvidence>,
     /// A service that may be meant, if this one has no instances.
     pub(crate) similar: Option<Name>,
+}
+
+impl ServiceEvidence {
+    /// Whether the service is known to have no instances.
+    pub(crate) fn is_missing(&self) -> bool {
+        self.instances.is_ok() && self.unselected.is_empty()
+    }
 }
 
 /// An instance, with what routing has decided about it.
@@ -69,7 +83,6 @@ pub(crate) fn judge_service(evidence: &ServiceEvidence) -> Vec<Finding> {
         Ok(all) => instances(evidence, all, &mut found),
         Err(reason) => found.push(INSTANCES_UNKNOWN.with("reason", reason)),
     }
-    found.extend(evidence.query.as_ref().map(|query| QUERY_TARGET.with("query", query)));
     found.extend(evidence.similar.as_ref().map(|other| SIMILAR_SERVICE.with("other", other)));
     let is_up = |it: &Instance| it.checks.iter().all(|check| check.status != Status::Critical);
     if !evidence.proxies.is_empty() && !evidence.proxies.iter().any(is_up) {
@@ -86,7 +99,7 @@ pub(crate) fn judge_service(evidence: &ServiceEvidence) -> Vec<Finding> {
     }
     match &evidence.namesakes {
         Ok(all) => {
-            let is_missing = evidence.instances.as_ref().is_ok_and(Vec::is_empty);
+            let is_missing = evidence.is_missing();
             let kind = if is_missing { &NAMESAKE_INSTEAD } else { &NAMESAKE_TOO };
             for (namespace, name) in all {
                 if *namespace != evidence.namespace || !case::same(name, &evidence.service) {
@@ -99,18 +112,24 @@ pub(crate) fn judge_service(evidence: &ServiceEvidence) -> Vec<Finding> {
     found.into_iter().map(|finding| finding.with("service", &evidence.service)).collect()
 }
 
-/// Returns the findings about a prepared query that leads to no service.
-pub(crate) fn judge_missing_query(query: &str, reason: &str) -> Vec<Finding> {
-    vec![NO_QUERY.with("query", query).with("reason", reason)]
-}
-
 fn instances(evidence: &ServiceEvidence, all: &[InstanceEvidence], found: &mut Vec<Finding>) {
     let included = all.iter().filter(|instance| instance.exclusion.is_none()).count();
+    let drained = all.iter().filter(|instance| in_maintenance(&instance.rows)).count();
     found.push(match (all.len(), included) {
-        (0, _) => NO_INSTANCES.with("namespace", &evidence.namespace),
+        (0, _) => no_instances(evidence),
         (all, 0) => NO_CALLS.with("all", all),
+        (all, _) if drained * 2 > all => {
+            MOSTLY_DRAINED.with("drained", drained).with("included", included).with("all", all)
+        }
         (all, _) => GETS_CALLS.with("included", included).with("all", all),
     });
+
+    // The clients of Nacos do not use DNS, and their services often have such names.
+    let is_of_nacos =
+        |it: &InstanceEvidence| nacos_service(&it.rows.service.node, &it.rows.service.id).is_some();
+    if !all.iter().all(is_of_nacos) {
+        found.extend(judge_dns_label(&evidence.service));
+    }
     found.extend(evidence.is_outdated.then(|| INSTANCES_OUTDATED.found()));
     found.extend((!evidence.reads_all_nodes).then(|| INSTANCES_HIDDEN.found()));
     let mut problems = all.iter().filter_map(|instance| problem(instance, evidence));
@@ -118,6 +137,28 @@ fn instances(evidence: &ServiceEvidence, all: &[InstanceEvidence], found: &mut V
     if let count @ 1.. = problems.count() {
         found.push(MORE_INSTANCES.with("count", count));
     }
+
+    if let Some(history) = &evidence.history {
+        judge_history(
+            history,
+            &all.iter().map(|instance| &instance.rows).collect::<Vec<_>>(),
+            found,
+        );
+        found.extend(last_removal(history).filter(|_| evidence.unselected.is_empty()));
+    }
+}
+
+/// Says whether the service has no instances, or none with the caller's tags.
+fn no_instances(evidence: &ServiceEvidence) -> Finding {
+    if evidence.unselected.is_empty() || evidence.tags.is_empty() {
+        return NO_INSTANCES.with("namespace", &evidence.namespace);
+    }
+
+    let tags: BTreeSet<&Name> =
+        evidence.unselected.iter().flat_map(|it| &it.service.tags).collect();
+    let tags = if tags.is_empty() { "none".to_owned() } else { listed(tags) };
+    let finding = NO_TAG.with("tag", evidence.tags.join(" and ")).with("tags", tags);
+    finding.with("all", evidence.unselected.len())
 }
 
 fn xds(evidence: &ServiceEvidence, found: &mut Vec<Finding>) {

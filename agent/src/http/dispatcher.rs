@@ -506,15 +506,15 @@ impl HttpDispatcher {
             uri,
             ..
         } = task;
-        let route = &served.route;
+        let (route, metrics) = (&served.route, served.metrics());
         let started = self.context.clock.now();
         let result =
             if route.blocking { self.or_stopped(answering, alone).await } else { answering.await };
         let took = self.context.clock.now() - started;
-        served.time.record(took.as_secs_f64());
+        metrics.time.record(took.as_secs_f64());
         let path = uri.as_ref().map_or(served.pattern(), Uri::path);
         if took > SLOW && !parks && !route.uploads {
-            served.slow.increment(1);
+            metrics.slow.increment(1);
             if !route.blocking {
                 tracing::warn!(trace_id, path, took_ms = rt::millis(took), "slow HTTP request");
             }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use http::Method;
 use metrics::{Counter, Histogram};
@@ -192,6 +192,11 @@ impl Route {
 /// A route with its metrics.
 pub(crate) struct MeteredRoute {
     pub(crate) route: Route,
+    metrics: OnceLock<RouteMetrics>,
+}
+
+/// The metrics of one route.
+pub(crate) struct RouteMetrics {
     /// Response times, including the wait of blocking reads.
     pub(crate) time: Histogram,
     /// Number of requests that took long. Blocking reads that waited for a change are not counted.
@@ -199,6 +204,20 @@ pub(crate) struct MeteredRoute {
 }
 
 impl MeteredRoute {
+    /// Returns the metrics, which the first call creates. Each route has ten series, and most routes are never
+    /// used.
+    pub(crate) fn metrics(&self) -> &RouteMetrics {
+        self.metrics.get_or_init(|| {
+            // As in Consul, `/v1/kv/` becomes `v1_kv_`.
+            let path = self.pattern().trim_start_matches('/').replace('/', "_");
+            let labels = [("method", self.route.method.to_string()), ("path", path)];
+            RouteMetrics {
+                time: metrics::histogram!("api.http", &labels),
+                slow: metrics::counter!("muster.http.slow", &labels),
+            }
+        })
+    }
+
     /// Returns the path of the route, without the parameter.
     pub(crate) fn pattern(&self) -> &'static str {
         self.route.pattern
@@ -260,14 +279,8 @@ impl RouteTable {
             );
             methods.allow.push(',');
             methods.allow.push_str(route.method.as_str());
-            // As in Consul, `/v1/kv/` becomes `v1_kv_`.
-            let path = pattern.trim_start_matches('/').replace('/', "_");
-            let time = metrics::histogram!(
-                "api.http", "method" => route.method.to_string(), "path" => path.clone());
-            let slow = metrics::counter!(
-                "muster.http.slow", "method" => route.method.to_string(), "path" => path);
             methods.routes.push(served.len());
-            served.push(MeteredRoute { route, time, slow });
+            served.push(MeteredRoute { route, metrics: OnceLock::new() });
         }
         Self { paths: all.into_values().collect(), routes: served }
     }

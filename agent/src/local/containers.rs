@@ -8,8 +8,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::Name;
+use model::timeline::CauseV1;
 use tokio::time::Instant;
 
+use super::activity::own_removal;
 use super::entry::{DefinitionSource, ServiceEntry};
 use super::state::LocalState;
 use super::status::output;
@@ -69,7 +71,7 @@ impl LocalRegistry {
     pub(crate) fn remove_container_service(&self, container: ContainerId, id: &str) -> bool {
         let removed = self.change(|state| match state.services.get(id) {
             Some(entry) if entry.source == DefinitionSource::Container(container) => {
-                state.remove_service(id)
+                state.deregister(own_removal(id, CauseV1::ContainerGone))
             }
             _ => Err(LocalError::UnknownService(id.to_owned())),
         });

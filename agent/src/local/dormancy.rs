@@ -7,8 +7,10 @@
 use std::collections::BTreeMap;
 
 use model::Name;
+use model::timeline::CauseV1;
 use tokio::time::Instant;
 
+use super::activity::own_removal;
 use super::entry::{CheckEntry, DefinitionSource};
 use super::state::LocalState;
 use super::store::RowEdit;
@@ -90,10 +92,8 @@ impl LocalState {
                 continue;
             };
             let is_from_file = entry.source == DefinitionSource::File;
-            tracing::info!(namespace = self.logged_namespace.as_deref(), %service, %check,
-                returns = is_from_file,
-                "deregistering service: its check was critical for longer than \
-                 deregister_critical_service_after");
+            let reason = format!("the check {check} is critical");
+            self.activity.note_action(own_removal(&service, CauseV1::CriticalTooLong), &reason);
             if is_from_file {
                 self.make_dormant(&service);
             } else {

@@ -11,11 +11,14 @@
 use std::sync::Arc;
 
 use model::Name;
+use model::catalog::agent_action::{AgentAction, AgentActionKind};
 use model::catalog::maintenance::{check_id, holds_mode, is_request, request_ms};
 use model::row::{CheckV1, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Status};
+use model::timeline::CauseV1;
 use model::txn::{CatalogVerbV1, TxnOpV1};
 use tokio::time::Instant;
 
+use super::activity::Requester;
 use super::entry::DefinitionSource;
 use super::state::LocalState;
 use super::store::{ChangeNumber, RowEdit};
@@ -44,14 +47,14 @@ pub(super) struct Confirmation {
 impl LocalRegistry {
     /// Enables maintenance mode if there is a `reason`, and disables it otherwise. Without a
     /// `service`, this applies to the node itself. An empty reason is replaced by Consul's default.
-    /// If the mode is already enabled, it keeps its first reason. `token` is the token that the
-    /// client sent, or empty.
+    /// If the mode is already enabled, it keeps its first reason.
     pub async fn set_maintenance(
         &self,
         service: Option<&str>,
         reason: Option<&str>,
-        token: &str,
+        by: &Requester,
     ) -> Result<(), LocalError> {
+        let token = by.token.as_str();
         let now = self.clock().now();
         let wall_ms = self.clock().wall_ms();
         self.edit(|state| {
@@ -71,6 +74,9 @@ impl LocalRegistry {
             };
             state.send_command(&id, UnsentCommand { given_ms: wall_ms, is_late: false }, token);
             edits.push(RowEdit::PutCommand(id, wall_ms));
+
+            let action = by.action(drain(reason.is_some()), service.unwrap_or_default());
+            state.activity.note_action(action, reason.unwrap_or_default());
             Ok(edits)
         })
         .await
@@ -217,9 +223,9 @@ impl LocalState {
         self.unsynced.clear(&SyncTarget::check(id));
 
         if is_enabled != old_reason.is_some() {
-            tracing::info!(namespace = self.logged_namespace.as_deref(), check = %id,
-                enabled = is_enabled,
-                "maintenance mode changed, because a client has requested it in the catalog");
+            let action = Requester::default().action(drain(is_enabled), &request.service_id);
+            let action = AgentAction { cause: CauseV1::Request, ..action };
+            self.activity.note_followed(action, &request.notes);
         }
         Ok(edits)
     }
@@ -237,4 +243,8 @@ impl LocalState {
         let token = token.unwrap_or(self.registration_token("", DefinitionSource::Api));
         Confirmation { request: Arc::clone(request), op, token: token.to_owned() }
     }
+}
+
+fn drain(is_enabled: bool) -> AgentActionKind {
+    if is_enabled { AgentActionKind::BeginDrain } else { AgentActionKind::EndDrain }
 }

@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use model::row::{CheckV1, ServiceV1, Status};
 use model::text::case::fold;
+use model::timeline::CauseV1;
 use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::Instant;
 
+use super::activity::own_removal;
 use super::shared_ids::{CheckRanks, SharedCheck};
 use super::state::LocalState;
 use super::store::RowEdit;
@@ -238,7 +240,7 @@ pub(super) fn remove_absent_file_entries(
         .collect();
     let mut edits = Vec::new();
     for id in gone {
-        edits.extend(state.remove_service(&id).unwrap_or_default());
+        edits.extend(state.deregister(own_removal(&id, CauseV1::Reload)).unwrap_or_default());
     }
     let (of_services, alone) = ranked_checks(files);
     let defined = of_services.into_iter().chain(alone);

@@ -15,6 +15,7 @@
 //! | `store` | `local.redb`: definitions and TTL states that survive a restart |
 //! | `shared_ids` | checks that were given the same id (no I/O) |
 //! | `maintenance` | maintenance mode, by commands at this agent and by requests in the catalog |
+//! | `activity` | logs what happens to services and checks, and keeps removals and drains for the leader |
 //! | `dormancy` | services whose checks were critical for too long |
 //! | `offer` | what this agent tells its peers while no server can be reached |
 //! | `unplaced` | registrations whose namespace is not certain yet |
@@ -22,6 +23,7 @@
 //! | `sync` | anti-entropy: copies services and checks to the catalog |
 //! | [`LocalRegistry`] | the interface that HTTP endpoints, checks and reload use |
 
+mod activity;
 mod containers;
 mod dormancy;
 mod entry;
@@ -42,6 +44,7 @@ mod store;
 mod sync;
 mod unplaced;
 
+pub use activity::Requester;
 pub use entry::DefinitionSource;
 pub use error::LocalError;
 pub use paused::SyncPause;

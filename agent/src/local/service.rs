@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use model::acl::AgentTokens;
+use model::catalog::agent_action::AgentActionKind;
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
 use model::{DEFAULT_NAMESPACE, Name};
 use rt::problems::ProblemHandle;
@@ -12,6 +13,7 @@ use rt::{Clock, Rng};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
+use super::activity::{ActivityLog, Requester};
 use super::load::{NodeContext, SyncWaiters};
 use super::maintenance::UnsentCommand;
 use super::merge::{
@@ -55,6 +57,7 @@ pub struct LocalRegistry {
     pub(super) sync_error: Mutex<Option<model::rpc::RpcError>>,
     checks_touched: Notify,
     shared_id_problem: Mutex<ProblemHandle>,
+    log: Mutex<ActivityLog>,
     waiting: mpsc::Sender<oneshot::Sender<()>>,
 }
 
@@ -76,6 +79,7 @@ impl LocalRegistry {
             sync_error: Mutex::default(),
             checks_touched: Notify::new(),
             shared_id_problem: Mutex::new(problems::SHARED_CHECK_ID.handle()),
+            log: Mutex::default(),
             waiting,
         };
         (Arc::new(registry), waiters)
@@ -237,8 +241,8 @@ impl LocalRegistry {
     }
 
     /// Removes a service, its checks and its sidecar.
-    pub async fn remove_service(&self, id: &str) -> Result<(), LocalError> {
-        self.edit(|state| state.remove_service(id)).await
+    pub async fn remove_service(&self, id: &str, by: &Requester) -> Result<(), LocalError> {
+        self.edit(|state| state.deregister(by.action(AgentActionKind::DeregisterService, id))).await
     }
 
     /// Registers a check.
@@ -257,13 +261,20 @@ impl LocalRegistry {
     }
 
     /// Removes a check.
-    pub async fn remove_check(&self, id: &str) -> Result<(), LocalError> {
+    pub async fn remove_check(&self, id: &str, by: &Requester) -> Result<(), LocalError> {
         let maintained = self.state().maintained_by(id);
         match maintained.as_deref() {
             Some(service) => {
-                self.set_maintenance(Some(service).filter(|id| !id.is_empty()), None, "").await
+                self.set_maintenance(Some(service).filter(|id| !id.is_empty()), None, by).await
             }
-            None => self.edit(|state| state.remove_check(id)).await,
+            None => {
+                self.edit(|state| {
+                    let edits = state.remove_check(id)?;
+                    state.activity.note_action(by.action(AgentActionKind::DeregisterCheck, id), "");
+                    Ok(edits)
+                })
+                .await
+            }
         }
     }
 
@@ -282,6 +293,7 @@ impl LocalRegistry {
             let mut state = self.state();
             let before = state.checks.get(id).map(|entry| entry.row.status);
             if state.ttl_heartbeat(id, status, output, now, draw)? {
+                self.log_activity(&mut state);
                 self.announce();
             }
             match (&self.store, self.status_record(&state, id)) {
@@ -421,6 +433,7 @@ impl LocalRegistry {
         let entry = state.checks.get(id).filter(|entry| entry.generation == generation);
         let Some(before) = entry.map(|entry| entry.row.status) else { return };
         if state.set_result(id, generation, status, output, now, draw) {
+            self.log_activity(&mut state);
             self.announce();
         }
         if let (Some(store), Some(record)) = (&self.store, self.status_record(&state, id)) {
@@ -440,11 +453,7 @@ impl LocalRegistry {
         let before = state.version();
         let next = state.ttl_tick(id, generation, now, draw);
         if state.version() != before {
-            tracing::warn!(
-                namespace = self.logged_namespace(),
-                check = id,
-                "check is critical now: no update arrived within its TTL"
-            );
+            self.log_activity(&mut state);
             self.announce();
             // Delete the stored report of the expired check. The report may have been stored when
             // the TTL was longer, and a restart would then restore the old status.
@@ -520,6 +529,7 @@ impl LocalRegistry {
         let before = state.version();
         let changed = change(&mut state);
         state.removed.clear();
+        self.log_activity(&mut state);
         let edits = changed?;
         if state.version() != before {
             self.announce();
@@ -537,6 +547,15 @@ impl LocalRegistry {
             (Some(store), Some(ticket)) => Ok(store.saved(ticket).await?),
             _ => Ok(()),
         }
+    }
+
+    /// Logs the events that the state has noted, and the summaries that are due.
+    pub(super) fn log_activity(&self, state: &mut LocalState) {
+        rt::lock(&self.log).write(
+            &mut state.activity,
+            self.logged_namespace(),
+            self.shared.clock.now(),
+        );
     }
 
     pub(super) fn announce(&self) {
@@ -661,6 +680,7 @@ impl LocalRegistry {
                     edits.push(RowEdit::DropStatus(id));
                 }
             }
+            state.activity.forget_unlogged();
             Ok(edits)
         })?;
         Ok(())

@@ -16,11 +16,13 @@ use std::time::Duration;
 
 use model::Name;
 use model::acl::AgentTokens;
+use model::catalog::agent_action::AgentAction;
 use model::row::{NodeV1, Status};
 use model::text::case::fold;
 use tokio::time::Instant;
 
 use super::LocalError;
+use super::activity::LocalActivity;
 use super::entry::{CheckEntry, CheckJob, DefinitionSource, ServiceEntry};
 use super::ids::IdMap;
 use super::maintenance::UnsentCommand;
@@ -74,6 +76,7 @@ pub(crate) struct LocalState {
     pub(super) removed: RemovedResults,
     pub(super) node_checks: NodeChecks,
     pub(super) shared_ids: SharedIds,
+    pub(super) activity: LocalActivity,
     /// The commands for maintenance mode that have not reached the catalog, by the id of the check.
     pub(super) unsent_commands: BTreeMap<Name, UnsentCommand>,
     /// True if the next push must first look for requests for maintenance mode.
@@ -193,6 +196,9 @@ impl LocalState {
             let version = self.bump();
             self.unsynced.register(SyncTarget::service(&id), version);
         }
+        if was.is_none() || was_dormant {
+            self.activity.note_registration(&id, &row.name);
+        }
         let (token, is_sidecar) = (definition.token.clone(), definition.is_sidecar);
         let awaits_home = definition.awaits_home;
         let entry = ServiceEntry {
@@ -286,6 +292,13 @@ impl LocalState {
             return Err(LocalError::Full { what, limit });
         }
         Ok(())
+    }
+
+    /// Like [`Self::remove_service`], and notes why for the log and the leader.
+    pub(super) fn deregister(&mut self, action: AgentAction) -> Result<Vec<RowEdit>, LocalError> {
+        let edits = self.remove_service(&action.id)?;
+        self.activity.note_action(action, "");
+        Ok(edits)
     }
 
     /// Removes a service, its checks and its sidecar.
@@ -405,7 +418,7 @@ impl LocalState {
         let next = ttl.next_deadline();
         if expired {
             let output = ttl::expired_text(&entry.row.output);
-            self.set_status(id, Status::Critical, &output, now, draw);
+            self.set_logged_status(id, Status::Critical, &output, now, draw);
         }
         Some(next)
     }
@@ -640,7 +653,7 @@ impl LocalState {
         draw: f64,
     ) -> bool {
         let before = self.version();
-        self.set_status(id, status, output, now, draw);
+        self.set_logged_status(id, status, output, now, draw);
 
         let Some(entry) = self.checks.get_mut(id) else { return false };
         entry.has_new_target = false;
@@ -653,6 +666,26 @@ impl LocalState {
             self.wake_if_recovered(&service, now);
         }
         self.version() != before
+    }
+
+    /// Also logs the first failure of a new check, although that begins as critical.
+    fn set_logged_status(
+        &mut self,
+        id: &str,
+        status: Status,
+        output: &str,
+        now: Instant,
+        draw: f64,
+    ) {
+        let is_news = self.checks.get(id).is_some_and(|entry| {
+            let is_first_failure = entry.awaits_result && status != Status::Passing;
+            entry.row.status != status || is_first_failure && entry.ttl.is_none()
+        });
+        self.set_status(id, status, output, now, draw);
+
+        if let Some(entry) = self.checks.get(id).filter(|_| is_news) {
+            self.activity.note_status(&entry.row);
+        }
     }
 
     fn set_status(&mut self, id: &str, status: Status, output: &str, now: Instant, draw: f64) {

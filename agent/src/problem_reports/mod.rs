@@ -59,7 +59,12 @@ impl ProblemReporter {
         loop {
             let pause = report_interval(&self.gossip.members()) / LOOKS_PER_INTERVAL;
             tokio::time::sleep(pause).await;
-            datagrams.set(is_deaf.borrow().then_some("datagrams or their answers do not arrive"));
+            let incoming = is_deaf.borrow().then_some("datagrams or their answers do not arrive");
+            let outgoing = self
+                .gossip
+                .is_mute()
+                .then_some("members answer only over TCP, so its own datagrams do not arrive");
+            datagrams.set(incoming.or(outgoing));
 
             let members = self.gossip.members();
             if !members.alive().any(|member| member.is_server()) {

@@ -33,8 +33,8 @@ impl Families {
 
 impl Telemetry {
     /// Returns the metrics as text for Prometheus. The names of gauges never contain the name of
-    /// the machine, because Prometheus adds it as a label.
-    pub(crate) fn prometheus(&self) -> String {
+    /// the machine, because Prometheus adds it as a label. `more_gauges` belong to this response alone.
+    pub(crate) fn prometheus(&self, more_gauges: &[(Key, f64)]) -> String {
         let settings = self.naming();
         let names = |key: &Key| {
             let names = settings.names(key.name());
@@ -61,8 +61,16 @@ impl Telemetry {
                 }
             },
         );
+
+        let mut families = families.into_inner();
+        for (key, value) in more_gauges {
+            for name in names(key) {
+                line(families.lines(&name, "gauge"), &name, key, None, number(*value));
+            }
+        }
+
         let mut text = String::new();
-        for (name, Family { kind, lines }) in families.into_inner().0 {
+        for (name, Family { kind, lines }) in families.0 {
             let _ = write!(text, "# TYPE {name} {kind}\n{lines}");
         }
         text
@@ -149,7 +157,7 @@ mod tests {
             metrics::histogram!("muster.endpoint.seconds", "class" => "read").record(0.002);
             let _ = metrics::histogram!("kvs.apply");
         });
-        let text = telemetry.prometheus();
+        let text = telemetry.prometheus(&[]);
         for line in [
             "# TYPE consul_serf_member_failed counter\nconsul_serf_member_failed{a=\"b\\\"\\n\"} 2\n",
             "# TYPE consul_autopilot_healthy gauge\nconsul_autopilot_healthy 1\n",
@@ -185,7 +193,7 @@ mod tests {
             filter: PrefixFilter::parse(&["-east-1.rpc".to_owned()], true).0,
         });
         assert_eq!(
-            telemetry.prometheus(),
+            telemetry.prometheus(&[]),
             "# TYPE east_1_raft_apply counter\neast_1_raft_apply 1\n"
         );
     }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_core::Stream;
@@ -14,6 +15,7 @@ use crate::diagnosis::{ClusterSurvey, GossipFacts};
 use crate::id::Name;
 use crate::problem_report::AgentProblems;
 use crate::rpc::{Reply, Request, RpcError, RpcResult};
+use crate::timeline::ServiceCounts;
 
 /// A boxed future, the return type of the traits `Backend` and `Membership`. Dropping it cancels
 /// the operation.
@@ -67,6 +69,12 @@ pub trait BackendControl: Send + Sync + 'static {
     /// Returns the facts that this server has without asking another one, or `None` on a client. They are
     /// not filtered for any token.
     fn own_survey(&self) -> BoxFuture<'static, Option<(ClusterSurvey, GossipFacts)>> {
+        Box::pin(async { None })
+    }
+
+    /// Returns the numbers of instances of all services, if this is the leader. The services with the
+    /// smallest share of healthy instances come first.
+    fn service_counts(&self) -> BoxFuture<'static, Option<Arc<[ServiceCounts]>>> {
         Box::pin(async { None })
     }
 

@@ -34,6 +34,7 @@
 //! | [`range`] | transactions on ranges of keys, with etcd's rules |
 //! | [`znode`] | ZooKeeper's znodes and sessions: their command, requests, ACLs and events |
 //! | [`history`] | reads of recent changes, and the settings for keeping them |
+//! | [`timeline`] | what has happened to instances, nodes and locks, and why |
 //! | [`undo`] | taking back changes of keys, deletions of namespaces, and restores |
 //! | [`query`] | requests to write and run prepared queries |
 //! | [`diagnosis`] | the facts that `muster doctor` judges |
@@ -68,6 +69,7 @@ pub mod range;
 pub mod row;
 pub mod rpc;
 pub mod text;
+pub mod timeline;
 pub mod traffic;
 pub mod txn;
 pub mod undo;

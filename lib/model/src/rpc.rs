@@ -23,6 +23,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::acl::{AclRead, AclWrite};
 use crate::appconfig::AppOp;
+use crate::catalog::agent_action::AgentAction;
 use crate::catalog::delta::ListVersion;
 use crate::catalog::summary::SummaryScope;
 use crate::client_lease::LeaseOp;
@@ -41,6 +42,7 @@ use crate::row::{
     AutopilotV1, CheckV1, NameMap, NodeCoordinateV1, NodeV1, ServiceCheckRefV1, ServiceV1,
     SessionBehavior, SessionV1,
 };
+use crate::timeline::TimelineRead;
 use crate::traffic::TrafficOp;
 use crate::txn::TxnOpV1;
 use crate::undo::UndoOp;
@@ -405,6 +407,11 @@ pub enum Op {
     KvExport { prefix: Bytes },
     /// Lists or takes back changes.
     Undo(Box<UndoOp>),
+    /// Reads what has happened to instances, nodes and locks. Never blocks.
+    Timeline(Box<TimelineRead>),
+    /// Only inside `AgentWrites`: reports an action for the audit log, and gives the write that it
+    /// [explains](AgentAction::explains) its cause. Needs `node:write` on the agent's node.
+    AgentAction(Box<AgentAction>),
 }
 
 /// The content of a variant that no release sends any more, so it has no values. The variant stays,

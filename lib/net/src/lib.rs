@@ -86,6 +86,7 @@ pub use message::{
 pub use policy::{KeySettings, PeerPolicy};
 pub use pool::Pool;
 pub use problems::{HANDSHAKE, OLD_MEMBERS, PLAIN_MEMBERS, REPLACED_HISTORY, node_problems};
+pub use releases::servers_have_release;
 pub use retry_pause::retry_pause;
 pub use socket::listen;
 

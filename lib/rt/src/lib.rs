@@ -11,6 +11,7 @@
 //! - limits for open connections ([`ConnectionLimit`]), rates of requests ([`RateLimit`]) and open
 //!   files ([`raise_open_files`]),
 //! - pauses between retries ([`Backoff`]), and the list of work that fails ([`problems`]),
+//! - a limit for lines in the log ([`LogLimiter`]),
 //! - caches ([`BoundedCache`]),
 //! - a limit for wrong passwords ([`AttemptLimit`]),
 //! - requests that several callers share ([`SharedRequests`]),
@@ -35,6 +36,7 @@ mod fatal;
 #[cfg(feature = "sim")]
 pub mod host;
 mod large_work;
+mod log_limiter;
 mod memory_gauge;
 mod mutex;
 pub mod net;
@@ -62,6 +64,7 @@ pub use clock::{Clock, millis};
 pub use connection_limit::{ConnectionLimit, ConnectionPermit, TooManyConnections};
 pub use fatal::{fatal, fatal_on_panic, panic_as_error};
 pub use large_work::{large_work, large_work_in_place};
+pub use log_limiter::{LogLimiter, LogSummary};
 pub use memory_gauge::MemoryGauge;
 pub use mutex::lock;
 pub use only_when_woken::only_when_woken;

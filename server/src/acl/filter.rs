@@ -149,6 +149,11 @@ pub(crate) fn filter(
         Body::ListDelta(delta) if matches!(delta.rows, ListRows::Children(_)) => false,
         // The keys are filtered while they are sent.
         Body::KvExport(_) => false,
+        // The events were filtered while they were read, because the counts depend on that.
+        Body::Timeline(timeline) => {
+            timeline.is_filtered &= !subject.is_anonymous();
+            timeline.is_filtered
+        }
         // `UndoCaller` has checked each part.
         Body::Undo(_) => false,
         // Only the agent of the node may ask, and it must see all that it has registered.

@@ -42,6 +42,13 @@ pub(crate) struct TokenHolder {
 }
 
 impl TokenHolder {
+    /// Returns [`Self::user`] of the token with this accessor id, unless it is gone or has no name.
+    pub(crate) fn name_of(state: &state::State, accessor: &str) -> Option<Name> {
+        let tables = state.acl();
+        let token = tables.token(accessor.parse().ok()?)?;
+        Some(Self::of(&token, &tables).user).filter(|name| !name.is_empty())
+    }
+
     pub(crate) fn of(token: &AclTokenV1, tables: &AclTables) -> Self {
         let user = match tables.user_of(token.accessor) {
             Some(user) => Name::clone(&user.name),

@@ -13,12 +13,14 @@
 //! | `clients` | the same for client leases, and the instances of Nacos and Eureka |
 //! | `connect` | the same for the certificate authority and intentions |
 //! | `znodes` | the same for znodes and ZooKeeper's sessions |
+//! | `maintenance` | the same for drains, and for the actions that agents report |
 //! | `result` | how a request has ended |
 
 mod appconfig;
 mod clients;
 mod connect;
 mod etcd_auth;
+mod maintenance;
 mod operation;
 mod ranges;
 mod result;
@@ -28,7 +30,8 @@ mod znodes;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::rpc::{Body, Op, Reply, Request, RpcError};
+use model::catalog::agent_action::AgentAction;
+use model::rpc::{Body, ClientProtocol, Op, Reply, Request, RpcError};
 use model::text::date::rfc3339_millis;
 use model::znode::{ZnodeOp, ZnodeReply};
 use model::{LogIndex, Name};
@@ -86,7 +89,8 @@ impl AuditLine {
     ) -> Self {
         let parts = clients::describe_each(request, state);
         let (operation, mut objects) = if parts.is_empty() {
-            operation::describe(&request.op)
+            maintenance::describe_drain(&request.op)
+                .unwrap_or_else(|| operation::describe(&request.op))
         } else {
             AuditedOperation::default()
         };
@@ -107,6 +111,33 @@ impl AuditLine {
             trace_id: request.trace_id.to_string(),
         };
         Self { sink: Some(sink), fields, parts, entry: LogIndex::ZERO }
+    }
+
+    /// Opens the line of something that the agent of `node` has done for a client.
+    pub(crate) fn of_action(
+        sink: Arc<dyn AuditSink>,
+        action: &AgentAction,
+        namespace: &str,
+        node: &Name,
+        now_ms: u64,
+    ) -> Self {
+        let (operation, objects) = maintenance::describe_action(action, node);
+        let fields = AuditFields {
+            time: rfc3339_millis(now_ms),
+            accessor: None,
+            user: None,
+            protocol: ClientProtocol::HTTP.name(),
+            client: action.client,
+            node: Some(Name::clone(node)),
+            namespace: operation::shortened(namespace.as_bytes()),
+            operation,
+            objects,
+            result: AuditResult::Ok,
+            index: None,
+            reason: None,
+            trace_id: action.trace_id.to_string(),
+        };
+        Self { sink: Some(sink), fields, parts: Vec::new(), entry: LogIndex::ZERO }
     }
 
     /// Names the token of the request, unless the line has one already.
@@ -161,7 +192,9 @@ impl AuditLine {
         match body {
             Ok(Body::Batch(results)) if !self.parts.is_empty() => {
                 for (part, result) in std::mem::take(&mut self.parts).into_iter().zip(results) {
-                    if part.0.0 != clients::HEARTBEAT {
+                    // An action that was accepted has its own line.
+                    let is_accepted = part.0.0 == operation::AGENT_REPORT && result.is_ok();
+                    if part.0.0 != clients::HEARTBEAT && !is_accepted {
                         self.line_for(part).set_result(result.as_ref());
                     }
                 }

@@ -19,6 +19,9 @@ use crate::acl::HIDDEN;
 /// Maximum number of bytes of a name that a line shows.
 const NAME_BYTES_MAX: usize = 1_024;
 
+/// The operation of an agent that reports an action.
+pub(super) const AGENT_REPORT: &str = "agent.report";
+
 /// The name of an operation, and its objects.
 pub(super) type AuditedOperation = (&'static str, Vec<String>);
 
@@ -26,7 +29,7 @@ pub(super) type AuditedOperation = (&'static str, Vec<String>);
 /// all the time get one only if they are refused: results of checks, coordinates and renewals.
 pub(crate) fn is_audited_write(op: &Op) -> bool {
     match op {
-        Op::CoordinateUpdate(_) => false,
+        Op::CoordinateUpdate(_) | Op::AgentAction(_) => false,
         op if op.is_renewal() => false,
         Op::AgentWrites { ops, .. } => ops.iter().any(|op| match op {
             Op::Register(registration) => !registration.services.is_empty(),
@@ -92,6 +95,7 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         | Op::CatalogHealth
         | Op::CatalogSummary(_)
         | Op::NodeCopies { .. }
+        | Op::Timeline(_)
         | Op::Coordinates => ("catalog.read", Vec::new()),
         Op::RetiredBatch(never) | Op::RetiredInstanceDelta(never) => match *never {},
         Op::Nearest { op, .. } | Op::AtIndex { op, .. } => describe(op),
@@ -107,7 +111,11 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         Op::DeregisterEverywhere { node, service_id } => {
             ("catalog.deregister", vec![object("node", &**node), object("service", &**service_id)])
         }
-        Op::AgentWrites { ops, .. } => combine("catalog.sync", ops.iter().map(describe)),
+        Op::AgentWrites { ops, .. } => {
+            let writes = ops.iter().filter(|op| !matches!(op, Op::AgentAction(_)));
+            combine("catalog.sync", writes.map(describe))
+        }
+        Op::AgentAction(_) => (AGENT_REPORT, Vec::new()),
         Op::CoordinateUpdate(update) => ("coordinate.update", node(&update.row.node)),
         Op::Znode(op) => super::znodes::describe(op),
         Op::ClientLease(op) => clients::describe_lease(op),

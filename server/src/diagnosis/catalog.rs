@@ -16,30 +16,47 @@ use model::instance::owners::is_kept;
 use model::row::{CheckV1, NameMap, SERF_HEALTH, Status};
 use model::rpc::{Body, Instance, Op};
 use model::text::case;
+use model::timeline::{HealthV1, ServiceCounts};
 use model::{DEFAULT_NAMESPACE, Name};
 use state::State;
 
 use crate::acl::AclSubject;
+
+/// Time in milliseconds for which a service without instances is still counted.
+const VANISHED_MS: u64 = 60 * 60 * 1_000;
 
 /// For each namespace, all instances of each service that has one that is not passing. It is the
 /// same for all tokens, so that they can share one pass over the catalog.
 pub(crate) struct UnhealthyServices {
     namespaces: Vec<(Name, Vec<Arc<[Instance]>>)>,
     orphaned_syncs: Vec<Name>,
+    /// All services, first those with the smallest share of healthy instances.
+    pub(crate) counts: Arc<[ServiceCounts]>,
 }
 
 impl UnhealthyServices {
-    /// Visits all instances.
-    pub(crate) fn find(state: &State) -> Self {
+    /// Visits all instances. `now_ms` is the Unix time in milliseconds.
+    pub(crate) fn find(state: &State, now_ms: u64) -> Self {
+        let mut counts = Vec::new();
         let in_namespace = |namespace: &Name| {
-            let mut seen = BTreeSet::new();
-            let names = state.service_names(namespace).filter(|it| seen.insert(it.to_lowercase()));
-            let lists = names.filter_map(|name| instances(state, namespace, name));
-            let unhealthy = lists.filter(|all| all.iter().any(|it| worst(it) != Status::Passing));
-            (Name::clone(namespace), unhealthy.collect())
+            let (mut seen, mut unhealthy) = (BTreeSet::new(), Vec::new());
+            for name in state.service_names(namespace).filter(|it| seen.insert(it.to_lowercase())) {
+                let Some(all) = instances(state, namespace, name) else { continue };
+                counts.push(count(namespace, name, &all));
+                unhealthy.extend(all.iter().any(|it| worst(it) != Status::Passing).then_some(all));
+            }
+            let vanished = state.vanished_services(namespace, now_ms.saturating_sub(VANISHED_MS));
+            counts.extend(vanished.iter().map(|name| count(namespace, name, &[])));
+            (Name::clone(namespace), unhealthy)
         };
         let namespaces = namespaces(state).iter().map(in_namespace).collect();
-        Self { namespaces, orphaned_syncs: orphaned_syncs(state) }
+
+        // Finished jobs vanish all day, and must not displace the services whose instances fail.
+        counts.sort_by_key(|service| match service.healthy_and_all() {
+            (_, 0) => 500,
+            (healthy, all) => u64::from(healthy) * 1_000 / u64::from(all),
+        });
+        Self { namespaces, orphaned_syncs: orphaned_syncs(state), counts: counts.into() }
     }
 
     /// Returns a survey that has only what the token may read of the catalog.
@@ -60,9 +77,10 @@ impl UnhealthyServices {
                 }
                 // An operator has taken the others out on purpose.
                 let wanted = visible.iter().filter(|it| !in_maintenance(it)).map(|it| worst(it));
+                let is_mostly_drained = wanted.clone().count() * 2 < visible.len();
                 match (wanted.clone().min(), wanted.max()) {
                     (Some(Status::Critical), _) => health.down.add(name),
-                    (_, Some(Status::Passing)) => {}
+                    (_, Some(Status::Passing)) if !is_mostly_drained => {}
                     _ => health.degraded.add(name),
                 }
             }
@@ -137,6 +155,14 @@ pub(crate) fn blocked_nodes(
     });
     let pairs = blocked.map(|it| (Name::clone(&it.name), it.address.to_string().into()));
     pairs.take(LISTED_MAX).collect()
+}
+
+fn count(namespace: &Name, service: &Name, instances: &[Instance]) -> ServiceCounts {
+    let mut by_health = [0; HealthV1::ALL.len()];
+    for instance in instances {
+        by_health[HealthV1::of(instance.checks.iter().map(|check| &**check)) as usize] += 1;
+    }
+    ServiceCounts { namespace: Name::clone(namespace), service: Name::clone(service), by_health }
 }
 
 fn namespaces(state: &State) -> BTreeSet<Name> {

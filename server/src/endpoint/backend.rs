@@ -8,6 +8,7 @@ use model::backend::{Backend, BackendControl, BoxFuture, ByteStream, ServerLinkS
 use model::diagnosis::{ClusterSurvey, GossipFacts};
 use model::problem_report::AgentProblems;
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
+use model::timeline::ServiceCounts;
 use model::{Name, NodeId};
 use net::{OpenWriteGuard, RetryLedger};
 use tokio::time::timeout;
@@ -152,6 +153,11 @@ impl BackendControl for LocalBackend {
     fn own_survey(&self) -> BoxFuture<'static, Option<(ClusterSurvey, GossipFacts)>> {
         let endpoint = Arc::clone(&self.0.endpoint);
         Box::pin(async move { endpoint.own_survey().await.ok() })
+    }
+
+    fn service_counts(&self) -> BoxFuture<'static, Option<Arc<[ServiceCounts]>>> {
+        let endpoint = Arc::clone(&self.0.endpoint);
+        Box::pin(async move { endpoint.service_counts().await })
     }
 
     fn agent_problems(&self) -> Option<AgentProblems> {

@@ -156,6 +156,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         | Op::LockQueue { .. }
         | Op::Namespaces { .. }
         | Op::NodeCopies { .. }
+        | Op::Timeline(_)
         | Op::ConnectRoots => OpRule::read(),
         // Agents ask for the permissions of their clients' tokens. Without a response, they would
         // use old permissions or the default policy.
@@ -272,7 +273,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::Txn(_) => OpRule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
         // contain operations that have no further effect when repeated.
-        Op::RetiredBatch(_) | Op::AgentWrites { .. } => OpRule {
+        Op::RetiredBatch(_) | Op::AgentWrites { .. } | Op::AgentAction(_) => OpRule {
             class: RequestClass::Agent,
             again: RetryPolicy::Harmless,
             kind: RequestKind::AgentWrite,
@@ -336,7 +337,8 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         // The permission for a write depends on the content of the entry.
         Op::ConfigEntryRead(_) | Op::ConfigEntryWrite(_) => RequiredPermission::ValidToken,
         // Each operation inside these is authorised separately and has its own error.
-        Op::Txn(_) | Op::AgentWrites { .. } => RequiredPermission::ValidToken,
+        Op::Txn(_) | Op::AgentWrites { .. } | Op::AgentAction(_) => RequiredPermission::ValidToken,
+        Op::Timeline(_) => RequiredPermission::ValidToken,
         // These depend on what belongs to a lease, and are checked with `ClientPermissions`.
         Op::ClientLease(_) | Op::ClientInstances(_) => RequiredPermission::ValidToken,
         Op::Znode(op) if matches!(**op, ZnodeOp::Import(_)) => {
@@ -524,5 +526,6 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::AppConfig(_)
             | Op::EtcdAuth(_)
             | Op::Undo(_)
+            | Op::Timeline(_)
     )
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::command::{Command, LeaseCommandV1};
+use model::timeline::duty;
 use model::{LeaseId, Name, SessionId};
 use state::{State, Table, WatchKey};
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -40,7 +41,7 @@ trait ExpiringId: RenewableId + Display {
 
 impl ExpiringId for SessionId {
     const KIND: &'static str = "session";
-    const DUTY: &'static str = "session-ttl";
+    const DUTY: &'static str = duty::SESSION_TTL;
     const TABLE: Table = Table::Sessions;
 
     fn timers(duties: &LeaderState) -> &TtlTimers<Self> {
@@ -62,7 +63,7 @@ impl ExpiringId for SessionId {
 
 impl ExpiringId for LeaseId {
     const KIND: &'static str = "catalog lease";
-    const DUTY: &'static str = "lease-ttl";
+    const DUTY: &'static str = duty::LEASE_TTL;
     const TABLE: Table = Table::Leases;
 
     fn timers(duties: &LeaderState) -> &TtlTimers<Self> {

@@ -16,6 +16,7 @@
 //! | `catalog`, `absence`, `failed_node`, `unknown_nodes`, `reconcile` | registers gossip's members in the catalog |
 //! | `blocked_gossip/` | keeps the services of a node in use while a firewall blocks only its gossip |
 //! | `drain_notices` | tells agents about requests for their maintenance mode |
+//! | `event_log` | logs lost locks, and the checks that have no agent |
 //! | `probing` | tests whether ports accept connections |
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
@@ -38,6 +39,7 @@ mod connect;
 mod coordinates;
 mod copy_rounds;
 mod drain_notices;
+mod event_log;
 mod expiry;
 mod failed_node;
 mod instance_checks;
@@ -302,6 +304,7 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     tasks.spawn_until_stop("znode services", znodes::mirror(context.clone()));
     tasks.spawn_until_stop("lock queue", lock_queue::run(context.clone()));
     tasks.spawn_until_stop("member reconcile", reconcile::run(context.clone()));
+    tasks.spawn_until_stop("event log", event_log::run(context.clone()));
     tasks.spawn_until_stop("drain notices", drain_notices::run(context.clone()));
     tasks.spawn_until_stop("autopilot seed", autopilot::seed(context.clone()));
     tasks.spawn_until_stop("certificate authority", connect::run(context.clone()));

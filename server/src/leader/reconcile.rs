@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use model::command::{CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, RegisterV1};
 use model::rpc::{Op, RpcError};
+use model::timeline::duty;
 use model::txn::TxnOpV1;
 use model::{Name, NodeId};
 use state::watch_keys;
@@ -118,7 +119,7 @@ pub(super) async fn run(context: LeaderContext) {
 async fn propose(context: &LeaderContext, namespace: Name, command: Command) -> bool {
     let what = describe(&command);
     let is_conditional = matches!(command, Command::TxnV1(_) | Command::NodeWriteV1(_));
-    match context.propose_in(namespace, "reconcile", command).await {
+    match context.propose_in(namespace, duty::RECONCILE, command).await {
         Ok(index) => {
             tracing::debug!(change = %what, %index, "catalog updated from gossip");
             true

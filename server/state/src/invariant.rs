@@ -15,6 +15,7 @@ impl State {
     pub fn verify(&self) -> Result<(), String> {
         self.retries.verify()?;
         self.undo.verify()?;
+        self.timeline.verify()?;
         if self.acl_bootstrap > self.applied {
             return Err(format!("the ACL bootstrap at {} is not applied yet", self.acl_bootstrap));
         }

@@ -21,6 +21,7 @@
 //! | [`watch`] | registry of blocking reads; the cost of a write depends on the reads it wakes |
 //! | [`snapshot`] | writes the state as sorted blocks and reads it back |
 //! | [`stage`] | receives a restore in pieces before it replaces the state |
+//! | `timeline` | what has happened to instances, nodes and locks |
 //! | `undo` | the recent changes of all keys, and the entries that have an undo file |
 //! | `versions` | the state versions at which the effect of a command has changed |
 //! | `invariant` | checks that the state is consistent ([`State::verify`]) |
@@ -49,6 +50,7 @@ mod state;
 mod table;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod txn;
 mod undo;
 mod versions;

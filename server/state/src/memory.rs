@@ -22,7 +22,7 @@ const CATALOG_CHANGE_BYTES: usize = 190;
 impl State {
     /// Returns the names of groups of tables, each with its estimated bytes in all namespaces. Takes the
     /// same time for small and large tables.
-    pub fn memory(&self) -> [(&'static str, usize); 8] {
+    pub fn memory(&self) -> [(&'static str, usize); 9] {
         let sum = |bytes: fn(&Space) -> usize| self.spaces.values().map(|it| bytes(it)).sum();
         [
             ("catalog", sum(catalog_bytes)),
@@ -31,6 +31,7 @@ impl State {
             ("znodes", sum(|it| it.znodes.totals().bytes as usize)),
             ("tokens", sum(|it| it.acl.tokens.count() * TOKEN_BYTES)),
             ("history", sum(history_bytes)),
+            ("timeline", self.timeline.bytes() as usize),
             ("deleted_keys", sum(|it| it.tombstones.count() * TOMBSTONE_BYTES)),
             ("registration_times", sum(|it| it.clients.versions.count() * VERSION_BYTES)),
         ]

@@ -23,10 +23,11 @@ use crate::table::{
     EtcdAuthTables, History, Kv, Leases, LockDelays, LockWaiters, NodeCopyMarks, Nodes,
     PreparedQueries, RemovedServices, Services, Sessions, Tombstones, TrafficTable, ZnodeTree,
 };
+use crate::timeline::TimelineLogs;
+use crate::undo::{LostData, UndoRecords};
 
 /// Maximum number of configured secrets that the state remembers. A further one replaces the oldest.
 pub(crate) const CONFIGURED_SECRETS_MAX: usize = 256;
-use crate::undo::{LostData, UndoRecords};
 
 /// Sizes of some tables, over all namespaces.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -73,6 +74,7 @@ pub struct State {
     /// The restore in progress.
     pub(crate) stage: Option<Arc<StagedRestore>>,
     pub(crate) undo: Arc<UndoRecords>,
+    pub(crate) timeline: Arc<TimelineLogs>,
     /// See [`State::take_lost_data`]. It is not replicated.
     pub(crate) lost_data: Vec<(UndoEventV1, LostData)>,
 }

@@ -38,5 +38,7 @@ pub(crate) const ADDRESS_DRAINS: u32 = 13;
 pub(crate) const STATUS_KEEPS_DRAIN: u32 = 13;
 /// Changes of keys, deletions of namespaces and restores are recorded for undo.
 pub(crate) const UNDO: u32 = 13;
+/// Changes of instances and nodes, and lost locks, are recorded in the timeline.
+pub(crate) const TIMELINE: u32 = 13;
 /// Users have sign-ins, which end with their password.
 pub(crate) const SIGN_INS: u32 = 13;

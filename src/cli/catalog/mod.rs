@@ -1,5 +1,6 @@
-//! `catalog`: lists datacenters, nodes, services and their instances.
+//! `catalog`: lists datacenters, nodes, services and their instances, and what has happened to them.
 
+mod history;
 pub(super) mod instances;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +30,8 @@ static SERVICES: &[Flag] = &[
 /// Spaces between the columns of names and tags, as Consul prints them.
 const TAGS_GAP: usize = 6;
 
-pub(super) const COMMANDS: [Command; 4] = [
+pub(super) const COMMANDS: [Command; 5] = [
+    history::COMMAND,
     instances::COMMAND,
     Command {
         name: "catalog datacenters",

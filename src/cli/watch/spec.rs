@@ -136,7 +136,7 @@ impl WatchSpec {
     }
 
     /// Returns whether this is a watch of the releases of configuration files.
-    pub(super) fn is_of_releases(&self) -> bool {
+    pub fn is_of_releases(&self) -> bool {
         self.shape == Shape::Releases
     }
 

@@ -34,6 +34,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/namespaces", "", ""),
     ("DELETE /v1/namespace/<name>", "team$n", ""),
     ("GET /v1/catalog/datacenters", "", ""),
+    ("GET /v1/catalog/history", "?service=db", ""),
     ("GET /v1/catalog/nodes", "", ""),
     ("GET /v1/catalog/services", "", ""),
     ("GET /v1/catalog/service/<service>", "db", ""),

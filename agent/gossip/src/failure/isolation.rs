@@ -107,6 +107,7 @@ impl FailureDetector {
             self.restart_checks(ctx);
         }
         (self.answered, self.unanswered_tests) = (ctx.now, 0);
+        self.stream_only.clear();
     }
 
     /// Compares member tables with a random member while nothing arrives. If all members have restarted

@@ -22,7 +22,7 @@ mod refusal;
 pub(crate) mod stream_ping;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::NodeId;
@@ -54,6 +54,8 @@ pub(crate) struct FailureDetector {
     answered: Duration,
     /// Number of tests since that answer.
     unanswered_tests: u32,
+    /// Some of the members that have answered only over streams since the last answer in a datagram.
+    stream_only: BTreeSet<NodeId>,
     /// When the log last warned that a member answers only over streams.
     warned: Option<Duration>,
     /// When we last compared member tables with a member that answers only over streams.
@@ -74,6 +76,7 @@ impl FailureDetector {
             tested: now,
             answered: now,
             unanswered_tests: 0,
+            stream_only: BTreeSet::new(),
             warned: None,
             compared: None,
         }

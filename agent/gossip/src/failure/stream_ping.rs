@@ -21,6 +21,8 @@ pub(crate) const PING_MAX: usize = 64;
 const WARN_EVERY: Duration = Duration::from_secs(600);
 /// Minimum time between two exchanges of member tables with members that datagrams do not reach.
 const COMPARE_EVERY: Duration = Duration::from_secs(30);
+/// Number of members that must answer only over streams before this node takes itself for the cause.
+const STREAM_ONLY_MEMBERS: usize = 3;
 
 /// Sends a ping to this member over TCP. The ping consists of the cluster's label, a hash that
 /// identifies the receiver, and the question "are you alive?" in the same format as in a datagram.
@@ -91,6 +93,18 @@ impl FailureDetector {
         // member.
         let alive = Update::new(id, incarnation, State::Alive);
         ctx.apply_admitted(vec![alive], true);
+
+        // Only an answer in a datagram empties this list.
+        let mut stream_only = std::mem::take(&mut self.stream_only);
         self.on_answer_of(ctx, node);
+        if silent && stream_only.len() < STREAM_ONLY_MEMBERS {
+            stream_only.insert(*node);
+        }
+        self.stream_only = stream_only;
+    }
+
+    /// Whether this node's datagrams get lost on their way out: members answer it, but only over streams.
+    pub(crate) fn is_mute(&self, ctx: &CoreContext) -> bool {
+        self.stream_only.len() >= ctx.others().clamp(1, STREAM_ONLY_MEMBERS)
     }
 }

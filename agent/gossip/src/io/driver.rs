@@ -584,6 +584,8 @@ impl Driver {
         }
         let is_deaf = self.core.failure.is_deaf(&self.core.context, self.now());
         self.link.is_deaf.send_if_modified(|known| std::mem::replace(known, is_deaf) != is_deaf);
+        let is_mute = self.core.failure.is_mute(&self.core.context);
+        self.link.is_mute.store(is_mute, std::sync::atomic::Ordering::Relaxed);
         self.renew_stats();
     }
 

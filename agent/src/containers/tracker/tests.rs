@@ -76,7 +76,11 @@ async fn health_is_a_check_and_a_pause_is_maintenance() {
     assert_eq!(&*tracker.local.checks()[0].output, "The container is unhealthy.\nno database");
     inspect(&mut tracker, 1, &env, state("none", true));
     assert_eq!(checks(&tracker), ["_service_maintenance:web:paused critical"]);
-    tracker.local.set_maintenance(Some("web"), Some("repair"), "").await.expect("it exists");
+    tracker
+        .local
+        .set_maintenance(Some("web"), Some("repair"), &Default::default())
+        .await
+        .expect("it exists");
     inspect(&mut tracker, 1, &env, state("none", false));
     assert_eq!(checks(&tracker), ["_service_maintenance:web critical"]);
     inspect(&mut tracker, 1, &env, json!({"Running": true, "Restarting": true}));

@@ -58,6 +58,7 @@ mod session;
 mod snapshot;
 mod status;
 mod stream;
+mod timeline;
 mod traffic;
 mod txn;
 mod ui;
@@ -105,6 +106,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         namespaced(session::routes()),
         snapshot::routes(),
         undo::routes(),
+        timeline::routes(),
         in_any_namespace(status::routes()),
         namespaced(stream::routes()),
         namespaced(traffic::routes()),

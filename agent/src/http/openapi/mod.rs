@@ -40,6 +40,7 @@ const FILES: &[&str] = &[
     include_str!("families/templates.txt"),
     include_str!("families/containers.txt"),
     include_str!("families/operator.txt"),
+    include_str!("families/timeline.txt"),
     include_str!("families/undo.txt"),
     include_str!("families/doctor.txt"),
     include_str!("families/acl.txt"),

@@ -96,7 +96,7 @@ async fn a_registration_is_in_the_catalog_when_it_returns() {
     fixture.local.ttl_update("service:web-1", Status::Passing, "fine").await.expect("a TTL check");
     fixture.local.sync_now().await;
     assert_eq!(fixture.servers.status_of("service:web-1"), Some(Status::Passing));
-    fixture.local.remove_service("web-1").await.expect("known");
+    fixture.local.remove_service("web-1", &Default::default()).await.expect("known");
     fixture.local.sync_now().await;
     assert!(fixture.servers.catalog().services.is_empty());
     assert!(fixture.servers.catalog().checks.is_empty());
@@ -247,7 +247,7 @@ async fn changed_output_is_pushed_later() {
 async fn checks_of_an_earlier_registration_are_kept_or_replaced() {
     let fixture = LocalFixture::new(&fake::config(), true).await;
     fixture.service(&json!({"Name": "web", "Check": {"TTL": "10s", "Status": "passing"}})).await;
-    fixture.local.set_maintenance(Some("web"), Some(""), "").await.expect("known");
+    fixture.local.set_maintenance(Some("web"), Some(""), &Default::default()).await.expect("known");
     fixture
         .service(&json!({"Name": "web", "Checks": [{"TTL": "10s"}, {"CheckID": "b", "TTL": "9s"}]}))
         .await;
@@ -266,19 +266,30 @@ async fn checks_of_an_earlier_registration_are_kept_or_replaced() {
 #[tokio::test(start_paused = true)]
 async fn maintenance_keeps_its_first_reason() {
     let fixture = LocalFixture::new(&fake::config(), true).await;
-    let unknown =
-        fixture.local.set_maintenance(Some("x"), Some("y"), "").await.expect_err("unknown");
+    let unknown = fixture
+        .local
+        .set_maintenance(Some("x"), Some("y"), &Default::default())
+        .await
+        .expect_err("unknown");
     assert_eq!(
         unknown.to_string(),
         "Unknown service ID \"x\". Ensure that the service ID is passed, not the service name."
     );
-    fixture.local.set_maintenance(None, Some("disk"), "").await.expect("always there");
-    fixture.local.set_maintenance(None, Some("fan"), "").await.expect("always there");
+    fixture
+        .local
+        .set_maintenance(None, Some("disk"), &Default::default())
+        .await
+        .expect("always there");
+    fixture
+        .local
+        .set_maintenance(None, Some("fan"), &Default::default())
+        .await
+        .expect("always there");
     let check = fixture.local.check("_node_maintenance").expect("there");
     assert_eq!((&*check.notes, &*check.kind), ("disk", "maintenance"));
     assert_eq!((&*check.name, check.status), ("Node Maintenance Mode", Status::Critical));
-    fixture.local.set_maintenance(None, None, "").await.expect("always there");
-    fixture.local.set_maintenance(None, None, "").await.expect("idempotent");
+    fixture.local.set_maintenance(None, None, &Default::default()).await.expect("always there");
+    fixture.local.set_maintenance(None, None, &Default::default()).await.expect("idempotent");
     assert!(fixture.local.checks().is_empty());
     fixture.stop().await;
 }
@@ -360,7 +371,7 @@ async fn registrations_over_http_survive_a_restart() {
         .service(&json!({"Name": "web", "Tags": ["a"], "Checks": [{"TTL": "1h"}, {"TTL": "1h"}]}))
         .await;
     fixture.service(&json!({"Name": "gone"})).await;
-    fixture.local.remove_service("gone").await.expect("known");
+    fixture.local.remove_service("gone", &Default::default()).await.expect("known");
     fixture.check(&json!({"Name": "alone", "TTL": "1h", "Status": "passing"})).await;
     fixture.local.ttl_update("service:web:1", Status::Passing, "up").await.expect("a TTL check");
     fixture
@@ -368,7 +379,11 @@ async fn registrations_over_http_survive_a_restart() {
         .ttl_update("service:web:2", Status::Critical, "later")
         .await
         .expect("a TTL check");
-    fixture.local.set_maintenance(Some("web"), Some("disk"), "").await.expect("known");
+    fixture
+        .local
+        .set_maintenance(Some("web"), Some("disk"), &Default::default())
+        .await
+        .expect("known");
     fixture.stop().await;
 
     let fixture = LocalFixture::new(&config, true).await;
@@ -569,7 +584,11 @@ async fn maintenance_and_checks_of_a_service_in_a_file_survive_a_restart() {
         ..fake::config()
     };
     let fixture = LocalFixture::new(&config, true).await;
-    fixture.local.set_maintenance(Some("web"), Some("upgrade"), "").await.expect("known");
+    fixture
+        .local
+        .set_maintenance(Some("web"), Some("upgrade"), &Default::default())
+        .await
+        .expect("known");
     fixture.check(&json!({"Name": "extra", "ServiceID": "web", "TTL": "1h"})).await;
     fixture.local.ttl_update("extra", Status::Passing, "up").await.expect("a TTL check");
     fixture.local.ttl_update("service:web", Status::Warning, "hm").await.expect("a TTL check");
@@ -754,7 +773,7 @@ async fn changes_without_servers_are_pushed_after_a_restart() {
     let servers = Arc::clone(&fixture.servers);
     servers.until("web", |catalog| catalog.services.contains_key("web")).await;
     servers.set_up(false);
-    fixture.local.remove_service("gone").await.expect("known");
+    fixture.local.remove_service("gone", &Default::default()).await.expect("known");
     fixture.service(&json!({"Name": "new"})).await;
     fixture.local.ttl_update("service:web", Status::Passing, "fine").await.expect("a TTL check");
     fixture.stop().await;

@@ -10,10 +10,12 @@ use model::catalog::node_copy::is_copied_check;
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::{ErrorCause, Op, Registration, RpcError};
 use model::text::case::fold;
+use model::timeline::CauseV1;
 use model::{Name, wire};
 
 use super::unsynced::{CatalogRemoval, SyncTarget, UnsyncedChange};
 use crate::definition::Probe;
+use crate::local::activity::own_removal;
 use crate::local::entry::{CheckEntry, DefinitionSource, ServiceEntry};
 use crate::local::state::LocalState;
 
@@ -166,6 +168,7 @@ impl LocalState {
                         service = %remote.id,
                         "removing a service from the catalog, because this agent does not have it; \
                          register the services of this node at /v1/agent/service/register");
+                    self.activity.report(own_removal(&remote.id, CauseV1::UnknownToAgent));
                 }
                 self.remove_stray(target, &remote.id, None);
                 continue;

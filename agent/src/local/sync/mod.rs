@@ -9,10 +9,12 @@
 //! | `node_checks` | keeps a new service out of use while a check of its node fails (no I/O) |
 //! | `refused_checks` | reports the health of checks whose tokens the servers refuse (no I/O) |
 //! | `requests` | confirms requests for maintenance mode before each comparison |
+//! | `actions` | tells the leader who has asked for removals and drains |
 //! | `copy` | reads the catalog for a namespace other than `default` |
 //! | `everywhere` | services that a client has deregistered everywhere |
 //! | `schedule` | schedule of full comparisons and retries (no I/O) |
 
+mod actions;
 mod copy;
 pub(super) mod diff;
 pub(super) mod everywhere;
@@ -118,6 +120,7 @@ impl CatalogSyncer {
             let link = self.look_at_link();
             self.round().await;
             local.end_attempt_at_commands();
+            local.log_activity(&mut local.state());
             if local.state().is_closed {
                 return;
             }
@@ -284,6 +287,7 @@ impl CatalogSyncer {
                     tracing::warn!(namespace = self.local.logged_namespace(), %error,
                         "cannot report the health of checks with the agent's token; retrying");
                 }
+                self.report_actions().await?;
                 return first_error.map_or(Ok(permitted), Err);
             }
             let results = self.send(&pushes).await?;
@@ -422,12 +426,8 @@ impl CatalogSyncer {
     async fn write(&self, pushes: &[CatalogPush]) -> Result<Vec<Result<(), RpcError>>, RpcError> {
         let token = pushes.first().map_or("", |push| push.token.as_str());
         let ops: Vec<Op> = pushes.iter().map(|push| push.op.clone()).collect();
-        match self.ask(Op::AgentWrites { id: self.node_id, ops }, token).await? {
-            Body::Batch(results) if results.len() == pushes.len() => {
-                Ok(results.into_iter().map(|result| result.map(|_| ())).collect())
-            }
-            _ => Err(RpcError::unexpected_reply()),
-        }
+        let results = self.write_with_actions(ops, token).await?;
+        Ok(results.into_iter().map(|result| result.map(drop)).collect())
     }
 
     async fn ask(&self, op: Op, token: &str) -> Result<Body, RpcError> {

@@ -15,6 +15,7 @@ import { pairs } from '../components/pairs.js';
 import { empty, loaded, notice } from '../components/state.js';
 import { tabs } from '../components/tabs.js';
 import { relativeTime } from '../components/time.js';
+import { timeline } from '../components/timeline.js';
 import { cached, h } from '../dom.js';
 import { DEFAULT_NAMESPACE } from '../namespaces.js';
 import { mayUse } from '../rights.js';
@@ -39,6 +40,7 @@ export default function node(page) {
   const memberOf = (/** @type {FullNode} */ { ID }) => watchMember(ID)?.answer?.data[0];
   const history = new MemberHistory(page);
 
+  const events = timeline(page, { node: name });
   const checks = nodeChecks();
   const parts = {
     services: nodeServices(page),
@@ -95,6 +97,7 @@ export default function node(page) {
         actions: full && nodeActions(page, full, watch),
       }),
       loaded(watch, (data) => (data ? view(data) : empty(say.noNode, say.noNodeText(name), h('a.button', { href: page.link('nodes') }, say.allNodes)))),
+      watch.answer && events(),
     ];
   };
 }

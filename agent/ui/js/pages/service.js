@@ -13,6 +13,7 @@ import { matcher, search } from '../components/search.js';
 import { empty, emptyList, loaded, notice } from '../components/state.js';
 import { table } from '../components/table.js';
 import { tags } from '../components/tags.js';
+import { timeline } from '../components/timeline.js';
 import { cached, h } from '../dom.js';
 import { compareNames } from '../i18n.js';
 import { say } from '../text/services.js';
@@ -35,6 +36,7 @@ export default function service(page) {
   const registrationOf = registrations(page, name, instances);
   const metadata = serviceMetadata(page, name);
   const threshold = serviceThreshold(page, name);
+  const events = timeline(page, { service: name });
   const isOfNacos = (/** @type {ServiceInstance} */ instance) => registrationOf(instance)?.Protocol === 'nacos';
 
   /** The node of an instance of Nacos only repeats its address. @param {ServiceInstance} instance */
@@ -102,6 +104,7 @@ export default function service(page) {
     loaded(instances, (all) => (all.length > 0
       ? view(all)
       : emptyList(instances, 'service:read', empty(say.noInstances, say.noInstancesText(name))))),
+    instances.answer && events(),
   ];
 }
 

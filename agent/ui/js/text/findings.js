@@ -66,7 +66,7 @@ const CHINESE = {
   'budget-high': ['命名空间 {namespace} 的配置文件已使用 {used} / {max} 字节。', '请用 `muster appconfig prune` 删除旧版本，或用 `muster namespace update` 调高上限。'],
   'limit-high': ['即将达到上限 {limit}：{used} / {max}。', '该上限无法调高，请删除不再需要的内容。'],
   'services-down': ['命名空间 {namespace} 中有 {count} 个服务没有正常的实例：{services}', '请运行 `muster doctor -namespace={namespace} SERVICE`。'],
-  'services-degraded': ['命名空间 {namespace} 中有 {count} 个服务存在不正常的实例：{services}', '请运行 `muster doctor -namespace={namespace} SERVICE`。'],
+  'services-degraded': ['命名空间 {namespace} 中有 {count} 个服务存在不正常的实例，或大部分实例处于维护状态：{services}', '请运行 `muster doctor -namespace={namespace} SERVICE`。'],
   'services-outdated': ['没有持有最新数据的 Server 响应，服务的健康状态可能已过时。', '请在集群选出 Leader 后重试。'],
   'services-hidden': ['未检查该令牌无权读取的服务和同步任务。', '请使用在所有命名空间具有 service:read 和 node:read 权限的令牌。'],
   'sync-failing': ['同步任务 {sync} 失败或已停止。', '原因见 `muster sync status`。'],

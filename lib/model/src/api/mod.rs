@@ -43,6 +43,7 @@ pub mod query;
 pub mod registration;
 pub mod sizes;
 mod syntax;
+pub mod timeline;
 pub mod txn;
 pub mod ui;
 pub mod undo;

@@ -8,11 +8,13 @@
 //! | [`ports`] | the named ports of an instance |
 //! | [`protection`] | decides whether answers contain instances that are not healthy |
 //! | [`overview`] | nodes with everything on them, and numbers of healthy objects |
+//! | [`agent_action`] | who has asked an agent for a removal or a drain |
 //! | [`blocked_gossip`] | the checks of a node whose agent runs although gossip cannot reach it |
 //! | [`maintenance`] | the checks that hold a drain, and requests to begin or end one |
 //! | [`node_copy`] | the copy of an agent's node in another namespace |
 //! | [`serf_health`] | the check that shows the state of a node in gossip |
 
+pub mod agent_action;
 pub mod blocked_gossip;
 pub mod compare;
 pub mod delta;

@@ -80,6 +80,7 @@ impl Op {
             | Op::RemovePeer { .. }
             | Op::RetiredBatch(_)
             | Op::AgentWrites { .. }
+            | Op::AgentAction(_)
             | Op::AutopilotConfigure { .. }
             | Op::CoordinateUpdate(_)
             | Op::PreparedQueryWrite(_)
@@ -126,6 +127,7 @@ impl Op {
             | Op::ConfigEntryRead(_)
             | Op::Namespaces { .. }
             | Op::NodeCopies { .. }
+            | Op::Timeline(_)
             | Op::CatalogHealth => OTHER,
         }
     }

@@ -24,6 +24,7 @@ use crate::row::{
     AutopilotV1, CheckV1, ConfigEntryV1, ConnectRootV1, KvV1, NameMap, NamespaceV1,
     NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1, TrafficRulesV1,
 };
+use crate::timeline::Timeline;
 use crate::traffic::QuotaGrant;
 use crate::txn::TxnOutcomeV1;
 use crate::undo::UndoReply;
@@ -228,6 +229,8 @@ pub enum Body {
     KvExport(u64),
     /// `Undo`.
     Undo(Box<UndoReply>),
+    /// `Timeline`.
+    Timeline(Box<Timeline>),
 }
 
 /// Number of rows above which finding, encoding or freeing them takes more than about a millisecond.

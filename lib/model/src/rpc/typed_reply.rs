@@ -31,6 +31,7 @@ use crate::row::{
     AppPolicyV1, AutopilotV1, CheckV1, ConfigEntryV1, KvV1, NamespaceV1, NodeCoordinateV1, NodeV1,
     PreparedQueryV1, ServiceV1, SessionV1, TrafficRulesV1,
 };
+use crate::timeline::Timeline;
 use crate::txn::TxnOutcomeV1;
 use crate::undo::{KeyVersions, ServerFiles, SnapshotList, UndoOverview, UndoReply, UndoReportV1};
 use crate::znode::ZnodeReply;
@@ -116,6 +117,7 @@ contents!(boxed Body {
     LockQueue(LockQueue),
     RangeTxn(RangeTxnOutcomeV1),
     ServerStatus(ServerStatus),
+    Timeline(Timeline),
     Undo(UndoReply),
     Znode(ZnodeReply),
 });

@@ -39,6 +39,7 @@ mod connect;
 mod diagnosis;
 mod namespace;
 mod range;
+mod timeline;
 mod traffic;
 mod undo;
 mod users;
@@ -453,6 +454,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(namespace::ops())
         .chain(traffic::ops())
         .chain(undo::ops())
+        .chain(timeline::ops())
         .chain(diagnosis::ops())
         .chain(clients::ops())
         .chain(znodes::ops())
@@ -481,6 +483,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(namespace::bodies())
         .chain(traffic::bodies())
         .chain(undo::bodies())
+        .chain(timeline::bodies())
         .chain(diagnosis::bodies())
         .chain(clients::bodies())
         .chain(znodes::bodies())

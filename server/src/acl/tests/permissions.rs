@@ -159,7 +159,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::Undo(op) if matches!(**op, UndoOp::Versions { .. }) => {
             (Needs::Write, UndoOp::List(None).into())
         }
-        Op::Undo(_) => (Needs::Token, Op::SnapshotRestore),
+        Op::Undo(_) => (Needs::Token, model::timeline::TimelineRead::default().into()),
+        Op::Timeline(_) | Op::AgentAction(_) => (Needs::Token, Op::SnapshotRestore),
         Op::SnapshotRestore => (Needs::Write, Op::Txn(vec![])),
         Op::Txn(_) => (Needs::Token, Op::ConnectRoots),
         Op::ConnectRoots => (Needs::Nothing, Op::Coordinates),

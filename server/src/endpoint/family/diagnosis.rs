@@ -14,6 +14,7 @@ use model::diagnosis::{
 use model::gossip::members::{Member, MemberState};
 use model::problem_report::AgentProblems;
 use model::rpc::{Body, Consistency, RaftServer, Request, RpcError, RpcResult};
+use model::timeline::ServiceCounts;
 use model::{LogIndex, Name};
 use tokio::time::{Instant, timeout};
 
@@ -128,6 +129,15 @@ impl Endpoint {
         Ok((survey, self.gossip_facts()))
     }
 
+    /// Returns the numbers of instances for the metrics, if this server leads.
+    pub(in crate::endpoint) async fn service_counts(&self) -> Option<Arc<[ServiceCounts]>> {
+        if !self.leadership.get().is_leader || !self.parts.consensus.ready() {
+            return None;
+        }
+        let catalog = self.unhealthy_services((self.now(), SHARED_FOR)).await.ok()?;
+        Some(Arc::clone(&catalog.counts))
+    }
+
     fn gossip_facts(&self) -> GossipFacts {
         gossip_facts(&*self.parts.gossip, &self.parts.config.datacenter)
     }
@@ -187,8 +197,8 @@ impl Endpoint {
         age: (Instant, Duration),
     ) -> SharedWork<Result<Arc<UnhealthyServices>, RpcError>> {
         self.recent_facts.catalog.get(age, "", || {
-            let state = self.parts.consensus.state();
-            Box::pin(on_thread(move || Arc::new(UnhealthyServices::find(&state))))
+            let (state, now_ms) = (self.parts.consensus.state(), self.parts.clock.wall_ms());
+            Box::pin(on_thread(move || Arc::new(UnhealthyServices::find(&state, now_ms))))
         })
     }
 

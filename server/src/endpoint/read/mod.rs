@@ -12,6 +12,7 @@
 mod appconfig;
 pub(super) mod rounds;
 mod rows;
+mod timeline;
 pub(super) mod wakes;
 pub(super) mod znodes;
 

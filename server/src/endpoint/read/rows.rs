@@ -8,7 +8,7 @@ use model::rpc::{Body, Op, Request, RpcError};
 use model::znode::ZnodeOp;
 use state::{QueryResult, State, query, query_revisions};
 
-use super::znodes;
+use super::{timeline, znodes};
 use crate::acl::{self, AclSubject};
 use crate::endpoint::family::namespace;
 use crate::endpoint::rejected;
@@ -51,6 +51,7 @@ pub(super) fn look_for(
 /// Whether [`look_for`] finds the same as [`look`].
 pub(super) fn is_same_for(subject: &AclSubject, request: &Request) -> bool {
     request.known.is_none()
+        && !matches!(request.op, Op::Timeline(_))
         && !acl::needs_whole_keys(subject, &request.op)
         && !matches!(InstanceRead::of(&request.op), Some(InstanceRead::Page(_)))
 }
@@ -85,6 +86,9 @@ fn look_at_all(context: &ListContext<'_>, request: &Request) -> Result<QueryResu
         namespace::require(state, &request.namespace)?;
         let is_visible = |it: &CatalogInstance| it.is_readable(|of, name| subject.reads(of, name));
         return Ok(state.clients(&request.namespace).page(after.as_ref(), &is_visible));
+    }
+    if let Op::Timeline(read) = &request.op {
+        return timeline::look(state, subject, request, read);
     }
     if let Op::Znode(op) = &request.op
         && let ZnodeOp::Read(reads) = &**op

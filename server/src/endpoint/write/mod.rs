@@ -6,6 +6,7 @@
 //! | `register`, `session`, `key`, `txn` | validation and defaults |
 //! | `lease` | catalog leases; deregistration everywhere |
 //! | `maintenance` | requests for maintenance mode; drained addresses |
+//! | `agent_action` | who has asked an agent for a removal or a drain |
 //! | `clients` | client leases |
 //! | `renewal` | renewals of sessions; what all renewals wait for |
 //! | `instances` | the instances of Nacos, Eureka and Polaris |
@@ -15,6 +16,7 @@
 //! | `node_copy` | permissions for the writes of agents outside of `default`; nodes that are in their way |
 //! | `newcomer` | requests for nodes that the catalog does not know yet |
 
+mod agent_action;
 mod appconfig;
 mod clients;
 mod config_entry;
@@ -35,6 +37,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures_util::future::join_all;
 use model::acl::Resource;
 use model::appconfig::AppReply;
+use model::catalog::agent_action::AgentAction;
 use model::command::{
     AclCommandV1, AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NamespaceCommandV1,
     NodeWriteV1, Outcome, RetryV1,
@@ -63,6 +66,8 @@ pub(super) struct WriteScope<'a> {
     if_index: Option<LogIndex>,
     /// If an agent sent the write, the id of its node.
     agent: Option<NodeId>,
+    /// What the agent has reported about this write.
+    action: Option<&'a AgentAction>,
     /// Whether the write comes from another datacenter.
     is_remote: bool,
     /// Receives the index of the write's last log entry.
@@ -97,12 +102,16 @@ impl Endpoint {
             retry: request.retry,
             if_index: request.if_index,
             agent: None,
+            action: None,
             is_remote: !request.dc.is_empty(),
             last_entry,
         };
         let (index, body) = match &request.op {
             Op::AgentWrites { id, ops } => {
-                if !ops.iter().all(|op| matches!(op, Op::Register(_) | Op::Deregister { .. })) {
+                let is_allowed = |op: &Op| {
+                    matches!(op, Op::Register(_) | Op::Deregister { .. } | Op::AgentAction(_))
+                };
+                if !ops.iter().all(is_allowed) {
                     return Err(rejected("agents can only send registrations and deregistrations"));
                 }
                 if ops.is_empty() {
@@ -113,7 +122,7 @@ impl Endpoint {
                 {
                     self.await_health(DEFAULT_NAMESPACE, &first.node.name).await;
                 }
-                self.batch(&WriteScope { agent: Some(*id), ..frame }, ops).await?
+                self.batch(&WriteScope { agent: Some(*id), ..frame }, *id, ops).await?
             }
             Op::AclWrite(write) => {
                 let began = self.now();
@@ -248,15 +257,31 @@ impl Endpoint {
 
     /// Applies each operation of a batch separately, in order. If leadership is lost before the
     /// end, the whole batch fails and is retried. Repeating these operations is harmless.
-    async fn batch(&self, frame: &WriteScope<'_>, ops: &[Op]) -> WriteResult {
+    async fn batch(&self, frame: &WriteScope<'_>, agent: NodeId, ops: &[Op]) -> WriteResult {
         if ops.len() > BATCH_MAX {
             let text = format!("a batch of {} operations exceeds {BATCH_MAX}", ops.len());
             return Err(rejected(text));
         }
         let frame = &frame.without_retry();
-        let each = ops.iter().map(|op| async move {
-            self.permit_in_batch(frame, op)?;
-            self.write_one(frame, op).await
+        let mut actions = Vec::new();
+        let mut permissions = Vec::with_capacity(ops.len());
+        for op in ops {
+            permissions.push(match op {
+                Op::AgentAction(action) => {
+                    self.accept_action(frame, agent, action).map(|()| actions.push(&**action))
+                }
+                op => self.permit_in_batch(frame, op),
+            });
+        }
+
+        let actions = &actions;
+        let each = ops.iter().zip(permissions).map(|(op, permission)| async move {
+            permission?;
+            if matches!(op, Op::AgentAction(_)) {
+                return Ok((LogIndex::ZERO, Body::Done));
+            }
+            let action = actions.iter().rfind(|action| action.explains(op)).copied();
+            self.write_one(&WriteScope { action, ..*frame }, op).await
         });
         // `join_all` first polls the futures in order, and each proposal enters the log's queue
         // when it is first polled. A node is therefore registered before its services.
@@ -310,13 +335,14 @@ impl Endpoint {
             Some(seen) => self.with_condition(seen, command)?,
             None => command,
         };
-        let proposal = Proposal {
-            namespace: frame.namespace.clone(),
-            retry: frame.retry,
-            actor: actor(frame.subject),
-            reason: Name::default(),
-            command,
+        let (actor, reason) = match frame.action {
+            Some(AgentAction { accessor, cause, .. }) => {
+                (accessor.map(|id| id.to_string().into()).unwrap_or_default(), cause.name().into())
+            }
+            None => (actor(frame.subject), Name::default()),
         };
+        let namespace = frame.namespace.clone();
+        let proposal = Proposal { namespace, retry: frame.retry, actor, reason, command };
         let (index, outcome) = self.parts.consensus.propose(proposal).await?;
         frame.last_entry.fetch_max(index.0, Ordering::Relaxed);
         Ok((index, body_of(outcome)?))

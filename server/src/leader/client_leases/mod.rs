@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::command::Command;
+use model::timeline::duty;
 use rt::ProblemHandle;
 use state::{Table, WatchKey};
 use tokio::time::{sleep, timeout};
@@ -74,7 +75,7 @@ async fn expire(context: &LeaderContext, due: DueLeases) {
     metrics::counter!("muster.client_leases.expired").increment(due.count as u64);
     let proposals = due.commands.into_iter().map(|(namespace, command)| {
         let command = Command::ClientLeaseV1(Box::new(command));
-        context.propose_in(namespace, "client-lease-ttl", command)
+        context.propose_in(namespace, duty::CLIENT_LEASE_TTL, command)
     });
     if let Some(error) = join_all(proposals).await.into_iter().find_map(Result::err) {
         tracing::warn!(%error, "cannot end client leases whose TTL has expired; retrying");

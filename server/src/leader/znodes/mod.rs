@@ -17,6 +17,7 @@ use std::time::Duration;
 use model::command::Command;
 use model::instance::InstanceCommandV1;
 use model::row::ClientKindV1;
+use model::timeline::duty;
 use model::znode::ZnodeCommandV1;
 use model::{LogIndex, Name};
 use state::{Table, WatchKey};
@@ -131,7 +132,7 @@ async fn update_catalog(
     for changes in changes.chunks(COMMAND_ROWS_MAX) {
         let (kind, changes) = (Some(ClientKindV1::ZooKeeper), changes.to_vec());
         let command = Command::InstancesV1(InstanceCommandV1 { kind, owner: None, changes }.into());
-        let proposed = context.propose_in(Name::clone(namespace), "znode-services", command);
+        let proposed = context.propose_in(Name::clone(namespace), duty::ZNODE_SERVICES, command);
         if let Err(error) = proposed.await {
             tracing::warn!(%error, "cannot copy registrations from znodes to the catalog; retrying");
             mirror.forget();

@@ -111,6 +111,9 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
         if state.undo.is_on() {
             hash.number(state.undo.bytes());
         }
+        if state.timeline.bytes() > 0 {
+            hash.number(state.timeline.bytes());
+        }
     }
     match &envelope.command {
         Command::StateVersionV1(_)
@@ -128,10 +131,12 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
     (outcome, changes)
 }
 
-/// Runs a command, and records what is needed to take it back.
+/// Runs a command, and records its events and what is needed to take it back.
 fn run_for_undo(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, Changes) {
     let before = state.copy_for_undo(envelope);
+    let epoch = state.epoch;
     let (outcome, changes) = run(state, index, envelope);
+    state.record_timeline(envelope, &changes, epoch);
     state.record_for_undo(envelope, &changes, before);
     (outcome, changes)
 }

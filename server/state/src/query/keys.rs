@@ -142,6 +142,8 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::RemovePeer { .. }
         | Op::RetiredBatch(_)
         | Op::AgentWrites { .. }
+        | Op::AgentAction(_)
+        | Op::Timeline(_)
         | Op::AutopilotConfiguration
         | Op::AutopilotState
         | Op::AutopilotConfigure { .. }

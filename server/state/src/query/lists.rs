@@ -120,6 +120,7 @@ pub fn is_large(state: &State, namespace: &str, op: &Op) -> bool {
         Op::KvList { prefix } | Op::KvKeys { prefix, .. } => {
             space().kv.count() > LARGE_ROWS && is_long(space().kv.under(prefix))
         }
+        Op::Timeline(_) => true,
         Op::SessionList => is_long(space().sessions.iter()),
         _ => false,
     }

@@ -153,6 +153,8 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::SnapshotSave
         | Op::SnapshotRestore
         | Op::Undo(_)
+        | Op::Timeline(_)
+        | Op::AgentAction(_)
         | Op::CoordinateMaps
         | Op::CoordinateUpdate(_)
         | Op::EventFire(_)

@@ -16,6 +16,7 @@ use crate::change::{Row, Table};
 use crate::kv_row::KvRow;
 use crate::retries::weight;
 use crate::table::{DroppedChangesV1, TableRecord};
+use crate::timeline::StoredTimelineV1;
 use crate::undo::StoredUndoV1;
 
 /// Size in bytes at which a block is closed.
@@ -104,6 +105,7 @@ pub(crate) enum SnapshotItemV1 {
     SessionLogin(u64, model::znode::SessionLoginV1),
     ConfiguredSecret([u8; 32]),
     Undo(StoredUndoV1),
+    Timeline(StoredTimelineV1),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -191,8 +193,10 @@ impl SnapshotItemV1 {
             // The index of the ACL bootstrap follows the certificate authority and precedes an
             // unfinished restore.
             SnapshotItemV1::AclBootstrap(_) => 25,
-            // The hashes of configured secrets and the records of undo follow that index.
-            SnapshotItemV1::ConfiguredSecret(_) | SnapshotItemV1::Undo(_) => 26,
+            // The hashes of configured secrets, the records of undo and the timeline follow that index.
+            SnapshotItemV1::ConfiguredSecret(_)
+            | SnapshotItemV1::Undo(_)
+            | SnapshotItemV1::Timeline(_) => 26,
         }
     }
 
@@ -248,6 +252,7 @@ impl SnapshotItemV1 {
             SnapshotItemV1::DroppedChanges(summary) => model::wire::encoded_length(summary),
             SnapshotItemV1::Piece(bytes) => bytes.len(),
             SnapshotItemV1::Undo(item) => item.weight(),
+            SnapshotItemV1::Timeline(item) => item.weight(),
             SnapshotItemV1::Autopilot(row) => {
                 64 + row.redundancy_zone_tag.len() + row.upgrade_version_tag.len()
             }

@@ -184,6 +184,7 @@ impl SnapshotLoader {
                 Arc::make_mut(&mut self.state.configured_secrets).push(hash);
             }
             SnapshotItemV1::Undo(item) => Arc::make_mut(&mut self.state.undo).load(item)?,
+            SnapshotItemV1::Timeline(item) => Arc::make_mut(&mut self.state.timeline).load(item)?,
             SnapshotItemV1::Stage(RestoreStageV1 { id, last_ms }) => {
                 self.state.stage = Some(StagedRestore::new(id, last_ms).into());
             }

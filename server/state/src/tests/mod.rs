@@ -35,6 +35,7 @@ mod restored_locks;
 mod sessions;
 mod snapshots;
 mod statements;
+mod timeline;
 mod traffic;
 mod txn;
 mod undo;

@@ -83,7 +83,13 @@ pub(crate) fn owner_of_node(space: &Space, node: &Name) -> InstanceOwner {
 impl State {
     /// Returns the state without what is kept for undo, so that archives do not spread deleted values.
     pub fn for_archive(&self) -> State {
-        State { undo: Arc::default(), lost_data: Vec::new(), stage: None, ..self.clone() }
+        State {
+            undo: Arc::default(),
+            timeline: Arc::default(),
+            lost_data: Vec::new(),
+            stage: None,
+            ..self.clone()
+        }
     }
 
     /// Returns a state that has only one namespace, without its ACL objects and config entries.

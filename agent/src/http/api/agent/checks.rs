@@ -76,7 +76,7 @@ async fn deregister(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse
     let local = registry::find(&all, &call).await?;
     let checks = permission::changeable_checks(&local, &call, &call.rest_text()).await?;
     if let Some(newest) = checks.last() {
-        local.remove_check(&newest.id).await?;
+        local.remove_check(&newest.id, &permission::requester(&call).await?).await?;
     }
     local.sync_now().await;
     Ok(ApiResponse::empty())

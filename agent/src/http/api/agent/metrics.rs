@@ -13,7 +13,7 @@ use model::rpc::RpcError;
 use tokio::sync::Semaphore;
 
 use super::health_gauges::HealthGauges;
-use super::with;
+use super::{service_gauges, with};
 use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
@@ -57,7 +57,8 @@ async fn metrics(
         || accept.replace(' ', "").contains("text/plain;version=0.");
     if asked {
         health.count_findings(&*call.context.backend_control, call.context.clock.now()).await;
-        return Ok(ApiResponse::custom(telemetry.prometheus(), PROMETHEUS));
+        let services = service_gauges::for_caller(&call).await;
+        return Ok(ApiResponse::custom(telemetry.prometheus(&services), PROMETHEUS));
     }
     Ok(ApiResponse::json(telemetry.json(&telemetry.last_interval())))
 }

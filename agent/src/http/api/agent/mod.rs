@@ -15,6 +15,7 @@ mod node;
 mod permission;
 mod profile;
 mod registry;
+mod service_gauges;
 mod services;
 mod templates;
 #[cfg(test)]

@@ -256,7 +256,8 @@ async fn maintenance(local: Arc<LocalRegistry>, call: Call) -> Result<ApiRespons
     call.check_namespace()?;
     let enable = enable(&call)?;
     let reason = call.params.text("reason");
-    local.set_maintenance(None, enable.then_some(&*reason), &call.lasting_token().await?).await?;
+    let requester = super::permission::requester(&call).await?;
+    local.set_maintenance(None, enable.then_some(&*reason), &requester).await?;
     local.sync_now().await;
     Ok(ApiResponse::empty())
 }

@@ -9,7 +9,7 @@ use model::row::CheckV1;
 use crate::definition::ServiceDefinition;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::local::{LocalError, LocalRegistry};
+use crate::local::{LocalError, LocalRegistry, Requester};
 
 /// Whether the caller may see a check. Checks of services need `service:read`, others `node:read`.
 pub(super) fn sees_check(caller: &Caller, check: &CheckV1) -> bool {
@@ -95,6 +95,13 @@ pub(super) async fn changeable_checks(
         return Err(refusal.unwrap_or_else(|| LocalError::UnknownCheck(id.to_owned()).into()));
     }
     Ok(checks)
+}
+
+/// Describes the client of a request that was allowed.
+pub(super) async fn requester(call: &Call) -> Result<Requester, ApiError> {
+    let accessor = caller_with_acls(call).await?.and_then(|caller| caller.accessor());
+    let token = call.lasting_token().await?;
+    Ok(Requester { token, accessor, address: call.client, trace_id: call.trace_id })
 }
 
 /// Returns the caller, or `None` if ACLs are disabled.

@@ -138,7 +138,7 @@ async fn deregister(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse
     let local = registry::find(&all, &call).await?;
     let id = call.rest_text();
     permission::to_change_service(&local, &call, &id).await?;
-    local.remove_service(&id).await?;
+    local.remove_service(&id, &permission::requester(&call).await?).await?;
     local.sync_now().await;
     Ok(ApiResponse::empty())
 }
@@ -149,9 +149,8 @@ async fn maintenance(all: Arc<LocalRegistries>, call: Call) -> Result<ApiRespons
     let enable = enable(&call)?;
     let reason = call.params.text("reason");
     permission::to_change_service(&local, &call, &id).await?;
-    local
-        .set_maintenance(Some(&id), enable.then_some(&*reason), &call.lasting_token().await?)
-        .await?;
+    let requester = permission::requester(&call).await?;
+    local.set_maintenance(Some(&id), enable.then_some(&*reason), &requester).await?;
     local.sync_now().await;
     Ok(ApiResponse::empty())
 }

@@ -1,6 +1,7 @@
 //! `/v1/doctor`: collects the facts that [`crate::doctor`] judges. Consul has no such endpoints.
 
 mod names;
+mod service;
 mod trials;
 
 use std::collections::BTreeSet;
@@ -15,26 +16,17 @@ use model::diagnosis::{
 };
 use model::gossip::members::MemberState;
 use model::problem_report::AgentProblems;
-use model::row::NameMap;
-use model::rpc::{Body, ClientProtocol, Consistency, Instance, Op, RpcError};
+use model::rpc::{Body, Consistency, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::timeout;
 
-use self::names::{find_query, parse_dns_name, similar_service};
-use self::trials::{try_agent, try_dns_token};
-use super::connect::intentions_for;
-use super::discovery::{instances, shown_dc};
-use super::traffic::selection::InstanceSelection;
-use crate::config::AdapterPort;
-use crate::dns::DnsLookup;
+use self::trials::try_agent;
 use crate::doctor::{
-    AgentTrials, ClusterEvidence, GossipEvidence, InstanceEvidence, IntentionsWithDefault,
-    LocalEvidence, ServiceEvidence, judge_cluster, judge_missing_query, judge_service, report,
+    AgentTrials, ClusterEvidence, GossipEvidence, LocalEvidence, judge_cluster, report,
 };
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
 use crate::http::error::ApiError;
-use crate::http::reads::cached::CacheStatus;
 use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
@@ -65,7 +57,9 @@ pub(super) fn routes(
     let whole = move |call: Call| whole_cluster(call, Arc::clone(&parts));
     vec![
         Route::get("/v1/doctor/cluster", whole).in_any_namespace(),
-        Route::get("/v1/doctor/service/", service).namespaced().needs(RoutePermission::ByHandler),
+        Route::get("/v1/doctor/service/", service::diagnose_name)
+            .namespaced()
+            .needs(RoutePermission::ByHandler),
     ]
 }
 
@@ -254,167 +248,4 @@ async fn local(
         facts: call.computed(move || (source.0)()).await?,
         templates: templates.problems(),
     })
-}
-
-/// The name is that of a service or of a prepared query, by itself or as callers of DNS write it.
-async fn service(call: Call) -> Result<ApiResponse, ApiError> {
-    let mut options = Options { hold: HOLD, ..call.discovery_options()? };
-    let selection = InstanceSelection::parse(&call, false)?;
-    let lookup = parse_dns_name(&call.context.config, &selection.service, &mut options);
-
-    let judged = Box::pin(judge_name(&call, &options, selection, lookup)).await;
-    judged.map_err(|error| with_dns_advice(error, &call, &options))
-}
-
-/// Adds advice to an error if a name of DNS means `default`, although the caller is in another namespace.
-fn with_dns_advice(error: ApiError, call: &Call, options: &Options) -> ApiError {
-    if &*options.namespace != DEFAULT_NAMESPACE || call.namespace == options.namespace {
-        return error;
-    }
-    error.with_note(&format!(
-        "a name of DNS without .ns means the namespace default: write .{}.ns before the domain",
-        call.namespace
-    ))
-}
-
-async fn judge_name(
-    call: &Call,
-    options: &Options,
-    mut selection: InstanceSelection,
-    lookup: Option<DnsLookup>,
-) -> Result<ApiResponse, ApiError> {
-    let respond = |findings| Ok(ApiResponse::json(report(findings).to_string()));
-
-    let mut query = None;
-    match &lookup {
-        Some(DnsLookup::Service { service, tag, .. }) => {
-            selection.service = service.as_str().into();
-            selection.tags.extend(tag.as_deref().map(Name::from));
-        }
-        Some(DnsLookup::Query { name, .. }) => match find_query(call, options, name).await {
-            Ok(row) => {
-                selection.service = Name::clone(&row.service.service);
-                query = Some(name.as_str().into());
-            }
-            Err(ApiError::Rpc(error)) if error.is_denied() => return Err(error.into()),
-            Err(error) => {
-                let error = with_dns_advice(error, call, options);
-                return respond(judge_missing_query(name, &error.to_string()));
-            }
-        },
-        _ => {}
-    }
-
-    let is_missing =
-        |evidence: &ServiceEvidence| evidence.instances.as_ref().is_ok_and(Vec::is_empty);
-    let mut evidence = Box::pin(examine(call, options, &selection)).await?;
-    // A template that matches any name would turn each mistyped service into a query.
-    if is_missing(&evidence)
-        && lookup.is_none()
-        && let Ok(row) = find_query(call, options, &selection.service).await
-        && !row.name.is_empty()
-    {
-        query = Some(std::mem::replace(&mut selection.service, Name::clone(&row.service.service)));
-        evidence = Box::pin(examine(call, options, &selection)).await?;
-    }
-
-    if is_missing(&evidence) {
-        evidence.similar = similar_service(call, options, &selection.service).await;
-    }
-    respond(judge_service(&ServiceEvidence { query, ..evidence }))
-}
-
-async fn examine(
-    call: &Call,
-    options: &Options,
-    selection: &InstanceSelection,
-) -> Result<ServiceEvidence, ApiError> {
-    let service = &selection.service;
-    // A name of DNS can choose another namespace than the request.
-    let caller = in_time(async { Ok(call.context.authorizer.resolve(&options.token).await?) });
-    let caller = caller.await?.in_namespace(&options.namespace);
-    caller.require(Resource::Service, Access::Read, Some(service))?;
-    let mesh = async {
-        let is_default = &*options.namespace == DEFAULT_NAMESPACE;
-        if is_default { Some(in_time(mesh(call, options, service)).await) } else { None }
-    };
-    let dns = async {
-        let is_served = &*options.namespace == DEFAULT_NAMESPACE && options.dc.is_empty();
-        if is_served {
-            Box::pin(try_dns_token(&call.context, Some(service))).await
-        } else {
-            AgentTrials::default()
-        }
-    };
-    let (trials, read, mesh, namesakes) = tokio::join!(
-        dns,
-        in_time(Box::pin(selection.read(call, options))),
-        Box::pin(mesh),
-        diagnose(call, options, DiagnosisOp::Namesakes(Name::clone(service))),
-    );
-    let from = call.params.text("from");
-    let is_xds = |port: &AdapterPort| port.protocol == ClientProtocol::XDS.name();
-    let mut evidence = ServiceEvidence {
-        service: Name::clone(service),
-        namespace: Name::clone(&options.namespace),
-        caller: (!from.is_empty()).then(|| Name::from(&*from)),
-        instances: Ok(Vec::new()),
-        route: Name::default(),
-        is_outdated: false,
-        reads_all_nodes: caller.authority().allows_read_all(Resource::Node),
-        proxies: Arc::default(),
-        intentions: None,
-        trials,
-        serves_xds: options.dc.is_empty() && call.context.config.adapter_ports.iter().any(is_xds),
-        rejection: call.context.traffic.rejections().find(&options.namespace, service),
-        refusal: call.context.traffic.refusals().find(&options.namespace, service),
-        query: None,
-        similar: None,
-        namesakes: match namesakes {
-            Ok(DiagnosisReply::Namesakes(all)) => Ok(all),
-            Ok(_) => Err(RpcError::unexpected_reply().to_string()),
-            Err(error) => Err(error.to_string()),
-        },
-    };
-    match mesh {
-        Some(Ok((proxies, intentions))) => {
-            (evidence.proxies, evidence.intentions) = (proxies, Some(Ok(intentions)));
-        }
-        Some(Err(error)) => evidence.intentions = Some(Err(error.to_string())),
-        None => {}
-    }
-    match read {
-        Ok(read) => {
-            let routing = read.watch.routing().cloned().unwrap_or_default();
-            let choice = routing.choose(&selection.labels);
-            let dc = shown_dc(call, options);
-            let threshold = call.context.protection_threshold();
-            let candidates = selection.candidates(&read, dc, threshold);
-            let list = routing.route(&choice, candidates.iter().copied());
-            // Routing replaces the weights if all are 0, so take those of the candidates.
-            let decided = candidates.iter().zip(&list.entries).map(|(it, (_, decision))| {
-                let (rows, weight) = (it.rows.clone(), it.weight);
-                InstanceEvidence { rows, weight, exclusion: decision.exclusion }
-            });
-            evidence.instances = Ok(decided.collect());
-            evidence.route = routing.route_name(&choice).cloned().unwrap_or_default();
-            evidence.is_outdated =
-                !read.meta.known_leader || matches!(read.source, CacheStatus::LastKnown { .. });
-        }
-        Err(error) => evidence.instances = Err(error.to_string()),
-    }
-    Ok(evidence)
-}
-
-/// Returns the proxies and the intentions of a service.
-async fn mesh(
-    call: &Call,
-    options: &Options,
-    service: &Name,
-) -> Result<(Arc<[Instance]>, IntentionsWithDefault), ApiError> {
-    let (tags, meta) = (Vec::new(), NameMap::new());
-    let proxies = Op::HealthService { service: Name::clone(service), tags, meta, connect: true };
-    let ((reply, _), intentions) =
-        tokio::try_join!(call.discover(options, proxies), intentions_for(call, options, service))?;
-    Ok((instances(reply.body)?, intentions))
 }

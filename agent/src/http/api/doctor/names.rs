@@ -1,16 +1,21 @@
-//! Finds the service that a person means by a name.
+//! Finds the service that a person means by a name, and reads what the servers know about it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::instance::aliases::dns_alias;
+use model::instance::{InstanceRead, InstanceReply};
+use model::query::{QueryExecution, QueryOutcome};
 use model::row::{NameMap, PreparedQueryV1};
 use model::rpc::{Body, Consistency, Op, RpcError};
 use model::text::{case, suggest};
+use model::timeline::TimelineRead;
 use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::timeout;
 
 use crate::config::Config;
 use crate::dns::{DnsLookup, LookupScope, SRV, parse_lookup};
+use crate::doctor::HistoryEvidence;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
@@ -20,17 +25,22 @@ const READ_MAX: Duration = Duration::from_secs(2);
 /// Longer names get no suggestion, because a comparison costs the product of both lengths.
 const COMPARED_BYTES_MAX: usize = 128;
 
+/// Returns the part of a name before the domain of this agent, in lower case.
+pub(super) fn labels_in_domain(config: &Config, name: &str) -> Option<String> {
+    let name = name.trim_end_matches('.').to_ascii_lowercase();
+    let domains = [&config.domain, &config.alt_domain].into_iter();
+    let fronts = domains.filter_map(|domain| name.strip_suffix(domain.as_str())?.strip_suffix('.'));
+    fronts.min_by_key(|front| front.len()).map(str::to_owned)
+}
+
 /// Parses the DNS name of a service or a query, and puts its datacenter and namespace into `options`.
 pub(super) fn parse_dns_name(
     config: &Config,
     name: &str,
     options: &mut Options,
 ) -> Option<DnsLookup> {
-    let name = name.trim_end_matches('.').to_ascii_lowercase();
-    let domains = [&config.domain, &config.alt_domain].into_iter();
-    let fronts = domains.filter_map(|domain| name.strip_suffix(domain.as_str())?.strip_suffix('.'));
-    let labels: Vec<&str> = fronts.min_by_key(|front| front.len())?.split('.').collect();
-    let lookup = parse_lookup(&labels, SRV)?;
+    let labels = labels_in_domain(config, name)?;
+    let lookup = parse_lookup(&labels.split('.').collect::<Vec<_>>(), SRV)?;
 
     let (datacenter, namespace) = match &lookup {
         DnsLookup::Service { scope, .. } | DnsLookup::Query { scope, .. }
@@ -58,6 +68,52 @@ pub(super) async fn find_query(
     let op = Op::PreparedQueryExplain { query: name.into() };
     let mut rows: Vec<Arc<PreparedQueryV1>> = read(call, options, op).await?.try_into()?;
     Ok(rows.pop().ok_or_else(RpcError::unexpected_reply)?)
+}
+
+/// Executes a prepared query as the DNS of this agent would, with the caller's token.
+pub(super) async fn execute_query(
+    call: &Call,
+    options: &Options,
+    name: &str,
+) -> Result<QueryOutcome, ApiError> {
+    let agent = call.context.config.node_name.as_str().into();
+    let execution = QueryExecution { query: name.into(), agent, ..QueryExecution::default() };
+    match call.discover(options, Op::PreparedQueryExecute(Box::new(execution))).await?.0.body {
+        Body::PreparedQueryOutcome(outcome) => Ok(*outcome),
+        _ => Err(RpcError::unexpected_reply().into()),
+    }
+}
+
+/// Whether the token can see an instance of this service.
+pub(super) async fn has_instances(call: &Call, options: &Options, service: &Name) -> bool {
+    let (service, tags, meta) = (Name::clone(service), Vec::new(), NameMap::new());
+    let found = read(call, options, Op::ServiceNodes { service, tags, meta, connect: false }).await;
+    matches!(found, Ok(Body::Instances(all)) if !all.is_empty())
+}
+
+/// Returns the service that DNS finds under a label. That can be one of Nacos, with hyphens for its dots.
+pub(super) async fn aliased_service(call: &Call, options: &Options, label: &str) -> Name {
+    let label = Name::from(label);
+    if !label.contains('-') || has_instances(call, options, &label).await {
+        return label;
+    }
+
+    let body = read(call, options, InstanceRead::ServiceNames.into()).await.ok();
+    let mut names = body.iter().flat_map(InstanceReply::of).flat_map(|reply| &reply.names);
+    names.find(|name| dns_alias(name).as_ref() == Some(&label)).cloned().unwrap_or(label)
+}
+
+/// Returns the newest events of a service. The diagnosis works without them.
+pub(super) async fn read_history(
+    call: &Call,
+    options: &Options,
+    service: &Name,
+) -> Option<HistoryEvidence> {
+    let service = Some(Name::clone(service));
+    let wanted =
+        TimelineRead { service, limit: TimelineRead::LIMIT_MAX, ..TimelineRead::default() };
+    let timeline = timeout(READ_MAX, call.send_for(options, wanted.into())).await.ok()?.ok()?;
+    Some(HistoryEvidence { timeline, now_ms: call.context.clock.wall_ms() })
 }
 
 /// Returns another service that the token may read, if its name is nearly this one.

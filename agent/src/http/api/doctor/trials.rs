@@ -68,7 +68,38 @@ pub(super) async fn try_dns_token(context: &ApiContext, service: Option<&str>) -
 
 /// Asks for the servers. A name that the token may not read does not exist, which is no failure.
 async fn ask_own_dns(context: &ApiContext) -> Result<(), String> {
-    let Some(mut server) = context.config.dns.first().copied() else { return Ok(()) };
+    let Some(server) = context.config.dns.first().copied() else { return Ok(()) };
+    let name = format!("consul.service.{}", context.config.domain);
+    match exchange(server, &name, RecordType::A).await?.metadata.response_code {
+        ResponseCode::NoError | ResponseCode::NXDomain => Ok(()),
+        other => Err(code_name(other)),
+    }
+}
+
+/// Asks the agent's own DNS whether a name has records. `None` if it has no DNS.
+pub(super) async fn ask_dns_for(context: &ApiContext, name: &str) -> Option<Result<(), String>> {
+    let server = context.config.dns.first().copied()?;
+    let kind = if name.starts_with('_') { RecordType::SRV } else { RecordType::ANY };
+
+    let response = exchange(server, name, kind).await;
+    Some(response.and_then(|response| match response.metadata.response_code {
+        ResponseCode::NoError if response.answers.is_empty() && !response.metadata.truncation => {
+            Err("an empty answer".to_owned())
+        }
+        ResponseCode::NoError => Ok(()),
+        other => Err(code_name(other)),
+    }))
+}
+
+fn code_name(code: ResponseCode) -> String {
+    match code {
+        ResponseCode::NXDomain => "NXDOMAIN".to_owned(),
+        ResponseCode::ServFail => "SERVFAIL".to_owned(),
+        other => other.to_string(),
+    }
+}
+
+async fn exchange(mut server: SocketAddr, name: &str, kind: RecordType) -> Result<Message, String> {
     let (any, loopback): (IpAddr, IpAddr) = match server {
         SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED.into(), Ipv4Addr::LOCALHOST.into()),
         SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED.into(), Ipv6Addr::LOCALHOST.into()),
@@ -77,9 +108,9 @@ async fn ask_own_dns(context: &ApiContext) -> Result<(), String> {
         server.set_ip(loopback);
     }
     let exchange = async {
-        let name = DnsName::from_ascii(format!("consul.service.{}", context.config.domain))?;
+        let name = DnsName::from_labels(name.trim_end_matches('.').split('.').map(str::as_bytes))?;
         let mut query = Message::query();
-        query.add_query(Query::query(name, RecordType::A));
+        query.add_query(Query::query(name, kind));
         let socket = UdpSocket::bind(SocketAddr::new(server.ip(), 0)).await?;
         socket.connect(server).await?;
         socket.send(&query.to_vec()?).await?;
@@ -89,9 +120,5 @@ async fn ask_own_dns(context: &ApiContext) -> Result<(), String> {
     };
     let response =
         timeout(TRIAL_MAX, exchange).await.map_err(|_| format!("no answer from {server}"))?;
-    match response.map_err(|error| format!("{server}: {error}"))?.metadata.response_code {
-        ResponseCode::NoError | ResponseCode::NXDomain => Ok(()),
-        ResponseCode::ServFail => Err("SERVFAIL".to_owned()),
-        other => Err(other.to_string()),
-    }
+    response.map_err(|error| format!("{server}: {error}"))
 }

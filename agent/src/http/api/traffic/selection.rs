@@ -42,7 +42,7 @@ pub(crate) struct InstanceSelection {
     pub(crate) labels: Vec<(Name, Name)>,
     /// Whether an instance with a warning is unhealthy.
     pub(crate) passing: bool,
-    connect: bool,
+    pub(crate) connect: bool,
     pub(crate) tags: Vec<Name>,
     node_meta: NameMap,
     filter: Option<Filter>,

@@ -9,7 +9,11 @@ async fn service_of_a_file_returns_with_its_drain_and_its_sidecar_when_its_check
         "check": {"ttl": "9h", "deregister_critical_service_after": "1m"}});
     let config = Config { reloadable: files_with(&[service], &[]), ..fake::config() };
     let fixture = LocalFixture::new(&config, true).await;
-    fixture.local.set_maintenance(Some("web"), Some("disk"), "").await.expect("known");
+    fixture
+        .local
+        .set_maintenance(Some("web"), Some("disk"), &Default::default())
+        .await
+        .expect("known");
     fixture.servers.until("both services", |all| all.services.len() == 2).await;
 
     fixture.servers.until("no service", |all| all.services.is_empty()).await;

@@ -60,7 +60,11 @@ async fn newer_changes_on_the_node_take_precedence() {
     fixture.service(&json!({"Name": "web"})).await;
     fixture.servers.set_up(false);
     request(&fixture, "", Status::Passing);
-    fixture.local.set_maintenance(Some("web"), Some("fan"), "").await.expect("known");
+    fixture
+        .local
+        .set_maintenance(Some("web"), Some("fan"), &Default::default())
+        .await
+        .expect("known");
     fixture.servers.set_up(true);
     let is_own = |check: &Arc<CheckV1>| &*check.notes == "fan";
     fixture.servers.until("its own check", |all| all.checks.get(ID).is_some_and(is_own)).await;
@@ -73,11 +77,19 @@ async fn command_that_changes_nothing_here_overwrites_a_request() {
     for (reason, asked) in [(None, Status::Critical), (Some("fan"), Status::Passing)] {
         let fixture = LocalFixture::new(&fake::config(), true).await;
         fixture.service(&json!({"Name": "web"})).await;
-        fixture.local.set_maintenance(Some("web"), reason, "").await.expect("known");
+        fixture
+            .local
+            .set_maintenance(Some("web"), reason, &Default::default())
+            .await
+            .expect("known");
         fixture.local.sync_now().await;
 
         request(&fixture, "", asked);
-        fixture.local.set_maintenance(Some("web"), reason, "").await.expect("known");
+        fixture
+            .local
+            .set_maintenance(Some("web"), reason, &Default::default())
+            .await
+            .expect("known");
         fixture.local.sync_now().await;
         assert_eq!(fixture.servers.status_of(ID), reason.map(|_| Status::Critical));
         assert_eq!(fixture.local.check(ID).is_some(), reason.is_some());
@@ -89,7 +101,11 @@ async fn command_that_changes_nothing_here_overwrites_a_request() {
 async fn other_change_of_the_check_does_not_overwrite_a_request() {
     let fixture = LocalFixture::new(&fake::config(), true).await;
     fixture.service(&json!({"Name": "web"})).await;
-    fixture.local.set_maintenance(Some("web"), Some("fan"), "").await.expect("known");
+    fixture
+        .local
+        .set_maintenance(Some("web"), Some("fan"), &Default::default())
+        .await
+        .expect("known");
     fixture.local.sync_now().await;
 
     request(&fixture, "", Status::Passing);

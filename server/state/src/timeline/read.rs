@@ -1,0 +1,154 @@
+//! Selects events for a reader, and counts the healthy instances at their times.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::acl::Resource;
+use model::row::ServiceV1;
+use model::timeline::{
+    EventKindV1, HealthV1, Timeline, TimelineEntry, TimelineEventV1, TimelineRead,
+};
+use model::{LogIndex, Name};
+
+use crate::fold::{fold, same};
+use crate::state::State;
+
+/// Whether the reader may read the object with this name.
+type ReadPermission<'a> = &'a dyn Fn(Resource, &[u8]) -> bool;
+
+impl State {
+    /// Returns the events that a reader wants and may read. `None` until the state version has the timeline.
+    pub fn read_timeline(
+        &self,
+        namespace: &str,
+        read: &TimelineRead,
+        reads: ReadPermission<'_>,
+    ) -> Option<Timeline> {
+        let dropped_ms = self.timeline.logs.get(namespace).and_then(|log| log.dropped_ms);
+        let kept_since_ms = dropped_ms.or(self.timeline.begin_ms)?;
+        let limit = read.limit.min(TimelineRead::LIMIT_MAX) as usize;
+        let mut found = Timeline { kept_since_ms, ..Timeline::default() };
+
+        let healthy_now = read.service.as_ref().map(|name| self.healthy(namespace, name, reads));
+        let mut counter = BackwardCounter { healthy: healthy_now, entry: None };
+        for event in self.events(namespace).rev().filter(|event| is_of_service(event, read)) {
+            if event.wall_ms < read.since_ms {
+                break;
+            }
+            let is_listed =
+                is_on_node(event, read) && read.until_ms.is_none_or(|ms| event.wall_ms <= ms);
+            if !is_readable(event, reads) {
+                found.is_filtered |= is_listed;
+                continue;
+            }
+            if is_listed && found.entries.len() == limit {
+                found.has_more = true;
+                break;
+            }
+
+            let healthy = counter.pass(event);
+            if is_listed {
+                found.entries.push(TimelineEntry { event: Arc::clone(event), healthy, by: None });
+            }
+            if is_listed || found.entries.is_empty() {
+                found.healthy_before = counter.healthy;
+            }
+        }
+
+        if counter.entry.is_none() {
+            found.healthy_before = healthy_now;
+        }
+        found.entries.reverse();
+        Some(found)
+    }
+
+    /// Returns the events of a namespace from the log entries after this one, oldest first.
+    pub fn events_after(&self, namespace: &str, index: LogIndex) -> Vec<Arc<TimelineEventV1>> {
+        let newer = self.events(namespace).rev().take_while(|event| event.index > index);
+        let mut events: Vec<_> = newer.cloned().collect();
+        events.reverse();
+        events
+    }
+
+    /// Returns the services that have lost their last instance since this time in Unix milliseconds.
+    pub fn vanished_services(&self, namespace: &str, since_ms: u64) -> Vec<Name> {
+        let recent = self.events(namespace).rev().take_while(|event| event.wall_ms >= since_ms);
+        let removals = recent.filter(|event| matches!(event.kind, EventKindV1::Deregistered(_)));
+        let names = removals.filter_map(|event| event.instance.as_ref()).map(|(name, _)| name);
+        let names: BTreeMap<Name, &Name> = names.map(|name| (fold(name), name)).collect();
+
+        let services = &self.space(namespace).services;
+        let gone = names.into_iter().filter(|(key, _)| services.named(key).next().is_none());
+        gone.map(|(_, name)| Name::clone(name)).collect()
+    }
+
+    fn events(&self, namespace: &str) -> impl DoubleEndedIterator<Item = &Arc<TimelineEventV1>> {
+        self.timeline.logs.get(namespace).into_iter().flat_map(|log| &log.events)
+    }
+
+    /// Counts the healthy instances of a service that the reader may read.
+    fn healthy(&self, namespace: &str, service: &Name, reads: ReadPermission<'_>) -> u32 {
+        let space = self.space(namespace);
+        let counts = |row: &&Arc<ServiceV1>| {
+            let (node, id) = (fold(&row.node), fold(&row.id));
+            let checks = space.checks.of_node(&node).chain(space.checks.of_instance(&node, &id));
+            HealthV1::of(checks.map(|check| &**check)).is_healthy()
+                && reads(Resource::Node, row.node.as_bytes())
+                && reads(Resource::Service, row.name.as_bytes())
+        };
+        space.services.named(&fold(service)).filter(counts).count().try_into().unwrap_or(u32::MAX)
+    }
+}
+
+/// Counts healthy instances while it passes the events from the newest to the oldest.
+struct BackwardCounter {
+    /// The number before the events so far.
+    healthy: Option<u32>,
+    /// The log entry of the last event, and the number after that entry.
+    entry: Option<(LogIndex, Option<u32>)>,
+}
+
+impl BackwardCounter {
+    /// Takes back an event, and returns the number after its log entry.
+    fn pass(&mut self, event: &TimelineEventV1) -> Option<u32> {
+        self.entry.take_if(|(index, _)| *index != event.index);
+        let (_, after_entry) = *self.entry.get_or_insert((event.index, self.healthy));
+
+        let count = |health: Option<HealthV1>| u32::from(health.is_some_and(HealthV1::is_healthy));
+        self.healthy = match event.kind {
+            EventKindV1::Restored => None,
+            _ => self
+                .healthy
+                .and_then(|it| (it + count(event.before)).checked_sub(count(event.after))),
+        };
+        after_entry
+    }
+}
+
+/// Without a service, an event of a node appears once, and not for each of its instances.
+fn is_of_service(event: &TimelineEventV1, read: &TimelineRead) -> bool {
+    match (&read.service, &event.instance) {
+        (Some(wanted), Some((service, _))) => same(wanted, service),
+        (Some(_), None) => event.kind == EventKindV1::Restored,
+        (None, instance) => instance.is_none() || !event.is_of_node,
+    }
+}
+
+fn is_on_node(event: &TimelineEventV1, read: &TimelineRead) -> bool {
+    read.node.as_ref().zip(event.node.as_ref()).is_none_or(|(wanted, node)| same(wanted, node))
+}
+
+fn is_readable(event: &TimelineEventV1, reads: ReadPermission<'_>) -> bool {
+    let Some(node) = &event.node else { return true };
+    match (&event.kind, &event.instance) {
+        (EventKindV1::LockLost { key, .. }, _) => {
+            reads(Resource::Session, node.as_bytes()) && reads(Resource::Key, key)
+        }
+        (_, instance) => {
+            reads(Resource::Node, node.as_bytes())
+                && instance
+                    .as_ref()
+                    .is_none_or(|(name, _)| reads(Resource::Service, name.as_bytes()))
+        }
+    }
+}
