@@ -29,7 +29,11 @@ test('datacenters are shown with their servers, and whether they can be reached'
   await page.getByRole('heading', { name: 't1' }).waitFor();
   await page.getByText('Healthy').first().waitFor();
   await page.goBack();
+  const services = await open(t, agent, '/ui/tokyo/services');
+  await services.getByRole('link', { name: 'consul' }).waitFor();
   remote.crash();
+  await services.getByText('No server of tokyo can be reached').waitFor();
+  await services.locator('main.is-outdated').waitFor();
   await other.getByText('Cannot be reached').waitFor();
   await own.getByText('Reachable').waitFor();
 });

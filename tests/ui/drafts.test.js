@@ -1,0 +1,111 @@
+/** Two people edit one configuration file, and nobody's text is lost. */
+
+import assert from 'node:assert/strict';
+import { before, test } from 'node:test';
+
+import { merged } from '../../agent/ui/js/code/merge.js';
+import { Site, closed, dialogOf, editorOf, fill, press, shows, submit } from './steps.js';
+import { eventually, retype, showsChanges, textIn } from './support.js';
+
+/** @type {Site} */
+let site;
+const secrets = {};
+
+before(async () => {
+  site = await Site.start();
+  for (const name of ['bob', 'cat']) secrets[name] = await site.user(name, 'appconfig_prefix "" { policy = "write" }');
+});
+
+const contains = (page, text) => eventually(`the editor has ${text}`, async () => await textIn(editorOf(page)) === text);
+
+test('changes of different lines are merged, and those of one line are not', () => {
+  assert.equal(merged('a\nb\nc', 'A\nb\nc', 'a\nb\nC\nd'), 'A\nb\nC\nd');
+  assert.equal(merged('a\nb\nc', 'b\nc', 'b\nC'), 'b\nC');
+  assert.equal(merged('a\nb', 'a\nB', 'a\nβ'), undefined);
+  assert.equal(merged('a', 'a\nb', 'a\nc'), undefined);
+});
+
+test('a conflict names the other editor, who learns that his draft was replaced', async (t) => {
+  await site.put('appconfig/file/shop/two.txt', 'a\nb\nc');
+  const [bob, cat] = [await site.open(t, 'appconfig/shop/two.txt', secrets.bob), await site.open(t, 'appconfig/shop/two.txt', secrets.cat)];
+  await retype(editorOf(cat), 'a\nb\ncat');
+  await retype(editorOf(bob), 'bob\nb\nc');
+  await press(bob, 'Save draft');
+  await shows(bob, 'The draft is saved');
+  await press(cat, 'Save draft');
+  await shows(dialogOf(cat), 'bob has saved the draft');
+  await press(cat, 'Save mine');
+
+  await shows(bob, 'cat has replaced the draft that you saved');
+  await contains(bob, 'a\nb\ncat');
+  // Undo ends at the text that has come from somebody else.
+  await editorOf(bob).pressSequentially('x');
+  for (let step = 0; step < 3; step += 1) await bob.keyboard.press('Control+z');
+  await contains(bob, 'a\nb\ncat');
+  await press(bob, 'Bring back mine');
+  await contains(bob, 'bob\nb\nc');
+});
+
+test('a conflict offers the text with both changes', async (t) => {
+  await site.put('appconfig/file/shop/both.txt', 'a\nb\nc');
+  const page = await site.open(t, 'appconfig/shop/both.txt', secrets.cat);
+  await retype(editorOf(page), 'a\nb\ncat');
+  await site.put('appconfig/draft/shop/both.txt', 'root\nb\nc');
+  await press(page, 'Save draft', 'Edit with both changes', 'Save draft');
+  await eventually('both changes', async () => await site.text('appconfig/draft/shop/both.txt') === 'root\nb\ncat');
+});
+
+test('typed text stays when the draft of a new file is dropped', async (t) => {
+  await site.put('appconfig/draft/shop/new.txt', 'begun');
+  const page = await site.open(t, 'appconfig/shop/new.txt', secrets.bob);
+  await retype(editorOf(page), 'typed');
+  await site.remove('appconfig/draft/shop/new.txt');
+  await shows(page, 'Somebody has dropped the draft');
+  await press(page, 'Save draft');
+  await eventually('the draft', async () => await site.text('appconfig/draft/shop/new.txt') === 'typed');
+});
+
+test('a grey rule that has ended is not started again, and Escape asks first', async (t) => {
+  await site.put('appconfig/file/shop/grey.txt', 'a');
+  await site.put('appconfig/grey/shop/grey.txt?rule=r', { Match: [{ Percent: 5 }], Content: 'b', Comment: 'old' });
+  const page = await site.open(t, 'appconfig/shop/grey.txt?part=grey', secrets.cat);
+  const rules = async () => (await site.get('appconfig/file/shop/grey.txt?meta')).Rules;
+  await press(page, 'Change…');
+  await submit(page, { comment: '' });
+  await closed(page);
+  assert.equal((await rules())[0].Comment.trim(), '');
+
+  await press(page, 'Change…');
+  await retype(editorOf(page, 'Content for these clients'), 'bad');
+  await fill(page, { comment: 'typed' });
+  await page.keyboard.press('Escape');
+  await shows(page, 'Discard what you have typed?');
+  await press(dialogOf(page), 'Cancel');
+  await site.remove('appconfig/grey/shop/grey.txt?rule=r');
+  await submit(page);
+  await shows(page, 'Somebody has deleted this in the meantime');
+  assert.equal(await textIn(editorOf(page, 'Content for these clients')), 'bad');
+  assert.deepEqual(await rules(), []);
+});
+
+test('a hit of the search opens its line in the release, whatever the draft has', async (t) => {
+  await site.put('appconfig/file/shop/big.txt', `${'filler\n'.repeat(449)}db-9\n`);
+  await site.put('appconfig/draft/shop/big.txt', `${'filler\n'.repeat(509)}db-9\n`);
+  const page = await site.open(t, 'search?q=db-9');
+  await page.getByRole('link', { name: 'Line 450' }).click();
+  await page.locator('.cm-activeLine', { hasText: 'db-9' }).waitFor();
+  await shows(page, 'found this line in release 1');
+});
+
+test('files in Latin-1 and GBK are compared before they are approved', async (t) => {
+  const files = { latin: [[0xe9], [0xe8], 'k=é', 'k=è'], gbk: [[0xc9, 0xcc, 0xb5, 0xea], [0xc9, 0xcc, 0xc6, 0xb7], 'k=商店', 'k=商品'] };
+  for (const [app, [old, changed, removed, added]] of Object.entries(files)) {
+    const content = (bytes) => Buffer.from([...Buffer.from('k='), ...bytes, 10]);
+    await site.put(`appconfig/file/${app}/a.properties`, content(old));
+    await site.put(`appconfig/policy/${app}`, { Approvals: 1 });
+    await site.put(`appconfig/draft/${app}/a.properties`, content(changed));
+    const page = await site.open(t, `appconfig/${app}/a.properties`, secrets.bob);
+    await page.getByRole('link', { name: 'Show the review' }).click();
+    await showsChanges(page, [removed], [added]);
+  }
+});
