@@ -197,33 +197,45 @@ fn provider(text: &str) -> Result<JoinEntry, String> {
     Ok(JoinEntry::Discover)
 }
 
-/// Parses an entry like `provider=srv name=_muster._tcp.example.com server=10.0.0.53`.
+/// Parses an entry like `provider=srv name=_muster._tcp.example.com server=10.0.0.53`, or go-discover's
+/// `provider=srv service=muster proto=tcp domain=example.com`.
 fn srv_query(text: &str) -> Result<SrvQuery, String> {
-    let pairs = text.split_whitespace().map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    let (mut name, mut server) = ("", None);
-    for (key, value) in pairs {
-        match key {
-            "provider" => {}
-            "name" => name = value,
-            "server" => {
-                let ip = value.parse().map(|ip: IpAddr| SocketAddr::new(ip, srv::PORT));
-                let address = ip.or_else(|_| value.parse());
-                server = Some(address.map_err(|_| "server= is neither IP nor IP:port")?);
-            }
-            _ => return Err("provider srv takes only name= and server=".to_owned()),
+    let mut parameters = parameters::parse(text)?;
+    let [_, name, service, proto, domain, server] =
+        ["provider", "name", "service", "proto", "domain", "server"]
+            .map(|key| parameters.remove(key).filter(|value| !value.is_empty()));
+    if !parameters.is_empty() {
+        return Err(
+            "provider srv takes only name=, service=, proto=, domain= and server=".to_owned()
+        );
+    }
+
+    let name = match (name, service, proto, domain) {
+        (Some(name), None, None, None) => name,
+        (None, Some(service), proto, Some(domain)) => {
+            format!("_{service}._{}.{domain}", proto.as_deref().unwrap_or("tcp"))
         }
-    }
-    if name.is_empty() {
-        return Err("provider srv needs name=, such as _muster._tcp.example.com".to_owned());
-    }
-    Ok(SrvQuery { name: name.to_owned(), server })
+        _ => {
+            let example = "such as _muster._tcp.example.com";
+            return Err(format!(
+                "provider srv needs name=, {example}, or else service= and domain="
+            ));
+        }
+    };
+
+    let address = |text: String| {
+        let ip = text.parse().map(|ip: IpAddr| SocketAddr::new(ip, srv::PORT));
+        ip.or_else(|_| text.parse()).map_err(|_| "server= is neither IP nor IP:port")
+    };
+    Ok(SrvQuery { name, server: server.map(address).transpose()? })
 }
 
 /// Passes arbitrary bytes to the parsers of entries and of the replies of AWS. Contacts nothing.
 #[cfg(any(test, fuzzing))]
 pub fn fuzz(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    for entry in [text.to_string(), format!("provider=aws {text}")] {
+    for entry in [text.to_string(), format!("provider=aws {text}"), format!("provider=srv {text}")]
+    {
         let _ = parse(&entry, 1, JoinEntrySource::Settings);
         advice::unsupported(&entry);
     }
@@ -271,6 +283,9 @@ mod tests {
             ("provider=aws tag_key=a tag_value=b ecs_family=c", Ok(JoinEntry::Discover)),
             ("provider=srv name=_m._tcp.example", srv(None)),
             ("name=_m._tcp.example provider=srv", srv(None)),
+            (r#"provider=srv name="_m._tcp.example""#, srv(None)),
+            ("provider=srv service=m proto=tcp domain=example", srv(None)),
+            ("provider=srv service=m domain=example", srv(None)),
             ("provider=srv name=_m._tcp.example server=10.0.0.53", srv(Some("10.0.0.53:53"))),
             ("provider=srv server=[::1]:5353 name=_m._tcp.example", srv(Some("[::1]:5353"))),
         ] {
@@ -291,7 +306,9 @@ mod tests {
             ("exec=", "full path"),
             ("provider=srv", "needs name="),
             ("provider=srv name=a server=b", "neither IP nor IP:port"),
-            ("provider=srv name=a tag=b", "takes only name= and server="),
+            ("provider=srv name=a tag=b", "takes only name=, service="),
+            ("provider=srv service=m", "service= and domain="),
+            ("provider=srv name=a domain=b", "or else"),
             ("provider=aws tag_key=a", "needs tag_key= and tag_value="),
             ("provider=gce tag_value", "key=value"),
             ("provider=k8s label_selector=app=a", "headless service"),

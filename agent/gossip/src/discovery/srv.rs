@@ -19,6 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const ROUNDS: usize = 2;
 /// Maximum number of DNS servers that are queried, as in the C library.
 const SERVERS_MAX: usize = 3;
+/// Maximum number of search domains that are tried. Kubernetes allows as many.
+const DOMAINS_MAX: usize = 32;
 const RESOLV_CONF_MAX: usize = 64 * 1_024;
 
 /// An SRV name to look up.
@@ -36,7 +38,7 @@ pub(crate) async fn lookup(question: &SrvQuery) -> Result<Vec<(String, u16)>, St
     let name = &question.name;
     let fail = |why: String| format!("cannot look up SRV {name}: {why}");
     let found = match question.server {
-        Some(server) => search(&[server], name, &[]).await,
+        Some(server) => search(&[server], std::slice::from_ref(name)).await,
         None => srv_records(name).await,
     };
     // RFC 2782: the root as the target means that the service is not available.
@@ -56,20 +58,37 @@ pub async fn srv_records(name: &str) -> Result<Vec<SRV>, String> {
     let mut text = text.map_err(|cause| format!("cannot read {RESOLVER_SOURCE}: {cause}"))?;
     text.truncate(RESOLV_CONF_MAX);
     let text = String::from_utf8_lossy(&text);
-    let lines = text.lines().filter_map(|line| line.strip_prefix("search"));
-    let domains: Vec<_> = lines.flat_map(str::split_whitespace).filter(|it| *it != ".").collect();
-    search(&servers_of(&text), name, &domains).await
+    search(&servers_of(&text), &candidates(name, &text)).await
 }
 
-/// Tries the name itself, and then with each of the domains, until one has records.
-async fn search(servers: &[SocketAddr], name: &str, domains: &[&str]) -> Result<Vec<SRV>, String> {
-    let mut found = ask_in_turn(servers, name).await?;
-    for domain in domains {
-        if found.is_empty() && !name.ends_with('.') {
-            found = ask_in_turn(servers, &format!("{name}.{domain}")).await?;
+/// Returns the names to try, in the order of resolv.conf(5): the name itself comes first only if it has at
+/// least `ndots` dots.
+fn candidates(name: &str, resolv_conf: &str) -> Vec<String> {
+    let words = |keyword| {
+        let lines = resolv_conf.lines().filter_map(move |line| line.strip_prefix(keyword));
+        lines.flat_map(str::split_whitespace)
+    };
+    let ndots =
+        words("options").filter_map(|it| it.strip_prefix("ndots:")?.parse().ok()).next_back();
+    let domains = words("search").filter(|domain| *domain != "." && !name.ends_with('.'));
+
+    let mut names = Vec::from_iter(domains.take(DOMAINS_MAX).map(|it| format!("{name}.{it}")));
+    let is_short = name.matches('.').count() < ndots.unwrap_or(1);
+    names.insert(if is_short { names.len() } else { 0 }, name.to_owned());
+    names
+}
+
+/// Tries the names until one has records. If none has, any failure counts, because its name may exist.
+async fn search(servers: &[SocketAddr], names: &[String]) -> Result<Vec<SRV>, String> {
+    let mut result = Ok(Vec::new());
+    for name in names {
+        match ask_in_turn(servers, name).await {
+            Ok(found) if found.is_empty() => {}
+            Ok(found) => return Ok(found),
+            Err(why) => result = result.and(Err(why)),
         }
     }
-    Ok(found)
+    result
 }
 
 /// Queries the servers in turn, and returns the first conclusive answer. After a timeout or a
@@ -290,18 +309,30 @@ mod tests {
         let answers = |bytes: &[u8]| {
             let name = Message::from_vec(bytes).expect("a question").queries[0].name().to_ascii();
             vec![match name.as_str() {
-                "db.test." => answer(bytes, &[5_432], ResponseCode::NoError),
-                "broken." => answer(bytes, &[], ResponseCode::ServFail),
+                "db.test." | "_db._tcp.test." => answer(bytes, &[5_432], ResponseCode::NoError),
+                "broken." | "_db._tcp." => answer(bytes, &[], ResponseCode::ServFail),
                 _ => answer(bytes, &[], ResponseCode::NXDomain),
             }]
         };
-        for (name, wanted) in [("db", Some(1)), ("db.", Some(0)), ("broken", None)] {
+        for (name, wanted) in
+            [("db", Some(1)), ("db.", Some(0)), ("broken", None), ("_db._tcp", Some(1))]
+        {
+            let names = candidates(name, "search other test");
             let found = tokio::select! {
-                found = search(&servers, name, &["other", "test"]) => found,
+                found = search(&servers, &names) => found,
                 () = serve(&socket, answers) => unreachable!("it does not end"),
             };
             assert_eq!(found.ok().map(|found| found.len()), wanted, "{name}");
         }
+    }
+
+    #[test]
+    fn ndots_decides_whether_the_search_domains_come_first() {
+        assert_eq!(candidates("_a._tcp", "search b"), ["_a._tcp", "_a._tcp.b"]);
+        assert_eq!(
+            candidates("_a._tcp", "search b\noptions edns0 ndots:5"),
+            ["_a._tcp.b", "_a._tcp"]
+        );
     }
 
     #[test]

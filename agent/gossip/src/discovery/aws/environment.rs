@@ -6,7 +6,7 @@ use url::Url;
 
 use super::credentials::AwsCredentials;
 use super::http::parse_endpoint;
-use super::region::Region;
+use super::region::{EndpointKind, Region};
 
 /// The address of the metadata service on each EC2 instance.
 const METADATA_ENDPOINT: &str = "http://169.254.169.254";
@@ -47,13 +47,31 @@ impl AwsEnvironment {
 
     /// Returns the address of the metadata service, or why it must not be asked.
     pub(super) fn metadata_endpoint(&self) -> Result<Url, String> {
-        if self.value("AWS_EC2_METADATA_DISABLED").eq_ignore_ascii_case("true") {
+        if self.is_true("AWS_EC2_METADATA_DISABLED") {
             return Err("AWS_EC2_METADATA_DISABLED forbids asking the metadata service".to_owned());
         }
 
         let name = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
         let given = Some(self.value(name)).filter(|given| !given.is_empty());
         parse_endpoint(given.unwrap_or(METADATA_ENDPOINT)).map_err(|why| format!("{name} {why}"))
+    }
+
+    /// Returns the address of EC2 for an entry that names none.
+    pub(super) fn ec2_endpoint(&self, region: &Region) -> Result<Url, String> {
+        let names = ["AWS_ENDPOINT_URL_EC2", "AWS_ENDPOINT_URL"];
+        let name = names.into_iter().find(|name| !self.value(name).is_empty());
+        if let Some(name) = name.filter(|_| !self.is_true("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")) {
+            return parse_endpoint(self.value(name)).map_err(|why| format!("{name} {why}"));
+        }
+
+        region.ec2_endpoint(EndpointKind {
+            has_ipv6: self.is_true("AWS_USE_DUALSTACK_ENDPOINT"),
+            is_fips: self.is_true("AWS_USE_FIPS_ENDPOINT"),
+        })
+    }
+
+    fn is_true(&self, name: &str) -> bool {
+        self.value(name).eq_ignore_ascii_case("true")
     }
 
     fn value(&self, name: &str) -> &str {
@@ -76,6 +94,28 @@ mod tests {
         assert_eq!(endpoint(&[moved]).as_deref(), Ok("http://[::1]:81/"));
         assert!(endpoint(&[moved, ("AWS_EC2_METADATA_DISABLED", "false")]).is_ok());
         assert!(endpoint(&[moved, ("AWS_EC2_METADATA_DISABLED", "True")]).is_err());
+    }
+
+    #[test]
+    fn variables_choose_the_endpoint_of_ec2() {
+        let ipv6 = ("AWS_USE_DUALSTACK_ENDPOINT", "true");
+        let fips = ("AWS_USE_FIPS_ENDPOINT", "TRUE");
+        let all = ("AWS_ENDPOINT_URL", "http://127.0.0.1:81");
+        let ignore = ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true");
+        for (region, variables, wanted) in [
+            ("us-east-1", &[ipv6][..], "https://ec2.us-east-1.api.aws/"),
+            ("us-east-1", &[fips], "https://ec2-fips.us-east-1.amazonaws.com/"),
+            ("us-east-1", &[fips, ipv6], "https://ec2-fips.us-east-1.api.aws/"),
+            ("us-gov-west-1", &[fips], "https://ec2.us-gov-west-1.amazonaws.com/"),
+            ("cn-north-1", &[ipv6], "https://ec2.cn-north-1.api.amazonwebservices.com.cn/"),
+            ("us-east-1", &[all], "http://127.0.0.1:81/"),
+            ("us-east-1", &[all, ("AWS_ENDPOINT_URL_EC2", "http://[::1]")], "http://[::1]/"),
+            ("us-east-1", &[all, ignore], "https://ec2.us-east-1.amazonaws.com/"),
+        ] {
+            let region = Region::new(region).expect("valid");
+            let endpoint = AwsEnvironment::of(variables).ec2_endpoint(&region);
+            assert_eq!(endpoint.map(String::from).as_deref(), Ok(wanted));
+        }
     }
 
     #[test]

@@ -108,7 +108,7 @@ async fn prepare<'a>(
         })?,
     };
 
-    let endpoint = query.endpoint.clone().map_or_else(|| region.ec2_endpoint(), Ok)?;
+    let endpoint = query.endpoint.clone().map_or_else(|| environment.ec2_endpoint(&region), Ok)?;
     Ok(InstanceRequest { query, region, credentials, endpoint })
 }
 

@@ -11,6 +11,13 @@ const NAME_BYTES_MAX: usize = 63;
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Region(String);
 
+/// Chooses among the addresses of EC2 in a region.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct EndpointKind {
+    pub(super) has_ipv6: bool,
+    pub(super) is_fips: bool,
+}
+
 impl Region {
     /// Checks a name, so that it cannot send requests to a host outside of AWS.
     pub(super) fn new(name: &str) -> Result<Self, String> {
@@ -27,13 +34,20 @@ impl Region {
     }
 
     /// Returns the public address of EC2 in this region.
-    pub(super) fn ec2_endpoint(&self) -> Result<Url, String> {
-        let domain = match self.0.split('-').next() {
-            Some("cn") => "amazonaws.com.cn",
-            Some("eusc") => "amazonaws.eu",
-            _ => "amazonaws.com",
+    pub(super) fn ec2_endpoint(&self, kind: EndpointKind) -> Result<Url, String> {
+        let domain = match (self.0.split('-').next(), kind.has_ipv6) {
+            (Some("cn"), false) => "amazonaws.com.cn",
+            (Some("cn"), true) => "api.amazonwebservices.com.cn",
+            (Some("eusc"), false) => "amazonaws.eu",
+            (Some("eusc"), true) => "api.amazonwebservices.eu",
+            (_, false) => "amazonaws.com",
+            (_, true) => "api.aws",
         };
-        let endpoint = Url::parse(&format!("https://ec2.{self}.{domain}"));
+
+        // The usual endpoints of GovCloud follow FIPS 140 already.
+        let is_usual = !kind.is_fips || (self.0.starts_with("us-gov-") && !kind.has_ipv6);
+        let service = if is_usual { "ec2" } else { "ec2-fips" };
+        let endpoint = Url::parse(&format!("https://{service}.{self}.{domain}"));
         endpoint.map_err(|cause| format!("the region {self} has no address: {cause}"))
     }
 }
@@ -56,7 +70,8 @@ mod tests {
             ("cn-north-1", "https://ec2.cn-north-1.amazonaws.com.cn/"),
             ("eusc-de-east-1", "https://ec2.eusc-de-east-1.amazonaws.eu/"),
         ] {
-            let endpoint = Region::new(name).and_then(|region| region.ec2_endpoint());
+            let endpoint =
+                Region::new(name).and_then(|region| region.ec2_endpoint(EndpointKind::default()));
             assert_eq!(endpoint.expect(name).as_str(), wanted);
         }
     }
