@@ -93,6 +93,7 @@ pub(super) async fn get_with_redirects(
             let request = HttpClient::new(&url, authority).await?.0.get(url.clone());
             let next = match send(authorized(request, bearer)).await? {
                 HttpOutcome::Json(value) => return Ok(value),
+                HttpOutcome::Failure(error) => return Err(error.text),
                 HttpOutcome::Redirect { location, .. } => url.join(&location).ok(),
             };
             let next =
@@ -128,13 +129,13 @@ impl HttpClient {
     /// Sends a GET and returns the JSON of the response. `bearer` is a token for the server; empty
     /// if it needs none.
     pub(super) async fn get(&self, url: Url, bearer: &str) -> Result<Value, String> {
-        json(authorized(self.0.get(url), bearer)).await
+        Ok(json(authorized(self.0.get(url), bearer)).await?)
     }
 
     /// Sends a POST with a JSON body and returns the JSON of the response.
     pub(super) async fn post(&self, url: Url, bearer: &str, body: &Value) -> Result<Value, String> {
         let request = self.0.post(url).header(CONTENT_TYPE, "application/json");
-        json(authorized(request, bearer).body(body.to_string())).await
+        Ok(json(authorized(request, bearer).body(body.to_string())).await?)
     }
 
     /// Sends a POST with the fields of a form and returns the JSON of the response. `credentials`
@@ -144,7 +145,7 @@ impl HttpClient {
         url: Url,
         fields: &[(&str, &str)],
         credentials: Option<(&str, &str)>,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, RequestError> {
         let form = Serializer::new(String::new()).extend_pairs(fields).finish();
         let request = self.0.post(url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let escaped = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
@@ -176,16 +177,37 @@ fn authorized(request: RequestBuilder, bearer: &str) -> RequestBuilder {
     if bearer.is_empty() { request } else { request.bearer_auth(bearer) }
 }
 
+/// Why a request has failed.
+pub(super) struct RequestError {
+    text: String,
+    /// Whether an OAuth server has refused the client's credentials (RFC 6749, section 5.2).
+    pub(super) refuses_client: bool,
+}
+
+impl From<String> for RequestError {
+    fn from(text: String) -> Self {
+        Self { text, refuses_client: false }
+    }
+}
+
+impl From<RequestError> for String {
+    fn from(error: RequestError) -> Self {
+        error.text
+    }
+}
+
 /// The response of a server.
 enum HttpOutcome {
     Json(Value),
     Redirect { status: StatusCode, location: String },
+    Failure(RequestError),
 }
 
-async fn json(request: RequestBuilder) -> Result<Value, String> {
+async fn json(request: RequestBuilder) -> Result<Value, RequestError> {
     match in_time(send(request)).await? {
         HttpOutcome::Json(value) => Ok(value),
-        HttpOutcome::Redirect { status, .. } => Err(format!("unexpected status {status}")),
+        HttpOutcome::Redirect { status, .. } => Err(format!("unexpected status {status}").into()),
+        HttpOutcome::Failure(error) => Err(error),
     }
 }
 
@@ -204,8 +226,11 @@ async fn send(request: RequestBuilder) -> Result<HttpOutcome, String> {
     let body = body(response).await;
     if !status.is_success() {
         let code = error_code(&body.unwrap_or_default());
+        let refuses_client =
+            status == StatusCode::UNAUTHORIZED || code.as_deref() == Some("invalid_client");
         let code = code.map_or(String::new(), |code| format!(": {code}"));
-        return Err(format!("unexpected status {status}{code}"));
+        let text = format!("unexpected status {status}{code}");
+        return Ok(HttpOutcome::Failure(RequestError { text, refuses_client }));
     }
     let value = serde_json::from_slice(&body?).map_err(|_| "the response is not JSON")?;
     Ok(HttpOutcome::Json(value))

@@ -14,7 +14,7 @@ use reqwest::Url;
 use rt::SharedRequests;
 use serde_json::Value;
 
-use super::http::{HttpClient, authorities, get_with_redirects, parse_url};
+use super::http::{HttpClient, RequestError, authorities, get_with_redirects, parse_url};
 use super::keys::{PublicKeys, UNKNOWN_KEY};
 use super::signature::SignedToken;
 use crate::problems;
@@ -63,7 +63,7 @@ pub(super) struct OidcEndpoints {
     pub(super) token: String,
     /// Has further claims about a user.
     pub(super) userinfo: String,
-    /// Whether `token` expects the client's secret in the body of a request, not in its header.
+    /// Whether `token` first gets the client's secret in the body of a request, not in its header.
     pub(super) wants_secret_in_body: bool,
 }
 
@@ -257,7 +257,7 @@ impl KeyProvider {
         url: Url,
         fields: &[(&str, &str)],
         credentials: Option<(&str, &str)>,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, RequestError> {
         HttpClient::new(&url, &self.authority).await?.post_form(url, fields, credentials).await
     }
 }

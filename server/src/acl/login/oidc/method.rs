@@ -172,11 +172,17 @@ impl OidcMethod {
             fields.push(("code_verifier", &*login.verifier.0));
         }
         let (id, secret) = (self.client_id.as_str(), self.client_secret.as_str());
-        if endpoints.wants_secret_in_body {
-            fields.extend([("client_id", id), ("client_secret", secret)]);
-            return self.provider.post_form(url, &fields, None).await;
+        let with_secret = [&fields[..], &[("client_id", id), ("client_secret", secret)]].concat();
+        let post = async |is_in_body: bool| match is_in_body {
+            true => self.provider.post_form(url.clone(), &with_secret, None).await,
+            false => self.provider.post_form(url.clone(), &fields, Some((id, secret))).await,
+        };
+
+        // The provider lists what it supports, but may allow this client only one of the two methods.
+        match post(endpoints.wants_secret_in_body).await {
+            Err(error) if error.refuses_client => Ok(post(!endpoints.wants_secret_in_body).await?),
+            result => Ok(result?),
         }
-        self.provider.post_form(url, &fields, Some((id, secret))).await
     }
 
     /// Verifies an ID token (OpenID Connect Core 1.0, section 3.1.3.7), and returns its claims.

@@ -60,6 +60,12 @@ impl FakeProvider {
                 (200, configuration)
             }
             "GET /keys" => (200, json!({"keys": [public]})),
+            "POST /token"
+                if request.body.to_string().contains("code=post")
+                    && !request.authorization.is_empty() =>
+            {
+                (401, json!({"error": "invalid_client"}))
+            }
             "POST /token" => {
                 let mut claims = json!({"iss": url, "aud": ["client"], "sub": "u1", "team": "ops",
                     "iat": NOW, "exp": NOW + 60});
@@ -122,6 +128,20 @@ async fn refused(logins: &OidcLogins, method: &AclAuthMethodV1, callback: &OidcC
         Ok((attributes, _)) => panic!("must be refused: {attributes:?}"),
         Err(error) => error.to_string(),
     }
+}
+
+#[tokio::test]
+async fn the_secret_goes_into_the_body_if_the_provider_refuses_it_in_the_header() {
+    let (provider, logins) = (FakeProvider::start().await, OidcLogins::default());
+    let method = provider.method();
+    let query = begun(&logins, &method).await;
+    *rt::lock(&provider.claims) = json!({"nonce": query["nonce"]});
+    provider.server.received();
+
+    let callback = OidcCallback { code: SecretV1("post".into()), ..callback(&query["state"]) };
+    logins.finish(&method, &callback, &clock()).await.expect("valid");
+    let second = &provider.server.received()[1];
+    assert!(second.body.to_string().contains("client_secret=hush%26hush"), "{second:?}");
 }
 
 #[tokio::test]
