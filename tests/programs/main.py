@@ -6,6 +6,7 @@ from pathlib import Path
 
 from consul_proxy import ConsulProxyScenarios
 from kube_apiserver import KubernetesScenarios
+from kube_chart import ChartScenarios
 from kube_sync import KubernetesSyncScenarios
 from podman import PodmanScenarios
 from postgres import PatroniOnEtcdScenarios, PatroniOnZooKeeperScenarios
@@ -19,7 +20,7 @@ from zookeeper.migration import ZooKeeperMigrationScenarios
 from zookeeper.shell import ZooKeeperShellScenarios
 
 GROUPS = [VaultScenarios, TraefikScenarios, TraefikConnectScenarios, ConsulProxyScenarios]
-GROUPS += [VaultTemplateScenarios, PodmanScenarios, KubernetesSyncScenarios]
+GROUPS += [VaultTemplateScenarios, PodmanScenarios, KubernetesSyncScenarios, ChartScenarios]
 GROUPS += [VaultOnEtcdScenarios, TraefikOnEtcdScenarios, PatroniOnEtcdScenarios, KubernetesScenarios]
 GROUPS += [ZooKeeperComparisonScenarios, ZooKeeperShellScenarios, ZooKeeperMigrationScenarios]
 GROUPS += [CuratorOnZooKeeperScenarios, VaultOnZooKeeperScenarios, TraefikOnZooKeeperScenarios, PatroniOnZooKeeperScenarios]

@@ -72,9 +72,10 @@ class Migration:
         put(f"token/{ANONYMOUS}", {"Policies": [{"Name": "discover"}]})
         put("role", {"Name": "apps", "Policies": [{"Name": "app"}, {"Name": "discover"}]})
         self.token = put("token", {"Roles": [{"Name": "apps"}], "ExpirationTTL": "2h"})
-        public = ["openssl", "pkey", "-pubout", "-in", self.machine.folder / "dc1-cli-consul-0-key.pem"]
-        config = {"JWTValidationPubKeys": [subprocess.check_output(public, text=True)]}
-        put("auth-method", {"Name": "ci", "Type": "jwt", "MaxTokenTTL": "5m", "Config": config})
+        # Nobody logs in, so the host is never asked.
+        authority = (self.machine.folder / "consul-agent-ca.pem").read_text()
+        config = {"Host": f"https://{NETWORK}.21:6443", "CACert": authority, "ServiceAccountJWT": "e30.e30.e30"}
+        put("auth-method", {"Name": "ci", "Type": "kubernetes", "Config": config})
         put("binding-rule", {"AuthMethod": "ci", "BindType": "role", "BindName": "apps"})
 
     def fill_data(self):

@@ -16,6 +16,11 @@ service:
   # ClusterIP, NodePort or LoadBalancer. Turn on "acl" before you let other networks in. Without it, the last two
   # refuse the public addresses that extraConfig.trusted_networks does not name.
   type: ClusterIP
+  # The default controller for load balancers on AWS needs "None" here, and separateDns. Without the affinity,
+  # programs must not register through Consul's API at this Service.
+  sessionAffinity: ClientIP
+  # Moves DNS to the Service NAME-dns inside the cluster, so that this one has only TCP.
+  separateDns: false
   loadBalancerSourceRanges: []
   annotations: {}
   labels: {}

@@ -70,6 +70,18 @@ class Values(unittest.TestCase):
         self.assertEqual(job["metadata"]["annotations"]["helm.sh/hook"], "pre-upgrade")
         self.assertEqual(settings(job["spec"]["template"]), settings(pod(objects, "server")) | {"server": True})
 
+    def test_job_has_a_deadline_and_the_machines_of_the_servers(self):
+        arm = {"matchExpressions": [{"key": "kubernetes.io/arch", "operator": "In", "values": ["arm64"]}]}
+        machines = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [arm]}}}
+        job = render({"server": {"affinity": machines | {"podAntiAffinity": {}}}})["Job/test-muster-validate"]["spec"]
+        self.assertEqual((job["activeDeadlineSeconds"], job["template"]["spec"]["affinity"]), (240, machines))
+
+    def test_load_balancer_can_have_only_tcp_and_no_affinity(self):
+        objects = render({"service": {"type": "LoadBalancer", "sessionAffinity": "None", "separateDns": True}})
+        outer, dns = (objects[f"Service/test-muster{suffix}"]["spec"] for suffix in ("", "-dns"))
+        self.assertEqual((outer["sessionAffinity"], [port["name"] for port in outer["ports"]]), ("None", ["http"]))
+        self.assertEqual((dns.get("type"), [port["port"] for port in dns["ports"]]), (None, [53, 53]))
+
     def test_each_kind_of_pod_gets_its_metadata_and_placement(self):
         arm = {"matchExpressions": [{"key": "kubernetes.io/arch", "operator": "In", "values": ["arm64"]}]}
         affinity = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [arm]}}

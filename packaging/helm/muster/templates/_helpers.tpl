@@ -119,3 +119,30 @@ annotations: {{ toJson . }}
 - {name: gossip-tcp, containerPort: 8301}
 - {name: gossip, containerPort: 8301, protocol: UDP}
 {{- end }}
+
+{{/* Ports of a client agent, which its machine has too. */}}
+{{- define "muster.hostPorts" -}}
+{{- if .Values.tls.enabled }}
+- {name: https, containerPort: 8501, hostPort: 8501}
+{{- else }}
+- {name: http, containerPort: 8500, hostPort: 8500}
+{{- end }}
+- {name: dns-tcp, containerPort: 8600, hostPort: 8600}
+- {name: dns, containerPort: 8600, hostPort: 8600, protocol: UDP}
+{{- range $name, $port := include "muster.adapterPorts" . | fromJson }}
+- {name: {{ $name }}, containerPort: {{ $port }}, hostPort: {{ $port }}}
+{{- end }}
+{{- end }}
+
+{{/*
+Name of the container with these ports. Helm 3 and `kubectl apply` merge ports by their numbers alone. They mix up the
+two protocols of one number if a list with more than 12 entries changes. Another name makes them replace the container.
+*/}}
+{{- define "muster.containerName" -}}
+muster{{ if gt (len (regexFindAll "containerPort" . -1)) 12 }}-{{ sha256sum . | trunc 6 }}{{ end }}
+{{- end }}
+
+{{- define "muster.dnsServicePorts" -}}
+- {name: dns-tcp, port: 53, targetPort: dns-tcp}
+- {name: dns, port: 53, targetPort: dns, protocol: UDP}
+{{- end }}

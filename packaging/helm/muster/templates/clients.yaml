@@ -39,7 +39,7 @@ spec:
             - {name: data, mountPath: /var/lib/muster}
       {{- end }}
       containers:
-        - name: muster
+        - name: {{ include "muster.containerName" (include "muster.hostPorts" .) }}
           image: {{ include "muster.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
@@ -55,17 +55,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
-          ports:
-            {{- if .Values.tls.enabled }}
-            - {name: https, containerPort: 8501, hostPort: 8501}
-            {{- else }}
-            - {name: http, containerPort: 8500, hostPort: 8500}
-            {{- end }}
-            - {name: dns-tcp, containerPort: 8600, hostPort: 8600}
-            - {name: dns, containerPort: 8600, hostPort: 8600, protocol: UDP}
-            {{- range $name, $port := include "muster.adapterPorts" . | fromJson }}
-            - {name: {{ $name }}, containerPort: {{ $port }}, hostPort: {{ $port }}}
-            {{- end }}
+          ports: {{- include "muster.hostPorts" . | nindent 12 }}
           securityContext: {{ include "muster.securityContext" . }}
           resources: {{- toYaml .Values.client.resources | nindent 12 }}
           livenessProbe: {{- include "muster.respondsProbe" . | nindent 12 }}

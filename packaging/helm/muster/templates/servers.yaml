@@ -37,7 +37,7 @@ spec:
       terminationGracePeriodSeconds: 120
       {{- include "muster.podSpec" $pod | nindent 6 }}
       containers:
-        - name: muster
+        - name: {{ include "muster.containerName" (include "muster.ports" .) }}
           image: {{ include "muster.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:

@@ -1,6 +1,7 @@
 {{- $labels := include "muster.labels" . | fromYaml }}
 {{- $headless := .Values.headlessService | default dict }}
-{{- $service := .Values.service | default dict -}}
+{{- $service := .Values.service | default dict }}
+{{- $separateDns := $service.separateDns -}}
 # Gives each server a DNS name. The names also exist before the servers are ready, because the
 # servers must find each other first.
 apiVersion: v1
@@ -31,7 +32,7 @@ spec:
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
   # A registration belongs to one agent, so its heartbeats and its deregistration must reach the same server.
-  sessionAffinity: ClientIP
+  sessionAffinity: {{ $service.sessionAffinity | default "ClientIP" }}
   selector:
     {{- include "muster.selector" . | nindent 4 }}
     app.kubernetes.io/component: server
@@ -41,8 +42,24 @@ spec:
     {{- else }}
     - {name: http, port: 8500, targetPort: http}
     {{- end }}
-    - {name: dns-tcp, port: 53, targetPort: dns-tcp}
-    - {name: dns, port: 53, targetPort: dns, protocol: UDP}
+    {{- if not $separateDns }}
+    {{- include "muster.dnsServicePorts" . | nindent 4 }}
+    {{- end }}
     {{- range $name, $port := include "muster.adapterPorts" . | fromJson }}
     - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}}
     {{- end }}
+{{- if $separateDns }}
+---
+# DNS for the pods. Some load balancers cannot have both TCP and UDP.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "muster.name" . }}-dns
+  {{- include "muster.metadata" (dict "labels" $labels) | nindent 2 }}
+spec:
+  selector:
+    {{- include "muster.selector" . | nindent 4 }}
+    app.kubernetes.io/component: server
+  ports:
+    {{- include "muster.dnsServicePorts" . | nindent 4 }}
+{{- end }}

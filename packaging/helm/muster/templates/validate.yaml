@@ -12,6 +12,8 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
+  # A pod that cannot start, as with a wrong image, would block Argo CD for ever. Helm gives up after 300 s.
+  activeDeadlineSeconds: 240
   ttlSecondsAfterFinished: 3600
   template:
     metadata:
@@ -24,6 +26,8 @@ spec:
       restartPolicy: Never
       automountServiceAccountToken: false
       {{- $values := pick .Values.server "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- /* Rules about other pods could leave the job no machine next to the servers. */}}
+      {{- $_ := set $values "affinity" (pick (.Values.server.affinity | default dict) "nodeAffinity") }}
       {{- include "muster.podSpec" (dict "root" . "component" "validate" "values" $values) | nindent 6 }}
       containers:
         - name: validate
