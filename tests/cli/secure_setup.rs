@@ -127,8 +127,21 @@ fn the_page_on_production_leads_to_an_application_and_a_second_datacenter() {
         .replace("10.0.0.", first.strip_suffix('1').expect("the first address"))
         .replace("10.1.0.", &first);
     let blocks = command_blocks(&page);
-    let [init, on_server, finish, on_client, team, look, identity, add, connect, far_team, work] =
-        &blocks[..]
+    let [
+        init,
+        on_server,
+        finish,
+        on_client,
+        team,
+        look,
+        access_key,
+        balancer,
+        identity,
+        add,
+        connect,
+        far_team,
+        work,
+    ] = &blocks[..]
     else {
         panic!("{blocks:?}")
     };
@@ -187,6 +200,15 @@ fn the_page_on_production_leads_to_an_application_and_a_second_datacenter() {
     admin(look.next().expect("a command"), &[&format!("{client_ip}:8080")]);
     // Registering again stands for the heartbeats.
     look.for_each(|check| admin(&format!("{register}\n{check} >&2"), &[]));
+
+    // The suite `java` follows this part with real clients. A later update must keep the balancer's address.
+    admin(access_key, &["SecretID"]);
+    for command in [balancer.as_str(), "muster init -update"] {
+        shell(dir, command).expect("updated");
+    }
+    let certificate =
+        "openssl x509 -noout -ext subjectAltName -in muster-cluster/server-2/server.pem";
+    expect_output(dir, certificate, &[&network.ip(9), "registry.example.com"]);
 
     // A service in a file reaches DNS with its own token.
     let secret = shell(dir, &format!("{source}\n{identity} | sed -n 's/^SecretID: *//p'"));

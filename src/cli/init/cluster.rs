@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::acl_setup::{AclSetup, OldSecrets};
+use super::extra_names::ExtraNames;
 use super::features::ClusterFeatures;
 use crate::control::keyring;
 use crate::offline::certificates::{self, CA_DAYS, CertificateWithKey};
@@ -58,6 +59,7 @@ pub(super) struct ClusterPlan {
     /// `None` if this is the first datacenter.
     pub(super) primary: Option<PrimaryDatacenter>,
     pub(super) features: ClusterFeatures,
+    pub(super) extra_names: ExtraNames,
 }
 
 pub(super) struct PlannedServer {
@@ -105,6 +107,7 @@ impl ClusterPlan {
             has_empty_servers: true,
             primary: None,
             features: ClusterFeatures::default(),
+            extra_names: ExtraNames::default(),
         };
         for (number, argument) in (1..).zip(arguments) {
             plan.servers.push(PlannedServer::parse(argument, number)?);
@@ -112,7 +115,7 @@ impl ClusterPlan {
         plan.check().map(|()| plan)
     }
 
-    /// Removes the servers with these names. Then each argument adds a server, or gives the one with its
+    /// Removes these servers or extra names. Then each argument adds a server, or gives the one with its
     /// name another address.
     pub(super) fn change_servers(
         &mut self,
@@ -127,8 +130,11 @@ impl ClusterPlan {
         let next = numbers.max().map_or(self.servers.len(), usize::from) + 1;
         for name in removed {
             let position = self.servers.iter().position(|it| it.name.eq_ignore_ascii_case(name));
-            let position = position.ok_or_else(|| format!("-remove: there is no server {name}"))?;
-            self.retired_tokens.push(self.servers.remove(position).token.accessor);
+            match position {
+                Some(at) => self.retired_tokens.push(self.servers.remove(at).token.accessor),
+                None if self.extra_names.remove(name) => {}
+                None => return Err(format!("-remove: there is no server {name}")),
+            }
         }
         for (number, argument) in (next..).zip(arguments) {
             let server = PlannedServer::parse(argument, number)?;

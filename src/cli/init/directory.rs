@@ -31,6 +31,8 @@ pub(super) struct ClusterDescription {
     apollo_port: Option<u16>,
     #[serde(rename = "Backups")]
     has_backups: bool,
+    #[serde(default)]
+    extra_names: Vec<String>,
 }
 
 impl ClusterDescription {
@@ -43,6 +45,7 @@ impl ClusterDescription {
             adapters: plan.features.adapters.iter().map(|it| it.name.to_owned()).collect(),
             apollo_port: plan.features.apollo_port,
             has_backups: plan.features.has_backups,
+            extra_names: plan.extra_names.all().to_vec(),
         }
     }
 }
@@ -95,6 +98,8 @@ impl ClusterDirectory<'_> {
             },
             ..ClusterPlan::new(&description.datacenter, &description.servers)?
         };
+        plan.extra_names.add(&description.extra_names)?;
+
         let token = |plan: &ClusterPlan, purpose: &str| {
             let wanted = plan.token_description(purpose);
             let found = setup.tokens.iter().find(|token| token["Description"] == *wanted);
@@ -189,6 +194,7 @@ impl ClusterDirectory<'_> {
             adapters: adapters.map(|adapter| adapter.name.to_owned()).collect(),
             apollo_port: clients["ports"]["apollo"].as_u64().and_then(|port| port.try_into().ok()),
             has_backups: kept.is_none() || !server["snapshot_schedule"].is_null(),
+            extra_names: Vec::new(),
         };
         Ok((description, setting("encrypt")?))
     }

@@ -61,11 +61,11 @@ pub(super) fn write_all(dir: &Path, cluster: &ClusterPlan) -> Result<(), String>
     let issuer = CertificateIssuer::load(&admin.join(CA_FILE), &admin.join(CA_KEY_FILE));
     let issuer = issuer.map_err(|error| error.to_string())?;
     let name = format!("server.{}.consul", cluster.datacenter);
-    let round = cluster.name_of_round();
+    let (extra_addresses, mut dns_names) = cluster.extra_names.by_kind();
+    dns_names.extend(cluster.name_of_round());
     for server in &cluster.servers {
-        let addresses = [server.address.to_string()];
-        let params =
-            certificates::leaf(CERTIFICATE_DAYS, "server", &name, round.as_slice(), &addresses)?;
+        let addresses = [&[server.address.to_string()], &extra_addresses[..]].concat();
+        let params = certificates::leaf(CERTIFICATE_DAYS, "server", &name, &dns_names, &addresses)?;
         let own = certificates::signed(params, &issuer)?;
         let settings = config::server(cluster, server);
         let files = [

@@ -9,6 +9,7 @@
 //! | `cluster` | the servers and secrets of the cluster, and the permissions of its tokens |
 //! | `acl_setup` | the file with the policies and tokens that `-finish` creates |
 //! | `features` | the web UI, adapters, a master key and scheduled snapshots |
+//! | `extra_names` | further names and addresses in the servers' certificates |
 //! | `directory` | reads the directory of an existing cluster |
 //! | `gossip_key` | asks the running cluster for its gossip key, and replaces that |
 //! | `update` | writes the folders of an existing cluster again |
@@ -24,6 +25,7 @@ mod authority;
 mod cluster;
 mod config;
 mod directory;
+mod extra_names;
 mod features;
 mod finish;
 mod folders;
@@ -59,6 +61,11 @@ static FLAGS: &[Flag] = &[
         Kind::List,
         "Adapter to turn on at its usual port, such as nacos: with TLS at each server's address, and at 127.0.0.1 of client agents. Apollo gets port 18080.",
     ),
+    flag(
+        "extra-name",
+        Kind::List,
+        "Further DNS name or IP address for the certificates of all servers, such as that of a load balancer.",
+    ),
     flag("master-key", Kind::Bool, "Give the servers a master key for secret files."),
     flag(
         "backups",
@@ -78,7 +85,7 @@ static FLAGS: &[Flag] = &[
     flag(
         "remove",
         Kind::List,
-        "With -update: name of a server that no longer belongs to the cluster.",
+        "With -update: name of a server that no longer belongs to the cluster, or a value of -extra-name.",
     ),
     flag(
         "rotate-gossip-key",
@@ -148,6 +155,7 @@ pub fn run(given: &ParsedArgs, adapters: &[AdapterPort]) -> CommandResult {
     }
     let mut cluster = ClusterPlan::new(given.get("datacenter").unwrap_or("dc1"), &given.rest)?;
     cluster.features.apply(given, adapters)?;
+    cluster.extra_names.add(given.list("extra-name"))?;
     let mut usual_dir = DIR.to_owned();
     if let Some(primary) = given.get("primary") {
         let directory = ClusterDirectory { path: Path::new(primary), flag: "primary" };

@@ -102,6 +102,7 @@ fn changed_plan(
         cluster.join(&primary)?;
     }
     cluster.features.apply(given, adapters)?;
+    cluster.extra_names.add(given.list("extra-name"))?;
     cluster.change_servers(given.list("remove"), &given.rest)?;
     Ok(cluster)
 }

@@ -58,9 +58,7 @@ pub(crate) fn leaf(
     let mut params = common(days, name);
     let dns_names = dns_names.iter().map(|name| name.trim()).chain([name, "localhost"]);
     for name in dns_names.filter(|name| !name.is_empty()) {
-        // The TLS library knows which names are valid, but it does not accept wildcards here.
-        let checked = name.strip_prefix("*.").unwrap_or(name);
-        if !matches!(ServerName::try_from(checked), Ok(ServerName::DnsName(_))) {
+        if !is_dns_name(name) {
             return Err(format!("\"{name}\" is not a DNS name"));
         }
         params.subject_alt_names.push(SanType::DnsName(Ia5String::try_from(name).map_err(failed)?));
@@ -80,6 +78,13 @@ pub(crate) fn leaf(
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     }
     Ok(params)
+}
+
+/// Whether a certificate can have this name.
+pub(crate) fn is_dns_name(name: &str) -> bool {
+    // The TLS library knows which names are valid, but it does not accept wildcards here.
+    let checked = name.strip_prefix("*.").unwrap_or(name);
+    matches!(ServerName::try_from(checked), Ok(ServerName::DnsName(_)))
 }
 
 /// Creates a key, and a certificate that is signed with it.
