@@ -147,7 +147,7 @@ async fn start_agent(
     let context = startup.api_context(&cluster, leaves);
     let http_connections = http::start(context, routes, http_listeners, tasks);
 
-    startup.start_problem_reports();
+    startup.start_problem_reports(&cluster);
 
     let backend = Arc::clone(&startup.backends.plain);
     let agent = startup.into_agent(local, cluster, direct_dns, http_connections);

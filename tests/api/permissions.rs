@@ -235,7 +235,7 @@ impl Setup {
         }
         for role in TeamRole::OF_MEMBERS {
             let name = role.name("shop");
-            let rules = role.rules("shop", model::acl::TeamEdition::Second);
+            let rules = role.rules("shop", model::acl::TeamEdition::CURRENT);
             self.root("PUT", "/v1/acl/policy", &json!({"Name": name, "Rules": rules}));
             self.root("PUT", "/v1/acl/role", &json!({"Name": name, "Policies": [{"Name": name}]}));
         }

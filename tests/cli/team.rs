@@ -195,7 +195,7 @@ fn a_broken_connection_fails_the_creation_and_leaves_no_outdated_roles() {
     let (code, _, error) = cli(&["team", "create", &relay, &token, "-user=ann", "shop"]);
     assert!(code == 1 && error.contains(BROKEN), "{code} {error}");
     let policy = agent.json(&format!("/v1/acl/policy/name/shop-app?token={ROOT}"));
-    assert_eq!(policy["Rules"], TeamRole::App.rules("shop", TeamEdition::Second));
+    assert_eq!(policy["Rules"], TeamRole::App.rules("shop", TeamEdition::CURRENT));
 }
 
 #[test]
@@ -405,4 +405,43 @@ fn with_approvals_an_owner_cannot_make_the_account_of_the_programs_a_reviewer() 
         refused(grant(&ann, role), "only an administrator");
     }
     grant(ROOT, "publisher").expect("allowed for an administrator");
+}
+
+#[test]
+fn applications_write_dubbos_metadata_without_approval_and_nothing_else() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let agent = start(dir.path(), &Network::new(), 1, &[]);
+    create_team(&agent, dir.path(), "shop");
+    put(
+        &agent,
+        "user",
+        &json!({"Name": "app", "Password": "first", "Roles": [{"Name": "shop-app"}]}),
+    );
+    let root =
+        AppClient::of(&agent).with("X-Consul-Token", ROOT).with("X-Consul-Namespace", "shop");
+    let app = AppClient::of(&agent).with("X-Consul-Token", &token_of(&agent, "app"));
+    let status = |path: &str| app.send("PUT", path, "warehouse").status;
+    let metadata = ["file/mapping/shop.Shelves", "file/dubbo/shop.Shelves:::provider:warehouse"];
+
+    let policy = agent.json(&format!("/v1/acl/policy/name/shop-app?token={ROOT}"));
+    let old =
+        json!({"Name": "shop-app", "Rules": TeamRole::App.rules("shop", TeamEdition::Second)});
+    put(&agent, &format!("policy/{}", policy["ID"].as_str().expect("an id")), &old);
+    assert_eq!(metadata.map(status), [403; 2]);
+
+    root.put("policy/*", json!({"Approvals": 1}).to_string());
+    let said = run(&agent, ROOT, "team create shop -user=ann").expect("repeated");
+    assert_eq!(said.matches("Updated policy").count(), 1, "{said}");
+    assert_eq!(metadata.map(status), [200; 2]);
+
+    for path in [
+        "file/dubbo/shop.Shelves::.configurators",
+        "file/dubbo/shop.Shelves:provider:a.condition-router",
+        "file/dubbo/dubbo.properties",
+        "file/cart/a:provider:b",
+        "file/mapping/fx.common?public",
+    ] {
+        assert_eq!(status(path), 403, "{path}");
+        assert!(root.send("PUT", path, "a=1").text().contains("approval"), "{path}");
+    }
 }

@@ -162,7 +162,7 @@ fn local_clients_count_with_the_addresses_of_their_agents() {
 }
 
 #[test]
-fn the_clients_of_a_hung_agent_count_as_behind() {
+fn the_wait_counts_clients_and_those_of_a_hung_agent_are_behind() {
     let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
     let server = Muster::server(dir.path(), &network, 1, 1);
     let agent = Muster::client(dir.path(), &network, 2);
@@ -179,11 +179,85 @@ fn the_clients_of_a_hung_agent_count_as_behind() {
 
     let publish = |rest: &[&str]| server.command(&["appconfig", "publish"], rest);
     let (code, out, err) = publish(&["-wait", "shop/db", "2"]);
-    assert!(code == 0 && out.contains("No client of shop/db is behind"), "{out}{err}");
+    assert!(code == 0 && out.contains("behind: 1 client has the release"), "{out}{err}");
+
+    let (code, _, err) = publish(&["-wait", "shop/bd", "2"]);
+    assert!(code == 2 && err.contains("no client follows it"), "{err}");
+    assert_eq!(publish(&["-wait", "-allow-no-clients", "shop/bd", "3"]).0, 0);
+
+    // Each publication ends the rule of a rollout, but not that of a person with a similar name.
+    let for_all = |comment| {
+        json!({"Match": [{"Percent": 100}], "Content": "x", "Comment": comment}).to_string()
+    };
+    for content in ["urgent", "urgent"] {
+        api.put("grey/shop/db?rule=rollout-2", for_all("rollout until 2999-01-01T00:00:00Z"));
+        let (code, out, err) = publish(&["-wait", "shop/db", content]);
+        assert!(code == 0 && out.contains("1 client has"), "{out}{err}");
+        assert_eq!(api.get("file/shop/db").text(), content);
+    }
+    api.put("grey/shop/db?rule=rollout-3", for_all("by hand"));
+    let (code, out, err) = publish(&["-wait", "shop/db", "later"]);
+    assert!(code == 0 && out.contains("The grey rule rollout-3 keeps web-1 at"), "{out}{err}");
+    api.ok("DELETE", "grey/shop/db?rule=rollout-3", "");
 
     agent.signal(libc::SIGSTOP);
     let (code, _, err) = publish(&["-wait", "-timeout=35s", "shop/db", "3"]);
     assert!(code == 1 && err.contains("web-1 at") && err.contains("has vanished"), "{err}");
     let (_, findings, _) = server.command(&["doctor"], &[]);
     assert!(findings.contains("rollout-1"), "{findings}");
+}
+
+/// Waits until the reasons for which the list of a file's clients is incomplete contain a text, or do not.
+#[track_caller]
+fn wait_for_gap(api: &AppClient, file: &str, text: &str, is_wanted: bool) {
+    eventually(text, || {
+        let answer = api.get(&format!("subscribers/{file}"));
+        let why = answer.header("X-Muster-Incomplete-Because");
+        if why.contains(text) == is_wanted { Ok(()) } else { Err(why.to_owned()) }
+    });
+}
+
+#[test]
+fn a_busy_agent_spoils_only_the_lists_that_it_leaves_out() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let server = Muster::server(dir.path(), &network, 1, 1);
+    server.wait_for_leader();
+    let api = AppClient::of(&server);
+    api.wait_until_ready();
+    api.put("file/shop/db", "1");
+    (0..250).for_each(|number| drop(api.put(&format!("file/busy/{number:03}"), "1")));
+
+    let _own = api.watch(&json!({"Apps": ["shop"]}));
+    let _others = Vec::from_iter((0..81).map(|_| api.watch(&json!({"Apps": ["busy"]}))));
+    wait_for_gap(&api, "busy/249", "s1 has left this file out", true);
+    for (file, clients) in [("shop/db", 1), ("busy/000", 81)] {
+        assert_eq!(
+            api.get(&format!("subscribers/{file}")).json().as_array().map(Vec::len),
+            Some(clients)
+        );
+        wait_for_gap(&api, file, "left", false);
+    }
+
+    let (_, findings, _) = server.command(&["doctor"], &[]);
+    assert!(findings.contains("s1") && findings.contains("all subscriptions"), "{findings}");
+}
+
+#[test]
+fn no_list_is_complete_while_an_agent_cannot_report_its_clients() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let tokens = format!("tokens {{ initial_management = {ROOT:?} }}");
+    let acl = format!("-hcl=acl {{ enabled = true, default_policy = \"deny\", {tokens} }}");
+    let server =
+        Muster::member(dir.path(), &network, 1, "s1", &["-server", "-bootstrap-expect=1", &acl]);
+    server.wait_for_leader();
+    let api = AppClient::of(&server).with("X-Consul-Token", ROOT);
+    api.wait_until_ready();
+    api.put("file/shop/db", "1");
+
+    let _stream = api.watch(&json!({"Apps": ["shop"]}));
+    wait_for_gap(&api, "shop/db", "s1 cannot report", true);
+
+    server.put(&format!("/v1/agent/token/agent?token={ROOT}"), json!({"Token": ROOT}).to_string());
+    api.subscribers("shop/db", 1);
+    wait_for_gap(&api, "shop/db", "cannot report", false);
 }

@@ -5,18 +5,11 @@ from pathlib import Path
 
 from init_cluster import InitCluster
 from jvm import ADDRESS, PORTS, Jvm, wait_for_start
+from samples import sample_files
 from shop import Application
 from support import Machine, call, eventually, request
 
-SAMPLES = Path(__file__).parents[2] / "agent/ui/js/pages/connect/samples.js"
 MANUAL = Path(__file__).parents[2] / "docs/protocols/nacos.md"
-# Prints the text of a sample, with the functions of the page "Connect an application".
-PRINT_SAMPLE = """
-const [file, title, app, ports, position] = process.argv.slice(1);
-const { KINDS, portFor, textsOf } = await import(file);
-const sample = KINDS[0].samples.find((one) => one.title === title);
-console.log(textsOf(sample, { app, namespace: 'shop', port: portFor(sample, JSON.parse(ports), true), needsToken: true })[position][1]);
-"""
 
 
 class ConnectScenarios:
@@ -26,16 +19,11 @@ class ConnectScenarios:
         self.cluster.muster("team", "create", "shop", "-user=ann", "-password-file=-", stdin="battery-staple")
         self.token = json.loads(self.cluster.muster("acl", "token", "create", "-role-name=shop-app", "-format=json"))["SecretID"]
 
-    def sample(self, title: str, app: str, position: int) -> str:
-        """Returns the text of one file of a sample."""
-        ports = json.dumps(self.cluster.servers[0].get("/v1/internal/ui/ports?ns=shop"))
-        return self.cluster.run("node", "--input-type=module", "--eval", PRINT_SAMPLE, SAMPLES, title, app, ports, str(position))
-
     def start(self, title: str, app: str, *options: str) -> int:
         """Starts one of the shop's applications without its own settings. Returns the port that its file in Muster names."""
         port, file = next(PORTS), self.machine.folder / f"{app}.properties"
         self.cluster.muster("appconfig", "publish", "-namespace=shop", f"{app}/{app}.properties", f"server.port={port}")
-        file.write_text(self.sample(title, app, 0))
+        file.write_text(sample_files(self.cluster, title, app)["application.properties"])
         arguments = [*options, f"shop.{app.title()}", f"--spring.config.location=file:{file}"]
         program = Jvm(self.machine, f"{app}-{port}", f"shop/{app}", arguments, MUSTER_TOKEN=self.token)
         wait_for_start(program, lambda: f"Started {app.title()} in" in program.log.read_text())
@@ -73,14 +61,8 @@ class ConnectScenarios:
         prices.stop()
         eventually("the instance leaves", lambda: not agent.get("/v1/catalog/service/prices?ns=shop"))
 
-    def test_the_options_for_tls_let_nacos_work_without_an_agent(self) -> None:
-        title, server = "Spring Cloud Alibaba (Nacos)", self.cluster.servers[0]
-        options = self.sample(title, "stock", 1)
-        assert options.strip().replace(server.ip, "10.0.0.2") in MANUAL.read_text(), options
-        file = self.machine.folder / "tls.options"
-        file.write_text(options.replace("consul-agent-ca.pem", str(self.cluster.authority)))
-
-        with self.cluster.without(*self.cluster.clients):
-            port = self.start(title, "stock", "-Ddubbo.enabled=false", f"@{file}")
-            ports = lambda: [row["Service"]["Port"] for row in server.get("/v1/health/service/stock?ns=shop&passing")]
-            eventually("the instance", lambda: port in ports())
+    def test_the_manual_has_the_same_options_for_tls(self) -> None:
+        """The group `production` runs them."""
+        network = self.cluster.servers[0].ip.removesuffix("1")
+        options = sample_files(self.cluster, "Spring Cloud Alibaba (Nacos)", "stock")["tls.options"]
+        assert options.replace(network, "10.0.0.") in MANUAL.read_text(), options

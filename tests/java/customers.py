@@ -2,7 +2,7 @@
 
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -22,13 +22,13 @@ def fields(answer: dict[str, Any]) -> Iterator[tuple[str, int]]:
 class Customers:
     """Calls each path from a thread of its own."""
 
-    def __init__(self, gateway: str) -> None:
+    def __init__(self, gateway: str, paths: Sequence[str] = PATHS) -> None:
         self.gateway = gateway
-        self.answers: dict[str, list[set[tuple[str, int]]]] = {path: [] for path in PATHS}
+        self.answers: dict[str, list[set[tuple[str, int]]]] = {path: [] for path in paths}
         self.failures: list[str] = []
         self.durations: list[float] = []
         self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self.keep_calling, args=[path], daemon=True) for path in PATHS]
+        self.threads = [threading.Thread(target=self.keep_calling, args=[path], daemon=True) for path in paths]
         for thread in self.threads:
             thread.start()
 

@@ -91,12 +91,19 @@ class InitAgent(Program):
 
     def __init__(self, cluster: InitCluster, name: str, folder: str, ip: str, settings: str = "") -> None:
         self.cluster, self.name, self.ip = cluster, name, ip
-        files, config = cluster.folder / folder, cluster.machine.folder / f"{name}.hcl"
-        text = (files / "muster.hcl").read_text().replace("/etc/muster.d", str(files))
-        config.write_text(re.sub("/var/lib/muster(/cluster)?", str(cluster.machine.folder / name), text))
+        self.files = cluster.folder / folder
+        config = self.install()
         flags = [f"-node={name}", f"-bind={ip}", f"-client={ip}", f"-data-dir={cluster.machine.folder / name}"]
         flags += [f"-hcl={settings}"] if settings else []
         super().__init__(cluster.machine, name, [MUSTER, "agent", f"-config-file={config}", *flags])
+
+    def install(self) -> Path:
+        """Takes over the present settings of its folder for the next start, and returns their file."""
+        data = self.cluster.machine.folder / self.name
+        config = data.with_suffix(".hcl")
+        text = (self.files / "muster.hcl").read_text().replace("/etc/muster.d", str(self.files))
+        config.write_text(re.sub("/var/lib/muster(/cluster)?", str(data), text))
+        return config
 
     def get(self, path: str) -> Any:
         return call(f"{self.ip}:8500", "GET", path, headers={"X-Consul-Token": self.cluster.management})

@@ -9,6 +9,8 @@ from jvm import TARGET
 from kafka import KafkaScenarios
 from nacos import NacosScenarios
 from polaris import PolarisScenarios, TencentScenarios
+from production import ProductionBehindBalancerScenarios, ProductionScenarios
+from rollouts import RolloutScenarios
 from runner import run
 from shop import ShopOnServersScenarios, ShopScenarios
 from shop_balancer import ShopBehindBalancerScenarios
@@ -20,6 +22,9 @@ GROUPS = {
     "example": ExampleScenarios,
     "connect": ConnectScenarios,
     "teams": TeamScenarios,
+    "production-servers": ProductionScenarios,
+    "production-balancer": ProductionBehindBalancerScenarios,
+    "rollouts": RolloutScenarios,
     "shop-rollout": ShopRolloutScenarios,
     "shop-agents": ShopScenarios,
     "shop-servers": ShopOnServersScenarios,
@@ -33,6 +38,5 @@ GROUPS = {
     "nacos-sync": NacosSyncScenarios,
 }
 
-SHOP_PARTS = [name for name in GROUPS if name.startswith("shop-")]
-names = [part for name in sys.argv[1:] for part in (SHOP_PARTS if name == "shop" else [name])]
+names = [part for name in sys.argv[1:] for part in GROUPS if part == name or (name not in GROUPS and part.startswith(f"{name}-"))]
 run([GROUPS[name] for name in names], TARGET / "test-java/run")

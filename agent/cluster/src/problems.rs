@@ -30,6 +30,14 @@ pub static SUBSCRIBERS: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(90);
 
+/// That report has left out files.
+pub static SUBSCRIBER_LIMIT: ProblemKind = ProblemKind::new(
+    "subscriber-limit",
+    "report all subscriptions of configuration files",
+    "Spread its clients over more agents. Until then, -wait and -rollout fail for the files that it leaves out.",
+)
+.at_once();
+
 /// A stream of xDS that was refused.
 pub static XDS_STREAM: ProblemKind = ProblemKind::new(
     "xds-stream",

@@ -3,7 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `schedule` | decides when a report is due (no I/O) |
-//! | `tag` | decides about the gossip tag of an agent that cannot report (no I/O) |
+//! | `tag` | decides about the gossip tags of an agent that cannot report its problems or its clients (no I/O) |
 //! | `examination` | finds the problems that no task runs into: disk, certificates, open files, routes |
 
 mod examination;
@@ -14,8 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::acl::TokenStore;
+use cluster::appconfig::FileSubscribers;
 use cluster::contact::Contact;
 use gossip::Gossip;
+use model::appconfig::UNLISTED_TAG;
 use model::backend::Backend;
 use model::diagnosis::DiagnosisOp;
 use model::gossip::members::{Members, Membership};
@@ -45,6 +47,7 @@ pub(crate) struct ProblemReporter {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) contact: Contact,
     pub(crate) tokens: Arc<TokenStore>,
+    pub(crate) subscribers: Arc<FileSubscribers>,
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
 }
@@ -53,7 +56,7 @@ impl ProblemReporter {
     /// Runs for as long as the agent does.
     pub(crate) async fn run(self) {
         let mut schedule = ReportSchedule::default();
-        let mut tag = ObstacleTag::default();
+        let mut tags = [UNREPORTED_TAG, UNLISTED_TAG].map(ObstacleTag::new);
         let mut datagrams = gossip::problems::DATAGRAMS.handle();
         let is_deaf = self.gossip.watch_deafness();
         loop {
@@ -68,7 +71,7 @@ impl ProblemReporter {
 
             let members = self.gossip.members();
             if !members.alive().any(|member| member.is_server()) {
-                tag.pause();
+                tags.iter_mut().for_each(ObstacleTag::pause);
                 continue;
             }
 
@@ -76,13 +79,18 @@ impl ProblemReporter {
                 self.report_if_due(&mut schedule, &members, pause).await;
             }
 
-            let obstacle = if self.contact.is_connected() {
-                schedule.is_refused().then_some(TOKEN_REFUSED)
-            } else {
-                Some(SERVERS_UNREACHABLE)
+            let obstacle = |is_refused: bool| match self.contact.is_connected() {
+                true => is_refused.then_some(TOKEN_REFUSED),
+                false => Some(SERVERS_UNREACHABLE),
             };
-            if tag.on_look(obstacle, &members, self.clock.now(), || self.rng.unit()) {
-                self.gossip.set_tag(UNREPORTED_TAG, tag.value().map(Name::from)).await;
+            let of_clients =
+                obstacle(self.subscribers.is_refused()).filter(|_| self.subscribers.has_clients());
+            for (tag, obstacle) in
+                tags.iter_mut().zip([obstacle(schedule.is_refused()), of_clients])
+            {
+                if tag.on_look(obstacle, &members, self.clock.now(), || self.rng.unit()) {
+                    self.gossip.set_tag(tag.name, tag.value().map(Name::from)).await;
+                }
             }
         }
     }

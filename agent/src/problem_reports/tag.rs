@@ -1,4 +1,4 @@
-//! Decides about the gossip tag of an agent that cannot send its report (no I/O).
+//! Decides about the gossip tag of an agent that cannot send a report (no I/O).
 //!
 //! Each change of a tag reaches all members, and the cause can be common to all agents. So an agent waits
 //! for a random time, and sets no tag that [`TAGGED_MAX`] members already have.
@@ -15,13 +15,19 @@ const SPREAD_PER_MEMBER: Duration = Duration::from_millis(100);
 const UNREACHABLE_INTERVALS: u32 = 2;
 
 /// The tag that this agent has, and the one for which it waits.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct ObstacleTag {
+    /// Each kind of report has a tag of its own.
+    pub(super) name: &'static str,
     value: Option<&'static str>,
     next: Option<(&'static str, Instant)>,
 }
 
 impl ObstacleTag {
+    pub(super) fn new(name: &'static str) -> Self {
+        Self { name, value: None, next: None }
+    }
+
     pub(super) fn value(&self) -> Option<&'static str> {
         self.value
     }
@@ -46,27 +52,30 @@ impl ObstacleTag {
         };
 
         let waiting = self.next.take().filter(|(next, _)| *next == wanted);
-        let due = waiting.map_or_else(|| now + wait(wanted, members, draw()), |(_, due)| due);
+        let due = waiting.map_or_else(|| now + self.wait(wanted, members, draw()), |(_, due)| due);
         if now < due {
             self.next = Some((wanted, due));
             return false;
         }
 
         // If there is no room, the next look begins another wait.
-        let tagged = members.alive().filter(|member| member.tag(UNREPORTED_TAG) == wanted);
+        let tagged = members.alive().filter(|member| member.tag(self.name) == wanted);
         let has_room = tagged.count() < TAGGED_MAX;
         if has_room {
             self.value = Some(wanted);
         }
         has_room
     }
-}
 
-fn wait(obstacle: &str, members: &Members, draw: f64) -> Duration {
-    let interval = report_interval(members);
-    let intervals = if obstacle == SERVERS_UNREACHABLE { UNREACHABLE_INTERVALS } else { 0 };
-    let spread = SPREAD_PER_MEMBER.mul_f64(members.list.len() as f64).max(interval);
-    interval * intervals + spread.mul_f64(draw)
+    fn wait(&self, obstacle: &str, members: &Members, draw: f64) -> Duration {
+        let interval = report_interval(members);
+        let intervals = if obstacle == SERVERS_UNREACHABLE { UNREACHABLE_INTERVALS } else { 0 };
+
+        // Lists of clients are wrong until their tag is set, so small pools set it at once.
+        let least = if self.name == UNREPORTED_TAG { interval } else { Duration::ZERO };
+        let spread = SPREAD_PER_MEMBER.mul_f64(members.list.len() as f64).max(least);
+        interval * intervals + spread.mul_f64(draw)
+    }
 }
 
 #[cfg(test)]
@@ -95,7 +104,7 @@ mod tests {
     fn tag_needs_an_obstacle_that_lasts_while_servers_are_alive() {
         let start = rt::Clock::system().now();
         let members = pool(5);
-        let mut tag = ObstacleTag::default();
+        let mut tag = ObstacleTag::new(UNREPORTED_TAG);
         let look = |tag: &mut ObstacleTag, second, obstacle| {
             tag.on_look(obstacle, &members, start + Duration::from_secs(second), || 0.0)
         };
@@ -115,7 +124,8 @@ mod tests {
         let start = rt::Clock::system().now();
         let rng = Rng::from_seed(1);
         let mut members = pool(1_000);
-        let mut tags: Vec<ObstacleTag> = members.list.iter().map(|_| Default::default()).collect();
+        let mut tags: Vec<ObstacleTag> =
+            members.list.iter().map(|_| ObstacleTag::new(UNREPORTED_TAG)).collect();
 
         // The agents see each other's tags only at their next look.
         let mut changes = 0;

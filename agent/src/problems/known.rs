@@ -38,6 +38,7 @@ static KINDS: &[&ProblemKind] = &[
     &cluster::problems::SERVER_REQUESTS,
     &cluster::problems::OUTAGE_FILES,
     &cluster::problems::SUBSCRIBERS,
+    &cluster::problems::SUBSCRIBER_LIMIT,
     &cluster::problems::XDS_STREAM,
     &cluster::problems::PROVISIONAL_INSTANCES,
     &gossip::problems::JOIN,

@@ -331,8 +331,9 @@ impl<'a> AgentStartup<'a> {
     }
 
     /// Starts the tasks that find this agent's problems and tell the leader about them.
-    pub(super) fn start_problem_reports(&self) {
+    pub(super) fn start_problem_reports(&self, cluster: &Cluster) {
         let reporter = ProblemReporter {
+            subscribers: Arc::clone(&cluster.files.subscribers),
             node: self.config.node_name.as_str().into(),
             node_id: self.config.node_id,
             is_server: self.config.server,

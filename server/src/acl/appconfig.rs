@@ -5,6 +5,7 @@
 //! | `appconfig` `read` | everything about a file except its draft and secret content |
 //! | `appconfig` `write` | all changes of a file; changes of a whole app if it covers all its files |
 //! | `appconfig_draft` | reading or editing the draft |
+//! | `appconfig_metadata` `write` | publishing and deleting those readable files that are Dubbo's metadata |
 //! | `appconfig_secret` `read` | secret content, which [`crate::appconfig`] checks as it decrypts |
 //! | `operator` | policies of apps, overrides of approvals, pruning where approvals are required, and data keys |
 
@@ -15,7 +16,7 @@ use model::acl::{Access, Resource};
 use model::appconfig::limits::{LATEST_RELEASES, LISTED_REVIEWS_MAX, NEW_RELEASES_MAX};
 use model::appconfig::{
     AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, DeliveryReport, FileEditV1,
-    FileSummary, PlainText, ReviewChangeV1, SHARED_APP, file_name_hash,
+    FileSummary, PlainText, PresenceReport, ReviewChangeV1, SHARED_APP, file_name_hash,
 };
 use model::row::{AppFileIdV1, AppTagV1};
 use model::rpc::{Body, RpcError};
@@ -37,10 +38,14 @@ impl AppPermissions<'_> {
             AppOp::Read { read, .. } => self.check_read(read),
             AppOp::Write(write) => write.changes.iter().try_for_each(|it| self.check_change(it)),
             AppOp::RotateDataKey | AppOp::RewrapDataKeys => self.operator(Access::Write),
-            AppOp::Subscribers(file) | AppOp::Deliveries(file) => self.file(Access::Read, file),
+            AppOp::Subscribers(file) | AppOp::Deliveries(file) | AppOp::Presence(file) => {
+                self.file(Access::Read, file)
+            }
             AppOp::Search(_) => Ok(()),
             AppOp::RetiredReport(never) => match *never {},
-            AppOp::ReportDeliveries(DeliveryReport { node, .. }) => {
+            AppOp::ReportDeliveries(DeliveryReport { node, .. })
+            | AppOp::ReportPresence(PresenceReport { node, .. })
+            | AppOp::WithdrawReport(node) => {
                 self.subject.require(Resource::Node, Access::Write, node.as_bytes())
             }
         };
@@ -109,6 +114,11 @@ impl AppPermissions<'_> {
                 if self.state.appconfig(self.namespace).needs_approvals(&file.app) =>
             {
                 self.file(Access::Write, file).and_then(|()| self.operator(Access::Write))
+            }
+            AppChangeV1::File(file, edit)
+                if edit.suits_metadata() && self.writes_metadata(file) =>
+            {
+                Ok(())
             }
             AppChangeV1::File(file, _) => self.file(Access::Write, file),
             AppChangeV1::App(app, edit) => match edit {
@@ -289,6 +299,18 @@ impl AppPermissions<'_> {
 
     fn reads(&self, file: &AppFileIdV1) -> bool {
         self.subject.is_unlimited() || self.subject.reads(Resource::AppConfig, &file.path())
+    }
+
+    fn writes_metadata(&self, file: &AppFileIdV1) -> bool {
+        let row = self.state.appconfig(self.namespace).live_file(file);
+        file.is_metadata()
+            && row.is_none_or(|row| !row.public)
+            && self.reads(file)
+            && self.subject.allows(
+                Resource::AppConfigMetadata,
+                Access::Write,
+                file.path().as_bytes(),
+            )
     }
 
     fn reads_all(&self, app: &str) -> bool {

@@ -131,7 +131,7 @@ impl Team<'_> {
                 |(name, is_prefix): (&str, bool)| is_prefix && self.namespace.starts_with(name);
             let mut covering = rules.list().filter(|rule| rule.namespace.is_some_and(covers));
             covering.any(|rule| {
-                let mut levels = role.levels(TeamEdition::Second).into_iter();
+                let mut levels = role.levels(TeamEdition::CURRENT).into_iter();
                 levels.any(|(resource, level)| rule.resource == resource && rule.level > level)
             })
         })

@@ -16,11 +16,13 @@
 //! | `reveal` | decrypts the contents of a reply, or hides them |
 //! | `monitor` | metrics and warnings about budgets and missing keys |
 //! | `rollouts` | reports the grey rules of rollouts whose commands no longer run |
-//! | `subscribers` | the leader's list of the clients that watch files |
+//! | `subscribers` | keeps the agents' reports of the clients that watch files |
+//! | `client_list` | makes the list of a file's clients from these reports |
 
 mod attributes;
 mod check;
 mod cipher;
+mod client_list;
 mod monitor;
 mod promotion;
 mod reveal;
@@ -28,6 +30,8 @@ mod rollouts;
 mod seal;
 mod store;
 mod subscribers;
+#[cfg(test)]
+mod subscribers_tests;
 
 pub(crate) use self::attributes::keep_attributes;
 pub(crate) use self::check::FormatChecks;

@@ -2,7 +2,7 @@
 
 use model::appconfig::{
     AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, ContentBody, ContentView, DeliveryReport,
-    FileEditV1, FileView, PlainText, ReviewChangeV1,
+    FileEditV1, FileView, PlainText, PresenceReport, ReviewChangeV1,
 };
 use model::row::AppFileIdV1;
 
@@ -17,6 +17,9 @@ pub(super) fn is_audited_write(op: &AppOp) -> bool {
         | AppOp::Deliveries(_)
         | AppOp::RetiredReport(_)
         | AppOp::ReportDeliveries(_)
+        | AppOp::Presence(_)
+        | AppOp::ReportPresence(_)
+        | AppOp::WithdrawReport(_)
         | AppOp::Search(_) => false,
     }
 }
@@ -35,11 +38,13 @@ pub(super) fn describe(op: &AppOp) -> AuditedOperation {
         AppOp::RewrapDataKeys => ("appconfig.key.rewrap", Vec::new()),
         // The text is left out, because people search for passwords.
         AppOp::Search(_) => ("search", Vec::new()),
-        AppOp::Subscribers(id) | AppOp::Deliveries(id) => {
+        AppOp::Subscribers(id) | AppOp::Deliveries(id) | AppOp::Presence(id) => {
             ("appconfig.subscribers.read", vec![file(id)])
         }
         AppOp::RetiredReport(never) => match *never {},
-        AppOp::ReportDeliveries(DeliveryReport { node, .. }) => {
+        AppOp::ReportDeliveries(DeliveryReport { node, .. })
+        | AppOp::ReportPresence(PresenceReport { node, .. })
+        | AppOp::WithdrawReport(node) => {
             ("appconfig.subscribers.report", vec![object("node", &**node)])
         }
     }

@@ -228,11 +228,13 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::AppConfig(op) => match **op {
             AppOp::Read { .. } | AppOp::Search(_) => OpRule::read(),
             AppOp::Write(_) | AppOp::RotateDataKey => OpRule::write(),
-            AppOp::RewrapDataKeys | AppOp::RetiredReport(_) | AppOp::ReportDeliveries(_) => {
-                OpRule::write().harmless()
-            }
+            AppOp::RewrapDataKeys
+            | AppOp::RetiredReport(_)
+            | AppOp::ReportDeliveries(_)
+            | AppOp::ReportPresence(_)
+            | AppOp::WithdrawReport(_) => OpRule::write().harmless(),
             // Only the leader has the subscribers, which it keeps in memory.
-            AppOp::Subscribers(_) | AppOp::Deliveries(_) => {
+            AppOp::Subscribers(_) | AppOp::Deliveries(_) | AppOp::Presence(_) => {
                 OpRule { target: OpLocation::Leader, ..OpRule::read() }
             }
         },

@@ -42,3 +42,7 @@ pub(crate) const UNDO: u32 = 13;
 pub(crate) const TIMELINE: u32 = 13;
 /// Users have sign-ins, which end with their password.
 pub(crate) const SIGN_INS: u32 = 13;
+/// A publication ends the grey rule of a rollout.
+pub(crate) const PUBLICATION_ENDS_ROLLOUT: u32 = 13;
+/// Dubbo's metadata needs no approval.
+pub(crate) const UNREVIEWED_METADATA: u32 = 13;

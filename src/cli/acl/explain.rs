@@ -38,9 +38,9 @@ command sends. Examining another one with -accessor-id needs the permission acl:
     muster acl explain -accessor-id=anonymous operator:read
     muster acl explain -namespace=prod appconfig:write shop/db.yml
 
-Permissions are acl, agent, appconfig, appconfig_draft, appconfig_secret, event, intention, key,
-keyring, mesh, node, operator, peering, query, service, session and znode, each with :read or :write. There
-is also key:list, and key:write-prefix and appconfig:write-prefix for all names with a prefix.",
+Permissions are acl, agent, appconfig, appconfig_draft, appconfig_metadata, appconfig_secret, event,
+intention, key, keyring, mesh, node, operator, peering, query, service, session and znode, each with :read or
+:write. There is also key:list, and key:write-prefix and appconfig:write-prefix for all names with a prefix.",
     arguments: "<permission> [<name>]",
     flags: || vec![ACCESSOR, FORMAT],
     client: true,

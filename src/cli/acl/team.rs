@@ -306,10 +306,10 @@ impl StoredRole {
         }
     }
 
-    /// Creates what is missing, and updates a policy with the first rules.
+    /// Creates what is missing, and updates a policy of an earlier edition.
     fn complete(&self, agent: &BlockingClient, namespace: &str) -> CommandResult {
         let name = self.role.name(namespace);
-        let rules = self.role.rules(namespace, TeamEdition::Second);
+        let rules = self.role.rules(namespace, TeamEdition::CURRENT);
         let description = format!("For the {}s of the team {namespace}", self.role.word());
 
         match &self.policy {
@@ -317,7 +317,7 @@ impl StoredRole {
                 let policy = json!({"Name": name, "Description": description, "Rules": rules});
                 create_object(agent, POLICY.one, &policy)?;
             }
-            Some((old, TeamEdition::First)) => {
+            Some((old, edition)) if *edition != TeamEdition::CURRENT => {
                 let policy =
                     json!({"Name": old["Name"], "Description": old["Description"], "Rules": rules});
                 let path = client::path(POLICY.one, text(old, "ID"));

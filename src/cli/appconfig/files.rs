@@ -9,7 +9,8 @@ use reqwest::Method;
 use super::api::{self, AppConfigApi};
 use super::arguments::{ContentArgument, FILE, arguments_and_optional, file_argument, only_file};
 use super::draft::{self, Draft};
-use super::subscribers::{AwaitedClients, TIMEOUT};
+use super::subscribers::TIMEOUT;
+use super::wait::{ALLOW_NO_CLIENTS, AwaitedClients};
 use super::watch::{self, CLIENT};
 use super::{
     CAS, COMMENT, OVERRIDE, TYPE, VARIANT, YES, approval, confirm, display, rollout, secret,
@@ -40,6 +41,7 @@ static PUBLISH: &[Flag] = &[
         Kind::Bool,
         "Wait until all clients have the release; fail and name those that lack it.",
     ),
+    ALLOW_NO_CLIENTS,
     TIMEOUT,
     OVERRIDE,
     VARIANT,
@@ -82,6 +84,7 @@ It needs no agent.",
             "Publishes a file. The content is an argument, @file, or - for stdin.
 Without a content, it publishes the draft. On a terminal, it then shows the difference and asks.
 With -rollout, a few addresses get the content first, and lose it again if it harms them.
+With -wait, the exit code is 2 if no client follows the file.
 
     muster appconfig publish -comment='larger pool' shop/db.yml @db.yml
     muster appconfig publish -wait shop/db.yml

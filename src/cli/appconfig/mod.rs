@@ -13,7 +13,8 @@
 //! | `policy` | `policy`, `bind`, `unbind` |
 //! | `secret` | `secret`, `prune`, and the keys that encrypt files |
 //! | `watch` | `watch` |
-//! | `subscribers` | `subscribers`, `publish -wait` |
+//! | `subscribers` | `subscribers` |
+//! | `wait` | `publish -wait` |
 //! | `rollout` | `publish -rollout` |
 //! | `transfer` | `export` and `import` |
 
@@ -31,6 +32,7 @@ mod secret;
 mod subscribers;
 mod tag;
 mod transfer;
+mod wait;
 mod watch;
 
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};

@@ -1,4 +1,4 @@
-//! `appconfig subscribers`, and the wait of `appconfig publish -wait`.
+//! `appconfig subscribers`, and the list of a file's clients for other commands.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,13 +14,14 @@ use serde_json::Value;
 use super::api::{self, AppConfigApi};
 use super::arguments::{FILE, only_file};
 use super::{VARIANT, display};
+use crate::client::ApiResponse;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::session::FORMAT;
 use crate::{Command, CommandResult, Failure};
 
 /// Pause between two looks at the list. Agents report changes after a second.
-const LOOK_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const LOOK_PAUSE: Duration = Duration::from_millis(500);
 
 /// Longest wait for a complete list. After an election, that takes [`REPORT_LIFETIME`].
 const COMPLETE_WITHIN: Duration = REPORT_LIFETIME.saturating_mul(2);
@@ -55,6 +56,15 @@ pub(super) enum ClientState {
     Behind,
 }
 
+/// Says why an entry may not stand for exactly one program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum ClientDoubt {
+    Ended,
+    #[serde(other)]
+    Several,
+}
+
 /// An entry of the list.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -68,21 +78,33 @@ pub(super) struct Subscriber {
     pub(super) release: u64,
     pub(super) rule: String,
     pub(super) state: ClientState,
+    pub(super) doubt: Option<ClientDoubt>,
     pub(super) error: String,
 }
+
+/// Programs that describe themselves alike have the same identity.
+pub(super) type ClientIdentity = [String; 4];
 
 /// The clients of a file.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Subscribers {
     pub(super) clients: Vec<Subscriber>,
-    /// False if clients may be missing.
-    pub(super) is_complete: bool,
+    /// Why clients may be missing; `None` if the list is complete.
+    pub(super) gap: Option<String>,
 }
 
 impl Subscriber {
     /// Returns what recognises the client, also after it has moved to another agent.
-    fn identity(&self) -> [&str; 4] {
-        [&self.address, &self.id, &self.app, &self.protocol]
+    pub(super) fn identity(&self) -> ClientIdentity {
+        [&self.address, &self.id, &self.app, &self.protocol].map(String::clone)
+    }
+
+    /// Names the client, and says what is uncertain about it, if anything.
+    pub(super) fn uncertainty(&self) -> Option<String> {
+        Some(match self.doubt? {
+            ClientDoubt::Ended => format!("{self} has not polled again"),
+            ClientDoubt::Several => format!("{self} may have moved, or be a further program"),
+        })
     }
 
     /// Names the client, and says what it has.
@@ -106,8 +128,8 @@ impl fmt::Display for Subscriber {
 impl Subscribers {
     pub(super) fn read(api: &AppConfigApi, file: &FileName) -> Result<Self, Failure> {
         let response = api.call_file(Method::GET, ("subscribers", file), &[], None)?;
-        let is_complete = response.header("X-Muster-Complete") == Some("true");
-        Ok(Self { clients: api::json(response)?, is_complete })
+        let gap = gap_of(&response);
+        Ok(Self { clients: api::json(response)?, gap })
     }
 
     /// Waits until the list is complete. Call this before a change: a client that is missing now could
@@ -116,21 +138,60 @@ impl Subscribers {
         let clock = Clock::system();
         let deadline = clock.now() + COMPLETE_WITHIN;
         let mut list = Self::read(api, file)?;
-        if !list.is_complete {
-            out::error(
-                "Waiting for a complete list of clients, which takes 30 s after an election",
-            );
+        if let Some(gap) = &list.gap {
+            out::error(format!("Waiting for a complete list of clients: {gap}"));
         }
 
-        while !list.is_complete {
+        while let Some(gap) = &list.gap {
             if clock.now() >= deadline {
-                return Err("the list of clients stays incomplete; nothing was published".into());
+                let why = format!("the list of clients stays incomplete: {gap}");
+                return Err(format!("{why}; nothing was published").into());
             }
             std::thread::sleep(LOOK_PAUSE);
             list = Self::read(api, file)?;
         }
         Ok(list)
     }
+}
+
+/// Counts clients although single ones keep changing their agents. A large list is then never without a
+/// doubt, but each client soon is.
+#[derive(Debug, Default)]
+pub(super) struct SettledClients(BTreeMap<ClientIdentity, Vec<Subscriber>>);
+
+impl SettledClients {
+    /// Returns the clients of a list, each as it last was without a doubt. Fails with the doubts about
+    /// those that have always had one.
+    pub(super) fn on_list(&mut self, list: &Subscribers) -> Result<Vec<Subscriber>, Vec<String>> {
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for client in &list.clients {
+            groups.entry(client.identity()).or_default().push(client.clone());
+        }
+
+        let mut earlier = std::mem::take(&mut self.0);
+        let mut doubts = Vec::new();
+        for (identity, clients) in groups {
+            let Some(doubt) = clients.iter().find_map(Subscriber::uncertainty) else {
+                self.0.insert(identity, clients);
+                continue;
+            };
+            match earlier.remove(&identity) {
+                Some(clients) => _ = self.0.insert(identity, clients),
+                None => doubts.push(doubt),
+            }
+        }
+        if doubts.is_empty() {
+            Ok(self.0.values().flatten().cloned().collect())
+        } else {
+            Err(doubts)
+        }
+    }
+}
+
+fn gap_of(response: &ApiResponse) -> Option<String> {
+    let why =
+        response.header("X-Muster-Incomplete-Because").unwrap_or("as for 30 s after an election");
+    (response.header("X-Muster-Complete") != Some("true")).then(|| why.to_owned())
 }
 
 /// Returns the value of [`TIMEOUT`].
@@ -142,132 +203,20 @@ fn list(given: &ParsedArgs) -> CommandResult {
     let file = only_file(given)?;
     let api = AppConfigApi::new(given)?;
     let response = api.call_file(Method::GET, ("subscribers", &file), &[], None)?;
-    let is_incomplete = response.header("X-Muster-Complete") == Some("false");
+    let gap = gap_of(&response);
 
     let mut clients: Vec<Value> = api::json(response)?;
     clients.retain(|client| !given.is("behind") || client["State"] != "current");
     let mut columns =
         vec!["ID", "App", "Address", "Node", "Release", "Rule", "Since", "Labels", "State"];
-    columns.extend(clients.iter().any(|client| client["Error"].is_string()).then_some("Error"));
+    let is_used = |column: &&str| clients.iter().any(|client| client[column].is_string());
+    columns.extend(["Doubt", "Error"].into_iter().filter(is_used));
     display::list(given, clients, &columns, |_| {})?;
 
-    let doubt = "clients may be missing, as for 30 s after an election";
-    if is_incomplete && given.is("behind") {
-        return Err(doubt.into());
+    let Some(gap) = gap else { return Ok(()) };
+    if given.is("behind") {
+        return Err(format!("clients may be missing: {gap}").into());
     }
-    if is_incomplete {
-        out::error(format!("warning: {doubt}"));
-    }
+    out::error(format!("warning: clients may be missing: {gap}"));
     Ok(())
-}
-
-/// The clients of a file from before a publication, which all must receive it.
-pub(super) struct AwaitedClients {
-    noted: Vec<Subscriber>,
-    timeout: Duration,
-}
-
-impl AwaitedClients {
-    pub(super) fn note(api: &AppConfigApi, file: &FileName) -> Result<Self, Failure> {
-        let timeout = timeout(api.given)?;
-        Ok(Self { noted: Subscribers::read_complete(api, file)?.clients, timeout })
-    }
-
-    /// Returns once no client lacks its release, or fails and names those that do.
-    pub(super) fn wait(mut self, api: &AppConfigApi, file: &FileName) -> CommandResult {
-        let clock = Clock::system();
-        let deadline = clock.now() + self.timeout;
-        let reasons = loop {
-            let reasons = match Subscribers::read(api, file) {
-                Ok(list) => self.on_list(&list),
-                Err(error) => vec![format!("the clients cannot be listed: {}", api::reason(error))],
-            };
-            if reasons.is_empty() {
-                out::line(format!("No client of {file} is behind"));
-                return Ok(());
-            }
-            if clock.now() >= deadline {
-                break reasons;
-            }
-            std::thread::sleep(LOOK_PAUSE);
-        };
-
-        out::errors(&reasons);
-        Err(format!("{file} is published, but not all of its clients are known to have it").into())
-    }
-
-    /// Returns all that stands in the way of success. Forgets the noted clients that have their release.
-    fn on_list(&mut self, list: &Subscribers) -> Vec<String> {
-        // Clients can describe themselves alike, so they are counted.
-        let mut counts: BTreeMap<_, ClientCounts> = BTreeMap::new();
-        for client in &list.clients {
-            let counts = counts.entry(client.identity().map(str::to_owned)).or_default();
-            counts.listed += 1;
-            counts.current += usize::from(client.state == ClientState::Current);
-        }
-
-        let behind = list.clients.iter().filter(|client| client.state != ClientState::Current);
-        let mut reasons: Vec<String> = behind.map(Subscriber::shortfall).collect();
-        for client in &self.noted {
-            let counts = counts.entry(client.identity().map(str::to_owned)).or_default();
-            counts.noted += 1;
-            if counts.noted > counts.listed {
-                reasons.push(format!("{client} has vanished without confirming the release"));
-            }
-        }
-        self.noted.retain(|client| {
-            let counts = counts.get(&client.identity().map(str::to_owned));
-            counts.is_none_or(|counts| counts.current < counts.noted)
-        });
-
-        reasons.extend((!list.is_complete).then(|| "the list of clients is incomplete".to_owned()));
-        reasons
-    }
-}
-
-/// Numbers of the clients with one identity.
-#[derive(Default)]
-struct ClientCounts {
-    noted: usize,
-    listed: usize,
-    current: usize,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::ClientState::{Behind, Current};
-    use super::*;
-
-    fn list(clients: &[(&str, ClientState)], is_complete: bool) -> Subscribers {
-        let client = |(id, state): &(&str, ClientState)| Subscriber {
-            id: (*id).to_owned(),
-            state: *state,
-            release: 1,
-            ..Subscriber::default()
-        };
-        Subscribers { clients: clients.iter().map(client).collect(), is_complete }
-    }
-
-    #[test]
-    fn the_wait_ends_only_when_each_noted_client_was_seen_with_its_release() {
-        let all = [("a", Current), ("b", Current), ("b", Current)];
-        for (lists, expected) in [
-            (vec![list(&all, true)], ""),
-            (vec![list(&all, false)], "incomplete"),
-            (vec![list(&[("a", Behind), all[1], all[2]], true)], "has release 1"),
-            (vec![list(&all[1..], true)], "vanished"),
-            (vec![list(&all[..2], true), list(&all[..2], true)], "vanished"),
-            (vec![list(&all[..1], false), list(&all[1..], true)], ""),
-            (vec![list(&[all[0], all[1], all[2], ("new", Behind)], true)], "new at"),
-        ] {
-            let mut awaited =
-                AwaitedClients { noted: list(&all, true).clients, timeout: Duration::ZERO };
-            let mut reasons = Vec::new();
-            for list in &lists {
-                reasons = awaited.on_list(list);
-            }
-            assert_eq!(reasons.len(), usize::from(!expected.is_empty()), "{lists:?}: {reasons:?}");
-            assert!(reasons.concat().contains(expected), "{reasons:?}");
-        }
-    }
 }

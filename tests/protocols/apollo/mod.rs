@@ -3,6 +3,7 @@
 mod access;
 mod clients;
 mod open_api;
+mod servers;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};

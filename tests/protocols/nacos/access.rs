@@ -184,3 +184,36 @@ fn a_swapped_login_is_counted_for_its_agent_and_logged_without_the_secret() {
     });
     assert!(line.contains("user:<hidden>") && !line.contains(ROOT), "{line}");
 }
+
+#[test]
+fn public_is_the_home_of_a_token_without_rights_in_the_namespace_of_the_port() {
+    let agent = DevAgent::start(&format!("{PORT}\n{ACL}"));
+    admin(&agent).put("/v1/namespace", r#"{"Name": "dev"}"#);
+    admin(&agent).put("file/shop/app.yml", "in: default");
+    admin(&agent).put("file/shop/app.yml?ns=dev", "in: dev");
+    let team = r#"namespace "dev" {
+        home = true
+        service "web" { policy = "write" }
+        appconfig_prefix "" { policy = "read" }
+    }"#;
+
+    for (rules, namespace) in [(team.to_owned(), "dev"), (format!("{RULES}{team}"), "default")] {
+        let (secret, mut client) = (token(&agent, &rules), JavaClient::of(&agent));
+        client.set_header("accessToken", &secret);
+        assert_eq!(client.query("app.yml")["content"], format!("in: {namespace}"));
+        let read = format!(
+            "GET /v1/cs/configs?group=shop&dataId=app.yml&tenant=public&accessToken={secret}"
+        );
+        assert_eq!(HttpClient::of(&agent).text(&read), format!("in: {namespace}"));
+
+        client.register("web", "10.0.0.1");
+        assert!(
+            admin(&agent)
+                .get(&format!("/v1/catalog/service/web?ns={namespace}"))
+                .text()
+                .contains("10.0.0.1")
+        );
+        client.listen(&[("app.yml", "")]);
+        admin(&agent).subscribers(&format!("shop/app.yml?ns={namespace}"), 1);
+    }
+}

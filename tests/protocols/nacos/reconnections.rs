@@ -73,3 +73,25 @@ fn deregistration_removes_the_instance_of_a_closed_connection_but_not_of_an_open
     second.deregister("web", "10.0.0.2");
     assert_eq!(in_catalog(&agents.server, "web"), "");
 }
+
+#[test]
+fn deregistration_removes_the_instance_of_a_dead_server_but_not_of_a_running_one() {
+    let mut cluster = start(&[]);
+    let leader = cluster.leader();
+    let [near, far] = [1, 2].map(|step| (leader + step) % 3);
+    let _providers = [(leader, "10.0.0.1"), (far, "10.0.0.2")].map(|(server, ip)| {
+        let provider = JavaClient::of(&cluster.servers[server]);
+        provider.register("web", ip);
+        provider
+    });
+    until("10.0.0.1 10.0.0.2", || listed(&HttpClient::of(&cluster.servers[near])));
+
+    cluster.servers[far].kill();
+    let server = &cluster.servers[near];
+    let moved = JavaClient::of(server);
+    moved.deregister("web", "10.0.0.2");
+    assert_eq!(in_catalog(server, "web"), "10.0.0.1");
+
+    moved.deregister("web", "10.0.0.1");
+    until("10.0.0.1", || in_catalog(server, "web"));
+}

@@ -14,11 +14,15 @@
 //! | `hash` | hashes of contents as text |
 //! | `subscribers` | lists the clients that follow files, and reports them to the leader |
 //! | `subscriber_table` | the releases that these clients have received (no I/O) |
+//! | `stays` | the times in which they have waited here (no I/O) |
+//! | `report_limit` | chooses what a report leaves out (no I/O) |
 
 mod client_files;
 mod file_watch;
 mod hash;
 mod long_poll;
+mod report_limit;
+mod stays;
 mod stream;
 mod subscriber_table;
 mod subscribers;
@@ -94,7 +98,8 @@ impl FileFollower {
     ) -> Arc<Self> {
         let node = settings.node_name.as_str().into();
         let subscribers = Arc::new(FileSubscribers::new(node, clock.clone()));
-        tasks.spawn_until_stop("subscribers", Arc::clone(&subscribers).report(backend, tokens));
+        let reporting = Arc::clone(&subscribers).report(backend, tokens, tasks.clone());
+        tasks.spawn("subscribers", reporting);
         let followed_max =
             if settings.server { FOLLOWED_ON_SERVER_MAX } else { FOLLOWED_ON_CLIENT_MAX };
         Arc::new(Self { view, subscribers, followed_max, clock })

@@ -2,25 +2,27 @@
 //!
 //! A client that polls is between two requests at the moment when a release reaches it, and a client
 //! of Apollo reads in yet another request. So all requests of such a client share its rows, which
-//! outlast them.
+//! outlast them. Its other requests can go to other agents, so only the leader decides who is listed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::Name;
-use model::appconfig::limits::REPORT_FILES_MAX;
-use model::appconfig::{AppClient, FileSubscriber, ReleaseView, ReportedClient, SubscribedFile};
+use model::appconfig::limits::READ_LIFETIME;
+use model::appconfig::{
+    AppClient, LeftOutFiles, PresenceReport, PresentClient, ReleaseView, ReportedFile,
+    SubscribedFile,
+};
 use model::row::{AppFileIdV1, AppRuleV1};
+use model::{LogIndex, Name};
 use tokio::time::Instant;
 
-/// Time for which a client stays listed after its poll was answered. Clients that work poll again
-/// within a few seconds.
-const NEXT_POLL_WITHIN: Duration = Duration::from_secs(30);
+use super::report_limit::fit_into_limit;
+use super::stays::{ENDED_STAY_KEPT, ProgramStays};
 
-/// Time for which a release is remembered while its client is not listed. It covers a poll of Apollo,
-/// which takes 60 s, and the longest pause of its client after errors, which takes 120 s.
-const REMEMBERED: Duration = Duration::from_secs(300);
+/// Time for which a release is remembered while no request waits. It covers a poll of Apollo, which
+/// takes 60 s, and the longest pause of its client after errors, which takes 120 s.
+const REMEMBERED: Duration = READ_LIFETIME;
 
 /// Maximum memory of all rows in bytes. Only half of it is for clients that are not listed.
 const BYTES_MAX: usize = 32 << 20;
@@ -61,8 +63,10 @@ impl HeldRelease {
 pub(super) struct SubscriberTable {
     clients: BTreeMap<Arc<SubscriberKey>, ClientRows>,
     bytes: usize,
-    /// The last time at which a client that waits found no room.
-    overflowed_at: Option<Instant>,
+    /// By the hash of a file: how many of its clients wait without a row, and when the last one has left.
+    unlisted: BTreeMap<u64, (usize, Instant)>,
+    /// The last time at which a read found no room.
+    read_lost_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -77,10 +81,11 @@ struct ClientRows {
 struct FileRow {
     held: HeldRelease,
     since_ms: u64,
-    /// Number of requests that wait. Programs that describe themselves alike share a row.
-    waiting: usize,
-    /// Until when the client is listed although no request waits.
-    expected_until: Option<Instant>,
+    /// Programs that describe themselves alike share a row.
+    stays: ProgramStays,
+    read_at: Option<Instant>,
+    /// See [`ReportedFile::notified`].
+    notified: LogIndex,
     last_used: Instant,
 }
 
@@ -96,28 +101,40 @@ impl SubscriberTable {
     const READ_LABEL_BYTES_MAX: usize = 128;
 
     pub(super) fn is_empty(&self) -> bool {
-        self.clients.is_empty()
+        self.clients.is_empty() && self.unlisted.is_empty()
     }
 
-    /// Lists a client for a file until [`SubscriberTable::on_left`]. Returns false if there is no room.
+    /// Lists a client for a file until [`SubscriberTable::on_left`]. It has waited `since` then. Returns
+    /// false if there is no room; the file is then left out until [`SubscriberTable::on_unlisted_left`].
     pub(super) fn on_waiting(
         &mut self,
         key: &Arc<SubscriberKey>,
-        file: &AppFileIdV1,
+        (file, since): (&AppFileIdV1, Instant),
         time: TableTime,
     ) -> bool {
         let Some(row) = self.row_within(BYTES_MAX, key, file, time) else {
-            self.overflowed_at = Some(time.now);
+            let hash = LeftOutFiles::hash(&key.namespace, file);
+            self.unlisted.entry(hash).or_insert((0, time.now)).0 += 1;
             return false;
         };
-        row.waiting += 1;
-        row.expected_until = None;
+        row.stays.on_waiting(since);
         true
+    }
+
+    pub(super) fn on_unlisted_left(
+        &mut self,
+        key: &SubscriberKey,
+        file: &AppFileIdV1,
+        now: Instant,
+    ) {
+        if let Some(entry) = self.unlisted.get_mut(&LeftOutFiles::hash(&key.namespace, file)) {
+            *entry = (entry.0.saturating_sub(1), now);
+        }
     }
 
     pub(super) fn on_left(&mut self, key: &SubscriberKey, file: &AppFileIdV1, now: Instant) {
         let Some(row) = self.row(key, file) else { return };
-        row.waiting = row.waiting.saturating_sub(1);
+        row.stays.on_left(now);
         row.last_used = now;
         if key.connection == 0 {
             return;
@@ -133,11 +150,18 @@ impl SubscriberTable {
         }
     }
 
-    /// Keeps a known client listed until its next poll.
+    /// Keeps a known client listed until its next poll. Call this after [`SubscriberTable::on_left`].
     pub(super) fn on_answered(&mut self, key: &SubscriberKey, file: &AppFileIdV1, now: Instant) {
         if let Some(row) = self.row(key, file) {
-            row.expected_until = Some(now + NEXT_POLL_WITHIN);
+            row.stays.on_answered(now);
             row.last_used = now;
+        }
+    }
+
+    /// Records the last change of which a known client was notified.
+    pub(super) fn on_notified(&mut self, key: &SubscriberKey, file: &AppFileIdV1, index: LogIndex) {
+        if let Some(row) = self.row(key, file) {
+            row.notified = index;
         }
     }
 
@@ -164,8 +188,12 @@ impl SubscriberTable {
         (file, held): (&AppFileIdV1, HeldRelease),
         time: TableTime,
     ) {
-        let Some(row) = self.row_within(BYTES_MAX / 2, key, file, time) else { return };
+        let Some(row) = self.row_within(BYTES_MAX / 2, key, file, time) else {
+            self.read_lost_at = Some(time.now);
+            return;
+        };
         row.last_used = time.now;
+        row.read_at = Some(time.now);
         self.on_held(key, file, held, time.wall_ms);
 
         if let Some(rows) = self.clients.get_mut(key) {
@@ -181,8 +209,10 @@ impl SubscriberTable {
 
     /// Forgets the clients that have not been seen for long.
     pub(super) fn expire(&mut self, now: Instant) {
+        self.unlisted.retain(|_, (waiting, left)| *waiting > 0 || now < *left + ENDED_STAY_KEPT);
         self.clients.retain(|key, rows| {
-            let is_old = |row: &FileRow| row.waiting == 0 && now >= row.last_used + REMEMBERED;
+            rows.files.values_mut().for_each(|row| row.stays.expire(now));
+            let is_old = |row: &FileRow| row.stays.is_empty() && now >= row.last_used + REMEMBERED;
             for (file, _) in rows.files.extract_if(.., |_, row| is_old(row)) {
                 self.bytes -= row_bytes(&file);
             }
@@ -193,24 +223,18 @@ impl SubscriberTable {
         });
     }
 
-    /// Returns the listed clients, and whether a limit has left some out.
-    pub(super) fn listed(&self, now: Instant) -> (Vec<ReportedClient>, bool) {
-        let mut is_truncated = self.overflowed_at.is_some_and(|at| now < at + REMEMBERED);
-        let mut clients = Vec::new();
-        let mut room = REPORT_FILES_MAX;
-        for (key, rows) in &self.clients {
-            let programs = rows.files.values().map(|row| row.programs(now)).max().unwrap_or(0);
-            for program in 0..programs {
-                let own = rows.files.iter().filter(|(_, row)| row.programs(now) > program);
-                let Some(left) = room.checked_sub(own.clone().count()) else {
-                    is_truncated = true;
-                    break;
-                };
-                room = left;
-                clients.push(rows.reported(key, own.map(subscribed).collect()));
-            }
-        }
-        (clients, is_truncated)
+    /// Returns a report without node and run. Call [`SubscriberTable::expire`] first.
+    pub(super) fn report(&self, now: Instant) -> PresenceReport {
+        let clients = self.clients.iter().filter_map(|(key, rows)| rows.reported(key, now));
+        let mut report = PresenceReport {
+            clients: clients.collect(),
+            lacks_reads: self.read_lost_at.is_some_and(|at| now < at + ENDED_STAY_KEPT),
+            ..PresenceReport::default()
+        };
+
+        let mut left_out = fit_into_limit(&mut report);
+        left_out.extend(self.unlisted.keys());
+        PresenceReport { left_out: LeftOutFiles::new(left_out), ..report }
     }
 
     fn row(&mut self, key: &SubscriberKey, file: &AppFileIdV1) -> Option<&mut FileRow> {
@@ -239,8 +263,9 @@ impl SubscriberTable {
         Some(rows.files.entry(file.clone()).or_insert(FileRow {
             held: HeldRelease::default(),
             since_ms: time.wall_ms,
-            waiting: 0,
-            expected_until: None,
+            stays: ProgramStays::default(),
+            read_at: None,
+            notified: LogIndex::ZERO,
             last_used: time.now,
         }))
     }
@@ -255,29 +280,37 @@ impl SubscriberKey {
 }
 
 impl ClientRows {
-    fn reported(&self, key: &SubscriberKey, files: Vec<SubscribedFile>) -> ReportedClient {
-        let mut client = key.client.clone();
-        client.labels.extend(self.read_label.clone());
-        let namespace = Name::clone(&key.namespace);
+    fn reported(&self, key: &SubscriberKey, now: Instant) -> Option<PresentClient> {
+        let files = self.files.iter().filter_map(|(file, row)| row.reported(file, now));
+        let files = Vec::from_iter(files);
 
-        ReportedClient {
-            loopback: client.loopback,
-            subscriber: FileSubscriber { client, protocol: key.protocol.into(), namespace, files },
+        (!files.is_empty()).then(|| PresentClient {
+            client: key.client.clone(),
+            loopback: key.client.loopback,
+            read_label: self.read_label.clone(),
+            protocol: key.protocol.into(),
+            namespace: Name::clone(&key.namespace),
             error: Name::clone(&self.error),
-        }
+            files,
+        })
     }
 }
 
 impl FileRow {
-    /// Returns the number of programs that are listed for this row.
-    fn programs(&self, now: Instant) -> usize {
-        self.waiting.max(self.expected_until.is_some_and(|until| now < until).into())
-    }
-}
+    /// Returns `None` if the client has neither waited nor read lately.
+    fn reported(&self, file: &AppFileIdV1, now: Instant) -> Option<ReportedFile> {
+        if self.stays.is_empty() && self.read_at.is_none_or(|at| now >= at + READ_LIFETIME) {
+            return None;
+        }
 
-fn subscribed((file, row): (&AppFileIdV1, &FileRow)) -> SubscribedFile {
-    let rule = Name::clone(&row.held.rule);
-    SubscribedFile { file: file.clone(), release: row.held.number, rule, since_ms: row.since_ms }
+        let (file, rule) = (file.clone(), Name::clone(&self.held.rule));
+        Some(ReportedFile {
+            held: SubscribedFile { file, release: self.held.number, rule, since_ms: self.since_ms },
+            read_age_ms: self.read_at.map(|at| rt::millis(now - at)),
+            notified: self.notified,
+            stays: self.stays.reported(now),
+        })
+    }
 }
 
 fn row_bytes(file: &AppFileIdV1) -> usize {
@@ -286,6 +319,8 @@ fn row_bytes(file: &AppFileIdV1) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use model::appconfig::DeliveryReport;
+
     use super::*;
 
     fn key(id: &str, connection: u64) -> Arc<SubscriberKey> {
@@ -303,8 +338,10 @@ mod tests {
     }
 
     /// Returns the release of each listed client, with the time since which it has it.
-    fn listed(table: &SubscriberTable, now: Instant) -> Vec<(u64, u64)> {
-        let files = table.listed(now).0.into_iter().flat_map(|client| client.subscriber.files);
+    fn listed(table: &mut SubscriberTable, now: Instant) -> Vec<(u64, u64)> {
+        table.expire(now);
+        let clients = DeliveryReport::from(table.report(now)).clients;
+        let files = clients.into_iter().flat_map(|client| client.subscriber.files);
         files.map(|file| (file.release, file.since_ms)).collect()
     }
 
@@ -317,19 +354,19 @@ mod tests {
         let mut table = SubscriberTable::default();
 
         table.on_read(&key, None, (&file, release(1)), at(10));
-        assert_eq!(listed(&table, now), []);
-        table.on_waiting(&key, &file, at(20));
+        assert_eq!(listed(&mut table, now), []);
+        table.on_waiting(&key, (&file, now), at(20));
+        table.on_left(&key, &file, now);
         table.on_answered(&key, &file, now);
-        table.on_left(&key, &file, now);
-        assert_eq!(listed(&table, now), [(1, 10)], "between two polls");
-        assert_eq!(listed(&table, now + NEXT_POLL_WITHIN), []);
+        assert_eq!(listed(&mut table, now), [(1, 10)], "between two polls");
+        assert_eq!(listed(&mut table, now + ENDED_STAY_KEPT), []);
 
-        table.on_waiting(&key, &file, at(30));
-        assert_eq!(listed(&table, now), [(1, 10)]);
+        table.on_waiting(&key, (&file, now), at(30));
+        assert_eq!(listed(&mut table, now), [(1, 10)]);
         table.on_read(&key, None, (&file, release(2)), at(40));
-        assert_eq!(listed(&table, now), [(2, 40)]);
+        assert_eq!(listed(&mut table, now), [(2, 40)]);
         table.on_left(&key, &file, now);
-        assert_eq!(listed(&table, now), [], "it has hung up");
+        assert_eq!(listed(&mut table, now), [], "it has hung up");
 
         table.expire(now + REMEMBERED);
         assert_eq!((table.is_empty(), table.bytes), (true, 0));
@@ -343,9 +380,12 @@ mod tests {
         let mut table = SubscriberTable::default();
 
         (0..9).for_each(|n| table.on_read(&large(0, n), None, (&file, release(1)), time));
-        assert!(!table.listed(time.now).1);
-        let admitted = (1..9).filter(|n| table.on_waiting(&large(*n, *n), &file, time)).count();
-        assert_eq!((admitted, table.listed(time.now).1), (4, true));
+        assert!(table.report(time.now).left_out.is_empty());
+        let admitted = (1..9).filter(|n| table.on_waiting(&large(*n, *n), (&file, time.now), time));
+        assert_eq!(admitted.count(), 4);
+
+        let hash = LeftOutFiles::hash("default", &file);
+        assert_eq!(table.report(time.now).left_out, LeftOutFiles::Hashes(vec![hash]));
 
         (1..9).for_each(|n| table.on_left(&large(n, n), &file, time.now));
         assert!(table.bytes <= BYTES_MAX / 2);

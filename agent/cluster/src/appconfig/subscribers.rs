@@ -1,19 +1,20 @@
 //! Lists the clients that follow files, and reports them to the leader.
 
-use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use model::Name;
-use model::appconfig::limits::REPORT_INTERVAL;
-use model::appconfig::{AppClient, AppOp, DeliveryReport};
+use model::appconfig::limits::{REPORT_FILES_MAX, REPORT_INTERVAL};
+use model::appconfig::{AppClient, AppOp, PresenceReport, PresentClient, StayState};
 use model::backend::Backend;
 use model::row::AppFileIdV1;
-use model::rpc::Request;
-use rt::Clock;
+use model::rpc::{Request, RpcError, RpcResult};
+use model::{LogIndex, Name};
+use rt::{Clock, Tasks};
 use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 
 use super::FileClient;
 use super::subscriber_table::{HeldRelease, SubscriberKey, SubscriberTable, TableTime};
@@ -26,6 +27,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// For each this many files in a report, the next one waits one [`PAUSE`] longer.
 const FILES_PER_PAUSE: usize = 2_500;
 
+/// Longest time by which the withdrawal of the report delays the agent's stop.
+const WITHDRAWAL_MAX: Duration = Duration::from_millis(500);
+
 /// Maximum size of a template's error in a report, in bytes.
 const ERROR_BYTES_MAX: usize = 256;
 
@@ -35,6 +39,12 @@ pub struct FileSubscribers {
     table: Mutex<SubscriberTable>,
     last_connection: AtomicU64,
     changed: Notify,
+    /// Whether the last report had any clients.
+    has_clients: AtomicBool,
+    /// Whether the servers have refused its token.
+    is_refused: AtomicBool,
+    /// Unix time of the start in milliseconds, which identifies this run.
+    started_ms: u64,
     clock: Clock,
 }
 
@@ -51,14 +61,27 @@ pub enum WaitKind {
 pub struct SubscriberGuard {
     /// `None` for a client of another datacenter's files, which is not listed.
     key: Option<Arc<SubscriberKey>>,
-    files: BTreeSet<AppFileIdV1>,
+    /// Each with whether the table had room for it.
+    files: BTreeMap<AppFileIdV1, bool>,
+    created: Instant,
     all: Arc<FileSubscribers>,
 }
 
 impl FileSubscribers {
     pub(super) fn new(node: Name, clock: Clock) -> Self {
-        let (table, last_connection, changed) = Default::default();
-        Self { node, table, last_connection, changed, clock }
+        let (table, last_connection, changed, has_clients, is_refused) = Default::default();
+        let started_ms = clock.wall_ms();
+        Self { node, table, last_connection, changed, has_clients, is_refused, started_ms, clock }
+    }
+
+    /// Whether the leader should have a report of this agent.
+    pub fn has_clients(&self) -> bool {
+        self.has_clients.load(Ordering::Relaxed)
+    }
+
+    /// Whether the servers have refused the token of the last report.
+    pub fn is_refused(&self) -> bool {
+        self.is_refused.load(Ordering::Relaxed)
     }
 
     /// Returns the guard for a client, without any files.
@@ -97,7 +120,8 @@ impl FileSubscribers {
     }
 
     fn guard(self: &Arc<Self>, key: Option<SubscriberKey>) -> SubscriberGuard {
-        SubscriberGuard { key: key.map(Arc::new), files: BTreeSet::new(), all: Arc::clone(self) }
+        let (files, created) = (BTreeMap::new(), self.clock.now());
+        SubscriberGuard { key: key.map(Arc::new), files, created, all: Arc::clone(self) }
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut SubscriberTable, TableTime) -> T) -> T {
@@ -107,51 +131,90 @@ impl FileSubscribers {
         result
     }
 
-    fn current(&self) -> DeliveryReport {
+    fn current(&self) -> PresenceReport {
         let now = self.clock.now();
         let mut table = rt::lock(&self.table);
         table.expire(now);
-        let (clients, truncated) = table.listed(now);
+        let report = table.report(now);
         drop(table);
 
-        metrics::gauge!("muster.appconfig.subscribers").set(clients.len() as f64);
-        DeliveryReport { node: Name::clone(&self.node), clients, truncated }
+        let programs: usize = report.clients.iter().map(programs).sum();
+        metrics::gauge!("muster.appconfig.subscribers").set(programs as f64);
+        self.has_clients.store(programs > 0 || !report.left_out.is_empty(), Ordering::Relaxed);
+
+        let fits = report.left_out.is_empty().then_some(());
+        let limit = || format!("they are over {REPORT_FILES_MAX}, or need too much memory");
+        problems::SUBSCRIBER_LIMIT.note("", &fits.ok_or_else(limit));
+        PresenceReport { node: Name::clone(&self.node), run: self.started_ms, ..report }
     }
 
-    /// Reports the clients soon after each change, and repeats the report while there are any.
+    /// Reports the clients until the agent stops, and then withdraws the report.
     pub(super) async fn report(
         self: Arc<Self>,
         backend: Arc<dyn Backend>,
         tokens: Arc<TokenStore>,
+        tasks: Tasks,
     ) {
-        let mut reported_files = 0;
+        let send = |op: AppOp| {
+            let token = Name::clone(&tokens.current().for_agent().0);
+            backend.ask(Request { token, ..Request::new(op.into()) })
+        };
+        tokio::select! {
+            biased;
+            () = tasks.stopping() => {}
+            () = self.repeat_reports(&send) => {}
+        }
+
+        // If this fails, the leader learns of the stop through gossip.
+        if self.has_clients() {
+            _ = timeout(WITHDRAWAL_MAX, send(AppOp::WithdrawReport(Name::clone(&self.node)))).await;
+        }
+    }
+
+    /// Reports the clients soon after each change, and repeats the report while there are any.
+    async fn repeat_reports<F: Future<Output = RpcResult>>(&self, send: impl Fn(AppOp) -> F) {
+        let mut reported_rows = 0;
         loop {
-            let pause = PAUSE * (1 + reported_files / FILES_PER_PAUSE) as u32;
+            let pause = PAUSE * (1 + reported_rows / FILES_PER_PAUSE) as u32;
             let changed = self.changed.notified();
-            if reported_files == 0 && rt::lock(&self.table).is_empty() {
+            if reported_rows == 0 && rt::lock(&self.table).is_empty() {
                 changed.await;
             } else {
-                let _ = tokio::time::timeout(REPORT_INTERVAL.saturating_sub(pause), changed).await;
+                let _ = timeout(REPORT_INTERVAL.saturating_sub(pause), changed).await;
             }
             tokio::time::sleep(pause).await;
 
             // This report covers the changes during the pause, so they need no further one.
             self.changed.notified().now_or_never();
             let report = self.current();
-            let files = report.clients.iter().map(|client| client.subscriber.files.len()).sum();
-            if std::mem::replace(&mut reported_files, files) + files == 0 {
+            let rows = report.rows() + usize::from(!report.left_out.is_empty());
+            if std::mem::replace(&mut reported_rows, rows) + rows == 0 {
                 continue;
             }
 
-            let token = Name::clone(&tokens.current().for_agent().0);
-            let request = Request { token, ..Request::new(AppOp::ReportDeliveries(report).into()) };
-            let sent = backend.ask(request).await;
+            let sent = match send(AppOp::ReportPresence(report)).await {
+                // A leader of the previous release would list none of these clients.
+                Err(RpcError::Protocol(_)) => {
+                    send(AppOp::ReportDeliveries(self.current().into())).await
+                }
+                sent => sent,
+            };
+            self.is_refused.store(sent.as_ref().is_err_and(RpcError::is_denied), Ordering::Relaxed);
             problems::SUBSCRIBERS.note("", &sent);
             if let Err(error) = sent {
                 tracing::debug!(%error, "cannot report the subscribers of configuration files");
             }
         }
     }
+}
+
+/// Returns the number of programs that wait, or that are expected to poll again.
+fn programs(client: &PresentClient) -> usize {
+    let present = client
+        .files
+        .iter()
+        .map(|file| file.stays.iter().filter(|stay| stay.state != StayState::HungUp).count());
+    present.max().unwrap_or(0)
 }
 
 fn key_of(client: &FileClient, connection: u64) -> SubscriberKey {
@@ -167,12 +230,19 @@ impl SubscriberGuard {
     /// Lists the client for a file, with the release that it was last known to have. Call this only
     /// once the servers have allowed the client to read the file.
     pub fn add(&mut self, file: &AppFileIdV1) {
-        if let Some(key) = &self.key
-            && !self.files.contains(file)
-            && self.all.change(|table, time| table.on_waiting(key, file, time))
-        {
-            self.files.insert(file.clone());
-        }
+        let Some(key) = self.key.as_ref().filter(|_| !self.files.contains_key(file)) else {
+            return;
+        };
+        let has_room =
+            self.all.change(|table, time| table.on_waiting(key, (file, self.created), time));
+        self.files.insert(file.clone(), has_room);
+    }
+
+    /// Like [`SubscriberGuard::add`], for a client that says that it was notified of the change with
+    /// this index.
+    pub fn add_notified(&mut self, file: &AppFileIdV1, index: LogIndex) {
+        self.add(file);
+        self.change(|table, key, _| table.on_notified(key, file, index));
     }
 
     /// Like [`SubscriberGuard::add`], for a release that the client has received or says that it has.
@@ -183,21 +253,29 @@ impl SubscriberGuard {
 
     /// Ends the listing for a file.
     pub fn remove(&mut self, file: &AppFileIdV1) {
-        if self.files.remove(file) {
-            self.change(|table, key, time| table.on_left(key, file, time.now));
+        if let Some(had_room) = self.files.remove(file) {
+            self.change(|table, key, time| leave(table, key, (file, had_room), time.now));
         }
     }
 
-    /// Keeps the client listed for a file until its next poll. It need not have been added, but a
-    /// client that is not known for this file stays unlisted.
-    pub fn expect_next_poll_for(&self, file: &AppFileIdV1) {
-        self.change(|table, key, time| table.on_answered(key, file, time.now));
+    /// Ends the wait for a file, but keeps the client listed until its next poll. It need not have been
+    /// added, but a client that is not known for this file stays unlisted.
+    pub fn expect_next_poll_for(&mut self, file: &AppFileIdV1) {
+        let added = self.files.remove(file);
+        self.change(|table, key, time| {
+            if let Some(had_room) = added {
+                leave(table, key, (file, had_room), time.now);
+            }
+            table.on_answered(key, file, time.now);
+        });
     }
 
     /// Keeps the client listed for all its files until its next poll. Call this when the poll is
     /// answered. A client that hangs up leaves the list at once.
-    pub fn expect_next_poll(&self) {
-        self.files.iter().for_each(|file| self.expect_next_poll_for(file));
+    pub fn expect_next_poll(mut self) {
+        for file in Vec::from_iter(self.files.keys().cloned()) {
+            self.expect_next_poll_for(&file);
+        }
     }
 
     /// Records why a template has not installed its file; empty if it has.
@@ -216,7 +294,20 @@ impl SubscriberGuard {
 impl Drop for SubscriberGuard {
     fn drop(&mut self) {
         self.change(|table, key, time| {
-            self.files.iter().for_each(|file| table.on_left(key, file, time.now));
+            self.files.iter().for_each(|(file, room)| leave(table, key, (file, *room), time.now));
         });
+    }
+}
+
+fn leave(
+    table: &mut SubscriberTable,
+    key: &SubscriberKey,
+    (file, had_room): (&AppFileIdV1, bool),
+    now: Instant,
+) {
+    if had_room {
+        table.on_left(key, file, now);
+    } else {
+        table.on_unlisted_left(key, file, now);
     }
 }

@@ -169,7 +169,7 @@ async fn subscribers_are_reported_only_while_there_are_any() {
         let before = fixture.servers.request_count();
         sleep(Duration::from_secs(seconds)).await;
         let sizes = |request: &Request| match app_op(request) {
-            AppOp::ReportDeliveries(report) => Some(report.clients.len()),
+            AppOp::ReportPresence(report) => Some(report.clients.len()),
             _ => None,
         };
         fixture.servers.requests()[before..].iter().filter_map(sizes).collect::<Vec<_>>()

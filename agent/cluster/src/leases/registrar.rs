@@ -299,13 +299,13 @@ impl InstanceRegistrar {
     }
 
     /// Returns the leases in which this agent still has an instance that `is_meant` selects, although their
-    /// connections have closed. Only leases of the same token count, and none if an open connection has the instance.
+    /// connections have closed. Only leases of the same token count. `None` if an open connection has the instance.
     pub fn leases_without_connection(
         &self,
         scope: &ClientScope,
         service: &str,
         is_meant: &dyn Fn(&CatalogInstance) -> bool,
-    ) -> Vec<InstanceLeaseV1> {
+    ) -> Option<Vec<InstanceLeaseV1>> {
         self.owned.change(|table| table.leases_without_connection(scope, service, is_meant))
     }
 

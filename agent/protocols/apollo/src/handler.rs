@@ -1,4 +1,4 @@
-//! The routes of the clients, and the meta service.
+//! The routes of the clients.
 
 use std::sync::Arc;
 
@@ -10,14 +10,13 @@ use axum::http::Uri;
 use axum::routing::{any, get};
 use model::Name;
 use model::backend::BoxFuture;
-use serde_json::{Value, json};
 
 use crate::configs::{ConfigRequest, ResponseForm, ValueCache};
 use crate::credentials::{AuthenticatedRequest, authorization, sent_token};
 use crate::error::{ApolloError, ApolloResult, JSON, date};
 use crate::notifications::LongPoll;
-use crate::openapi;
 use crate::reader::FileReader;
+use crate::{meta, openapi};
 
 /// Answers the requests of one listener.
 pub(crate) struct ApolloHandler {
@@ -29,7 +28,9 @@ impl HttpProtocol for ApolloHandler {
     fn router(self: Arc<Self>) -> Router {
         let fixed = |body: &'static str| any(async move || response(StatusCode::OK, JSON, body));
         let meta = |name: &'static str| {
-            any(async move |api: State<Arc<Self>>, request: HttpRequest| api.meta(name, &request))
+            any(async move |api: State<Arc<Self>>, request: HttpRequest| {
+                meta::services(&api.reader.context, name, &request)
+            })
         };
         let values = |form| get(move |call| values(call, form));
         openapi::router()
@@ -108,28 +109,5 @@ async fn unknown(call: AuthenticatedRequest) -> ApolloError {
 impl ApolloHandler {
     pub(crate) fn new(context: &Arc<AdapterContext>) -> Self {
         Self { reader: FileReader::new(context), cache: ValueCache::default() }
-    }
-
-    /// Lists the addresses of a service, which needs no permission.
-    fn meta(&self, name: &str, request: &HttpRequest) -> HttpResponse {
-        let context = &self.reader.context;
-        // The client has reached this agent under that name, also through NAT or a load balancer.
-        let host = request.header("host").filter(|host| !host.is_empty());
-        let scheme = context.listener.scheme();
-        let own = host.map_or_else(|| context.url(), |host| format!("{scheme}://{host}"));
-        let mut urls = context.settings.texts("advertise");
-        if urls.is_empty() {
-            urls.push(&own);
-        }
-        let services = urls.into_iter().map(|url| {
-            let url = url.trim_end_matches('/');
-            json!({
-                "appName": name.to_ascii_uppercase(),
-                "instanceId": format!("{name}:{url}"),
-                // One client removes the last character without looking at it.
-                "homepageUrl": format!("{url}/"),
-            })
-        });
-        response(StatusCode::OK, JSON, Value::from_iter(services).to_string())
     }
 }

@@ -6,7 +6,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `handler` | the routes; the meta service |
+//! | `handler` | the routes |
+//! | `meta` | the meta service |
 //! | `configs` | `/configs` and `/configfiles` |
 //! | `notifications` | the long polls |
 //! | `openapi` | the open API |
@@ -23,15 +24,20 @@ mod document;
 mod error;
 mod handler;
 mod layers;
+mod meta;
 mod names;
 mod notifications;
 mod openapi;
 mod reader;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use adapter::{Adapter, AdapterContext, AdapterSettings, ConnectionHandler, Setting, SettingKind};
+use adapter::{
+    Adapter, AdapterContext, AdapterSettings, ConnectionHandler, ListenerSettings, Setting,
+    SettingKind,
+};
 use model::rpc::ClientProtocol;
 
 use self::handler::ApolloHandler;
@@ -75,6 +81,15 @@ impl Adapter for ApolloAdapter {
             }
             None => Ok(()),
         }
+    }
+
+    fn server_tag(
+        &self,
+        settings: &AdapterSettings,
+        listener: &ListenerSettings,
+        address: SocketAddr,
+    ) -> Option<(String, String)> {
+        Some((meta::tag_name(settings, listener), address.to_string()))
     }
 
     fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {

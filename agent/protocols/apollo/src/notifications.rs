@@ -11,12 +11,13 @@ use adapter::{ClientConnection, Sender};
 use cluster::appconfig::{FileAnswer, WaitKind};
 use cluster::view::ViewSubscription;
 use futures_util::future::select_all;
-use model::appconfig::{AppClient, FileView};
+use model::LogIndex;
+use model::appconfig::{AppClient, ContentBody, FileView};
 use model::rpc::RpcError;
 use serde_json::{Map, Value, json};
 
 use crate::error::{ApolloError, ApolloResult, JSON};
-use crate::layers::{NamespaceQuery, notification_id};
+use crate::layers::{NamespaceQuery, ReleasedFile, notification_id};
 use crate::names;
 use crate::reader::FileReader;
 
@@ -36,6 +37,17 @@ struct WatchedNamespace {
     query: NamespaceQuery,
     /// The last id that the client got; 0 if none.
     known: u64,
+}
+
+impl WatchedNamespace {
+    /// Returns the index of the change after which the client has read a layer, if all went well.
+    fn notified(&self, answer: &FileAnswer, layer: ReleasedFile<'_>) -> LogIndex {
+        let is_readable =
+            matches!(layer.release.content.body, ContentBody::Plain(_) | ContentBody::Omitted);
+        // Any other id can stem from another cluster.
+        let is_current = notification_id(answer.files()) == Some(self.known);
+        if is_readable && is_current { LogIndex(self.known) } else { LogIndex::ZERO }
+    }
 }
 
 /// A long poll.
@@ -114,7 +126,12 @@ impl LongPoll<'_> {
                     Ok((subscription, answer)) => {
                         changes.extend(self.notification(namespace, &answer).await);
                         let layers = namespace.query.layers(answer.files(), &client.identity);
-                        layers.iter().for_each(|layer| listed.add(&layer.view.file.id));
+                        for layer in layers {
+                            listed.add_notified(
+                                &layer.view.file.id,
+                                namespace.notified(&answer, layer),
+                            );
+                        }
                         waits.push(Box::pin(self.next_change(namespace, subscription)));
                     }
                     Err(error) => {

@@ -39,6 +39,15 @@ pub(crate) struct RequestScope {
     pub(crate) sender: Sender,
     /// The id of the namespace as the client wrote it.
     pub(crate) tenant: Name,
+    /// The namespace that `public` stands for.
+    pub(crate) public: Name,
+}
+
+impl RequestScope {
+    /// Returns the client in `public`, for [`ClusterAccess::scope`] of further ids in the same request.
+    pub(crate) fn in_public(&self) -> Sender {
+        Sender { namespace: Name::clone(&self.public), ..self.sender.clone() }
+    }
 }
 
 /// The adapter's access to the servers.
@@ -56,16 +65,17 @@ impl ClusterAccess {
         Self { started: context.clock.now(), context, fresh_until }
     }
 
-    /// Returns the scope of a client's request that names this namespace.
+    /// Returns the scope of a client's request that names this namespace. `sender` is in `public`.
     pub(crate) fn scope(&self, sender: &Sender, tenant: &str) -> NacosResult<RequestScope> {
         let is_blank = tenant.len() <= SHORT_NAME_BYTES_MAX && tenant.trim().is_empty();
         if !is_blank && !is_word(tenant, SHORT_NAME_BYTES_MAX) {
             let wanted = "at most 128 bytes without spaces";
             return Err(NacosError::illegal("namespaceId", wanted).with_code(20_001));
         }
-        let namespace =
-            namespace_name(tenant).unwrap_or_else(|| Name::clone(&self.context.listener.namespace));
-        Ok(RequestScope { sender: Sender { namespace, ..sender.clone() }, tenant: tenant.into() })
+        let public = Name::clone(&sender.namespace);
+        let namespace = namespace_name(tenant).unwrap_or_else(|| Name::clone(&public));
+        let sender = Sender { namespace, ..sender.clone() };
+        Ok(RequestScope { sender, tenant: tenant.into(), public })
     }
 
     /// Reads instances through the view. `object` is the name that [`ClusterAccess::note_write`]

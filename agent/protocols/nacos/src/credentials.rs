@@ -101,7 +101,8 @@ impl Credentials {
         Ok(Self::Signature(signed, other_text))
     }
 
-    /// Returns the client with these credentials, in the listener's namespace.
+    /// Returns the client with these credentials, in the namespace that `public` stands for: that of the
+    /// listener, or the home of a token that has no rights there.
     pub(crate) async fn sender(
         self,
         context: &AdapterContext,
@@ -128,8 +129,24 @@ impl Credentials {
                 }
             }
         };
-        Ok(context.sender(token, address))
+
+        let mut sender = context.sender(token, address);
+        if context.agent.acl_enabled && !sender.token.is_empty() {
+            let home = Box::pin(home_elsewhere(context, &sender)).await;
+            sender.namespace = home.unwrap_or(sender.namespace);
+        }
+        Ok(sender)
     }
+}
+
+/// Returns the home of a token that may read nothing in its listener's namespace. A token that cannot be
+/// checked stays in that namespace, where it either belongs or is refused.
+async fn home_elsewhere(context: &AdapterContext, sender: &Sender) -> Option<Name> {
+    let caller = context.agent.cluster.authorizer.resolve(&sender.token).await.ok()?;
+    let home = caller.home()?.chosen()?;
+
+    let has_rights = caller.authority().in_namespace(&sender.namespace).allows_reading_something();
+    (!has_rights).then(|| Name::clone(home))
 }
 
 /// Returns the name of a service without its group, which only some clients sign. Go's client 2 signs

@@ -10,7 +10,7 @@ import { h } from '../dom.js';
 import { DEFAULT_NAMESPACE } from '../namespaces.js';
 import { say } from '../text/connect.js';
 import { say as common } from '../text/shell.js';
-import { KINDS, USUAL_PORTS, addressOf, isLoopback, isProgram, portFor, textsOf } from './connect/samples.js';
+import { KINDS, USUAL_PORTS, addressOf, isLoopback, isProgram, portFor, serverHosts, textsOf } from './connect/samples.js';
 
 /** @typedef {import('./connect/samples.js').Sample} Sample */
 
@@ -20,14 +20,17 @@ const EXAMPLE_APP = 'shop';
 export default function connect(page) {
   const { namespace } = page;
   const ports = asked(page, () => page.get('/v1/internal/ui/ports', { query: { dc: undefined } }));
+  const peers = asked(page, () => page.get('/v1/status/peers', { query: { dc: undefined } }));
 
   /**
    * @param {Sample} sample
    * @param {AgentPort} port
    * @param {string} app
+   * @param {string} balancer empty if there is none
    */
-  function ready(sample, port, app) {
+  function ready(sample, port, app, balancer) {
     const { title, protocol } = sample;
+    const hosts = balancer ? [balancer] : serverHosts(port, peers().data ?? []);
     return h('section.panel', { key: title, 'aria-label': title },
       h('h2', title),
       h('ul.facts',
@@ -35,11 +38,13 @@ export default function connect(page) {
         sample.namespaces === 'token' && !port.InNamespace && h('li', say.teamToken(namespace)),
         isLoopback(port) && !port.TLS && h('li', say.loopback(addressOf(port), protocol)),
         port.TLS && h('li', isProgram(sample) ? say.tlsOfProgram : say.tls(addressOf(port))),
-        port.TLS && sample.tlsOptions !== undefined && h('li', say.tlsOptions),
+        port.TLS && sample.withTls !== undefined && h('li', say.tlsOptions),
+        port.TLS && protocol === 'apollo' && h('li', say.truststore),
+        port.TLS && sample.withTls !== undefined && balancer !== '' && h('li', say.inCertificates(balancer)),
         protocol === 'nacos' && h('li', say.alsoPort(port.Port + 1000)),
         protocol === 'polaris' && h('li', say.alsoPort(port.Port + 2)),
         protocol === 'apollo' && agent.hasAcl && h('li', say.accessKey(app))),
-      textsOf(sample, { app, namespace, port, needsToken: agent.hasAcl }).map(([name, text]) =>
+      textsOf(sample, { app, namespace, port, needsToken: agent.hasAcl, hosts }).map(([name, text]) =>
         h('div.sample', { key: name }, h('header', h('code', name), copyButton(text)), h('pre', { tabindex: 0 }, text))));
   }
 
@@ -65,6 +70,9 @@ export default function connect(page) {
     const isValid = /^[\w.-]*$/.test(typed);
     const app = (isValid && typed) || EXAMPLE_APP;
     const samples = (KINDS.find(({ value }) => value === page.state('for')) ?? KINDS[0])?.samples ?? [];
+    const balancer = page.state('balancer');
+    const isHost = /^[\w.-]*$|^[\da-f]*:[\da-f]*:[\da-f:]*$/i.test(balancer);
+    const hasTls = (ports().data ?? []).some((port) => port.TLS && samples.some((sample) => sample.withTls && sample.protocol === port.Protocol));
     return [
       heading(page, { title: common.connect }),
       !page.isLocal && notice(say.otherDatacenter(agent.datacenter)),
@@ -73,13 +81,17 @@ export default function connect(page) {
         h('label.app', say.app, h('input.code', {
           value: typed, placeholder: EXAMPLE_APP, spellcheck: 'false', 'aria-invalid': String(!isValid), oninput: (event) => page.setState({ app: event.currentTarget.value }),
         })),
-        !isValid && h('span.error', { role: 'alert' }, say.appForm)),
+        !isValid && h('span.error', { role: 'alert' }, say.appForm),
+        hasTls && h('label.app', say.balancer, h('input.code', {
+          value: balancer, spellcheck: 'false', 'aria-invalid': String(!isHost), oninput: (event) => page.setState({ balancer: event.currentTarget.value }),
+        })),
+        !isHost && h('span.error', { role: 'alert' }, say.hostForm)),
       whenAnswered(ports(), (all) => {
         const others = samples.filter((sample) => !portFor(sample, all, agent.hasAcl));
         return h('div.samples',
           samples.map((sample) => {
             const port = portFor(sample, all, agent.hasAcl);
-            return port && ready(sample, port, app);
+            return port && ready(sample, port, app, isHost ? balancer : '');
           }),
           others.length > 0 && h('section.part', { key: 'others' }, h('h2', say.unavailable), h('ul.entries', others.map((sample) => missing(sample, all)))));
       }),

@@ -39,6 +39,13 @@ export const say = texts({
     en: "On a machine without an agent, copy the cluster's consul-agent-ca.pem into the working directory, and start the application with java @tls.options.",
     zh: '在没有 Agent 的机器上，请将集群的 consul-agent-ca.pem 复制到工作目录，并用 java @tls.options 启动应用。',
   },
+  truststore: { en: 'Before that, run make-truststore.sh there once.', zh: '在此之前，请先在该目录中运行一次 make-truststore.sh。' },
+  balancer: { en: 'Load balancer, if any', zh: '负载均衡器（可选）' },
+  hostForm: { en: 'Write a host name or an IP address, without a port.', zh: '请填写主机名或 IP 地址，不带端口。' },
+  inCertificates: (/** @type {string} */ host) => ({
+    en: `The servers' certificates must have this name: muster init -update -extra-name=${host}`,
+    zh: `Server 的证书必须包含此名称：muster init -update -extra-name=${host}`,
+  }),
   tlsOfProgram: {
     en: "This port needs TLS. Set MUSTER_CACERT to the file of the cluster's CA. With verify_incoming, the client also needs a certificate.",
     zh: '此端口需要 TLS。请将 MUSTER_CACERT 设为集群 CA 证书文件；若设置了 verify_incoming，还需要客户端证书。',

@@ -10,6 +10,7 @@ export const resources = texts({
   appconfig: { en: 'configuration file', zh: '配置文件' },
   appconfig_draft: { en: 'draft of file', zh: '配置文件的草稿' },
   appconfig_secret: { en: 'secret content of file', zh: '配置文件的加密内容' },
+  appconfig_metadata: { en: "Dubbo's metadata in file", zh: '配置文件中的 Dubbo 元数据' },
   znode: { en: 'znode', zh: 'Znode' },
   session: { en: 'sessions of node', zh: '节点的会话' },
   query: { en: 'prepared query', zh: '预定义查询' },

@@ -66,6 +66,7 @@ export const CHINESE_TASKS = {
   'silent-clients': ['收到大量 Nacos、Eureka 或 Polaris 客户端的心跳', '这些实例最多保留十分钟，其中可能有已停止的实例。原因可能是应用无法连接 Agent：请检查负载均衡器和网络；也可能是大量应用未注销就已停止，例如缩容或断电：请确认它们仍在运行。'],
   'snapshot-sweep': ['删除中断的快照传输留下的文件', '请检查其数据目录的权限。'],
   'states-differ': ['确认所有 Server 的数据一致', '请用 `muster snapshot save -stale` 保存每台 Server 的快照，并保留它们的数据目录。然后在数据有误的 Server 上运行 `muster operator raft reset -force`。'],
+  'subscriber-limit': ['上报配置文件的全部订阅', '请将其客户端分散到更多 Agent。在此之前，被略去的文件无法使用 -wait 和 -rollout。'],
   'subscribers': ['上报配置文件的订阅者', '请检查 acl.tokens.agent 的权限。'],
   'template': ['保持模板文件为最新', '请修正模板、其命令或其数据。'],
   'undo-files': ['保存撤销文件或默认快照', '请释放其数据目录的空间，或调高 undo.disk_max_bytes。'],

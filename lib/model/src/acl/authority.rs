@@ -35,11 +35,12 @@ pub enum Resource {
     AppConfigDraft,
     AppConfigSecret,
     Znode,
+    AppConfigMetadata,
 }
 
 impl Resource {
     /// All resources, in the order of their declaration.
-    pub const ALL: [Resource; 17] = [
+    pub const ALL: [Resource; 18] = [
         Resource::Acl,
         Resource::Agent,
         Resource::Event,
@@ -57,6 +58,7 @@ impl Resource {
         Resource::AppConfigDraft,
         Resource::AppConfigSecret,
         Resource::Znode,
+        Resource::AppConfigMetadata,
     ];
 
     /// The name of the resource in rules and in errors.
@@ -79,6 +81,7 @@ impl Resource {
             Resource::AppConfigDraft => "appconfig_draft",
             Resource::AppConfigSecret => "appconfig_secret",
             Resource::Znode => "znode",
+            Resource::AppConfigMetadata => "appconfig_metadata",
         }
     }
 
@@ -385,11 +388,15 @@ impl Authority {
     }
 
     /// Decides by a rule, or by the default policy if there is none. Managing ACLs always needs a
-    /// rule, because the default policy `allow` would otherwise let everybody change everything.
+    /// rule, because the default policy `allow` would otherwise let everybody change everything. So does
+    /// metadata, whose permission would otherwise get around a rule that keeps files from being written.
     fn verdict(&self, resource: Resource, access: Access, rule: Option<FoundRule<'_>>) -> bool {
         match rule {
             Some(rule) => access.is_allowed_by(rule.entry.level),
-            None => self.default_allow && resource != Resource::Acl,
+            None => {
+                self.default_allow
+                    && !matches!(resource, Resource::Acl | Resource::AppConfigMetadata)
+            }
         }
     }
 

@@ -33,6 +33,13 @@ pub enum TeamEdition {
     First,
     /// Adds sessions and prepared queries, and lets all roles read the catalog.
     Second,
+    /// Lets applications write Dubbo's metadata.
+    Third,
+}
+
+impl TeamEdition {
+    /// The edition that new teams get.
+    pub const CURRENT: Self = Self::Third;
 }
 
 /// A user who has a role of a team.
@@ -108,12 +115,15 @@ impl TeamRole {
     /// Returns the level that the role has for all objects of each resource.
     pub fn levels(self, edition: TeamEdition) -> Vec<(Resource, AccessLevel)> {
         use AccessLevel::{Read, Write};
-        use Resource::{Node, Query, Service, Session};
+        use Resource::{AppConfigMetadata, Node, Query, Service, Session};
 
         let added: &[_] = match (edition, self) {
             (TeamEdition::First, _) => &[],
-            (TeamEdition::Second, Self::Owner | Self::App) => &[(Session, Write), (Query, Write)],
-            (TeamEdition::Second, _) => &[(Service, Read), (Node, Read)],
+            (TeamEdition::Third, Self::App) => {
+                &[(Session, Write), (Query, Write), (AppConfigMetadata, Write)]
+            }
+            (_, Self::Owner | Self::App) => &[(Session, Write), (Query, Write)],
+            (_, _) => &[(Service, Read), (Node, Read)],
         };
         [self.first_levels(), added].concat()
     }
@@ -154,10 +164,11 @@ impl TeamRole {
         format!("namespace \"{namespace}\" {{\n{}}}\n", lines.collect::<String>())
     }
 
-    /// Returns the edition in which this role has exactly the rules of a text, in any layout.
+    /// Returns the latest edition in which this role has exactly the rules of a text, in any layout.
     pub fn edition_of(self, namespace: &str, text: &str) -> Option<TeamEdition> {
         let given = PolicyRules::parse_stored(text);
-        let mut editions = [TeamEdition::Second, TeamEdition::First].into_iter();
+        let mut editions =
+            [TeamEdition::Third, TeamEdition::Second, TeamEdition::First].into_iter();
         editions.find(|it| given == PolicyRules::parse_stored(&self.rules(namespace, *it)))
     }
 
@@ -201,11 +212,13 @@ mod tests {
             };
 
             assert_eq!(edition_of(first), Some(TeamEdition::First), "{role:?}");
-            assert_eq!(
-                edition_of(&format!("{first} {added}")),
-                Some(TeamEdition::Second),
-                "{role:?}"
-            );
+
+            let mut latest = format!("{first} {added}");
+            if role == TeamRole::App {
+                assert_eq!(edition_of(&latest), Some(TeamEdition::Second));
+                latest.push_str(" appconfig_metadata=write");
+            }
+            assert_eq!(edition_of(&latest), Some(TeamEdition::Third), "{role:?}");
         }
     }
 }

@@ -64,6 +64,10 @@ pub const REPORT_FILES_MAX: usize = 20_000;
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// Time after which the leader forgets a report that was not repeated.
 pub const REPORT_LIFETIME: Duration = Duration::from_secs(30);
+/// Longest pause between two polls of one [stay](super::ClientStay). Two agents' times can differ by as much.
+pub const STAY_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// Time for which an agent reports a read. Apollo's client for Java reads every five minutes.
+pub const READ_LIFETIME: Duration = Duration::from_secs(330);
 
 impl AppWrite {
     /// Checks names, grey rules, policies and sizes: everything that depends neither on the state

@@ -11,6 +11,8 @@
 //! | `review` | approvals of drafts |
 //! | `grey` | chooses the grey rule for a client |
 //! | `delivery` | the releases that clients have received |
+//! | `presence` | the same with the times by which the leader counts each client once |
+//! | `metadata` | the files that Dubbo's applications write about themselves |
 //! | [`rollout`] | the marks of a rollout's grey rule |
 //! | [`labels`], [`attributes`] | the labels of files, and what else a file keeps from release to release |
 //! | `search` | the search over services and files |
@@ -30,8 +32,10 @@ mod delivery;
 mod grey;
 pub mod labels;
 pub mod limits;
+mod metadata;
 mod names;
 mod outcome;
+mod presence;
 mod reply;
 mod request;
 mod review;
@@ -49,6 +53,10 @@ pub use names::{
     has_cipher_prefix,
 };
 pub use outcome::{AppOutcomeV1, AppRejectionV1, ConflictKindV1, FileOutcomeV1, FormatProblemV1};
+pub use presence::{
+    ClientDoubt, ClientStay, LeftOutFiles, ListGap, PresenceList, PresenceReport, PresentClient,
+    ReportedFile, StayState, UNLISTED_TAG,
+};
 pub use reply::{
     AppReply, AppSummary, ContentBody, ContentView, DataKeySummary, DraftView, FileSummary,
     FileView, NewRelease, ReleaseView, SubscriberList, TagSummary,

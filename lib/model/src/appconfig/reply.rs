@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::delivery::DeliveryList;
 use super::grey::AppClient;
 use super::outcome::{AppOutcomeV1, FormatProblemV1};
+use super::presence::PresenceList;
 use super::request::{FileSubscriber, PlainText};
 use super::review::ProposedChange;
 use super::search::SearchResults;
@@ -71,6 +72,8 @@ pub enum AppReply {
     NewReleases(Vec<NewRelease>),
     /// The clients of a file, and whether they have their releases.
     Deliveries(DeliveryList),
+    /// The same, with what is uncertain.
+    Presence(PresenceList),
 }
 
 /// A release of any file, without its content.
@@ -126,6 +129,7 @@ impl AppReply {
             | Self::Written { .. }
             | Self::Subscribers(_)
             | Self::Deliveries(_)
+            | Self::Presence(_)
             | Self::Search(_)
             | Self::NewReleases(_)
             | Self::Withheld(_) => {}

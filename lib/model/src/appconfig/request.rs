@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::command::AppChangeV1;
 use super::delivery::DeliveryReport;
 use super::grey::AppClient;
+use super::presence::PresenceReport;
 use super::search::SearchQuery;
 use crate::id::{LogIndex, Name};
 use crate::row::AppFileIdV1;
@@ -42,20 +43,30 @@ pub enum AppOp {
     /// Tells the leader about an agent's clients. Writes no log entry. Reply:
     /// [`Body::Done`](crate::rpc::Body::Done).
     ReportDeliveries(DeliveryReport),
+    /// Like `Deliveries`, with what is uncertain about the list. Reply: `Presence`.
+    Presence(AppFileIdV1),
+    /// Like `ReportDeliveries`, with the times at which the clients were seen.
+    ReportPresence(PresenceReport),
+    /// Ends the last report of the agent on this node, which is stopping. Reply as for a report.
+    WithdrawReport(Name),
 }
 
 impl AppOp {
     /// See [`OpProperties::is_write`](crate::rpc::OpProperties::is_write).
     pub fn is_write(&self) -> bool {
         match self {
-            Self::Read { .. } | Self::Subscribers(_) | Self::Search(_) | Self::Deliveries(_) => {
-                false
-            }
+            Self::Read { .. }
+            | Self::Subscribers(_)
+            | Self::Search(_)
+            | Self::Deliveries(_)
+            | Self::Presence(_) => false,
             Self::Write(_)
             | Self::RotateDataKey
             | Self::RewrapDataKeys
             | Self::RetiredReport(_)
-            | Self::ReportDeliveries(_) => true,
+            | Self::ReportDeliveries(_)
+            | Self::ReportPresence(_)
+            | Self::WithdrawReport(_) => true,
         }
     }
 }

@@ -16,13 +16,17 @@ pub fn comment(deadline_ms: u64, reason: &str) -> String {
     format!("{COMMENT_PREFIX}{}{separator}{reason}", rfc3339(deadline_ms))
 }
 
+/// Returns the deadline of a rollout's rule in Unix milliseconds; `None` for the rule of a person.
+/// Applying commands depends on this.
+pub fn deadline_ms(rule: &AppRuleV1) -> Option<u64> {
+    let rest = rule.comment.strip_prefix(COMMENT_PREFIX)?;
+    let time = parse_rfc3339(rest.split(": ").next()?)?;
+    u64::try_from(time).ok().filter(|_| rule.id.starts_with(RULE_PREFIX))
+}
+
 /// Whether a rule belongs to a rollout whose command no longer runs. Times are Unix milliseconds.
 pub fn is_abandoned(rule: &AppRuleV1, now_ms: u64) -> bool {
-    let deadline_ms = || {
-        let time = rule.comment.strip_prefix(COMMENT_PREFIX)?.split(": ").next()?;
-        u64::try_from(parse_rfc3339(time)?).ok()
-    };
-    rule.id.starts_with(RULE_PREFIX) && deadline_ms().is_some_and(|deadline| deadline < now_ms)
+    deadline_ms(rule).is_some_and(|deadline| deadline < now_ms)
 }
 
 #[cfg(test)]

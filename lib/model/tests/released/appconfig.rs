@@ -112,6 +112,30 @@ fn delivery_report() -> DeliveryReport {
     DeliveryReport { node: "n1".into(), clients, truncated: true }
 }
 
+fn presence_report() -> PresenceReport {
+    let mut report = PresenceReport { run: 7, lacks_reads: true, ..delivery_report().into() };
+    report.left_out = LeftOutFiles::new(vec![LeftOutFiles::hash("dev", &id())]);
+
+    let client = &mut report.clients[0];
+    client.read_label = Some(("label".into(), "a".into()));
+    let states = [StayState::Waiting, StayState::Answered, StayState::HungUp];
+    client.files[0].stays =
+        states.map(|state| ClientStay { age_ms: 9, end_age_ms: 8, state }).into();
+    client.files[0].read_age_ms = Some(6);
+    client.files[0].notified = LogIndex(300);
+    report
+}
+
+fn presence() -> PresenceList {
+    let doubts = [Some(ClientDoubt::Several), Some(ClientDoubt::Ended)];
+    let named = [ListGap::LeftOut, ListGap::LeaderFull, ListGap::CannotReport, ListGap::Stopped];
+    let gaps = [ListGap::NewLeader, ListGap::TooLong].into_iter();
+    PresenceList {
+        clients: deliveries().clients.into_iter().zip(doubts).collect(),
+        gaps: gaps.chain(named.map(|gap| gap("n1".into()))).collect(),
+    }
+}
+
 fn deliveries() -> DeliveryList {
     let states = [DeliveryState::Current, DeliveryState::Behind];
     let client =
@@ -268,6 +292,13 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("appconfig subscribers", AppOp::Subscribers(id()).into()),
         ("appconfig deliveries", AppOp::Deliveries(id()).into()),
         ("appconfig report deliveries", AppOp::ReportDeliveries(delivery_report()).into()),
+        ("appconfig presence", AppOp::Presence(id()).into()),
+        ("appconfig report presence", AppOp::ReportPresence(presence_report()).into()),
+        (
+            "appconfig report presence of too many",
+            AppOp::ReportPresence(delivery_report().into()).into(),
+        ),
+        ("appconfig withdraw report", AppOp::WithdrawReport("n1".into()).into()),
         ("appconfig search", AppOp::Search(search_query()).into()),
     ]
 }
@@ -442,6 +473,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         ),
         ("appconfig subscribers", AppReply::Subscribers(subscribers).into()),
         ("appconfig deliveries of both states", AppReply::Deliveries(deliveries()).into()),
+        ("appconfig presence", AppReply::Presence(presence()).into()),
         ("appconfig search", AppReply::Search(search_results()).into()),
         (
             "appconfig withheld",

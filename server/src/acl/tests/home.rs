@@ -135,7 +135,7 @@ proptest! {
 
     #[test]
     fn no_owner_moves_an_account_with_a_role_app_or_a_mark(
-        edition in prop::sample::select(&[TeamEdition::First, TeamEdition::Second][..]),
+        edition in prop::sample::select(&[TeamEdition::First, TeamEdition::Second, TeamEdition::Third][..]),
         accounts in prop::array::uniform2(any_account()),
         steps in prop::collection::vec(
             (0..TEAMS.len(), 0..2_usize, prop::option::of(prop::sample::select(&TeamRole::ALL[..]))),

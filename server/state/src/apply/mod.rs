@@ -339,7 +339,7 @@ impl<'a> ApplyContext<'a> {
             self.pass_freed_locks();
         }
         if self.space.appconfig.has_bindings() {
-            self.release_bound_keys(envelope);
+            self.release_bound_keys(envelope, version);
         }
         if self.space.history.is_on() && !self.changes.is_empty() {
             Arc::make_mut(&mut self.space.history).record(

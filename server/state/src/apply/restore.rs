@@ -129,6 +129,6 @@ impl RestoreEntry<'_> {
         let mut work = ApplyContext::new(space, names, Name::default(), self.index, self.then_ms);
         change(&mut work);
         // Sessions may have ended, and deleted their keys.
-        work.release_bound_keys(self.envelope);
+        work.release_bound_keys(self.envelope, self.version);
     }
 }

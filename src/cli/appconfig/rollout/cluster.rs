@@ -100,13 +100,13 @@ impl RolloutCluster<'_> {
         self.write(Method::DELETE, "grey", &[("rule", &rule.id)], None)
     }
 
-    /// The comment has the time by which this step is over, even with an outage.
+    /// The comment has the time by which this step is over, even with an outage and a doubt.
     fn rule_body(&self, reach: &Reach) -> Value {
         let condition = match reach {
             Reach::Addresses(addresses) => json!({"Addresses": addresses}),
             Reach::All => json!({"Percent": 100}),
         };
-        let longest = self.options.timeout + self.options.hold + OUTAGE_MAX;
+        let longest = 2 * self.options.timeout + self.options.hold + OUTAGE_MAX;
         let deadline_ms = Clock::system().wall_ms().saturating_add(rt::millis(longest));
         let reason = self.api.given.get("comment").unwrap_or_default();
         json!({"Match": [condition], "Comment": rollout::comment(deadline_ms, reason)})

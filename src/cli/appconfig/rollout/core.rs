@@ -3,18 +3,20 @@
 //!
 //! In doubt, it never widens. Taking a release back only ends a grey rule, so it is always allowed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use model::appconfig::rollout::RULE_PREFIX;
 
+use super::exposed::ExposedHosts;
 use super::options::RolloutOptions;
 use super::plan::{ClusterView, Reach, host_address, next_reach, some_of};
-use crate::appconfig::subscribers::{ClientState, Subscriber};
+use super::tally::{FailureTally, Verdict};
+use crate::appconfig::subscribers::{ClientState, SettledClients, Subscriber};
 
 /// Number of bad samples in a row that end a rollout, and of good ones that a step needs at least.
-const SAMPLES_NEEDED: u32 = 3;
+pub(super) const SAMPLES_NEEDED: u32 = 3;
 
 /// Longest time in one step for which the cluster may give no usable answers. The attempts to end the
 /// rule get the same time.
@@ -27,8 +29,10 @@ pub(super) enum RolloutEvent {
     Sampled {
         /// The state of the cluster, or why it is unknown.
         view: Result<ClusterView, String>,
-        /// The failures of the probes and of the command.
-        failures: Vec<String>,
+        /// The results of the probes and of the command.
+        verdicts: Vec<Verdict>,
+        /// The time for which the sample has run, with its pause and without any gaps.
+        watched: Duration,
     },
     /// The requested write has succeeded.
     Written,
@@ -68,7 +72,7 @@ pub(super) enum RolloutOutcome {
 pub(super) enum RolloutStatus {
     /// This many clients lack the release.
     Delivering(usize),
-    /// The step has been good for this long.
+    /// The step has been watched for this long.
     Holding(Duration),
     /// The last sample was bad, for this reason.
     Doubtful(String),
@@ -88,13 +92,6 @@ pub(super) struct RolloutRule {
     pub(super) base: u64,
 }
 
-/// The clients and healthy instances that a host had before it got the release.
-#[derive(Debug)]
-struct HostBaseline {
-    clients: usize,
-    instances: Vec<SocketAddr>,
-}
-
 /// The progress of one step.
 #[derive(Debug, Default)]
 struct StepProgress {
@@ -104,8 +101,13 @@ struct StepProgress {
     delivering: Duration,
     held: Duration,
     paused: Duration,
+    /// The time for which a doubt about clients has lasted.
+    doubting: Duration,
     good_samples: u32,
     bad_samples: u32,
+    tally: FailureTally,
+    /// The clients since the end of the hold.
+    settled: SettledClients,
 }
 
 #[derive(Debug)]
@@ -116,8 +118,7 @@ pub(super) struct Rollout {
     /// Position of the next step in the options.
     next_step: usize,
     progress: StepProgress,
-    /// The hosts that have or may have the release.
-    exposed: BTreeMap<IpAddr, HostBaseline>,
+    exposed: ExposedHosts,
     /// The other hosts at the beginning of this step.
     spared: BTreeSet<IpAddr>,
     /// The time of the last sample, and whether it was complete.
@@ -140,7 +141,7 @@ impl Rollout {
             reach: Reach::All,
             next_step: 0,
             progress: StepProgress::default(),
-            exposed: BTreeMap::new(),
+            exposed: ExposedHosts::default(),
             spared: BTreeSet::new(),
             last_sample: (Duration::ZERO, true),
             requested: RolloutAction::Sample,
@@ -163,18 +164,20 @@ impl Rollout {
 
     /// Returns the addresses that have or may have the release.
     pub(super) fn exposed(&self) -> Vec<IpAddr> {
-        self.exposed.keys().copied().collect()
+        self.exposed.addresses().collect()
     }
 
     /// Returns the instances to probe.
     pub(super) fn watched_instances(&self) -> Vec<SocketAddr> {
-        self.exposed.values().flat_map(|host| &host.instances).copied().collect()
+        self.exposed.instances().collect()
     }
 
     pub(super) fn on_event(&mut self, event: RolloutEvent, now: Duration) -> RolloutAction {
         let action = match event {
             _ if self.ending.is_some() => self.on_event_while_ending(event, now),
-            RolloutEvent::Sampled { view, failures } => self.on_sample(view, failures, now),
+            RolloutEvent::Sampled { view, verdicts, watched } => {
+                self.on_sample(view, verdicts, watched, now)
+            }
             RolloutEvent::Written if self.requested == RolloutAction::Promote => {
                 RolloutAction::Finish(RolloutOutcome::Promoted)
             }
@@ -202,7 +205,8 @@ impl Rollout {
     fn on_sample(
         &mut self,
         view: Result<ClusterView, String>,
-        mut failures: Vec<String>,
+        verdicts: Vec<Verdict>,
+        watched: Duration,
         now: Duration,
     ) -> RolloutAction {
         if let Some(action) = view.as_ref().ok().and_then(|view| self.on_changed_file(view, now)) {
@@ -212,13 +216,26 @@ impl Rollout {
             return self.end(format!("the servers have refused the next step: {why}"), now);
         }
 
+        // Successes with the old content would hide a part of the failures.
+        let is_delivered = self.progress.is_delivered;
+        let counted = verdicts.iter().filter(|verdict| is_delivered || verdict.failure.is_some());
+        counted.for_each(|verdict| self.progress.tally.record(verdict));
+        let mut failures = Vec::from_iter(verdicts.into_iter().filter_map(|it| it.failure));
+
         // An absence proves nothing in an incomplete list, but a failed probe always counts.
-        let view = view.and_then(|view| match view.subscribers.is_complete {
-            true => Ok(view),
-            false => Err("the list of clients is incomplete, as after an election".to_owned()),
+        let view = view.and_then(|view| match &view.subscribers.gap {
+            None => Ok(view),
+            Some(gap) => Err(format!("the list of clients is incomplete: {gap}")),
         });
-        failures.extend(view.iter().flat_map(|view| self.harm(view)));
-        let elapsed = self.advance_clock(now, view.is_ok());
+        let signs = self.exposed.on_view(view.as_ref().ok());
+        failures.extend(signs.harm);
+        let refusing = view.iter().flat_map(|view| self.reached_clients(view));
+        failures.extend(refusing.filter(|it| !it.error.is_empty()).map(Subscriber::shortfall));
+
+        let watched = self.advance_clock(now, watched, view.is_ok());
+        if is_delivered && signs.doubts.is_empty() {
+            self.progress.held += watched;
+        }
 
         if !failures.is_empty() {
             return self.on_bad_sample(some_of(failures), view.as_ref().ok(), now);
@@ -229,7 +246,8 @@ impl Rollout {
                 .end("the cluster has given no usable answer for 10 minutes".to_owned(), now);
         }
         match view {
-            Ok(view) => self.on_good_sample(&view, elapsed, now),
+            Ok(_) if !signs.doubts.is_empty() => self.on_doubt(signs.doubts, watched, now),
+            Ok(view) => self.on_good_sample(view, watched, now),
             Err(why) => {
                 self.status = RolloutStatus::Paused(why);
                 RolloutAction::Sample
@@ -237,14 +255,13 @@ impl Rollout {
         }
     }
 
-    /// Returns the time since the last sample, or none of it unless both samples are complete.
-    fn advance_clock(&mut self, now: Duration, is_complete: bool) -> Duration {
+    /// Returns the time for which a sample has watched, or none of it unless it and the last one are complete.
+    fn advance_clock(&mut self, now: Duration, watched: Duration, is_complete: bool) -> Duration {
         let (before, was_complete) = std::mem::replace(&mut self.last_sample, (now, is_complete));
-        let elapsed = now.saturating_sub(before);
         if was_complete && is_complete {
-            return elapsed;
+            return watched;
         }
-        self.progress.paused += elapsed;
+        self.progress.paused += now.saturating_sub(before);
         Duration::ZERO
     }
 
@@ -255,17 +272,15 @@ impl Rollout {
         let mut rules = view.rules.iter();
         let earlier = rules.find(|(other, its)| other.starts_with(RULE_PREFIX) && its < release);
 
+        let published = || format!("release {} was published meanwhile", view.release);
         let outcome = match (own, earlier) {
+            (None, _) if view.release != *base => self.without_rule(view, published()),
             (None, _) => self.without_rule(view, format!("rule {id} was ended by another command")),
             (Some((_, other)), _) if other != release => RolloutOutcome::RuleRemains(format!(
                 "another command has given rule {id} the content of release {other}"
             )),
-            // The canaries would miss that release, even if it is an urgent fix.
-            _ if view.release != *base => {
-                return Some(
-                    self.end(format!("release {} was published meanwhile", view.release), now),
-                );
-            }
+            // The servers end the rule too, unless the publication came just before it.
+            _ if view.release != *base => return Some(self.end(published(), now)),
             (_, Some((other, _))) => {
                 return Some(
                     self.end(format!("the rollout with rule {other} has begun earlier"), now),
@@ -281,31 +296,6 @@ impl Rollout {
             true => RolloutOutcome::Promoted,
             false => RolloutOutcome::TakenBack(why),
         }
-    }
-
-    /// Returns the signs of harm that the cluster knows of.
-    fn harm(&self, view: &ClusterView) -> Vec<String> {
-        let hosts = view.hosts();
-        let mut signs = Vec::new();
-        for (address, baseline) in &self.exposed {
-            let Some(host) = hosts.get(address).filter(|it| it.clients.len() >= baseline.clients)
-            else {
-                signs.push(format!("a client at {address} has vanished"));
-                continue;
-            };
-            for watched in &baseline.instances {
-                match host.instances.iter().find(|instance| instance.address == *watched) {
-                    None => signs.push(format!("the instance {watched} has vanished")),
-                    Some(instance) => signs.extend(instance.critical_check.as_ref().map(|check| {
-                        format!("the check \"{check}\" of the instance {watched} is critical")
-                    })),
-                }
-            }
-        }
-
-        let refusing = self.reached_clients(view).filter(|client| !client.error.is_empty());
-        signs.extend(refusing.map(Subscriber::shortfall));
-        signs
     }
 
     /// Returns the clients that the rule selects.
@@ -342,29 +332,52 @@ impl Rollout {
         self.end(format!("{why}; the clients at {others} {remark}"), now)
     }
 
+    /// Waits while the list cannot tell a client that moves from one that has crashed or is new.
+    fn on_doubt(&mut self, doubts: Vec<String>, watched: Duration, now: Duration) -> RolloutAction {
+        let why = some_of(doubts);
+        self.progress.doubting += watched;
+        if self.progress.doubting >= self.options.timeout {
+            return self.end(format!("a doubt has not ended in time: {why}"), now);
+        }
+        self.status = RolloutStatus::Paused(why);
+        RolloutAction::Sample
+    }
+
     fn on_good_sample(
         &mut self,
-        view: &ClusterView,
-        elapsed: Duration,
+        mut view: ClusterView,
+        watched: Duration,
         now: Duration,
     ) -> RolloutAction {
         if !self.progress.is_written {
             return RolloutAction::Widen(self.reach.clone());
         }
         if !self.progress.is_delivered {
-            return self.on_delivery(view, elapsed, now);
+            self.progress.doubting = Duration::ZERO;
+            return self.on_delivery(&view, watched, now);
         }
 
-        self.progress.held += elapsed;
         self.progress.good_samples += 1;
         self.status = RolloutStatus::Holding(self.progress.held);
         if self.progress.held < self.options.hold || self.progress.good_samples < SAMPLES_NEEDED {
+            self.progress.doubting = Duration::ZERO;
             return RolloutAction::Sample;
         }
+
+        let objections = self.progress.tally.objections();
+        if !objections.is_empty() {
+            return self.end(some_of(objections), now);
+        }
+        // A client in doubt may have crashed, and would give the next step a wrong baseline.
+        view.subscribers.clients = match self.progress.settled.on_list(&view.subscribers) {
+            Ok(clients) => clients,
+            Err(doubts) => return self.on_doubt(doubts, watched, now),
+        };
+
         if self.reach == Reach::All {
             return RolloutAction::Promote;
         }
-        self.begin_step(view);
+        self.begin_step(&view);
         RolloutAction::Widen(self.reach.clone())
     }
 
@@ -400,7 +413,7 @@ impl Rollout {
 
     /// Chooses the addresses of the next step among the present ones, and notes what they have.
     fn begin_step(&mut self, view: &ClusterView) {
-        let reached = self.exposed.keys().copied().collect();
+        let reached = self.exposed.addresses().collect();
         self.reach = next_reach(&self.options, view, &reached, &mut self.next_step);
         self.progress = StepProgress::default();
         self.spared.clear();
@@ -410,9 +423,7 @@ impl Rollout {
             if matches!(&self.reach, Reach::Addresses(chosen) if !chosen.contains(&address)) {
                 self.spared.insert(address);
             } else if !reached.contains(&address) {
-                let instances = host.healthy_instances().map(|instance| instance.address).collect();
-                self.exposed
-                    .insert(address, HostBaseline { clients: host.clients.len(), instances });
+                self.exposed.add(address, &host);
                 clients += host.clients.len();
             }
         }

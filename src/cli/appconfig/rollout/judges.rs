@@ -8,6 +8,7 @@ use reqwest::redirect::Policy;
 use tokio::time::timeout;
 
 use super::options::RolloutOptions;
+use super::tally::{Judge, Verdict};
 use crate::child::{ChildInput, ChildOutput, Job};
 
 /// Time limit of a probe, until the head of its response.
@@ -40,16 +41,21 @@ impl<'a> Judges<'a> {
         Ok(Self { options, client })
     }
 
-    /// Probes the instances, runs the command for the addresses, and returns all failures.
-    pub(super) async fn failures(
+    /// Probes the instances, and runs the command for the addresses.
+    pub(super) async fn verdicts(
         &self,
         instances: &[SocketAddr],
         addresses: &[IpAddr],
-    ) -> Vec<String> {
-        let probes = stream::iter(instances).map(|instance| self.probe(*instance));
+    ) -> Vec<Verdict> {
+        let probes = stream::iter(instances).map(async |instance| Verdict {
+            judge: Judge::Probe(*instance),
+            failure: self.probe(*instance).await.err(),
+        });
         let probes = probes.buffered(PROBES_AT_ONCE).collect::<Vec<_>>();
-        let (probes, check) = tokio::join!(probes, self.check(addresses));
-        probes.into_iter().chain([check]).filter_map(Result::err).collect()
+
+        let (mut verdicts, check) = tokio::join!(probes, self.check(addresses));
+        verdicts.push(Verdict { judge: Judge::Command, failure: check.err() });
+        verdicts
     }
 
     async fn probe(&self, instance: SocketAddr) -> Result<(), String> {

@@ -6,16 +6,24 @@
 //! | `options` | the flags |
 //! | `plan` | matches clients with instances, chooses addresses, and refuses unsafe starts (no I/O) |
 //! | `core` | decides when to widen, promote or end the rule (no I/O) |
+//! | `exposed` | finds harm in the clients and instances that have the release (no I/O) |
+//! | `tally` | counts the failures of each probe and of the command (no I/O) |
+//! | `stopwatch` | measures for how long a sample has really run |
 //! | `cluster` | the requests to the agent |
 //! | `judges` | the probes and the command |
 //! | `report` | the output |
 
 mod cluster;
 mod core;
+mod exposed;
 mod judges;
 mod options;
 mod plan;
 mod report;
+#[cfg(test)]
+mod simulation;
+mod stopwatch;
+mod tally;
 #[cfg(test)]
 mod tests;
 
@@ -37,7 +45,7 @@ use self::plan::{ClusterView, Host, Reach, RolloutPlan, some_of};
 use self::report::ProgressLines;
 use super::api::{self, AppConfigApi};
 use super::arguments::ContentArgument;
-use super::subscribers::Subscribers;
+use super::subscribers::{LOOK_PAUSE, SettledClients, Subscribers};
 use super::{approval, confirm, display, files};
 use crate::console::out;
 use crate::console::signals::Signals;
@@ -141,13 +149,38 @@ fn would_change(
 }
 
 fn make_plan(cluster: &RolloutCluster, base: u64) -> Result<(ClusterView, RolloutPlan), Failure> {
-    let view = cluster.view(base)?;
-    if view.release != base || !view.subscribers.is_complete {
-        return Err("the file or the leader has just changed; start the rollout again".into());
-    }
+    let view = settled_view(cluster, base)?;
     let plan = RolloutPlan::new(cluster.options, &view)
         .map_err(|why| format!("cannot roll out {}: {why}", cluster.file))?;
     Ok((view, plan))
+}
+
+/// Waits until each client was counted without a doubt.
+fn settled_view(cluster: &RolloutCluster, base: u64) -> Result<ClusterView, Failure> {
+    let clock = Clock::system();
+    let deadline = clock.now() + cluster.options.timeout;
+    let mut settled = SettledClients::default();
+    loop {
+        let mut view = cluster.view(base)?;
+        if view.release != base {
+            return Err("the file has just changed; start the rollout again".into());
+        }
+
+        let why = match (view.subscribers.gap.take(), settled.on_list(&view.subscribers)) {
+            (Some(gap), _) => gap,
+            (None, Err(doubts)) => some_of(doubts),
+            (None, Ok(clients)) => {
+                view.subscribers.clients = clients;
+                return Ok(view);
+            }
+        };
+        if clock.now() >= deadline {
+            return Err(
+                format!("the clients cannot be counted: {why}; nothing was published").into()
+            );
+        }
+        std::thread::sleep(LOOK_PAUSE);
+    }
 }
 
 /// Fails if the judges object before anything has changed. They could then not show harm.
@@ -161,7 +194,8 @@ fn check_health(
     let instances = hosts.values().flat_map(Host::healthy_instances);
     let instances: Vec<SocketAddr> = instances.map(|instance| instance.address).collect();
 
-    let failures = api.agent.run(judges.failures(&instances, first));
+    let verdicts = api.agent.run(judges.verdicts(&instances, first));
+    let failures = Vec::from_iter(verdicts.into_iter().filter_map(|verdict| verdict.failure));
     match failures.is_empty() {
         true => Ok(()),
         false => {
@@ -231,17 +265,20 @@ impl RolloutDriver<'_> {
             tokio::time::sleep(SAMPLE_PAUSE).await;
             match rollout.status() {
                 RolloutStatus::Ending(_) => Vec::new(),
-                _ => self.judges.failures(&rollout.watched_instances(), &rollout.exposed()).await,
+                _ => self.judges.verdicts(&rollout.watched_instances(), &rollout.exposed()).await,
             }
         };
         let stopped = || RolloutEvent::Stopped("the command was stopped".to_owned());
-        let Some(failures) = unless_stopped(self.cluster.api, &mut self.signals, judging) else {
+        let judging = stopwatch::without_gaps(judging);
+        let Some((verdicts, watched)) =
+            unless_stopped(self.cluster.api, &mut self.signals, judging)
+        else {
             return stopped();
         };
         let view = self.cluster.view(self.rule.base).map_err(api::reason);
 
         // A signal that has arrived during the requests must prevent the next step.
-        let sampled = async { RolloutEvent::Sampled { view, failures } };
+        let sampled = async { RolloutEvent::Sampled { view, verdicts, watched } };
         unless_stopped(self.cluster.api, &mut self.signals, sampled).unwrap_or_else(stopped)
     }
 }

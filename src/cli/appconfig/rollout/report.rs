@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use model::text::duration::GoDuration;
 
-use super::core::{Rollout, RolloutStatus};
+use super::core::{Rollout, RolloutStatus, SAMPLES_NEEDED};
 use super::options::RolloutOptions;
 use super::plan::{ClusterView, Reach, RolloutPlan, some_of};
+use super::tally::{FAILURES_NEEDED, TRIES_PER_FAILURE};
 use crate::appconfig::display::count;
 use crate::console::out;
 
@@ -43,6 +44,11 @@ pub(super) fn print_plan(
         shown(options.hold),
         judges.join(" and ")
     ));
+    out::line(format!(
+        "It fails after {SAMPLES_NEEDED} bad samples in a row, or if one instance's probes or the command fail \
+         {FAILURES_NEEDED} times and in {}% of the tries.",
+        100 / TRIES_PER_FAILURE
+    ));
     out::errors(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
 }
 
@@ -78,7 +84,7 @@ impl ProgressLines {
                 format!("  waiting for {}", count(*clients, "client"))
             }
             RolloutStatus::Holding(held) => {
-                format!("  delivered; good for {} of {}", shown(*held), shown(hold))
+                format!("  delivered; watched for {} of {}", shown(*held), shown(hold))
             }
             RolloutStatus::Doubtful(why) => format!("  bad sample: {why}"),
             RolloutStatus::Paused(why) => format!("  paused: {why}"),

@@ -6,26 +6,27 @@ use std::time::Duration;
 use super::core::{OUTAGE_MAX, Rollout, RolloutAction, RolloutEvent, RolloutOutcome, RolloutRule};
 use super::options::{RolloutOptions, StepSize};
 use super::plan::{ClusterView, Instance, Reach, RolloutPlan, host_address};
-use crate::appconfig::subscribers::{ClientState, Subscriber, Subscribers};
+use super::tally::{Judge, Verdict};
+use crate::appconfig::subscribers::{ClientDoubt, ClientState, Subscriber, Subscribers};
 
-const RULE: &str = "rollout-own";
-const BASE: u64 = 4;
-const GREY: u64 = 6;
+pub(super) const RULE: &str = "rollout-own";
+pub(super) const BASE: u64 = 4;
+pub(super) const GREY: u64 = 6;
 
-fn ip(host: u8) -> IpAddr {
+pub(super) fn ip(host: u8) -> IpAddr {
     [10, 0, 0, host].into()
 }
 
-fn client(address: IpAddr) -> Subscriber {
+pub(super) fn client(address: IpAddr) -> Subscriber {
     let address = address.to_string();
     Subscriber { address, release: BASE, state: ClientState::Current, ..Subscriber::default() }
 }
 
-fn instance(host: u8) -> Instance {
+pub(super) fn instance(host: u8) -> Instance {
     Instance { address: (ip(host), 80).into(), has_real_check: false, critical_check: None }
 }
 
-fn options() -> RolloutOptions {
+pub(super) fn options() -> RolloutOptions {
     RolloutOptions {
         steps: vec![StepSize::Addresses(1), StepSize::Percent(50)],
         hold: Duration::from_secs(10),
@@ -40,7 +41,7 @@ fn view() -> ClusterView {
     let clients = (1..=4).map(ip).map(client).collect();
     ClusterView {
         release: BASE,
-        subscribers: Subscribers { clients, is_complete: true },
+        subscribers: Subscribers { clients, gap: None },
         instances: (1..=4).map(instance).collect(),
         ..ClusterView::default()
     }
@@ -51,7 +52,10 @@ struct World {
     second: u64,
     view: ClusterView,
     has_leader: bool,
-    failures: Vec<String>,
+    /// The failure of the command.
+    failure: Option<String>,
+    /// The part of this second in which the process has run.
+    watched: Duration,
     /// Whether clients receive what the rule gives them.
     delivers: bool,
     /// Whether a write takes effect, but its response is lost.
@@ -89,7 +93,8 @@ impl World {
             }
         }
         let view = if self.has_leader { Ok(self.view) } else { Err("no leader".into()) };
-        RolloutEvent::Sampled { view, failures: self.failures }
+        let verdicts = vec![Verdict { judge: Judge::Command, failure: self.failure }];
+        RolloutEvent::Sampled { view, verdicts, watched: self.watched }
     }
 }
 
@@ -112,7 +117,8 @@ fn run(scenario: fn(&mut World)) -> (String, RolloutOutcome) {
             second,
             view: stored.clone(),
             has_leader: true,
-            failures: Vec::new(),
+            failure: None,
+            watched: Duration::from_secs(1),
             delivers: true,
             loses_responses: false,
             refuses_widening: false,
@@ -176,14 +182,22 @@ fn check(rows: &[Row]) {
 }
 
 fn fail_probe(world: &mut World, seconds: std::ops::Range<u64>) {
-    world.failures.extend(world.during(seconds).then(|| "status 500".to_owned()));
+    world.failure = world.during(seconds).then(|| "status 500".to_owned());
+}
+
+fn leave_gap(world: &mut World, seconds: std::ops::Range<u64>) {
+    world.view.subscribers.gap = world.during(seconds).then(|| "an agent has stopped".to_owned());
+}
+
+fn doubt(world: &mut World, host: usize, doubt: ClientDoubt, seconds: std::ops::Range<u64>) {
+    world.view.subscribers.clients[host - 1].doubt = world.during(seconds).then_some(doubt);
 }
 
 #[test]
 fn a_good_release_is_held_at_each_step_and_a_harmful_one_is_taken_back() {
     check(&[
         (|_| {}, UNDISTURBED, "Promoted", ""),
-        (|w| fail_probe(w, 3..5), "13: h1+h2, 24: all clients, 35: promote", "Promoted", ""),
+        (|w| fail_probe(w, 3..5), UNDISTURBED, "Promoted", ""),
         (|w| fail_probe(w, 3..99), "5: end", "TakenBack", "status 500"),
         (|w| fail_probe(w, 30..99), "11: h1+h2, 22: all clients, 32: end", "TakenBack", "500"),
         (|w| w.delivers = false, "20: end", "TakenBack", "has not arrived in time: 10.0.0.1"),
@@ -200,10 +214,76 @@ fn a_good_release_is_held_at_each_step_and_a_harmful_one_is_taken_back() {
 }
 
 #[test]
+fn a_step_fails_at_its_end_if_a_judge_has_failed_too_often() {
+    fn fail_if(world: &mut World, fails: bool) {
+        world.failure = fails.then(|| "status 500".to_owned());
+    }
+    check(&[
+        (|w| fail_if(w, w.second % 3 != 1), "13: end", "TakenBack", "8 of 12 tries have failed"),
+        (|w| fail_if(w, [2, 5, 8].contains(&w.second)), "11: end", "TakenBack", "3 of 10 tries"),
+        (|w| fail_if(w, w.second % 11 == 3 || w.second % 11 == 5), UNDISTURBED, "Promoted", ""),
+        (
+            |w| {
+                fail_if(w, [2, 5, 8].contains(&w.second));
+                w.watched /= 4;
+            },
+            "41: h1+h2, 82: all clients, 123: promote",
+            "Promoted",
+            "",
+        ),
+    ]);
+}
+
+#[test]
+fn a_gap_is_not_watched_and_a_slow_sample_is() {
+    check(&[
+        (
+            |w| w.watched *= u32::from(!w.during(4..20)),
+            "27: h1+h2, 38: all clients, 49: promote",
+            "Promoted",
+            "",
+        ),
+        (|w| w.watched *= 20, "4: h1+h2, 8: all clients, 12: promote", "Promoted", ""),
+    ]);
+}
+
+#[test]
+fn it_waits_until_a_doubt_has_ended_but_not_beyond_the_timeout() {
+    fn stop_agent(world: &mut World, until: u64) {
+        leave_gap(world, 5..7);
+        if world.during(5..until) {
+            world.remove_host(1);
+        }
+    }
+    fn count_twice(world: &mut World) {
+        if world.during(9..15) {
+            world.view.subscribers.clients.push(client(ip(2)));
+            doubt(world, 2, ClientDoubt::Ended, 9..15);
+        }
+    }
+    fn keep_moving(world: &mut World) {
+        doubt(world, 1 + world.second as usize % 4, ClientDoubt::Several, 0..99);
+    }
+    check(&[
+        (|w| stop_agent(w, 20), "26: h1+h2, 37: all clients, 48: promote", "Promoted", ""),
+        (|w| stop_agent(w, 99), "27: end", "TakenBack", "10.0.0.1 has vanished, or is moving"),
+        (count_twice, "15: h1+h2, 26: all clients, 37: promote", "Promoted", ""),
+        (keep_moving, "12: h1+h2, 24: all clients, 36: promote", "Promoted", ""),
+        (
+            |w| doubt(w, 1, ClientDoubt::Ended, 9..99),
+            "30: end",
+            "TakenBack",
+            "has not polled again",
+        ),
+    ]);
+}
+
+#[test]
 fn a_new_leader_stops_the_clock_and_an_absence_then_proves_nothing() {
     fn elect(world: &mut World) {
         if world.during(5..35) {
-            world.view.subscribers = Subscribers::default();
+            world.view.subscribers.clients.clear();
+            leave_gap(world, 5..35);
             world.view.instances.clear();
         }
     }

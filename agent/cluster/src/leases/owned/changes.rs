@@ -109,16 +109,16 @@ impl OwnedTable {
         scope: &ClientScope,
         service: &str,
         is_meant: &dyn Fn(&CatalogInstance) -> bool,
-    ) -> Vec<InstanceLeaseV1> {
+    ) -> Option<Vec<InstanceLeaseV1>> {
         let entries = self.services.get(&service_key(scope, service));
         let holders = entries.into_iter().flat_map(BTreeMap::values);
         let holders = Vec::from_iter(holders.filter(|entry| entry.rows.iter().any(is_meant)));
         if holders.iter().any(|entry| entry.is_connected()) {
-            return Vec::new();
+            return None;
         }
 
         let own = holders.iter().filter(|entry| entry.token.as_ref() == Some(&scope.token));
-        own.filter_map(|entry| entry.terms).collect()
+        Some(own.filter_map(|entry| entry.terms).collect())
     }
 
     /// Returns the registration after a change. `None` if it has instances of a connection that has closed

@@ -111,7 +111,8 @@ impl ConfigService {
         for files in files.chunk_by(|one, next| one.tenant == next.tenant) {
             let Ok(scope) = self.access.scope(sender, &files[0].tenant) else { continue };
             let reader = context.file_client(&scope.sender, client.clone());
-            let listed = context.agent.cluster.files.subscribers.enlist(&reader, WaitKind::Poll);
+            let mut listed =
+                context.agent.cluster.files.subscribers.enlist(&reader, WaitKind::Poll);
             files.iter().for_each(|it| listed.expect_next_poll_for(&it.file));
         }
     }
@@ -162,6 +163,8 @@ pub(crate) struct FileListeners {
 /// The files that one client follows in one namespace.
 struct TenantListeners {
     sender: Sender,
+    /// The sender from which that one was made.
+    in_public: Sender,
     client: AppClient,
     watch: FileWatch,
     listed: SubscriberGuard,
@@ -206,12 +209,17 @@ impl FileListeners {
             if count > LISTENED_MAX || (old.is_none() && self.tenants.len() >= TENANTS_MAX) {
                 return Err(too_many_files());
             }
-            if old.is_none_or(|old| old.sender.token != sender.token || old.client != *client) {
+            if old.is_none_or(|old| old.in_public != *sender || old.client != *client) {
+                let in_public = sender.clone();
                 let sender = access.scope(sender, &tenant)?.sender;
                 let reader = access.context.file_client(&sender, client.clone());
                 let follower = &access.context.agent.cluster.files;
                 let (sums, listed) = match self.tenants.remove(&tenant) {
-                    Some(old) => (old.sums, (old.client == *client).then_some(old.listed)),
+                    Some(old) => {
+                        let is_same =
+                            old.client == *client && old.sender.namespace == sender.namespace;
+                        (old.sums, is_same.then_some(old.listed))
+                    }
                     None => (BTreeMap::new(), None),
                 };
                 let listed =
@@ -219,8 +227,16 @@ impl FileListeners {
                 let mut watch = FileWatch::new(follower, reader);
                 sums.keys().for_each(|file| watch.add(file.clone()));
                 let (client, failed) = (client.clone(), BTreeSet::new());
-                let new =
-                    TenantListeners { sender, client, watch, listed, sums, failed, pause: None };
+                let new = TenantListeners {
+                    sender,
+                    in_public,
+                    client,
+                    watch,
+                    listed,
+                    sums,
+                    failed,
+                    pause: None,
+                };
                 self.tenants.insert(Name::clone(&tenant), new);
             }
             if let Some(own) = self.tenants.get_mut(&tenant) {

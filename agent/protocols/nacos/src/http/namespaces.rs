@@ -108,7 +108,7 @@ impl HttpApi {
     pub(super) async fn list_namespaces(&self, call: &HttpCall) -> NacosResult<HttpAnswer> {
         let mut list = vec![self.describe_namespace(call, None).await?];
         for row in self.namespace_rows(&call.scope.sender, None).await? {
-            if row.name != self.access.context.listener.namespace {
+            if row.name != call.scope.public {
                 list.push(self.describe_namespace(call, Some(&row)).await?);
             }
         }
@@ -162,7 +162,7 @@ impl HttpApi {
         let (public_id, custom_type) = if call.version.is_v3() { ("public", 1) } else { ("", 2) };
         let id = row.map_or(public_id, |row| namespace_id(row));
         let title = row.map_or("public", |row| row.meta.get(TITLE_KEY).map_or(id, |title| title));
-        let name = row.map_or(&self.access.context.listener.namespace, |row| &row.name);
+        let name = row.map_or(&call.scope.public, |row| &row.name);
         let sender = Sender { namespace: Name::clone(name), ..call.scope.sender.clone() };
         let files = self.count_files(&sender).await?;
         Ok(json!({

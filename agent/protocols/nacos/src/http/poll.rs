@@ -25,7 +25,7 @@ const MARGIN_MS: u64 = 500;
 
 impl HttpApi {
     pub(super) async fn long_poll(&self, call: &HttpCall) -> NacosResult<HttpAnswer> {
-        let (context, sender) = (&self.access.context, &call.scope.sender);
+        let (context, sender) = (&self.access.context, &call.scope.in_public());
         let text = call.fields().required("Listening-Configs")?;
         let (mut files, client) = (parse_listened(&text)?, call.identity(context));
         context.agent.cluster.dismissal.admit_read(sender.address, &text, true)?;
@@ -50,6 +50,8 @@ impl HttpApi {
                     () = tokio::time::sleep(Duration::from_millis(wait)) => {}
                     () = call.request.connection.closing() => {}
                 }
+                // The wait must have ended before its answer is recorded.
+                drop(listeners);
                 self.configs.expect_next_poll(sender, &client, &files);
             }
         }

@@ -28,7 +28,9 @@ impl HttpApi {
         let sender = &call.scope.sender;
         let namespaces = match call.request.part("namespace") {
             "" => self.visible_namespaces(sender).await?,
-            id => BTreeSet::from([self.access.scope(sender, id)?.sender.namespace]),
+            id => {
+                BTreeSet::from([self.access.scope(&call.scope.in_public(), id)?.sender.namespace])
+            }
         };
 
         let mut targets = BTreeSet::new();

@@ -151,8 +151,11 @@ impl NamingService {
         self.write(scope, name, InstanceChangeV1::Deregister(key)).await
     }
 
-    /// Repeats a deregistration for the client's earlier connections to this agent. Their instances stay for a
-    /// while after they have closed, and a client that stops may not have registered on its new connection yet.
+    /// Repeats a deregistration for the client's earlier connections. Their instances stay for a while after they
+    /// or their agents have ended, and a client that stops may not have registered on its new connection yet.
+    ///
+    /// Nothing says in time whether another agent has died. So its instance is removed in any case. If it still
+    /// runs, it notices the loss, and registers the instance again once the client shows a sign of life.
     pub(crate) async fn deregister_earlier(
         &self,
         scope: &RequestScope,
@@ -168,11 +171,21 @@ impl NamingService {
                 && lease.is_some_and(|id| !endpoint.has_heartbeat_lease(service, id))
         };
         let registrar = &self.access.context.agent.cluster.instances;
-        let leases =
+        let closed =
             registrar.leases_without_connection(&lease_scope(&scope.sender), name, &is_meant);
+        let Some(closed) = closed else { return Ok(()) };
 
-        for lease in leases {
-            self.write_to(scope, target, &registration(service, Some(lease), Vec::new())).await?;
+        for lease in &closed {
+            self.write_to(scope, target, &registration(service, Some(*lease), Vec::new())).await?;
+        }
+
+        let known = tokio::time::timeout(FRESH_HOLD, self.service(&scope.sender, name)).await;
+        let known = known.ok().and_then(Result::ok).unwrap_or_default();
+        for instance in known.instances.iter().filter(|it| is_meant(it)) {
+            let lease = instance.details.as_ref().and_then(|details| details.lease);
+            if closed.iter().all(|own| Some(own.id) != lease) {
+                self.write(scope, name, InstanceChangeV1::Deregister(instance.key())).await?;
+            }
         }
         Ok(())
     }

@@ -113,7 +113,7 @@ struct WatchedFiles<'a> {
 pub(crate) async fn watch(call: Call, request: WatchRequest) -> PolarisResult<FileResponse> {
     let mut namespaces = watched_files(&call, &request.files)?;
     let response = wait_for_change(&call, &request, &mut namespaces).await?;
-    for WatchedFiles { listed, versions, .. } in &namespaces {
+    for WatchedFiles { listed, versions, .. } in &mut namespaces {
         versions.keys().for_each(|id| listed.expect_next_poll_for(id));
     }
     Ok(response)

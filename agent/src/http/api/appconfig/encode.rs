@@ -4,8 +4,8 @@ use cluster::appconfig::hash_text;
 use model::api::json::{Json, ObjectWriter};
 use model::appconfig::attributes::{self, FileAttributes};
 use model::appconfig::{
-    AppSummary, DataKeySummary, DraftView, FileSummary, FormatProblemV1, ListedClient, ReleaseView,
-    TagSummary, labels,
+    AppSummary, ClientDoubt, DataKeySummary, DraftView, FileSummary, FormatProblemV1, ListedClient,
+    ReleaseView, TagSummary, labels,
 };
 use model::row::{
     AppAuthorV1, AppConditionV1, AppFileIdV1, AppFormatV1, AppPolicyV1, AppRuleV1, AppTagV1,
@@ -197,7 +197,10 @@ pub(super) fn tag(fields: &mut ObjectWriter<'_>, tag: &AppTagV1) {
     });
 }
 
-pub(super) fn subscriber(fields: &mut ObjectWriter<'_>, listed: &ListedClient) {
+pub(super) fn subscriber(
+    fields: &mut ObjectWriter<'_>,
+    (listed, doubt): &(ListedClient, Option<ClientDoubt>),
+) {
     let subscriber = &listed.subscriber;
     let (client, file) = (&subscriber.client, subscriber.files.first());
     fields.text("ID", &client.id);
@@ -214,6 +217,7 @@ pub(super) fn subscriber(fields: &mut ObjectWriter<'_>, listed: &ListedClient) {
     fields.text("Rule", file.map_or("", |file| &*file.rule));
     fields.text("Since", &rfc3339(file.map_or(0, |file| file.since_ms)));
     fields.text("State", listed.state.as_str());
+    fields.text_unless_empty("Doubt", doubt.map_or("", ClientDoubt::as_str));
     fields.text_unless_empty("Error", &listed.error);
 }
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use http::header::{HeaderName, HeaderValue};
 use model::Name;
 use model::appconfig::{
-    AppOp, AppRead, AppRejectionV1, AppReply, AppSummary, DataKeySummary, DeliveryList,
-    FileSummary, TagSummary,
+    AppOp, AppRead, AppRejectionV1, AppReply, AppSummary, DataKeySummary, FileSummary, TagSummary,
 };
 use model::row::{AppFileIdV1, AppPolicyV1};
+use model::rpc::RpcError;
 use model::text::duration::quote;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -173,11 +173,30 @@ pub(super) async fn tag(call: Call) -> Result<ApiResponse, ApiError> {
 pub(super) async fn subscribers(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let file = request::file(&call)?;
-    let list = call.ask_for::<DeliveryList>(&options, AppOp::Deliveries(file).into()).await?.body;
+    let ask = |op: AppOp| call.ask_for::<AppReply>(&options, op.into());
+    let reply = match ask(AppOp::Presence(file.clone())).await {
+        // A leader of the previous release has the list without doubts and reasons.
+        Err(ApiError::Rpc(RpcError::Protocol(_))) => ask(AppOp::Deliveries(file)).await,
+        reply => reply,
+    };
+    let list = match reply?.body {
+        AppReply::Presence(list) => list,
+        AppReply::Deliveries(list) => list.into(),
+        _ => return Err(unexpected_reply()),
+    };
 
-    let is_complete = HeaderValue::from_static(if list.complete { "true" } else { "false" });
+    let is_complete = HeaderValue::from_static(if list.gaps.is_empty() { "true" } else { "false" });
     let response = ApiResponse::json(encode::list(&list.clients, encode::subscriber));
-    Ok(response.header(HeaderName::from_static("x-muster-complete"), is_complete))
+    let response = response.header(HeaderName::from_static("x-muster-complete"), is_complete);
+
+    // The name of a node can have any characters.
+    let gaps = Vec::from_iter(list.gaps.iter().map(ToString::to_string)).join("; ");
+    Ok(match HeaderValue::try_from(gaps.escape_default().to_string()) {
+        Ok(gaps) if !gaps.is_empty() => {
+            response.header(HeaderName::from_static("x-muster-incomplete-because"), gaps)
+        }
+        _ => response,
+    })
 }
 
 pub(super) async fn policy(call: Call) -> Result<ApiResponse, ApiError> {

@@ -6,6 +6,7 @@
  * @property {string} namespace
  * @property {AgentPort} port
  * @property {boolean} needsToken
+ * @property {string[]} [hosts] all servers, or their load balancer, for an application without an agent
  */
 
 /**
@@ -14,7 +15,7 @@
  * @property {string} protocol
  * @property {'any' | 'token' | 'port'} namespaces which ones the client can use: any, that of a team's token, or that of its port
  * @property {(target: Target) => Record<string, (string | false)[]>} files the lines of each file
- * @property {(port: AgentPort) => string[]} [tlsOptions] options for Java with which the client uses a port with TLS
+ * @property {(target: Target, ports: AgentPort[]) => Record<string, string[]>} [withTls] further files with which the client uses these ports with TLS
  */
 
 const TOKEN = '${MUSTER_TOKEN}';
@@ -32,6 +33,27 @@ const urlOf = (port, login = '') => `${port.TLS ? 'https' : 'http'}://${login}${
  */
 const properties = (app, ...lines) => ({ 'application.properties': [`spring.application.name=${app}`, ...lines] });
 
+/** @param {AgentPort[]} ports */
+const urlsOf = (ports) => ports.map((port) => urlOf(port)).join(',');
+
+const NACOS_TLS = [
+  '-Dtls.enable=true',
+  '-Dtls.client.authServer=true',
+  '-Dtls.client.trustCertPath=consul-agent-ca.pem',
+  '-Dnacos.remote.client.rpc.tls.enable=true',
+  '-Dnacos.remote.client.rpc.tls.trustAll=false',
+  '-Dnacos.remote.client.rpc.tls.trustCollectionChainPath=file:consul-agent-ca.pem',
+];
+
+/**
+ * @param {Target} target
+ * @param {...string} more further parameters
+ */
+function dubboAddress({ app, namespace, port, needsToken }, ...more) {
+  const query = [!port.InNamespace && `namespace=${namespace}`, needsToken && `username=${app}&password=${TOKEN}`, ...more].filter(Boolean).join('&');
+  return `dubbo.registry.address=nacos://${addressOf(port)}${query && `?${query}`}`;
+}
+
 /** @type {Sample[]} */
 const SPRING = [
   {
@@ -45,15 +67,7 @@ const SPRING = [
       !port.InNamespace && `spring.cloud.nacos.discovery.namespace=${namespace}`,
       needsToken && `spring.cloud.nacos.username=${app}`,
       needsToken && `spring.cloud.nacos.password=${TOKEN}`),
-    tlsOptions: (port) => [
-      `-Dspring.cloud.nacos.server-addr=${urlOf(port)}`,
-      '-Dtls.enable=true',
-      '-Dtls.client.authServer=true',
-      '-Dtls.client.trustCertPath=consul-agent-ca.pem',
-      '-Dnacos.remote.client.rpc.tls.enable=true',
-      '-Dnacos.remote.client.rpc.tls.trustAll=false',
-      '-Dnacos.remote.client.rpc.tls.trustCollectionChainPath=file:consul-agent-ca.pem',
-    ],
+    withTls: (_, ports) => ({ 'tls.options': [`-Dspring.cloud.nacos.server-addr=${urlsOf(ports)}`, ...NACOS_TLS] }),
   },
   {
     title: 'Eureka',
@@ -82,6 +96,14 @@ const SPRING = [
       `apollo.meta=${urlOf(port)}`,
       needsToken && `apollo.access-key.secret=${TOKEN}`,
       'apollo.bootstrap.enabled=true'),
+    // The client trusts only the store of its JVM, which must keep the public authorities for other requests.
+    withTls: (_, ports) => ({
+      'tls.options': [`-Dapollo.meta=${urlsOf(ports)}`, '-Djavax.net.ssl.trustStore=truststore', '-Djavax.net.ssl.trustStorePassword=changeit'],
+      'make-truststore.sh': [
+        'cat "$JAVA_HOME/lib/security/cacerts" >truststore',
+        'keytool -importcert -noprompt -alias muster -file consul-agent-ca.pem -keystore truststore -storepass changeit',
+      ],
+    }),
   },
   {
     title: 'Spring Cloud Tencent (Polaris)',
@@ -117,10 +139,11 @@ const DUBBO = {
   title: 'Dubbo (Nacos)',
   protocol: 'nacos',
   namespaces: 'any',
-  files: ({ app, namespace, port, needsToken }) => {
-    const query = [!port.InNamespace && `namespace=${namespace}`, needsToken && `username=${app}&password=${TOKEN}`].filter(Boolean).join('&');
-    return properties(app, `dubbo.registry.address=nacos://${addressOf(port)}${query && `?${query}`}`);
-  },
+  files: (target) => properties(target.app, dubboAddress(target)),
+  // Only `serverAddr` can name a scheme. Without it, the login uses plain HTTP.
+  withTls: (target, ports) => ({
+    'tls.options': [`-D${dubboAddress({ ...target, port: ports[0] ?? target.port }, `serverAddr=${urlsOf(ports)}`)}`, ...NACOS_TLS],
+  }),
 };
 
 /** @type {Sample} */
@@ -211,6 +234,17 @@ export function portFor({ protocol, namespaces }, all, hasTokens) {
 }
 
 /**
+ * Returns the hosts of all servers if the port is at one of them, and otherwise its own.
+ *
+ * @param {AgentPort} port
+ * @param {string[]} peers the addresses from `/v1/status/peers`
+ */
+export function serverHosts({ Host }, peers) {
+  const hosts = peers.map((peer) => peer.replace(/^\[|\]?:\d+$/g, '')).sort();
+  return hosts.includes(Host) ? hosts : [Host];
+}
+
+/**
  * Returns the name and the text of each file. Settings cannot make a client trust the cluster's CA. So for a
  * port with TLS, they name the same port of the client agent on the application's machine, which has none.
  *
@@ -221,6 +255,7 @@ export function portFor({ protocol, namespaces }, all, hasTokens) {
 export function textsOf(sample, target) {
   const local = { ...target.port, Host: '127.0.0.1', TLS: false, Port: (sample.protocol === 'http' && USUAL_PORTS.http) || target.port.Port };
   const files = sample.files({ ...target, port: target.port.TLS && !isProgram(sample) ? local : target.port });
-  if (target.port.TLS && sample.tlsOptions) files['tls.options'] = sample.tlsOptions(target.port);
+  const ports = (target.hosts ?? [target.port.Host]).map((Host) => ({ ...target.port, Host }));
+  if (target.port.TLS) Object.assign(files, sample.withTls?.(target, ports));
   return Object.entries(files).map(([name, lines]) => [name, `${lines.filter((line) => line !== false).join('\n')}\n`]);
 }

@@ -19,7 +19,7 @@ fn home_of(policies: &[String]) -> TokenHome {
 }
 
 fn role(namespace: &str, role: TeamRole) -> String {
-    role.rules(namespace, TeamEdition::Second)
+    role.rules(namespace, TeamEdition::CURRENT)
 }
 
 fn mark(namespace: &str) -> String {

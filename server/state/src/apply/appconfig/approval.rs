@@ -16,6 +16,7 @@ use model::row::{
 use super::{AppEditor, EditResult};
 use crate::change::Row;
 use crate::table::AppConfig;
+use crate::versions;
 
 impl AppEditor<'_, '_> {
     /// Checks the releases that a change has created, and records their approvers. `before` has the
@@ -39,7 +40,7 @@ impl AppEditor<'_, '_> {
         for release in releases.collect::<Vec<_>>() {
             let id = &release.file;
             let Some(policy) = before.review_policy(&id.app) else { continue };
-            if restores_former_content(before, &release) {
+            if self.is_unreviewed_metadata(id) || restores_former_content(before, &release) {
                 continue;
             }
             let inherited = inherited_review(before, &release);
@@ -62,6 +63,13 @@ impl AppEditor<'_, '_> {
             self.store_review(AppReviewV1::Release(id.clone(), release.info.number, review));
         }
         Ok(())
+    }
+
+    /// Whether a file is one that programs write at each start, and that no other app can get.
+    fn is_unreviewed_metadata(&self, id: &AppFileIdV1) -> bool {
+        self.version >= versions::UNREVIEWED_METADATA
+            && id.is_metadata()
+            && self.tables().file(id).is_some_and(|file| !file.row.public)
     }
 
     /// Fails if publishing a draft would undo a release that its reviewers have not seen.

@@ -23,7 +23,7 @@ use crate::table::AppRows;
 impl ApplyContext<'_> {
     /// Creates releases for the bound keys that have changed. This never fails, and may exceed the
     /// budget, because a binding must not affect the clients of keys.
-    pub(in crate::apply) fn release_bound_keys(&mut self, envelope: &EnvelopeV1) {
+    pub(in crate::apply) fn release_bound_keys(&mut self, envelope: &EnvelopeV1, version: u32) {
         let rows = self.changes.iter().filter_map(|change| change.rows().next());
         let files: BTreeSet<AppFileIdV1> = rows
             .filter_map(|row| match row {
@@ -38,7 +38,7 @@ impl ApplyContext<'_> {
         let author = AppAuthorV1 { accessor, protocol, ..AppAuthorV1::default() };
         let comment = Name::clone(&envelope.reason);
         let command = AppCommandV1 { author, comment, ..AppCommandV1::new(Vec::new()) };
-        let mut editor = AppEditor::new(self, &command, envelope.wall_ms);
+        let mut editor = AppEditor { version, ..AppEditor::new(self, &command, envelope.wall_ms) };
         for id in &files {
             let key = editor.key_of(id).and_then(|key| editor.context.space.kv.get(&key).cloned());
             match key {

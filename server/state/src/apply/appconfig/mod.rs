@@ -57,7 +57,7 @@ impl ApplyContext<'_> {
         let ends_old_approvals = version >= versions::RELEASE_ENDS_APPROVALS;
         let counts_people = version >= versions::APPROVALS_COUNT_PEOPLE;
         let editor = AppEditor::new(self, command, wall_ms);
-        match (AppEditor { ends_old_approvals, counts_people, ..editor }).run() {
+        match (AppEditor { ends_old_approvals, counts_people, version, ..editor }).run() {
             Ok(outcome) => Ok(Outcome::AppConfig(Box::new(outcome))),
             Err(rejection) => {
                 *self.space = before;
@@ -80,6 +80,8 @@ struct AppEditor<'a, 'b> {
     ends_old_approvals: bool,
     /// Whether all logins of a person count as one editor or reviewer.
     counts_people: bool,
+    /// The version of the state; 0 for a recovery, which brings back rules and releases as they were.
+    version: u32,
     /// The reason for which an operator allows releases without approval.
     override_reason: Option<&'a Name>,
     /// The contents of [`AppChangeV1::PrepareRestore`]; `None` if the command has no such change.
@@ -98,6 +100,7 @@ impl<'a, 'b> AppEditor<'a, 'b> {
             bytes_max,
             ends_old_approvals: false,
             counts_people: false,
+            version: 0,
             override_reason: None,
             encrypted_copies: None,
             outcome: AppOutcomeV1::default(),

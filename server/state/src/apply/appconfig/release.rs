@@ -5,13 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::Name;
 use model::appconfig::limits::{ACTIVE_BYTES_MAX, APP_FILES_MAX, NAMESPACE_FILES_MAX};
-use model::appconfig::{AppAttributesV1, AppRejectionV1};
+use model::appconfig::{AppAttributesV1, AppRejectionV1, rollout};
 use model::row::{
     AppContentV1, AppFileIdV1, AppFileV1, AppFormatV1, AppReleaseInfoV1, AppReleaseKindV1,
     AppReleaseV1,
 };
 
 use super::{AppEditor, EditResult};
+use crate::versions;
 
 /// The parts of a release that do not follow from the command and the file.
 pub(super) struct NewRelease {
@@ -135,6 +136,7 @@ impl AppEditor<'_, '_> {
         if kind != AppReleaseKindV1::Grey {
             (file.current, file.format) = (info.number, format);
             file.deleted = kind == AppReleaseKindV1::Delete;
+            self.end_rollout(&mut file);
         }
         let row = AppReleaseV1 { file: file.id.clone(), info: info.into(), content };
         let row = self.context.interned(row);
@@ -143,6 +145,14 @@ impl AppEditor<'_, '_> {
         self.context.changed(None, Some(Arc::clone(&row)));
         self.outcome.created_releases += 1;
         self.expire_releases_of(&row.file);
+    }
+
+    /// Removes the rule of a rollout. Its clients would otherwise miss a publication, even an urgent fix or
+    /// the return to the current content, and its command may no longer run.
+    fn end_rollout(&self, file: &mut AppFileV1) {
+        if self.version >= versions::PUBLICATION_ENDS_ROLLOUT {
+            file.rules.retain(|rule| rollout::deadline_ms(rule).is_none());
+        }
     }
 
     /// Fails if the file would be one more than the limits allow.
@@ -193,6 +203,7 @@ impl AppEditor<'_, '_> {
         }
         let current = self.tables().live_file(&id).and_then(|file| file.current());
         if !force && current.is_some_and(|current| release.repeats(current)) {
+            self.end_rollout(&mut file);
             self.store_file(file);
             return Ok(());
         }

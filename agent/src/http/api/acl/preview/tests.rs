@@ -35,7 +35,7 @@ fn cluster(roles: &str) -> AclObjects {
     ];
     for team in ["shop", "pay"] {
         policies
-            .extend(TeamRole::ALL.map(|it| (it.name(team), it.rules(team, TeamEdition::Second))));
+            .extend(TeamRole::ALL.map(|it| (it.name(team), it.rules(team, TeamEdition::CURRENT))));
     }
 
     let mut objects = AclObjects::new(false);

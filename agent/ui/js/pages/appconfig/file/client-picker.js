@@ -8,6 +8,7 @@ import { compareNames } from '../../../i18n.js';
 import { addressesOf } from '../../../lists.js';
 import { say } from '../../../text/appconfig.js';
 import { say as grey } from '../../../text/grey.js';
+import { incompleteNotice } from './clients.js';
 
 /** Maximum number of addresses that are shown at once. */
 const SHOWN_MAX = 200;
@@ -28,9 +29,11 @@ export function pickClients({ page, subscribers }, input) {
     for (const { Address, ID, App } of all.filter((client) => client.Address)) {
       names.set(Address, (names.get(Address) ?? new Set()).add([App, ID].filter(Boolean).join(' ')));
     }
-    if (names.size === 0) return empty(say.noClients, say.noClientsText);
+    const warning = incompleteNotice(subscribers);
+    if (names.size === 0) return warning || empty(say.noClients, say.noClientsText);
     const shown = [...names].filter(([address, clients]) => matches(address, ...clients)).sort(([a], [b]) => compareNames(a, b));
     return [
+      warning,
       shown.length > SHOWN_MAX && notice(grey.tooMany(SHOWN_MAX)),
       shown.length === 0 && h('p.muted', say.noMatches),
       shown.slice(0, SHOWN_MAX).map(([address, clients]) => h('label.check', { key: address },

@@ -56,8 +56,8 @@ export function fileClients({ page, subscribers }) {
   const reached = cached((/** @type {ClientRow[]} */ all, /** @type {string} */ rule) => (rule === BEHIND ? all.filter(isBehind) : all.filter(({ Rule }) => rule === '' || Rule === rule)));
 
   return (file) => loaded(subscribers(), (all) => {
-    const warning = subscribers().answer?.headers.get('x-muster-complete') === 'false' && notice(say.incomplete);
-    if (all.length === 0) return [warning, empty(say.noClients, say.noClientsText)];
+    const warning = incompleteNotice(subscribers);
+    if (all.length === 0) return warning || empty(say.noClients, say.noClientsText);
     const matching = found(all, page.state('q'));
     const shown = reached(matching, page.state('rule'));
     return [
@@ -70,6 +70,17 @@ export function fileClients({ page, subscribers }) {
       shown.length > 0 ? rows(shown) : empty(say.noMatches),
     ];
   });
+}
+
+/**
+ * Warns if clients may be missing, with the reasons of the leader.
+ *
+ * @param {import('../file.js').FileContext['subscribers']} subscribers
+ */
+export function incompleteNotice(subscribers) {
+  const headers = subscribers().answer?.headers;
+  const reasons = headers?.get('x-muster-incomplete-because');
+  return headers?.get('x-muster-complete') === 'false' && notice(reasons ? `${say.incomplete} (${reasons})` : say.incomplete);
 }
 
 /** @param {Subscriber} client */
