@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use model::text::date::parse_rfc3339;
 use serde_json::Value;
 use support::http::request;
 use support::process::cli;
@@ -328,6 +329,12 @@ fn data_directories_of_former_releases_open() {
             let events = server.json("/v1/undo");
             assert_eq!(events["Enabled"], true, "{events}");
             assert_eq!(server.get("/v1/kv/undone/key?raw").text(), "back");
+        }
+        if release.file_name() >= Some("0.5.0-with-timeline".as_ref()) {
+            // The events expire after a day. A server that had lost them would begin anew.
+            let history = server.json("/v1/catalog/history");
+            let time = |name: &str| history[name].as_str().and_then(parse_rfc3339).expect("a time");
+            assert!(time("KeptSince") + 60_000 < time("Now"), "{history}");
         }
         // The agent's own data: a service registered with it, and the TTL of the service's check.
         eventually("the agent knows its service", || {

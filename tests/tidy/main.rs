@@ -199,7 +199,8 @@ fn every_file_is_reached_by_a_module() {
 /// The metrics in the sources and in docs/reference/metrics.md must be the same.
 #[test]
 fn every_metric_is_explained() {
-    let call = Regex::new(r#"(?:counter|gauge|histogram)!\(\s*"([^"]+)""#).expect("a pattern");
+    let call = r#"(?:(?:counter|gauge|histogram)!|\bKey::from_(?:name|parts))\(\s*"([^"]+)""#;
+    let call = Regex::new(call).expect("a pattern");
     let mut counted = BTreeSet::new();
     for path in sources().iter().filter(|path| !path.starts_with(root().join("tests"))) {
         let text = read(path);

@@ -1,8 +1,11 @@
 //! Tests of the permissions for writes to the catalog. These permissions depend on what is stored
 //! there.
 
+use model::NodeId;
+use model::catalog::agent_action::{AgentAction, AgentActionKind};
 use model::row::{CheckV1, ServiceV1};
 use model::rpc::{Registration, TxnOp};
+use model::timeline::CauseV1;
 use model::txn::{CatalogVerbV1, TxnOpV1};
 
 use super::permissions::full_stage;
@@ -194,4 +197,27 @@ async fn a_transaction_needs_permissions_for_what_it_replaces() {
         });
         assert_eq!(errors, refusal, "{shown}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_agent_reports_callers_only_for_its_own_node() {
+    let stage = stage();
+    register(&stage, 2, "web");
+    register(&stage, 3, "web");
+    grant(&stage, 11, "agent", r#"node "n2" { policy = "write" }"#);
+    let action = Op::AgentAction(Box::new(AgentAction {
+        kind: AgentActionKind::DeregisterService,
+        id: "web".into(),
+        cause: CauseV1::AgentRequest,
+        accessor: Some(id(12)),
+        client: None,
+        trace_id: 0,
+    }));
+
+    for (node, is_accepted) in [(2, true), (3, false), (4, false)] {
+        let batch = Op::AgentWrites { id: NodeId([node; 16]), ops: vec![action.clone()] };
+        let Body::Batch(results) = body(&stage, "agent", batch).await else { panic!("a batch") };
+        assert_eq!(results[0].is_ok(), is_accepted, "n{node}: {results:?}");
+    }
+    assert!(ask(&stage, "agent", action).await.is_err(), "outside a batch, it has no node");
 }

@@ -1,10 +1,11 @@
 //! The numbers of instances by service and status. They are not in the registry of metrics, because their
 //! names depend on the token that asks.
 
+use std::sync::Arc;
+
 use metrics::{Key, Label};
 use model::acl::{Access, Resource};
 use model::timeline::{HealthV1, ServiceCounts};
-use std::sync::Arc;
 
 use crate::http::call::Call;
 

@@ -366,7 +366,8 @@ fn builtin_policies_cover_every_resource() {
     for namespace in ["default", "dev"] {
         let all = |rules: &str| authority(false, &[rules]).in_namespace(&namespace.into());
         let (management, read_only) = (all(&management.rules), all(&read_only.rules));
-        for resource in Resource::ALL {
+        // `appconfig:write` includes all that the permission for metadata allows.
+        for resource in Resource::ALL.into_iter().filter(|it| *it != Resource::AppConfigMetadata) {
             assert!(management.allows(resource, WRITE, b"x"), "{resource:?}");
             let is_secret = resource == Resource::AppConfigSecret;
             assert_eq!(read_only.allows(resource, READ, b"x"), !is_secret, "{resource:?}");

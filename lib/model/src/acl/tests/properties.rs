@@ -82,7 +82,7 @@ fn naive_allows(
         (level, _) => level,
     };
     match (level, access) {
-        (None, _) => default && of != Resource::Acl,
+        (None, _) => default && !matches!(of, Resource::Acl | Resource::AppConfigMetadata),
         (Some(AccessLevel::Deny), _) => false,
         (Some(AccessLevel::Write), _) | (Some(_), READ) => true,
         (Some(level), access) => level == AccessLevel::List && access == LIST,
