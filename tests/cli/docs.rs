@@ -230,6 +230,11 @@ pub(crate) fn follow_on(dev: &Muster, page: &str, least: usize) {
 }
 
 #[test]
+fn the_quick_start_is_true() {
+    follow("docs/quick-start.md", 5);
+}
+
+#[test]
 fn the_page_on_services_is_true() {
     follow("docs/using/services.md", 25);
 }
