@@ -6,7 +6,7 @@ use sim::outage::{OutageScenario, Step};
 
 use crate::{number, series, variable};
 
-/// Share of the seeds that may break the rules from 4 on. docs/reference/rare-cases.md has the measured share.
+/// Share of the seeds that may break the rules from 4 on. docs/reference/outages.md has the measured share.
 /// Any change of timing gives each seed another run, so a list of accepted seeds would not last.
 const TOLERATED_PERCENT: usize = 4;
 
