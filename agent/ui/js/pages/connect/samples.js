@@ -67,7 +67,15 @@ const SPRING = [
       !port.InNamespace && `spring.cloud.nacos.discovery.namespace=${namespace}`,
       needsToken && `spring.cloud.nacos.username=${app}`,
       needsToken && `spring.cloud.nacos.password=${TOKEN}`),
-    withTls: (_, ports) => ({ 'tls.options': [`-Dspring.cloud.nacos.server-addr=${urlsOf(ports)}`, ...NACOS_TLS] }),
+    // `spring.config.import` fails with several URLs in `server-addr`, and an address without a scheme gets the
+    // password in plain text. So Nacos's client takes the full list from an option of its own.
+    withTls: (_, ports) => ({
+      'tls.options': [
+        `-Dspring.cloud.nacos.server-addr=${urlsOf(ports.slice(0, 1))}`,
+        ...(ports.length > 1 ? ['-Dnacos.env.first=JVM', `-DserverAddr=${urlsOf(ports)}`] : []),
+        ...NACOS_TLS,
+      ],
+    }),
   },
   {
     title: 'Eureka',
