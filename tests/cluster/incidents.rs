@@ -79,7 +79,10 @@ fn five_incidents_can_be_found_after_a_restart_of_the_leader() {
         &["registered", "deregistered: a request at its agent", "no healthy"],
     );
     history(desk, &["mail"], &["c12", "node failed", "no healthy instance"]);
-    history(desk, &["-node=c12"], &["node joined", "node failed"]);
+    history(desk, &["-node=c12"], &["node joined", "node failed", "mail", "no healthy instance"]);
+    let all = history(desk, &[], &["deregistered", "billing", "no healthy instance"]);
+    assert_eq!(all.matches("no healthy instance").count(), 8, "{all}");
+    shows(desk, &["doctor"], &["mail"], &["the agent there does not answer"]);
     history(desk, &["-stale", "search"], &["maintenance: new disk"]);
     history(
         desk,
@@ -92,7 +95,7 @@ fn five_incidents_can_be_found_after_a_restart_of_the_leader() {
         desk,
         &["doctor"],
         &["orders"],
-        &["The check pool of orders on c11 flaps", "status passing since"],
+        &["A check of orders on c11 flaps", "status passing since"],
     );
     shows(desk, &["doctor"], &["billing"], &["was deregistered at", "a request at its agent"]);
 

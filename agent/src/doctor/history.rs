@@ -81,7 +81,11 @@ pub(super) fn last_removal(history: &HistoryEvidence) -> Option<Finding> {
 
 fn flaps(events: &[&TimelineEventV1], now_ms: u64) -> impl Iterator<Item = Finding> {
     let mut changes: BTreeMap<&Name, usize> = BTreeMap::new();
-    for event in events.iter().filter(|event| event.wall_ms.saturating_add(FLAP_MS) >= now_ms) {
+    // The first result after a registration is no change.
+    let later =
+        events.windows(2).filter(|pair| !matches!(pair[0].kind, EventKindV1::Registered { .. }));
+    let later = later.map(|pair| pair[1]);
+    for event in later.filter(|event| event.wall_ms.saturating_add(FLAP_MS) >= now_ms) {
         if let (EventKindV1::Check(_), Some(check)) = (&event.kind, &event.check) {
             *changes.entry(check).or_default() += 1;
         }

@@ -417,7 +417,7 @@ pub(super) static INSTANCES_HIDDEN: FindingKind = problem(
 pub(super) static NO_INSTANCES: FindingKind = problem(
     ("no-instances", Failure, "instances"),
     "{service} has no instances in the namespace {namespace}.",
-    "Check the name and the tags. The program that registers it needs service:write.",
+    "Check the name, and that its program has registered it. With ACLs, that needs service:write.",
 );
 pub(super) static SIMILAR_SERVICE: FindingKind = problem(
     ("similar-service", Warning, "instances"),
@@ -480,7 +480,7 @@ pub(super) static STATUS_OLDER: FindingKind = fine(
 );
 pub(super) static CHECK_FLAPS: FindingKind = problem(
     ("check-flaps", Warning, "checks"),
-    "The check {check} of {instance} on {node} flaps: it has changed {count} times in ten minutes.",
+    "A check of {instance} on {node} flaps, with {count} changes in the last ten minutes: {check}",
     "`muster catalog history {service}` has the outputs. Repair the instance, or raise \
      failures_before_critical and success_before_passing.",
 );
@@ -503,6 +503,11 @@ pub(super) static CHECK_FAILING: FindingKind = problem(
     ("check-failing", Warning, "checks"),
     "{instance} on {node} fails the check {check}: {output}",
     "Repair the instance, or correct the check.",
+);
+pub(super) static AGENT_DOWN: FindingKind = problem(
+    ("agent-down", Warning, "checks"),
+    "{instance} on {node} is left out, because the agent there does not answer.",
+    "Start that agent, or look at its machine. `muster members -debug` says what the others saw.",
 );
 pub(super) static IN_MAINTENANCE: FindingKind = problem(
     ("in-maintenance", Warning, "maintenance"),

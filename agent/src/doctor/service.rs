@@ -199,6 +199,9 @@ fn problem(instance: &InstanceEvidence, evidence: &ServiceEvidence) -> Option<Fi
     if let Some(check) = failing().find(|check| is_maintenance_check(&check.id)) {
         return Some(about(&TAKEN_OUT_ITSELF).with("reason", or(&check.notes, &check.name)));
     }
+    if failing().any(|check| &*check.id == SERF_HEALTH) {
+        return Some(about(&AGENT_DOWN));
+    }
     if let Some(check) = failing().max_by_key(|check| check.status) {
         let output = or(&check.output, &"it has no output".into());
         let finding = about(&CHECK_FAILING).with("check", or(&check.name, &check.id));

@@ -189,22 +189,22 @@ impl ActivityLog {
 }
 
 impl LocalEvent {
-    /// `last_of` is the number of events without a line, if this is the last of them.
-    fn log(&self, namespace: Option<&str>, last_of: Option<u64>) {
+    /// `events_not_logged` is set in the summary of a minute, which shows the last of these events.
+    fn log(&self, namespace: Option<&str>, events_not_logged: Option<u64>) {
         fn given(text: &str) -> Option<&str> {
             Some(text).filter(|text| !text.is_empty())
         }
 
         match self {
             Self::Status { check, service, status: Status::Passing, .. } => {
-                tracing::info!(namespace, %check, service = given(service), last_of, "check is now passing");
+                tracing::info!(namespace, %check, service = given(service), events_not_logged, "check is now passing");
             }
             Self::Status { check, service, status, output } => {
                 tracing::warn!(namespace, %check, service = given(service), output = given(beginning(output)),
-                    last_of, "check is now {}", status.as_str());
+                    events_not_logged, "check is now {}", status.as_str());
             }
             Self::Registered { id, name } => {
-                tracing::info!(namespace, service = %id, %name, last_of, "service registered");
+                tracing::info!(namespace, service = %id, %name, events_not_logged, "service registered");
             }
             Self::Action(action, reason) => {
                 let id = given(&action.id);
@@ -224,7 +224,7 @@ impl LocalEvent {
                     cause = action.cause.text(),
                     accessor,
                     client,
-                    last_of,
+                    events_not_logged,
                     "{message}"
                 );
             }

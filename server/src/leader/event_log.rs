@@ -77,8 +77,8 @@ fn sum_up(limiter: &mut LogLimiter<LoggedEvent>, what: &str, context: &LeaderCon
     }
 }
 
-/// `last_of` is the number of events without a line, if this is the last of them.
-fn log((namespace, event): &LoggedEvent, last_of: Option<u64>) {
+/// `events_not_logged` is set in the summary of a minute, which shows the last of these events.
+fn log((namespace, event): &LoggedEvent, events_not_logged: Option<u64>) {
     let namespace = Some(&**namespace).filter(|name| *name != model::DEFAULT_NAMESPACE);
     let (node, detail) = (event.node.as_deref(), event.detail.as_deref());
     let service = event.instance.as_ref().map(|(_, id)| &**id);
@@ -87,11 +87,18 @@ fn log((namespace, event): &LoggedEvent, last_of: Option<u64>) {
     match &event.kind {
         EventKindV1::LockLost { key, others, cause } => {
             tracing::warn!(namespace, key = %String::from_utf8_lossy(key), other_keys = others, node,
-                session_name = detail, cause = cause.text(), last_of,
+                session_name = detail, cause = cause.text(), events_not_logged,
                 "a session ended while it held a lock");
         }
         EventKindV1::Check(Status::Passing) => {
-            tracing::info!(namespace, node, service, check, last_of, "check is now passing");
+            tracing::info!(
+                namespace,
+                node,
+                service,
+                check,
+                events_not_logged,
+                "check is now passing"
+            );
         }
         EventKindV1::Check(status) => {
             tracing::warn!(
@@ -100,7 +107,7 @@ fn log((namespace, event): &LoggedEvent, last_of: Option<u64>) {
                 service,
                 check,
                 output = detail,
-                last_of,
+                events_not_logged,
                 "check is now {}",
                 status.as_str()
             );

@@ -1,5 +1,7 @@
 //! `catalog history`: shows what has happened to instances, nodes and locks.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
@@ -132,11 +134,13 @@ fn rows(timeline: &ListedTimeline, has_services: bool, clock: &LocalClock) -> Ve
             rows.push(row(&time, [service, service_id, node, &format!("{text}{by}")]));
         }
 
-        let is_down = entry[0].healthy == Some(0);
-        if is_down && !was_down {
-            rows.push(row(&time, ["", "", "", "no healthy instance"]));
+        let down = entry.iter().filter(|event| event.healthy == Some(0));
+        let down = BTreeSet::from_iter(down.map(|event| &*event.service));
+        // In a list of several services, only the events that begin an outage have a number.
+        if has_services || !was_down {
+            rows.extend(down.iter().map(|name| row(&time, [name, "", "", "no healthy instance"])));
         }
-        was_down = is_down;
+        was_down = !down.is_empty();
     }
     rows
 }

@@ -192,7 +192,7 @@ fn reach(overview: &Overview) -> Vec<Vec<String>> {
     let files = overview.files_since.iter();
     let files = files.map(|time| row("Large trees, namespaces and restores".into(), time));
     let snapshots =
-        overview.snapshots_since.iter().map(|time| row("Scheduled snapshots".into(), time));
+        overview.snapshots_since.iter().map(|time| row("Periodic snapshots".into(), time));
     keys.chain(shorter).chain(files).chain(snapshots).collect()
 }
 

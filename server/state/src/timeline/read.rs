@@ -31,22 +31,27 @@ impl State {
 
         let healthy_now = read.service.as_ref().map(|name| self.healthy(namespace, name, reads));
         let mut counter = BackwardCounter { healthy: healthy_now, entry: None };
+        let mut outages = ServiceOutages::default();
         for event in self.events(namespace).rev().filter(|event| is_of_service(event, read)) {
             if event.wall_ms < read.since_ms {
                 break;
             }
-            let is_listed =
+            let is_wanted =
                 is_on_node(event, read) && read.until_ms.is_none_or(|ms| event.wall_ms <= ms);
             if !is_readable(event, reads) {
-                found.is_filtered |= is_listed;
+                found.is_filtered |= is_wanted;
                 continue;
             }
+
+            let begins_outage = read.service.is_none()
+                && outages.pass(event, |service| self.healthy(namespace, service, reads));
+            let is_listed = is_wanted && (begins_outage || !repeats_node_event(event, read));
             if is_listed && found.entries.len() == limit {
                 found.has_more = true;
                 break;
             }
 
-            let healthy = counter.pass(event);
+            let healthy = counter.pass(event).or(begins_outage.then_some(0));
             if is_listed {
                 found.entries.push(TimelineEntry { event: Arc::clone(event), healthy, by: None });
             }
@@ -125,13 +130,42 @@ impl BackwardCounter {
     }
 }
 
-/// Without a service, an event of a node appears once, and not for each of its instances.
+/// Finds the events with which services lose their last healthy instance, from the newest to the oldest.
+#[derive(Default)]
+struct ServiceOutages {
+    by_service: BTreeMap<Name, BackwardCounter>,
+    /// The numbers before a restore are not known.
+    has_passed_restore: bool,
+}
+
+impl ServiceOutages {
+    /// Takes back an event, and returns whether it is such a one.
+    fn pass(&mut self, event: &TimelineEventV1, healthy_now: impl FnOnce(&Name) -> u32) -> bool {
+        self.has_passed_restore |= event.kind == EventKindV1::Restored;
+        let [was_healthy, is_healthy] =
+            [event.before, event.after].map(|health| health.is_some_and(HealthV1::is_healthy));
+        let Some((service, _)) = &event.instance else { return false };
+        if self.has_passed_restore || was_healthy == is_healthy {
+            return false;
+        }
+
+        let new = || BackwardCounter { healthy: Some(healthy_now(service)), entry: None };
+        let counter = self.by_service.entry(fold(service)).or_insert_with(new);
+        counter.pass(event) == Some(0) && was_healthy
+    }
+}
+
 fn is_of_service(event: &TimelineEventV1, read: &TimelineRead) -> bool {
     match (&read.service, &event.instance) {
         (Some(wanted), Some((service, _))) => same(wanted, service),
         (Some(_), None) => event.kind == EventKindV1::Restored,
-        (None, instance) => instance.is_none() || !event.is_of_node,
+        (None, _) => true,
     }
+}
+
+/// An event of a node is recorded for each of its instances too. Only a reader of a service needs these.
+fn repeats_node_event(event: &TimelineEventV1, read: &TimelineRead) -> bool {
+    read.service.is_none() && event.instance.is_some() && event.is_of_node
 }
 
 fn is_on_node(event: &TimelineEventV1, read: &TimelineRead) -> bool {
