@@ -1056,8 +1056,8 @@ type AttributeName =
   | 'required' | 'role' | 'rows' | 'scope' | 'selected' | 'spellcheck' | 'step' | 'tabindex'
   | 'target' | 'title' | 'type' | 'value' | 'wrap' | `aria-${string}` | `data-${string}`
   // SVG
-  | 'cx' | 'cy' | 'd' | 'fill' | 'height' | 'points' | 'r' | 'rx' | 'transform' | 'viewBox' | 'width'
-  | 'x' | 'x1' | 'x2' | 'y' | 'y1' | 'y2';
+  | 'cx' | 'cy' | 'd' | 'fill' | 'height' | 'points' | 'preserveAspectRatio' | 'r' | 'rx' | 'transform'
+  | 'viewBox' | 'width' | 'x' | 'x1' | 'x2' | 'y' | 'y1' | 'y2';
 
 type Props<E> = Handlers<E> & {
   [Name in AttributeName]?: string | number | boolean | null | undefined;

@@ -45,6 +45,7 @@ test('templates and containers are shown with their states', async (t) => {
   await entry('count.conf').getByText('Failed', { exact: true }).waitFor();
   await entry('web:1').getByRole('link', { name: 'web' }).waitFor();
   await entry('batch:1').getByText('Ignored', { exact: true }).waitFor();
+  await page.getByText(/:8600 dns$/).waitFor();
   assert.equal(await page.locator('img').count(), 0);
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 400);
 });

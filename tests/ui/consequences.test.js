@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 
-import { Site, closed, dialogOf, press, refusedAt, shows, submit } from './steps.js';
+import { Site, closed, dialogOf, fill, press, refusedAt, shows, submit } from './steps.js';
 import { eventually } from './support.js';
 
 /** @type {Site} */
@@ -26,6 +26,54 @@ test('a key moves into a folder, and a folder to the top', async (t) => {
   await submit(page, { name: '/' });
   await closed(page);
   assert.deepEqual(await site.get('kv/?keys'), ['db', 'dest/one']);
+});
+
+test('deleting a folder names its locked keys, and counts again', async (t) => {
+  const { ID } = await site.put('session/create', { Checks: [] });
+  await site.put(`kv/jobs/lock?acquire=${ID}`, 'x');
+  const page = await site.open(t, 'kv/jobs/');
+  await press(page, 'More actions', /Delete folder/);
+  await shows(dialogOf(page), '1 of these keys is locked');
+  await site.put('kv/jobs/late', 'x');
+  await submit(page, { typed: 'jobs/' });
+  await press(page, 'Delete 2 keys');
+  await closed(page);
+  await assert.rejects(site.get('kv/jobs/?keys'), /404/);
+});
+
+test('changing a role of a team, or its only owner, warns first', async (t) => {
+  const { ID } = await site.get('acl/role/name/pay-editor');
+  const page = await site.open(t, `acls/roles/${ID}`);
+  await press(page, 'Edit');
+  await shows(dialogOf(page), 'This belongs to the team pay');
+
+  await page.goto(`${site.agent.url}/ui/dc1/namespaces/pay`);
+  await press(page, 'Actions for pam', 'Change role…');
+  await fill(page, { role: 'reader' });
+  await shows(dialogOf(page), 'This is the only owner');
+});
+
+test('an app cannot need fewer approvals than its namespace', async (t) => {
+  await site.put('appconfig/file/cart/a.txt?ns=pay', 'a');
+  await site.put('appconfig/policy/*?ns=pay', { Approvals: 2 });
+  const page = await site.open(t, '/ui/~pay/dc1/appconfig/cart?part=settings');
+  await press(page, 'Edit…');
+  await submit(page, { approvals: '1' });
+  await refusedAt(page, 'approvals', 'The namespace requires 2');
+});
+
+test('an import begins with the app of its page, and refuses another app for an export', async (t) => {
+  await site.put('appconfig/file/source/a.txt', 'a');
+  const page = await site.open(t, 'appconfig/source');
+  const download = page.waitForEvent('download');
+  await press(page, 'More actions', 'Export files…', 'Download');
+  const archive = await (await download).path();
+
+  await press(page, 'More actions', 'Import files…');
+  assert.equal(await dialogOf(page).locator('[name=app]').inputValue(), 'source');
+  await page.getByLabel('Archive or single file').setInputFiles(archive);
+  await submit(page, { app: 'other' });
+  await refusedAt(page, 'app', 'Leave this field empty');
 });
 
 test('the token of a user is named and deleted as that user', async (t) => {
@@ -80,6 +128,7 @@ test('a proposed deletion is shown as one, and an approved draft can be publishe
 
   const page = await site.open(t, 'appconfig/asked/old.txt');
   await shows(page, 'The deletion of this file is proposed');
+  await shows(page, 'Waiting: 0 of 1');
   assert.equal(await page.getByRole('button', { name: 'Request approval…' }).count(), 0);
   await page.goto(`${site.agent.url}/ui/dc1/appconfig/asked/new.txt`);
   await press(page, 'Publish…');

@@ -17,6 +17,12 @@ before(async () => {
   await eventually('both datacenters', async () => (await agent.get('/v1/catalog/datacenters')).length === 2);
 });
 
+test('the path of a query names its datacenter', async (t) => {
+  const created = await remote.request('POST', '/v1/query', JSON.stringify({ Name: 'near', Service: { Service: 'web' } }));
+  const page = await open(t, agent, `/ui/tokyo/queries/${(await created.json()).ID}`);
+  await page.getByText('/v1/query/near/execute?dc=tokyo').waitFor();
+});
+
 test('datacenters are shown with their servers, and whether they can be reached', async (t) => {
   const page = await open(t, agent, '/ui/dc1/datacenters');
   const own = page.locator('.datacenters > li', { hasText: 'dc1' });

@@ -43,6 +43,11 @@ testInEachLanguage('delivery: the page of a file names the clients that lack its
   await page.getByRole('link', { name: `${say('Without it:')} s1` }).click();
   await page.getByRole('row').filter({ hasText: 'the check command has failed' }).getByText(say('out of date')).waitFor();
   assert.equal(await page.getByRole('row', { name: 'web-1' }).count(), 0);
+
+  // After a change, nobody is named before the agents can have reported it.
+  await put(`grey/${file}`, JSON.stringify({ Match: [{ Percent: 100 }], Content: 'good again' }));
+  await page.getByText(say('Waiting for the reports of the clients')).waitFor();
+  await page.getByText(say('Clients with their release: 2 of 2', 2, 2)).waitFor();
   assert.ok(stream.ok);
 });
 

@@ -27,7 +27,8 @@ test('changes of different lines are merged, and those of one line are not', () 
 
 test('a conflict names the other editor, who learns that his draft was replaced', async (t) => {
   await site.put('appconfig/file/shop/two.txt', 'a\nb\nc');
-  const [bob, cat] = [await site.open(t, 'appconfig/shop/two.txt', secrets.bob), await site.open(t, 'appconfig/shop/two.txt', secrets.cat)];
+  const bob = await site.open(t, 'appconfig/shop/two.txt', secrets.bob);
+  const cat = await site.open(t, 'appconfig/shop/two.txt', secrets.cat);
   await retype(editorOf(cat), 'a\nb\ncat');
   await retype(editorOf(bob), 'bob\nb\nc');
   await press(bob, 'Save draft');
@@ -44,6 +45,9 @@ test('a conflict names the other editor, who learns that his draft was replaced'
   await contains(bob, 'a\nb\ncat');
   await press(bob, 'Bring back mine');
   await contains(bob, 'bob\nb\nc');
+
+  await site.remove('appconfig/draft/shop/two.txt');
+  await shows(cat, 'The draft that you saved is gone');
 });
 
 test('a conflict offers the text with both changes', async (t) => {
@@ -95,6 +99,18 @@ test('a hit of the search opens its line in the release, whatever the draft has'
   await page.getByRole('link', { name: 'Line 450' }).click();
   await page.locator('.cm-activeLine', { hasText: 'db-9' }).waitFor();
   await shows(page, 'found this line in release 1');
+});
+
+test('a hit of the search opens its line in a release that is newer than the one last shown, also in GBK', async (t) => {
+  await site.put('appconfig/file/shop/moved.txt', 'short');
+  const page = await site.open(t, 'appconfig/shop/moved.txt');
+  await contains(page, 'short');
+  await page.getByRole('banner').getByRole('link', { name: 'Search' }).click();
+  const shopInGbk = Buffer.from([0xc9, 0xcc, 0xb5, 0xea]);
+  await site.put('appconfig/file/shop/moved.txt', Buffer.concat([Buffer.from(`${'filler\n'.repeat(300)}db-7 `), shopInGbk]));
+  await page.getByRole('searchbox', { name: 'Service, address, file' }).fill('db-7');
+  await page.getByRole('link', { name: 'Line 301' }).click();
+  await page.locator('.cm-activeLine', { hasText: 'db-7 商店' }).waitFor();
 });
 
 test('files in Latin-1 and GBK are compared before they are approved', async (t) => {

@@ -19,7 +19,7 @@ let site;
 const ids = {};
 
 before(async () => {
-  site = await Site.start({ ports: { eureka: 8761 } });
+  site = await Site.start({ ports: { eureka: 8761, nacos: 8848 } });
   await site.team('shop', 'ann');
   await site.user('bob', 'acl = "read"');
   await site.put('acl/auth-method', { Name: 'ci', ...METHOD });
@@ -38,6 +38,11 @@ before(async () => {
   await eventually('the registration', async () => (await fetch(address, { method: 'POST', headers, body: JSON.stringify({ instance }) })).ok);
   const [{ Node, ServiceID }] = await site.get('catalog/instances/orders');
   ids.orders = { Node, ServiceID };
+
+  const metadata = 'preserved.heart.beat.timeout=3600000,preserved.ip.delete.timeout=3600000';
+  const cart = new URLSearchParams({ serviceName: 'cart', ip: '127.0.0.8', port: '80', metadata, accessToken: site.agent.token });
+  const nacos = `${site.agent.url.replace(':8500', ':8848')}/nacos/v1/ns/instance?${cart}`;
+  await eventually('the instance of Nacos', async () => (await fetch(nacos, { method: 'POST' })).ok);
 });
 
 const metaOf = (pair) => Object.fromEntries([pair.split('=')]);
@@ -94,14 +99,14 @@ const EDITS = [
   { form: 'service/edit editInstance', ...tagged('local', (more) => site.put('agent/service/register', { Name: 'local', ...more })) },
   { form: 'service/edit editInstance', ...tagged('far', (more) => site.put('catalog/register', { Node: 'far', Address: '127.0.0.9', Service: { Service: 'far', ...more } })) },
   {
-    form: 'service/metadata edit', path: () => 'services/web', within: '.service-metadata[aria-label*="etadata"]', buttons: ['Edit…'], field: 'meta', values: PAIRS,
-    store: (pair) => site.put('catalog/metadata/web', metaOf(pair)),
-    read: async () => pairOf(await site.get('catalog/metadata/web')),
+    form: 'service/metadata edit', path: () => 'services/cart', within: '.service-metadata[aria-label*="etadata"]', buttons: ['Edit…'], field: 'meta', values: PAIRS,
+    store: (pair) => site.put('catalog/metadata/cart', metaOf(pair)),
+    read: async () => pairOf(await site.get('catalog/metadata/cart')),
   },
   {
-    form: 'service/threshold edit', path: () => 'services/web', within: '.service-metadata[aria-label*="hreshold"]', buttons: ['Edit…'], field: 'threshold', values: ['0.1', '0.2', '0.3'],
-    store: (text) => site.put('catalog/threshold/web', { Threshold: Number(text) }),
-    read: async () => String((await site.get('catalog/threshold/web')).Threshold),
+    form: 'service/threshold edit', path: () => 'services/cart', within: '.service-metadata[aria-label*="hreshold"]', buttons: ['Edit…'], field: 'threshold', values: ['0.1', '0.2', '0.3'],
+    store: (text) => site.put('catalog/threshold/cart', { Threshold: Number(text) }),
+    read: async () => String((await site.get('catalog/threshold/cart')).Threshold),
   },
   {
     form: 'service/registration changeWeight', path: () => 'services/orders', buttons: ['More actions', 'Change weight…'], field: 'weight', values: NUMBERS,
@@ -173,7 +178,7 @@ const OTHERS = Object.values({
   'are the mechanism': ['components/edit askEdit', 'components/form askForm', 'components/form confirm'],
   'store nothing': [
     'components/sign-in askForToken', 'events/send sendEvent', 'appconfig/transfer/actions exportFiles', 'appconfig/file/client-picker pickClients',
-    'appconfig/file/properties edit', 'appconfig/file/properties remove',
+    'appconfig/file/properties edit', 'appconfig/file/properties remove', 'queries/test-run testRun',
   ],
   'create something with a new id': [
     'access/forms/token-form createToken', 'access/forms/token-form cloneToken', 'access/forms/method-form askBinding', 'appconfig/file/rule-form createRule',
@@ -187,6 +192,7 @@ const OTHERS = Object.values({
     'appconfig/approvals vote', 'appconfig/file proposeRemoval', 'appconfig/file/release removeFile', 'appconfig/tags restore',
     'appconfig/transfer/actions deleteFiles', 'appconfig/transfer/actions proposeDeletions',
   ],
+  'is the second step of the editor of keys': ['kv/save saveDraft'],
   'has its own test below': ['appconfig/file/release askRelease'],
 }).flat();
 
@@ -202,7 +208,7 @@ function formsInSources() {
       while (enclosing.at(-1)?.depth >= depth) enclosing.pop();
       const name = /function (\w+)\(/.exec(line)?.[1];
       if (name) enclosing.push({ name, depth });
-      const call = !name && /\b(askForm|askEdit|new Form)\(/.exec(line)?.[1];
+      const call = !name && /\b(?:(askForm|askEdit|new Form)\(|(h)\('form\b)/.exec(line)?.findLast(Boolean);
       return call ? [{ form: `${file.replace(/^pages\/|\.js$/g, '')} ${enclosing.at(-1)?.name}`, call }] : [];
     });
   });
@@ -229,9 +235,9 @@ for (const { form, path, within, buttons, field, editor, saves, store, read, val
     if (editor) await press(page, ...saves);
     else await submit(page);
     // The dialog of a key finds the change when it saves, unless the page has learned of it before.
-    if (form.startsWith('kv/')) await dialogOf(page).locator('button[type=submit].primary').evaluateAll((all) => all.forEach((one) => one.click()));
+    if (form.startsWith('kv/')) await dialogOf(page).locator('button[type=submit]').evaluate((button) => button.matches('.primary') && button.click());
     await page.getByRole('button', { name: 'Save mine' }).waitFor();
-    await page.locator('.cm-merge-a, .cm-merge-b').getByText(theirs.replace('a=', '')).first().waitFor();
+    await page.locator('.cm-merge-a, .cm-merge-b').getByText(theirs.replace('a=', '')).locator('visible=true').first().waitFor();
     assert.equal(await read(), theirs);
 
     await press(page, 'Save mine');

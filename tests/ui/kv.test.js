@@ -218,9 +218,11 @@ test('a new key does not replace one that exists', async (t) => {
   await retype(page.getByRole('textbox', { name: 'Value' }), 'new value');
   const dialog = await review(page);
   await dialog.getByRole('button', { name: 'Save' }).click();
-  await dialog.getByText('This key exists already').waitFor();
+  await page.getByText('This name exists already').waitFor();
   assert.equal((await stored('create/old')).text, 'old value');
-  await dialog.getByRole('button', { name: 'Continue editing' }).click();
+  await page.getByLabel('Name').fill('sub/');
+  await page.getByRole('button', { name: 'Save…' }).click();
+  await page.getByText('A name that ends with a slash is a folder').waitFor();
   await page.getByLabel('Name').fill('sub/new');
   await (await review(page)).getByRole('button', { name: 'Save' }).click();
   await shown(page).getByText('new value').waitFor();

@@ -1,6 +1,7 @@
 /** The page about locks and sessions. */
 
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { before, test } from 'node:test';
 
 import { Agent, PHONE, eventually, open } from './support.js';
@@ -183,4 +184,19 @@ test('without sessions, the page says what they are for', async (t) => {
   await page.getByRole('link', { name: 'Sessions 1' }).click();
   await page.getByRole('link', { name: 'first' }).waitFor();
   await agent.put(`/v1/session/destroy/${id}`);
+});
+
+test('a waiting command is shown whatever its session is named', async (t) => {
+  const run = (...flags) => {
+    const child = spawn(process.env.MUSTER_BINARY, ['lock', `-http-addr=${agent.url}`, ...flags, 'jobs/named', 'sleep', '120'], { stdio: 'ignore' });
+    t.after(() => child.kill());
+  };
+  run('-name=holder');
+  const page = await open(t, agent, '/ui/dc1/locks');
+  const row = page.locator('.row', { hasText: 'jobs/named' });
+  await row.getByRole('link').click();
+  run('-name=competing');
+  run('-name=queued', '-queue');
+  await row.getByRole('img', { name: '1 session waits' }).waitFor();
+  await eventually('both are named', async () => /Waiting.*queued.*Possibly waiting.*competing/.test(await details(page).textContent()));
 });

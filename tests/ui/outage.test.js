@@ -77,3 +77,23 @@ test('servers without a leader are an outage, too', async (t) => {
   await bannerOf(page).getByText('The servers of dc1 have no leader').waitFor();
   await page.getByText('Last seen healthy').first().waitFor();
 });
+
+test('a server without a leader does not make old data seem new', async (t) => {
+  const page = await open(t, server, '/ui/dc1/services');
+  await page.getByRole('link', { name: 'web' }).waitFor();
+  const stored = await server.request('GET', '/v1/internal/ui/services');
+  const body = await stored.text();
+  // Such a server counts the time without contact from its own start.
+  const headers = { 'X-Consul-Index': '1', 'X-Consul-KnownLeader': 'false', 'X-Consul-LastContact': '0' };
+  const answered = [];
+  await page.route('**/v1/internal/ui/services*', (route) => {
+    answered.push(Date.now());
+    return route.fulfill({ contentType: 'application/json', headers, body });
+  });
+  await page.route('**/v1/status/leader', (route) => route.fulfill({ contentType: 'application/json', body: '""' }));
+
+  await bannerOf(page).waitFor();
+  await eventually('several answers', () => answered.length > 2);
+  const confirmed = await bannerOf(page).locator('p time').getAttribute('datetime');
+  assert.ok(Date.parse(confirmed) <= answered[0]);
+});

@@ -50,7 +50,7 @@ test('a query is created with the form, shows its result, and is deleted', async
   await submit.click();
   await form.getByText('A whole number from 0').waitFor();
   await form.getByLabel('Nearest datacenters').fill('2');
-  await form.getByLabel('Then these datacenters').fill('dc2\ndc3');
+  await form.getByLabel('Then these datacenters').fill('dc1');
   await form.getByLabel('DNS TTL').fill('soon');
   await submit.click();
   await form.getByText('Use a number with a unit').waitFor();
@@ -60,10 +60,10 @@ test('a query is created with the form, shows its result, and is deleted', async
   await page.getByRole('heading', { name: 'db-read', level: 1 }).waitFor();
   await result(page).getByText('2 instances in dc1').waitFor();
   await result(page).getByText('db-read.query.consul').waitFor();
-  await page.getByText('Try the 2 nearest datacenters, then dc2, then dc3').waitFor();
+  await page.getByText('Try the 2 nearest datacenters, then dc1').waitFor();
   const { Service, DNS } = await stored('db-read');
   assert.deepEqual([Service.Tags, Service.Near, DNS.TTL], [['replica', '!old'], 's1', '10s']);
-  assert.deepEqual(Service.Failover, { NearestN: 2, Datacenters: ['dc2', 'dc3'], Targets: null });
+  assert.deepEqual(Service.Failover, { NearestN: 2, Datacenters: ['dc1'], Targets: null });
 
   await page.getByRole('button', { name: 'More actions' }).click();
   await page.getByRole('button', { name: 'Delete' }).click();

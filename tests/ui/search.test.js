@@ -83,6 +83,10 @@ testInEachLanguage('settings for applications have the ports and the namespace',
     await page.getByRole('link', { name, exact: true }).press('Enter');
     await page.getByText(setting).waitFor();
   }
+  await page.getByRole('link', { name: 'Python', exact: true }).press('Enter');
+  await page.getByText('pip install py-consul').waitFor();
+  await page.getByText(say('The instance is critical until your application listens at that address and port.')).waitFor();
+  await page.getByText(`tcp("${host}", 9000, "10s") client.agent.service.register("${app}", address="${host}"`).waitFor();
   await retype(page.getByLabel(say('Name of the application')), MARKUP);
   await page.getByText(say('Use letters, digits and _ - .')).waitFor();
 

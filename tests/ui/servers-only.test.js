@@ -27,8 +27,8 @@ before(async () => {
     tls: { https: { cert_file: `${folder}/dc1-server-consul-0.pem`, key_file: `${folder}/dc1-server-consul-0-key.pem` } },
     acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: ROOT } },
   });
-  const { ID } = await agent.put('/v1/acl/policy', { Name: 'files', Rules: 'appconfig_prefix "" { policy = "write" }' });
-  await agent.put('/v1/acl/token/00000000-0000-0000-0000-000000000002', { Policies: [{ ID }] });
+  await agent.put('/v1/acl/policy', { Name: 'files', Rules: 'appconfig_prefix "" { policy = "write" }' });
+  await agent.put('/v1/acl/token/00000000-0000-0000-0000-000000000002', { Policies: [{ Name: 'files' }] });
 });
 
 test('servers only: the options for TLS name the servers, or a load balancer', async (t) => {

@@ -76,6 +76,8 @@ test('the first token is created once, and its secret is shown', async (t) => {
   await createFirst();
   await dialog.getByText('Store this secret now').waitFor();
   agent.token = await dialog.locator('code').textContent();
+  // A reload at this point must not lose it.
+  assert.equal(await page.evaluate(() => localStorage.getItem('muster.token')), agent.token);
   await dialog.getByRole('button', { name: 'I have stored it' }).click();
   await page.getByRole('link', { name: 'Bootstrap Token' }).waitFor();
   await page.getByText('The default policy is allow').waitFor();
@@ -158,6 +160,11 @@ test('a provider signs the user in, and sends the browser back to the same page'
   await page.getByRole('dialog').getByRole('button', { name: 'Continue with Example Login' }).click();
   await page.getByText('Run service ops').first().waitFor();
   assert.equal(page.url(), `${agent.url}/ui/dc1/acls/tokens/self`);
+
+  await page.getByRole('button', { name: 'Account' }).click();
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await page.getByText('You are not signed in').waitFor();
+  assert.deepEqual(await agent.get('/v1/acl/tokens?authmethod=staff'), []);
 
   // The browser does not know this login.
   await page.goto(`${agent.url}/ui/oidc/callback?code=x&state=x`);

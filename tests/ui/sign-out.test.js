@@ -1,9 +1,10 @@
 /** Nothing that one person has read or typed remains in the tab for the next one. */
 
 import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
 import { before, test } from 'node:test';
 
-import { ROOT, Site, closed, dialogOf, editorOf, press, shows, signIn, submit } from './steps.js';
+import { PASSWORD, ROOT, Site, closed, dialogOf, editorOf, press, shows, signIn, submit } from './steps.js';
 import { eventually, retype, textIn } from './support.js';
 
 /** @type {Site} */
@@ -110,9 +111,40 @@ test('signing in leads to a page that the user may read', async (t) => {
   await site.team('pay', 'pam');
   await site.put('acl/members/aaa', { User: 'pam', Role: 'reader' });
   await site.user('kay', 'key_prefix "" { policy = "read" }');
-  for (const [user, path] of [['pam', /~pay\//], ['kay', /dc1\/kv/]]) {
+  await site.put('acl/user', { Name: 'job', Password: PASSWORD, Policies: [{ Name: 'pay-home' }], Roles: [{ Name: 'aaa-reader' }, { Name: 'pay-reader' }] });
+  for (const [user, path] of [['pam', /~pay\//], ['job', /~pay\//], ['kay', /dc1\/kv/]]) {
     const page = await site.open(t, '/ui/', '');
-    await submit(page, { user, password: 'first' });
+    await submit(page, { user, password: PASSWORD });
     await page.waitForURL(path);
   }
+});
+
+test('all sign-ins of a user count as that user for approvals and in the audit log', async (t) => {
+  await site.put('acl/user', { Name: 'pia', Description: 'Payments lead', Password: PASSWORD, Policies: [{ Name: 'eve' }] });
+  await site.put('appconfig/policy/asked', { Approvals: 1 });
+  const login = await site.agent.request('POST', '/v1/acl/login/password?sign-in', JSON.stringify({ Name: 'pia', Password: PASSWORD }));
+  const earlier = (await login.json()).SecretID;
+  const { Revision } = await site.put(`appconfig/draft/asked/a.txt?token=${earlier}`, 'a');
+  await site.agent.request('POST', `/v1/acl/logout?token=${earlier}`);
+
+  const page = await site.open(t, 'appconfig/asked/a.txt', '');
+  await signIn(page, 'pia');
+  await shows(page.getByRole('button', { name: 'Account' }), 'User pia');
+  await page.getByRole('link', { name: 'Show the review' }).click();
+  await shows(page, 'You have edited this draft');
+  await assert.rejects(site.put(`appconfig/approve/asked/a.txt?draft=${Revision}&token=${await storedSecret(page)}`), /has edited the draft/);
+
+  const { AccessorID } = await site.get('acl/user/pia');
+  const drafted = await eventually('the line of the draft', async () => (await readFile(site.auditLog, 'utf8')).split('\n').find((line) => line.includes('asked/a.txt')));
+  const { accessor, user } = JSON.parse(drafted);
+  assert.deepEqual([accessor, user], [AccessorID, 'pia']);
+});
+
+test('a sign-in that no leader has written says that it uses the lasting token', async (t) => {
+  const page = await site.open(t, 'kv', '');
+  // Without the flag, the agent responds as it does without a leader.
+  await page.route('**/v1/acl/login/password*', (route) => route.continue({ url: `${site.agent.url}/v1/acl/login/password` }));
+  await signIn(page, 'eve');
+  await shows(page.locator('.toasts'), 'so it uses your lasting token');
+  assert.equal(await storedSecret(page), await site.secretOf('eve'));
 });

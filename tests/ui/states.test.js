@@ -35,6 +35,14 @@ test('a save that has failed does not claim to try again, and leaves its button 
   assert.equal(await page.getByText('Trying again').count(), 0);
   await press(page, 'Save draft');
   await eventually('the draft', async () => await site.text('appconfig/draft/shop/a.yml') === 'a: 2');
+
+  await site.put('kv/cut', 'a');
+  await page.goto(`${site.agent.url}/ui/dc1/kv/?key=cut`);
+  await press(page, 'Edit');
+  await retype(editorOf(page, 'Value'), 'b');
+  await page.route('**/v1/txn*', (route) => (route.request().postData().includes('"cas"') ? route.abort() : route.continue()));
+  await press(page, 'Save…', 'Save');
+  await shows(dialogOf(page), 'and then do it again');
 });
 
 test('an instance that is gone is named, and a phone still shows the others', async (t) => {
@@ -42,6 +50,7 @@ test('an instance that is gone is named, and a phone still shows the others', as
   await shows(page, 'web-gone is not registered any more');
   const name = page.getByRole('row', { name: 'web-1' }).getByText('web-1');
   assert.ok((await name.boundingBox()).width > 30);
+  await shows(page.getByRole('row', { name: 'web-1' }), '+4');
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 400);
 });
 
@@ -64,6 +73,16 @@ test("the check of a team's token starts in its namespace", async (t) => {
   await check.getByLabel('Name', { exact: true }).fill('/dubbo');
   await shows(check, 'Allowed');
   assert.equal(await check.getByLabel('Namespace').inputValue(), 'pay');
+});
+
+test('a promoted member gets the new buttons without a reload', async (t) => {
+  await site.put('appconfig/file/cart/a.txt?ns=pay', 'a');
+  const secret = await site.user('max', '');
+  await site.put('acl/members/pay', { User: 'max', Role: 'editor' });
+  const page = await site.open(t, '/ui/~pay/dc1/appconfig/cart/a.txt', secret);
+  await page.locator('.editor-foot .read-only').waitFor();
+  await site.put('acl/members/pay', { User: 'max', Role: 'publisher' });
+  await page.getByRole('button', { name: 'Publish…' }).waitFor();
 });
 
 test('errors of the agent are shown in Chinese, at their field', async (t) => {
@@ -98,11 +117,25 @@ test('a refusal speaks of the page, and not of the command line', async (t) => {
   await page.getByRole('button', { name: 'Request approval…' }).waitFor();
 });
 
-test('nothing stays green when the agent has stopped', async (t) => {
+test('nothing stays green or updated when the agent has stopped', async (t) => {
+  const created = await site.agent.request('POST', '/v1/query', JSON.stringify({ Name: 'web', Service: { Service: 'web' } }));
+  const query = await site.open(t, `queries/${(await created.json()).ID}`);
+  const updated = query.getByRole('region', { name: 'What clients get now' }).locator('small time');
+  await updated.waitFor();
+  const start = await site.open(t, 'overview');
+  await start.locator('.findings').waitFor();
   const page = await site.open(t, 'services');
   const colours = () => page.locator('main .passing').evaluateAll((all) => all.map((one) => getComputedStyle(one).color));
   const [green] = await eventually('a healthy service', async () => (await colours()).at(0) && colours());
   site.agent.crash();
   await shows(page, 'The agent cannot be reached');
   await eventually('no green', async () => !(await colours()).includes(green));
+  await shows(start, /not checked: The agent cannot be reached/);
+
+  const stopped = Date.now();
+  const run = query.waitForEvent('requestfailed', (request) => request.url().includes('execute'));
+  await press(query, 'Run again');
+  await run;
+  await shows(query, 'The agent cannot be reached');
+  assert.ok(Date.parse(await updated.getAttribute('datetime')) < stopped);
 });

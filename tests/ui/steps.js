@@ -17,13 +17,18 @@ export const PASSWORD = 'first';
 const dir = await mkdtemp(join(tmpdir(), 'muster-steps-'));
 after(() => rm(dir, { recursive: true }));
 
-/** A server with access control and a key for secret files. */
+const AUDIT_LOG = join(dir, 'audit.json');
+
+/** A server with access control, a key for secret files, and an audit log. */
 export class Site {
+  auditLog = AUDIT_LOG;
+
   static async start(settings = {}) {
     const key = join(dir, 'master.key');
     await writeFile(key, `k1 ${randomBytes(32).toString('base64')}`, { mode: 0o600 });
     const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: ROOT, agent: ROOT } };
-    return new Site(await Agent.start('s1', { acl, appconfig: { master_key_file: key }, ...settings }));
+    const audit = { enabled: true, sink: { file: { path: AUDIT_LOG } } };
+    return new Site(await Agent.start('s1', { acl, audit, appconfig: { master_key_file: key }, ...settings }));
   }
 
   constructor(agent) {

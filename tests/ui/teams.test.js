@@ -68,7 +68,8 @@ testInEachLanguage('an administrator creates, changes and deletes a user', async
   await agent.put('/v1/acl/members/shop', { User: carl, Role: 'editor' });
   await press(page, say('Save'));
   await press(page, say('Save mine'));
-  await closed(page);
+  await press(page, say('Move tokens'));
+  await eventually('no dialog is open', async () => await page.getByRole('dialog').count() === 0);
   const { Policies, Roles } = await agent.get(`/v1/acl/user/${carl}`);
   assert.deepEqual([...Policies, ...Roles].map(({ Name }) => Name), ['builtin/global-read-only', 'shop-editor']);
 

@@ -9,10 +9,10 @@ const MARKUP = '<img src=x onerror="document.title=1">';
 
 test('a service and its node show what has happened, also after the last instance has gone', async (t) => {
   const agent = await Agent.start('s1');
-  await eventually(async () => assert.ok((await fetch(`${agent.url}/v1/catalog/history`)).ok));
+  await eventually('the history', () => agent.get('/v1/catalog/history'));
   for (const Status of ['passing', 'critical']) {
     const Check = { Name: 'pool', ServiceID: 'orders', Status, Output: MARKUP };
-    await agent.request('PUT', '/v1/catalog/register', { Node: 'app-7', Address: '127.0.0.9', Service: { Service: 'orders' }, Check });
+    await agent.put('/v1/catalog/register', { Node: 'app-7', Address: '127.0.0.9', Service: { Service: 'orders' }, Check });
   }
 
   const page = await open(t, agent, '/ui/dc1/services/orders');
@@ -21,7 +21,7 @@ test('a service and its node show what has happened, also after the last instanc
   await history.getByRole('img', { name: 'Healthy instances over time: between 0 and 1' }).waitFor();
   assert.equal(await history.locator('img').count(), 0);
 
-  await agent.request('PUT', '/v1/catalog/deregister', { Node: 'app-7', ServiceID: 'orders' });
+  await agent.put('/v1/catalog/deregister', { Node: 'app-7', ServiceID: 'orders' });
   await history.getByRole('listitem').first().getByText('deregistered: a request to the servers').waitFor();
 
   await page.goto(`${agent.url}/ui/dc1/nodes/app-7`);

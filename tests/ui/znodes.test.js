@@ -47,6 +47,16 @@ test('znodes are browsed, and their names and data stay text', async (t) => {
   await page.getByText('This znode does not exist').waitFor();
   await page.goto(`${agent.url}/ui/dc1/znodes?after=locks`);
   await page.getByRole('button', { name: 'First page' }).click();
+  await page.getByRole('table').getByRole('link', { name: 'locks' }).waitFor();
+  await page.goBack();
+  await page.getByRole('button', { name: 'First page' }).click();
+
+  // The servers leave out the data of a znode with a private ACL.
+  await page.route('**/v1/znodes/locks*', async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, json: { ...await response.json(), Data: undefined } });
+  }, { times: 1 });
   await page.getByRole('table').getByRole('link', { name: 'locks' }).click();
+  await page.getByText('Seeing its data here needs acl:write').waitFor();
   await page.getByText('No children').waitFor();
 });

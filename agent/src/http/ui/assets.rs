@@ -24,7 +24,6 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "css/queries.css",
     "css/services.css",
     "css/shared.css",
-    "css/timeline.css",
     "css/znodes.css",
     "index.html",
     "js/address.js",

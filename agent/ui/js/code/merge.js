@@ -34,20 +34,28 @@ export function merged(original, ours, theirs) {
  * @returns {Change[]}
  */
 function changesOf(before, after) {
-  let [start, endBefore, endAfter] = [0, before.length, after.length];
-  while (start < endBefore && start < endAfter && before[start] === after[start]) start += 1;
-  while (endBefore > start && endAfter > start && before[endBefore - 1] === after[endAfter - 1]) [endBefore, endAfter] = [endBefore - 1, endAfter - 1];
-  const [a, b] = [before.slice(start, endBefore), after.slice(start, endAfter)];
-  if (a.length * b.length > PAIRS_MAX) return [{ from: start, to: endBefore, lines: b }];
+  const shorter = Math.min(before.length, after.length);
+  let start = 0;
+  while (start < shorter && before[start] === after[start]) start += 1;
+  let equalAtEnd = 0;
+  while (start + equalAtEnd < shorter && before.at(-1 - equalAtEnd) === after.at(-1 - equalAtEnd)) equalAtEnd += 1;
+
+  const a = before.slice(start, before.length - equalAtEnd);
+  const b = after.slice(start, after.length - equalAtEnd);
+  if (a.length * b.length > PAIRS_MAX) return [{ from: start, to: start + a.length, lines: b }];
 
   const common = commonLengths(a, b);
   /** @type {Change[]} */
   const changes = [];
   /** @type {Change | undefined} */
   let open;
-  for (let [i, j] = [0, 0]; i < a.length || j < b.length;) {
+  let i = 0;
+  let j = 0;
+  while (i < a.length || j < b.length) {
     if (a[i] === b[j]) {
-      [i, j, open] = [i + 1, j + 1, undefined];
+      i += 1;
+      j += 1;
+      open = undefined;
       continue;
     }
     if (!open) {

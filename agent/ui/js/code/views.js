@@ -116,7 +116,8 @@ export function editorView(settings, created) {
  */
 export function differenceView() {
   const read = cached((/** @type {Side['bytes']} */ a, /** @type {Side['bytes']} */ b) => {
-    const [before, after] = [fileContentOf(a), fileContentOf(b)];
+    const before = fileContentOf(a);
+    const after = fileContentOf(b);
     return { before: before.text, after: after.text, isSame: isEqual(a, b), formBefore: formOf(before), formAfter: formOf(after) };
   });
   return (a, b, language) => {

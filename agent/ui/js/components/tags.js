@@ -4,10 +4,11 @@ import { h } from '../dom.js';
 
 /**
  * @param {string[]} tags
- * @param {number} [most] further ones are only counted
+ * @param {number} [most] number of labels; the last one counts the tags that have no room
  */
 export function tags(tags, most = Infinity) {
+  const shown = tags.length > most ? tags.slice(0, most - 1) : tags;
   return h('span.tags', { title: tags.join(', ') },
-    tags.slice(0, most).map((tag) => h('span.tag', tag)),
-    tags.length > most && h('span.tag.more', `+${tags.length - most}`));
+    shown.map((tag) => h('span.tag', tag)),
+    shown.length < tags.length && h('span.tag.more', `+${tags.length - shown.length}`));
 }

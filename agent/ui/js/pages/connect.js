@@ -21,6 +21,7 @@ export default function connect(page) {
   const { namespace } = page;
   const ports = asked(page, () => page.get('/v1/internal/ui/ports', { query: { dc: undefined } }));
   const peers = asked(page, () => page.get('/v1/status/peers', { query: { dc: undefined } }));
+  const node = asked(page, () => page.get('/v1/internal/ui/node/', { name: agent.node, query: { dc: undefined, ns: DEFAULT_NAMESPACE } }));
 
   /**
    * @param {Sample} sample
@@ -31,10 +32,12 @@ export default function connect(page) {
   function ready(sample, port, app, balancer) {
     const { title, protocol } = sample;
     const hosts = balancer ? [balancer] : serverHosts(port, peers().data ?? []);
+    const address = node().data?.Address ?? port.Host;
     return h('section.panel', { key: title, 'aria-label': title },
       h('h2', title),
       h('ul.facts',
-        isProgram(sample) && h('li', say.registers(app)),
+        sample.install && h('li', say.install, copyable(sample.install)),
+        isProgram(sample) && [h('li', say.registers(app, address)), h('li', say.criticalUntil)],
         sample.namespaces === 'token' && !port.InNamespace && h('li', say.teamToken(namespace)),
         isLoopback(port) && !port.TLS && h('li', say.loopback(addressOf(port), protocol)),
         port.TLS && h('li', isProgram(sample) ? say.tlsOfProgram : say.tls(addressOf(port))),
@@ -44,7 +47,7 @@ export default function connect(page) {
         protocol === 'nacos' && h('li', say.alsoPort(port.Port + 1000)),
         protocol === 'polaris' && h('li', say.alsoPort(port.Port + 2)),
         protocol === 'apollo' && agent.hasAcl && h('li', say.accessKey(app))),
-      textsOf(sample, { app, namespace, port, needsToken: agent.hasAcl, hosts }).map(([name, text]) =>
+      textsOf(sample, { app, namespace, port, needsToken: agent.hasAcl, address, hosts }).map(([name, text]) =>
         h('div.sample', { key: name }, h('header', h('code', name), copyButton(text)), h('pre', { tabindex: 0 }, text))));
   }
 

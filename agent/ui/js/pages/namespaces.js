@@ -2,7 +2,6 @@
 
 import { pathOf } from '../address.js';
 import { agent } from '../agent.js';
-import { unless } from '../api.js';
 import * as api from '../api.js';
 import { askEdit, versionOf } from '../components/edit.js';
 import { FieldError, askForm, confirm, field } from '../components/form.js';
@@ -31,7 +30,7 @@ export default function namespaces(page) {
    * @param {string} name
    */
   async function rolesOf(name) {
-    const roles = agent.hasAcl ? await unless([403], page.get('/v1/acl/roles')) : [];
+    const roles = agent.hasAcl ? await api.unless([403], page.get('/v1/acl/roles')) : [];
     return (roles ?? []).map(({ Name }) => Name).filter((role) => teamOf(role) === name || role === `${name}-app`);
   }
 

@@ -17,7 +17,8 @@ import { say } from '../text/znodes.js';
 
 /** @param {import('../page.js').Page} page */
 export default function znodes(page) {
-  const [parts, path] = [page.rest, location.pathname];
+  const parts = page.rest;
+  const path = location.pathname;
   const link = (/** @type {string[]} */ names) => page.link('znodes', ...names);
   /** The name after which the list of children begins. */
   const after = page.state('after');

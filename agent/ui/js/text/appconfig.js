@@ -227,6 +227,7 @@ export const say = texts({
     en: `Clients with their release: ${count} of ${all}`,
     zh: `已收到应有版本的客户端：${count} / ${all}`,
   }),
+  awaitsReports: { en: 'Waiting for the reports of the clients', zh: '正在等待客户端上报' },
   lacking: { en: 'Without it:', zh: '尚未收到：' },
   searchClients: { en: 'Search by id, app, address or label', zh: '按 ID、应用、地址或标签搜索' },
   incomplete: { en: 'Some agents have not reported their clients yet.', zh: '部分 Agent 尚未上报其客户端。' },

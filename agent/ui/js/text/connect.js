@@ -19,10 +19,15 @@ export const say = texts({
   kind: { en: 'Kind of application', zh: '应用类型' },
   app: { en: 'Name of the application', zh: '应用名称' },
   appForm: { en: 'Use letters, digits and _ - .', zh: '只能使用字母、数字和 _ - .' },
-  registers: (/** @type {string} */ app) => ({
-    en: `Registers ${app} at port 9000 of the agent's machine, and prints the healthy instances of web.`,
-    zh: `将 ${app} 注册到 Agent 所在机器的 9000 端口，并输出 web 的健康实例。`,
+  install: { en: 'Install the library: ', zh: '安装依赖库：' },
+  registers: (/** @type {string} */ app, /** @type {string} */ address) => ({
+    en: `The program registers ${app} at port 9000 of ${address}, the agent's machine, and prints the healthy instances of web.`,
+    zh: `此程序将 ${app} 注册到 Agent 所在机器 ${address} 的 9000 端口，并输出 web 的健康实例。`,
   }),
+  criticalUntil: {
+    en: 'The instance is critical until your application listens at that address and port.',
+    zh: '在您的应用监听该地址和端口之前，实例将处于异常状态。',
+  },
   teamToken: (/** @type {string} */ namespace) => ({
     en: `This client cannot name a namespace, so its token must have permissions only in ${namespace}.`,
     zh: `此客户端无法指定命名空间，因此其令牌只能拥有 ${namespace} 中的权限。`,

@@ -64,9 +64,11 @@ export const say = texts({
   },
   released: { en: 'Nobody holds this lock any more', zh: '此锁已无人持有' },
   releasedText: { en: 'When it is acquired again, it appears here.', zh: '再次被获取后，将显示在此处。' },
-  noneWaiting: {
-    en: 'No session is known to wait. Clients that only try again and again, without joining the queue, cannot be seen.',
-    zh: '未发现等待中的会话。不加入队列而只是反复重试的客户端无法显示。',
+  noneWaiting: { en: 'No session is known to wait.', zh: '未发现等待中的会话。' },
+  mayWait: { en: 'Possibly waiting', zh: '可能在等待' },
+  mayWaitText: {
+    en: 'These sessions hold no lock. They have joined no queue, so the servers do not know for which lock they wait.',
+    zh: '以下会话未持有任何锁。它们没有加入队列，因此 Server 不知道它们在等待哪个锁。',
   },
   more: (/** @type {number} */ count) => ({ en: `and ${number(count)} more`, zh: `还有 ${number(count)} 个` }),
 

@@ -73,13 +73,7 @@ export const say = texts({
   discardTitle: { en: 'Discard your changes?', zh: '放弃更改？' },
   discardText: { en: 'What you have typed is lost.', zh: '您输入的内容将丢失。' },
   discard: { en: 'Discard', zh: '放弃' },
-  othersRules: { en: 'Rules as somebody else has saved them', zh: '其他人保存的规则' },
-  policyChangedMeanwhile: {
-    en: 'Somebody else has changed this policy since you began. These are their rules:',
-    zh: '在您编辑期间，其他人更改了此策略。以下是其规则：',
-  },
   useOther: { en: 'Discard mine', zh: '放弃我的更改' },
-  saveMine: { en: 'Replace their version', zh: '覆盖其版本' },
 
   // Rules for common cases
   insert: { en: 'Insert rules for …', zh: '插入常用规则' },

@@ -22,7 +22,7 @@ const CAUSES = {
 };
 
 /** @type {Record<string, string>} */
-const STATUSES = { passing: '正常', warning: '警告', critical: '故障' };
+const STATUSES = { passing: '正常', warning: '警告', critical: '异常' };
 
 /**
  * The agent sends the English text of an event.

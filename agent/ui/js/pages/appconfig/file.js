@@ -71,6 +71,7 @@ export default function file(page) {
       && secretCover(permissionsFor(page, name).mayReveal, () => (isRevealed = true), Secret ? undefined : say.secretContentTitle),
   };
   const edit = new Edit(context);
+  const delivery = deliverySummary(context);
   /** Stands for a file that is gone, so that the user can still see and save unsaved text. */
   const withoutRows = cached((/** @type {AppFile | undefined} */ last) => /** @type {AppFile} */ (
     { ...name, Format: last?.Format ?? formatOfName(name.Name) ?? 'text', Description: '', Release: 0, Draft: 0, Deleted: false, Secret: false, Rules: /** @type {GreyRule[]} */ ([]) }));
@@ -139,7 +140,7 @@ export default function file(page) {
       isMissing && edit.hasText ? [notice(say.fileGone), h('div', { key: '' }, parts.get('')?.()(withoutRows(watch.answer?.data)))] : loaded(watch, (data) => [
         data.Description && h('p.about', data.Description),
         other && h('p.about', say.linkedTo, h('a', { href: fileLink(page, other) }, pathOf(other))),
-        currentOf(data) > 0 && deliverySummary(context),
+        currentOf(data) > 0 && delivery(data),
         h('div.parts', tabs(page, 'part', say.file, [
           { value: '', title: say.content },
           { value: 'history', title: say.history },

@@ -6,6 +6,7 @@
  * @property {string} namespace
  * @property {AgentPort} port
  * @property {boolean} needsToken
+ * @property {string | undefined} [address] of the agent's node, at which other machines reach a program there
  * @property {string[]} [hosts] all servers, or their load balancer, for an application without an agent
  */
 
@@ -14,13 +15,14 @@
  * @property {string} title
  * @property {string} protocol
  * @property {'any' | 'token' | 'port'} namespaces which ones the client can use: any, that of a team's token, or that of its port
+ * @property {string} [install] the command that installs the library of a program
  * @property {(target: Target) => Record<string, (string | false)[]>} files the lines of each file
  * @property {(target: Target, ports: AgentPort[]) => Record<string, string[]>} [withTls] further files with which the client uses these ports with TLS
  */
 
 const TOKEN = '${MUSTER_TOKEN}';
 
-/** @param {AgentPort} port */
+/** @param {{ Host: string }} port */
 const hostOf = ({ Host }) => (Host.includes(':') ? `[${Host}]` : Host);
 /** @param {AgentPort} port */
 export const addressOf = (port) => `${hostOf(port)}:${port.Port}`;
@@ -159,7 +161,8 @@ const GO = {
   title: 'github.com/hashicorp/consul/api',
   protocol: 'http',
   namespaces: 'any',
-  files: ({ app, namespace, port, needsToken }) => ({
+  install: 'go get github.com/hashicorp/consul/api',
+  files: ({ app, namespace, port, needsToken, address = port.Host }) => ({
     'main.go': [
       'package main', '',
       'import (', '\t"cmp"', '\t"fmt"', '\t"log"', (needsToken || port.TLS) && '\t"os"', '', '\t"github.com/hashicorp/consul/api"', ')', '',
@@ -171,8 +174,8 @@ const GO = {
       !port.InNamespace && `\tconfig.Namespace = "${namespace}"`,
       '\tclient, err := api.NewClient(config)',
       '\tif err != nil {', '\t\tlog.Fatal(err)', '\t}',
-      '\tcheck := &api.AgentServiceCheck{TCP: "127.0.0.1:9000", Interval: "10s"}',
-      `\tservice := &api.AgentServiceRegistration{Name: "${app}", Port: 9000, Check: check}`,
+      `\tcheck := &api.AgentServiceCheck{TCP: "${hostOf({ Host: address })}:9000", Interval: "10s"}`,
+      `\tservice := &api.AgentServiceRegistration{Name: "${app}", Address: "${address}", Port: 9000, Check: check}`,
       '\tif err := client.Agent().ServiceRegister(service); err != nil {', '\t\tlog.Fatal(err)', '\t}',
       '\tfound, _, err := client.Health().Service("web", "", true, nil)',
       '\tif err != nil {', '\t\tlog.Fatal(err)', '\t}',
@@ -189,7 +192,8 @@ const PYTHON = {
   title: 'py-consul',
   protocol: 'http',
   namespaces: 'any',
-  files: ({ app, namespace, port, needsToken }) => ({
+  install: 'pip install py-consul',
+  files: ({ app, namespace, port, needsToken, address = port.Host }) => ({
     'main.py': [
       ...needsToken || port.TLS ? ['import os', ''] : [],
       'import consul', '',
@@ -200,8 +204,8 @@ const PYTHON = {
       needsToken && '    token=os.environ["MUSTER_TOKEN"],',
       ')',
       !port.InNamespace && `client.http.session.headers["X-Consul-Namespace"] = "${namespace}"`,
-      'check = consul.Check.tcp("127.0.0.1", 9000, "10s")',
-      `client.agent.service.register("${app}", port=9000, check=check)`,
+      `check = consul.Check.tcp("${hostOf({ Host: address })}", 9000, "10s")`,
+      `client.agent.service.register("${app}", address="${address}", port=9000, check=check)`,
       '',
       '_, found = client.health.service("web", passing=True)',
       'for entry in found:',

@@ -42,6 +42,7 @@ export function keyEditor(page, finish, cancelled) {
     if (draft.key === '' && (draft.name === '' || (draft.name.endsWith('/') && bytesOf(draft.content).length > 0))) throw new FieldError('name', say.folderWithValue);
     const result = await saveDraft(page, draft, stored);
     if (!result) return;
+    if (result === 'taken') throw new FieldError('name', say.nameExists);
     dropDraft(draft);
     const key = draft.key || draft.folder + draft.name;
     if (result === 'saved') toast(say.saved(visible(key)));

@@ -18,11 +18,13 @@ import { readKey, writeKey } from './store.js';
 /** Maximum number of attempts. One fails if somebody locks or unlocks the key at the same time. */
 const ATTEMPTS = 5;
 
+/** @typedef {'saved' | 'discarded' | 'taken'} SaveResult `taken` if a new key has the name of an existing one */
+
 /**
  * @param {import('../../page.js').Page} page
  * @param {import('./draft.js').Draft} draft
  * @param {KeyEntry | undefined} newest the key as it is stored now
- * @returns {Promise<'saved' | 'discarded' | undefined>} `undefined` if the user wants to go on editing
+ * @returns {Promise<SaveResult | undefined>} `undefined` if the user wants to go on editing
  */
 export async function saveDraft(page, draft, newest) {
   const key = draft.key || draft.folder + draft.name;
@@ -50,12 +52,13 @@ export async function saveDraft(page, draft, newest) {
     return false;
   }
 
-  /** @param {(result?: 'saved' | 'discarded') => void} close */
+  /** @param {(result?: SaveResult) => void} close */
   async function submit(close) {
     isBusy = true;
     error = undefined;
     try {
       if (await write()) close('saved');
+      else if (stored && !draft.key) close('taken');
     } catch (reason) {
       error = reason;
     } finally {
@@ -63,7 +66,7 @@ export async function saveDraft(page, draft, newest) {
     }
   }
 
-  const result = await page.dialog(say.saveTitle(visible(key)), (/** @type {(result?: 'saved' | 'discarded') => void} */ close) => {
+  const result = await page.dialog(say.saveTitle(visible(key)), (/** @type {(result?: SaveResult) => void} */ close) => {
     const isConflict = !hasSameContent(draft.known, stored);
     const flags = String(stored?.Flags ?? 0);
     const [problem] = problems().data ?? [];

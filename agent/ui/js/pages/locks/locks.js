@@ -82,6 +82,8 @@ export function lockList(context) {
   function details(lock) {
     const { key, holders, waiting, limit } = lock;
     const [holder] = holders;
+    // Those that wait for a semaphore are all known.
+    const idle = limit === undefined ? context.current().overview.idle : [];
     return [
       subheading(nameOf(key), limit !== undefined && h('span.muted', say.taken(holders.length, limit)),
         holder && limit === undefined && endButton(context, holder)),
@@ -96,6 +98,7 @@ export function lockList(context) {
       waiting.length > 0
         ? sessionLinks(context, waiting, ({ ID }) => seen.view(ID))
         : h('p.muted', say.noneWaiting),
+      idle.length > 0 && [h('h3', say.mayWait), h('p.muted', say.mayWaitText), sessionLinks(context, idle, ({ ID }) => seen.view(ID))],
       h('h3', say.key),
       h('p', h('a', { href: folderLink(page, folderOf(key), key) }, h('code', visible(key)))),
     ];

@@ -16,6 +16,7 @@ const COMMAND = /^Consul lock for '(.*)' at '(.*)'$/s;
 /**
  * @typedef {object} Overview
  * @property {Lock[]} locks
+ * @property {Session[]} idle those that hold no lock, and are not known to wait for one
  * @property {Map<string, Session>} sessions by their ids
  * @property {Map<string, Lock[]>} held locks that a session holds, by its id
  * @property {Map<string, Lock[]>} awaited locks for which a session waits, by its id
@@ -65,6 +66,7 @@ export function overviewOf(sessions, isFiltered, { locked, semaphores, isComplet
     const prefix = COMMAND.exec(session.Name)?.[2];
     if (prefix === undefined || busy.has(session)) continue;
     const key = [...prefix.split('/').filter(Boolean), '.lock'].join('/');
+    busy.add(session);
     lockOf(key).waiting.push(session);
   }
   for (const { holders, waiting } of locks.values()) {
@@ -72,7 +74,8 @@ export function overviewOf(sessions, isFiltered, { locked, semaphores, isComplet
     waiting.sort(byAge);
   }
   const all = [...locks.values()];
-  return { locks: all, sessions: known, held: bySession(all, 'holders'), awaited: bySession(all, 'waiting') };
+  const idle = isComplete ? sessions.filter((session) => !busy.has(session)).sort(byAge) : [];
+  return { locks: all, sessions: known, idle, held: bySession(all, 'holders'), awaited: bySession(all, 'waiting') };
 }
 
 /**

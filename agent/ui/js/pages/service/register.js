@@ -86,7 +86,8 @@ export async function registerService(page, service = '') {
       return;
     }
 
-    const [Node, nodeAddress] = [objectName('node', values.node ?? ''), host('nodeAddress', values.nodeAddress)];
+    const Node = objectName('node', values.node ?? '');
+    const nodeAddress = host('nodeAddress', values.nodeAddress);
     const known = await unless([404], page.get('/v1/internal/ui/node/', { name: Node }));
     // Refuse a node with an agent, because the agent would remove a service that it does not know.
     if (known?.Checks.some(({ CheckID }) => CheckID === 'serfHealth')) throw new FieldError('node', say.hasAgent);

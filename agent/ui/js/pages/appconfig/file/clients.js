@@ -10,12 +10,16 @@ import { cached, h } from '../../../dom.js';
 import { compareNames } from '../../../i18n.js';
 import { say } from '../../../text/appconfig.js';
 import { say as common } from '../../../text/shell.js';
+import { sleep } from '../../../watch.js';
 
 /** The value of the filter for clients that lack their release. No rule has this id. */
 const BEHIND = '~behind';
 
 /** Number of such clients that the summary names. */
 const NAMED_MAX = 3;
+
+/** Time in which agents deliver a change and report that to the leader, in milliseconds. They report once a second. */
+const REPORT_DELAY = 2_000;
 
 /** @typedef {Subscriber & { key: string, labels: string[] }} ClientRow */
 
@@ -94,16 +98,40 @@ function isBehind({ State }) {
 }
 
 /**
- * Says how many clients have their release, and names the first that do not.
+ * Prepares the line that says how many clients have their release, and names the first that do not.
  *
  * @param {import('../file.js').FileContext} context
+ * @returns {(file: AppFile) => Child}
  */
 export function deliverySummary({ page, subscribers }) {
-  const { data: all = [], headers } = subscribers().answer ?? {};
-  const behind = all.filter(isBehind);
-  const names = behind.slice(0, NAMED_MAX).map(clientName).join(', ') + (behind.length > NAMED_MAX ? ', …' : '');
-  return all.length > 0 && h('p.about', { key: 'delivery' },
-    say.delivered(all.length - behind.length, all.length),
-    behind.length > 0 && [' · ', h('a', { href: page.linkTo({ part: 'clients', rule: BEHIND, q: '', sort: '', release: '' }) }, say.lacking, ' ', names)],
-    headers?.get('x-muster-complete') === 'false' && page.state('part') !== 'clients' && [' · ', say.incomplete]);
+  /** The release and the rules that the page has last shown. */
+  let delivered = '';
+  /** Lists from before this time cannot show who has got the last change. */
+  let reportedAt = 0;
+
+  /** @param {AppFile} file */
+  function follow({ Release, Rules }) {
+    const now = JSON.stringify([Release, Rules]);
+    if (delivered !== '' && delivered !== now) {
+      reportedAt = Date.now() + REPORT_DELAY;
+      sleep(REPORT_DELAY, page.signal).then(() => subscribers().refresh());
+    }
+    delivered = now;
+  }
+
+  return (file) => {
+    follow(file);
+    const { answer } = subscribers();
+    if (!answer?.data.length) return '';
+
+    const { data: all, headers, time } = answer;
+    if (time.getTime() < reportedAt) return h('p.about', { key: 'delivery' }, say.awaitsReports);
+
+    const behind = all.filter(isBehind);
+    const names = behind.slice(0, NAMED_MAX).map(clientName).join(', ') + (behind.length > NAMED_MAX ? ', …' : '');
+    return h('p.about', { key: 'delivery' },
+      say.delivered(all.length - behind.length, all.length),
+      behind.length > 0 && [' · ', h('a', { href: page.linkTo({ part: 'clients', rule: BEHIND, q: '', sort: '', release: '' }) }, say.lacking, ' ', names)],
+      headers.get('x-muster-complete') === 'false' && page.state('part') !== 'clients' && [' · ', say.incomplete]);
+  };
 }

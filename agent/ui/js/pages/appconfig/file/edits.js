@@ -119,7 +119,9 @@ function askAbout(page, { mine, theirs, author = '', format }) {
   const difference = differenceView();
   const bytes = bytesOf(mine.content);
   const title = theirs.revision > 0 ? say.theirDraft : say.release(theirs.base);
-  const [original, ours, other] = [mine.original, mine.content.text, theirs.content.text];
+  const { original } = mine;
+  const ours = mine.content.text;
+  const other = theirs.content.text;
   const text = original === undefined || ours === undefined || other === undefined ? undefined : merged(original, ours, other);
   const both = { ...theirs.content, text, isSecret: Boolean(mine.content.isSecret || theirs.content.isSecret) };
 

@@ -126,7 +126,9 @@ function ruleParts(context, file, first) {
   let typed;
   let conditions = first.Match.map((known, id) => ({ id, known }));
   let lastId = conditions.length;
-  let [shownMatch, hasOwnConditions, hasProblems] = [first.Match, false, false];
+  let shownMatch = first.Match;
+  let hasOwnConditions = false;
+  let hasProblems = false;
 
   /** @param {number} id of the condition */
   const pickButton = (id) => h('button.quiet.link', {
@@ -139,7 +141,8 @@ function ruleParts(context, file, first) {
 
   /** @param {typeof conditions} next */
   function setConditions(next) {
-    [conditions, hasOwnConditions] = [next, true];
+    conditions = next;
+    hasOwnConditions = true;
   }
 
   /**
@@ -164,7 +167,11 @@ function ruleParts(context, file, first) {
      * @param {EditedRule} known
      */
     fields(form, known) {
-      if (known.Match !== shownMatch && !hasOwnConditions) [shownMatch, conditions] = [known.Match, known.Match.map((one) => ({ id: lastId += 1, known: one }))];
+      if (known.Match !== shownMatch && !hasOwnConditions) {
+        shownMatch = known.Match;
+        conditions = known.Match.map((one) => ({ id: lastId += 1, known: one }));
+      }
+
       const content = typed ?? known.content;
       return [
         h('div.conditions',
