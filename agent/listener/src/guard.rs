@@ -6,7 +6,7 @@ use std::io;
 use std::mem::MaybeUninit;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ const CLOSED_GRACE: Duration = Duration::from_secs(1);
 
 /// Size of the buffer in which [`GuardedStream::poll_peek`] receives the beginning of a request, in
 /// bytes. Most requests are smaller.
-const PEEK_BYTES: usize = 4_096;
+pub(crate) const PEEK_BYTES: usize = 4_096;
 
 /// The current activity of a connection.
 #[derive(Debug, Default)]
@@ -42,8 +42,6 @@ pub struct ConnectionActivity {
     busy: AtomicUsize,
     /// Number of all requests since the connection was opened.
     begun: AtomicUsize,
-    /// Whether something was written that is not flushed yet.
-    writing: AtomicBool,
 }
 
 impl ConnectionActivity {
@@ -63,12 +61,6 @@ impl ConnectionActivity {
     #[inline]
     fn begun(&self) -> usize {
         self.begun.load(Ordering::Relaxed)
-    }
-
-    /// Whether hyper may still have bytes to write. It flushes the stream when it has none left.
-    #[inline]
-    pub fn is_writing(&self) -> bool {
-        self.writing.load(Ordering::Relaxed)
     }
 }
 
@@ -164,7 +156,7 @@ impl<S> GuardedStream<S> {
     }
 
     /// Puts back bytes that were read too early. The next reads return them again.
-    pub fn put_back(&mut self, unread: &[u8]) {
+    fn put_back(&mut self, unread: &[u8]) {
         if !unread.is_empty() {
             self.front = [unread, &self.front[..]].concat().into();
         }
@@ -178,11 +170,6 @@ impl<S> GuardedStream<S> {
     /// Replaces [`GuardedStream::received`] by what `rewrite` makes of it.
     pub fn rewrite_received(&mut self, rewrite: impl FnOnce(Bytes) -> Bytes) {
         self.front = rewrite(std::mem::take(&mut self.front));
-    }
-
-    /// Removes the first bytes of [`GuardedStream::received`].
-    pub fn skip(&mut self, length: usize) {
-        drop(self.front.split_to(length));
     }
 
     /// Moves the first bytes of [`GuardedStream::received`] to `buf`, which must have room for them.
@@ -289,7 +276,6 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.activity.writing.store(true, Ordering::Relaxed);
         let written = Pin::new(&mut self.inner).poll_write(cx, buf);
         self.watch_write(cx, written)
     }
@@ -299,7 +285,6 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.activity.writing.store(true, Ordering::Relaxed);
         let written = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
         self.watch_write(cx, written)
     }
@@ -310,9 +295,6 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.inner).poll_flush(cx);
-        if flushed.is_ready() {
-            self.activity.writing.store(false, Ordering::Relaxed);
-        }
         self.watch_write(cx, flushed)
     }
 

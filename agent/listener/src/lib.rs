@@ -9,6 +9,7 @@
 //! | `listener` | binds TCP ports and Unix sockets |
 //! | `accept` | the accept loop: applies the limit of connections, and starts a task for each |
 //! | `https` | the TLS handshake |
+//! | `http_start` | tells HTTP/1 from HTTP/2; the settings of hyper that all ports share |
 //! | `guard` | closes slow or idle connections |
 //! | `closing` | closes connections that are not served, so that the client can read why |
 //! | `host_rule`, `hosts_file` | the names that a request may have in its header `Host` |
@@ -18,12 +19,14 @@ mod closing;
 mod guard;
 mod host_rule;
 mod hosts_file;
+mod http_start;
 mod https;
 mod listener;
 
 pub use self::accept::{ConnectionServer, OPEN_FILES, accept};
 pub use self::guard::{ConnectionActivity, GuardedStream, HEAD, RequestGuard};
 pub use self::host_rule::{HostRule, UnknownHost};
+pub use self::http_start::{HTTP2_PREFACE, first_bytes, http1_builder};
 pub use self::https::{HttpsAcceptor, HttpsTls};
 pub use self::listener::{
     AcceptedConnection, BindError, HttpListen, Listener, SocketFile, foreign_address, with_ipv6,

@@ -6,17 +6,13 @@ use bytes::Bytes;
 use http::HeaderMap;
 
 use super::api::appconfig::client;
-use super::connection::compare_with_hyper;
 use super::request::params::QueryParams;
 use super::request::{namespace, options, path};
 
-/// Checks the functions that decode and clean a raw path. Also compares both parsers of requests,
-/// with the bytes as the target, and as the headers and the body.
+/// Checks the functions that decode and clean a raw path.
 pub fn path(bytes: &[u8]) {
     let escaped = path::escape_first_line([b"GET ", bytes, b" HTTP/1.1\n"].concat().into());
     assert!(escaped.iter().filter(|byte| **byte == b'\n').count() >= 1, "no line is joined");
-    compare_with_hyper(&[&escaped[..], b"Host: x\r\n\r\n"].concat());
-    compare_with_hyper(&[b"PUT / HTTP/1.1\r\n", bytes].concat());
 
     let Ok(raw) = std::str::from_utf8(bytes) else { return };
     let Some(decoded) = path::decode(raw) else {

@@ -104,7 +104,6 @@ fn keys_with_configuration_outlast_the_servers_but_locks_do_not() {
     let address = agents.client.address();
     for (prefix, secret) in [("config/", &*secret), ("config/app/", ""), ("config/app/", ROOT)] {
         let head = format!("GET /v1/kv/{prefix}?recurse&token={secret} HTTP/1.1\r\nHost: a\r\n");
-        // With this header, hyper handles the request.
         for more in ["", "Connection: close\r\n"] {
             let response = exchange(&address, format!("{head}{more}\r\n").as_bytes(), PATIENCE);
             assert_eq!(response, Ok(Vec::new()), "{head}{more}");

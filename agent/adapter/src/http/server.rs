@@ -7,18 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use http::header::CONNECTION;
 use http::{HeaderValue, StatusCode};
 use hyper::body::Incoming;
-use hyper::server::conn::{http1, http2};
+use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use listener::{ConnectionActivity, GuardedStream, HEAD, UnknownHost};
+use listener::{ConnectionActivity, GuardedStream, HTTP2_PREFACE, UnknownHost};
 use model::backend::BoxFuture;
 use rt::MemoryGauge;
-use tokio::io::AsyncReadExt as _;
 use tokio::time::timeout;
 use tower::{Service as _, ServiceBuilder};
 
@@ -27,9 +25,6 @@ use super::router::routed;
 use super::{HttpProtocol, HttpRequest, HttpResponse, layers, text};
 use crate::grpc::is_grpc;
 use crate::{AdapterContext, ClientConnection, ClientStream, ConnectionHandler};
-
-/// The first bytes of an HTTP/2 connection (RFC 9113 §3.4).
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Maximum size of the request line and the headers together, in bytes.
 const HEAD_BYTES_MAX: u32 = 64 << 10;
@@ -93,10 +88,10 @@ impl ConnectionHandler for HttpServer {
             let front = tokio::select! {
                 biased;
                 () = connection.closing() => return,
-                front = timeout(HEAD, first_bytes(&mut stream)) => front,
+                front = listener::first_bytes(&mut stream) => front,
             };
-            let Ok(Some(front)) = front else { return };
-            let is_http2 = front.starts_with(PREFACE);
+            let Some(front) = front else { return };
+            let is_http2 = front.starts_with(HTTP2_PREFACE);
             let memory = MemoryGauge::new("connections");
             memory.set(if is_http2 { HTTP2_BYTES } else { HTTP1_BYTES });
 
@@ -189,11 +184,7 @@ impl HttpServer {
     ) -> hyper::Result<()> {
         let (activity, own) = (stream.activity(), Arc::clone(&connection));
         let service = service_fn(move |request| self.answer(request, &own, Some(&activity)));
-        let served = http1::Builder::new()
-            // `GuardedStream` has this limit.
-            .header_read_timeout(None)
-            .max_buf_size(HEAD_BYTES_MAX as usize)
-            .title_case_headers(true)
+        let served = listener::http1_builder(HEAD_BYTES_MAX as usize)
             .serve_connection(TokioIo::new(stream), service);
         let mut served = pin!(served);
         tokio::select! {
@@ -242,13 +233,4 @@ impl HttpServer {
         served.as_mut().graceful_shutdown();
         timeout(CLOSE_GRACE, task.run(served)).await.unwrap_or(Ok(()))
     }
-}
-
-/// Reads until it is clear whether the client uses HTTP/2. Returns `None` if it disconnects.
-async fn first_bytes(stream: &mut Box<dyn ClientStream>) -> Option<Bytes> {
-    let mut front = BytesMut::with_capacity(PREFACE.len());
-    while front.len() < PREFACE.len() && PREFACE.starts_with(&front) {
-        stream.read_buf(&mut front).await.ok().filter(|length| *length > 0)?;
-    }
-    Some(front.freeze())
 }

@@ -56,8 +56,15 @@ impl RequestPart {
                 }
                 (Self::FirstLine | Self::Fields { .. }, b'\n')
                 | (Self::ChunkLine { size: 0, .. }, b'\n') => Self::Fields { is_line_empty: true },
-                (part @ Self::FirstLine, _) | (part @ Self::Fields { .. }, b'\r') => part,
-                (Self::Fields { .. }, _) => Self::Fields { is_line_empty: false },
+                (part @ Self::Fields { .. }, b'\r') => part,
+                (Self::FirstLine, _) => {
+                    step = line_length(&bytes[length..]);
+                    Self::FirstLine
+                }
+                (Self::Fields { .. }, _) => {
+                    step = line_length(&bytes[length..]);
+                    Self::Fields { is_line_empty: false }
+                }
                 (Self::ChunkLine { size, .. }, b'\n') => {
                     Self::Data { left: size.saturating_add(2), is_chunk: true }
                 }
@@ -84,4 +91,9 @@ impl RequestPart {
         }
         length
     }
+}
+
+/// Returns the number of bytes before the first line feed, or of all bytes if there is none.
+fn line_length(bytes: &[u8]) -> usize {
+    memchr::memchr(b'\n', bytes).unwrap_or(bytes.len())
 }

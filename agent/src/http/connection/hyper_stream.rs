@@ -15,8 +15,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::framing::RequestPart;
 use crate::http::request::path;
 
-/// Maximum number of bytes of a body that are read at once. The buffer must be zeroed first.
-const READ_MAX: usize = 128 << 10;
+/// Maximum number of bytes that hyper gets at once. One more would fill its buffer of 8 KiB, and
+/// hyper would double the buffer for the life of the connection. Tens of thousands of connections may
+/// wait for a change after they have sent a large value.
+pub(super) const READ_MAX: usize = (8 << 10) - 1;
 
 /// A connection while hyper serves it.
 pub(super) struct StreamInHyper<S> {

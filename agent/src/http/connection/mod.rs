@@ -3,16 +3,11 @@
 //! | module | contents |
 //! |---|---|
 //! | `server` | detects HTTP/2 and serves it with hyper; shuts connections down gracefully |
-//! | `http1` | serves HTTP/1: most requests with `small_messages`, and all others with hyper |
-//! | `small_messages` | parses small requests and encodes the heads of their responses (no I/O) |
-//! | `hyper_stream` | the connection as hyper sees it |
+//! | `http1` | serves HTTP/1 with hyper, and ends waiting requests whose client has gone |
+//! | `hyper_stream` | the connection as hyper sees it: with escaped targets |
 //! | `framing` | finds the first line of each request (no I/O) |
 
 mod framing;
 mod http1;
 mod hyper_stream;
 pub(super) mod server;
-pub(super) mod small_messages;
-
-#[cfg(any(test, fuzzing))]
-pub(super) use self::http1::comparison::compare_with_hyper;

@@ -2,9 +2,8 @@
 //!
 //! An agent may have tens of thousands of waiting blocking reads. So each of them may take only a
 //! few KiB of memory, including its connection. For this reason, a waiting read keeps no headers
-//! that it does not need, and the futures of later steps are boxed. `http1` waits without hyper.
+//! that it does not need, and the futures of later steps are boxed.
 
-use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,7 +11,6 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::handler::Handler;
-use bytes::{Bytes, BytesMut};
 use cluster::STREAMS_MAX;
 use futures_util::FutureExt as _;
 use http::{Method, Request};
@@ -20,9 +18,9 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use listener::{ConnectionActivity, ConnectionServer, GuardedStream, HEAD};
+use listener::{ConnectionActivity, ConnectionServer, GuardedStream};
 use rt::{ConnectionPermit, Tasks};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 
 use super::http1;
@@ -108,10 +106,10 @@ async fn serve<S>(
     let first = tokio::select! {
         biased;
         () = stop.cancelled() => return,
-        first = Box::pin(tokio::time::timeout(HEAD, preface(&mut stream))) => first,
+        first = Box::pin(listener::first_bytes(&mut stream)) => first,
     };
-    let Ok(Ok(front)) = first else { return };
-    let two = front.starts_with(b"PRI");
+    let Some(front) = first else { return };
+    let is_http2 = front.starts_with(listener::HTTP2_PREFACE);
     let activity = Arc::new(ConnectionActivity::default());
     let stream = GuardedStream::new(stream, front, Arc::clone(&activity));
     let answer = move |request: Request<Body>| {
@@ -120,7 +118,7 @@ async fn serve<S>(
         Handler::<(), ()>::call(handler.clone(), request, ())
             .map(move |response| response.map(|body| busy.until_sent(body)))
     };
-    if two {
+    if is_http2 {
         let service = service_fn(move |request: Request<Incoming>| {
             let is_head = *request.method() == Method::HEAD;
             answer(request.map(Body::new))
@@ -137,18 +135,6 @@ async fn serve<S>(
     } else {
         http1::serve(Box::new(stream), answer, head_bytes_max, &stop).await;
     }
-}
-
-/// Reads the first three bytes of a connection. They distinguish the HTTP/2 preface from the start
-/// of any HTTP/1 request.
-async fn preface<S: AsyncRead + Unpin>(stream: &mut S) -> io::Result<Bytes> {
-    let mut front = BytesMut::with_capacity(4096);
-    while front.len() < 3 {
-        if stream.read_buf(&mut front).await? == 0 {
-            break;
-        }
-    }
-    Ok(front.freeze())
 }
 
 /// Runs an HTTP/2 connection to its end. When the agent stops, running requests get [`STOP_GRACE`]

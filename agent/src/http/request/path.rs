@@ -44,9 +44,8 @@ pub(crate) fn unescape_into(out: &mut Vec<u8>, raw: &[u8], plus: bool) -> Option
 /// `front` must begin with a request, or within its first line. Otherwise, bytes of a body could be
 /// mistaken for a request line.
 pub(crate) fn escape_first_line(front: Bytes) -> Bytes {
-    const REFUSED: &[u8] = b"\"#<>\\^`{|}";
-    let refused = |byte: &u8| REFUSED.contains(byte) || !byte.is_ascii();
-    let end = front.iter().position(|byte| *byte == b'\n').unwrap_or(front.len());
+    let refused = |byte: &u8| matches!(byte, b'"' | b'#' | b'<' | b'>' | b'\\' | b'^' | b'`' | b'{'..=b'}' | 0x80..);
+    let end = memchr::memchr(b'\n', &front).unwrap_or(front.len());
     let (line, rest) = front.split_at(end);
     if !line.iter().any(refused) {
         return front;

@@ -105,7 +105,6 @@ async fn waiters_leave_connections_for_other_requests() {
 
 #[tokio::test]
 async fn disconnect_cancels_a_blocking_read() {
-    // The second request stays with hyper while it waits.
     for header in ["", "Connection: close\r\n"] {
         let server = open(|_| reply(Body::Nodes(vec![]))).await;
         let mut stream = TcpStream::connect(server.address).await.expect("listening");

@@ -1,13 +1,13 @@
-//! Sends random requests with and without hyper, and compares what the handler gets with what was
-//! sent.
+//! Sends random requests, and compares what the handler gets with what was sent.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use http_body_util::BodyExt as _;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use tokio::io::AsyncReadExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 use crate::http::request::path;
@@ -56,7 +56,7 @@ async fn meaning(request: Request<Body>) -> Meaning {
 
 /// Sends the bytes in pieces of this size, and closes the sending side. Returns the requests that
 /// the handler has completed, and the number of responses.
-async fn exchange(sent: &str, piece: usize, only_hyper: bool) -> (Vec<Meaning>, usize) {
+async fn exchange(sent: &str, piece: usize) -> (Vec<Meaning>, usize) {
     let (server, client) = tokio::io::duplex(piece);
     let stream = Box::new(GuardedStream::new(server, Bytes::new(), Arc::default()));
     let (stopping, handled) = (AtomicBool::new(false), Mutex::new(Vec::new()));
@@ -73,17 +73,8 @@ async fn exchange(sent: &str, piece: usize, only_hyper: bool) -> (Vec<Meaning>, 
             Response::new(Body::empty())
         })
     };
-    let serving = async {
-        if !only_hyper {
-            return serve_requests(stream, answer, 8_192, &stopping).await.expect("no error");
-        }
-        let mut next = (stream, None);
-        while let Some(waiting) =
-            serve_with_hyper(next.0, next.1, &answer, 8_192, &stopping).await.expect("no error")
-        {
-            next = (waiting.stream, Some(waiting.answering.await));
-        }
-    };
+    let serving =
+        async { serve_requests(stream, &answer, 8_192, &stopping).await.expect("no error") };
     let (mut reader, mut writer) = tokio::io::split(client);
     let sending = async {
         writer.write_all(sent.as_bytes()).await.expect("sent");
@@ -97,16 +88,14 @@ async fn exchange(sent: &str, piece: usize, only_hyper: bool) -> (Vec<Meaning>, 
 
 proptest! {
     #[test]
-    fn all_requests_are_answered_and_mean_the_same_with_and_without_hyper(
+    fn all_requests_are_answered_and_arrive_as_they_were_sent(
         requests in vec(request(), 1..5),
         piece in prop_oneof![1_usize..80, Just(8_192)],
     ) {
         let (texts, meanings): (Vec<String>, Vec<Meaning>) = requests.into_iter().unzip();
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
-        for only_hyper in [false, true] {
-            let found = runtime.block_on(exchange(&texts.concat(), piece, only_hyper));
-            prop_assert_eq!(found, (meanings.clone(), texts.len()), "only hyper: {}", only_hyper);
-        }
+        let found = runtime.block_on(exchange(&texts.concat(), piece));
+        prop_assert_eq!(found, (meanings, texts.len()));
     }
 }
