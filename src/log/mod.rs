@@ -129,10 +129,9 @@ fn filter(level: &str) -> EnvFilter {
     // openraft logs each lost vote and each unreachable peer as an error. Disable openraft's log,
     // because our own code logs these events once.
     let _ = write!(directives, ",openraft={}", if level == "trace" { "debug" } else { "off" });
-    // hickory-server logs a warning for each mistake of a client that uses DNS over TLS. Hide these
-    // warnings.
+    // hickory logs a warning for each mistake of a client of DNS. Hide these warnings.
     if quiet == "warn" {
-        directives.push_str(",hickory_server=error,hickory_net=error");
+        directives.push_str(",hickory_=error");
     }
     EnvFilter::builder().with_default_directive(LevelFilter::INFO.into()).parse_lossy(directives)
 }

@@ -153,7 +153,7 @@ impl Feed {
 fn directives(level: Option<Level>) -> EnvFilter {
     let Some(level) = level else { return EnvFilter::new("off") };
     let own = CRATES.map(|name| format!(",{name}={level}")).concat();
-    EnvFilter::new(format!("warn,openraft=off,hickory_server=error,hickory_net=error{own}"))
+    EnvFilter::new(format!("warn,openraft=off,hickory_=error{own}"))
 }
 
 /// The receiving side of a client. Dropping it removes the client.

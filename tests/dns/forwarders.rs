@@ -157,10 +157,12 @@ fn queries_of_other_resolvers_are_answered() {
         let found = short(&ip, &["+tcp", "web.service.consul"]).len();
         if found == 100 { Ok(()) } else { Err(found.to_string()) }
     });
-    // Clients that validate signatures set the DO bit. A server without DNSSEC ignores it.
+    // Clients that validate signatures set the DO bit. The response repeats it.
     let signed = dig(&ip, &["+dnssec", "+bufsize=4096", "+ignore", "web.service.consul"]);
     assert!(signed.contains("ANSWER: 100,"), "{signed}");
-    assert!(signed.contains("; EDNS: version: 0, flags:; udp: 4096"), "{signed}");
+    assert!(signed.contains("; EDNS: version: 0, flags: do; udp: 4096"), "{signed}");
+    let newer = dig(&ip, &["+edns=1", "+noednsnegotiation", "web.service.consul"]);
+    assert!(newer.contains("status: BADVERS") && newer.contains("EDNS: version: 0"), "{newer}");
     // Some resolvers write random letters of a name in upper case, which makes it harder to forge
     // an answer. The answer must contain the name in the same spelling.
     let mixed = dig(&ip, &["+norecurse", "wEb7.nOdE.CONSul"]);

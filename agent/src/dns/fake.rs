@@ -230,6 +230,10 @@ impl TestClient {
                 write::header_only(&mut out, id, flags, rcode);
                 return Some(out);
             }
+            ScreenedPacket::UnknownVersion(query) => {
+                write::bad_version(&mut out, &query);
+                return Some(out);
+            }
             ScreenedPacket::Query(query) => query,
         };
         let settings = AnswerSettings::new(&self.zone, &self.dns).expect("good domains");

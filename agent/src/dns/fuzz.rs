@@ -69,13 +69,11 @@ pub fn packet(bytes: &[u8]) {
     };
     assert_eq!(answer.get(..2), packet.get(..2), "the id is repeated");
     let is_readable = Message::from_vec(&answer).is_ok();
-    let ScreenedPacket::Query(query) = screened else {
+    let (ScreenedPacket::Query(query) | ScreenedPacket::UnknownVersion(query)) = screened else {
         assert!(is_readable && answer.len() == HEADER, "a refusal is a header: {answer:?}");
         return;
     };
-    // Like Consul, the answer repeats a subnet of the family 0, which hickory cannot read.
-    let lacks_family = query.edns.and_then(|edns| edns.subnet).is_some_and(|it| it.family == 0);
-    assert!(is_readable || lacks_family, "the answer is readable: {answer:?}");
+    assert!(is_readable, "the answer is readable: {answer:?}");
     assert_eq!(answer.get(HEADER..HEADER + query.name.len()), Some(query.name));
     let most = match client.transport {
         DnsTransport::Tcp => usize::from(u16::MAX),

@@ -133,6 +133,10 @@ impl DnsResponder {
                 write::header_only(out, id, flags, rcode);
                 return AnswerOutcome::Written;
             }
+            ScreenedPacket::UnknownVersion(query) => {
+                write::bad_version(out, &query);
+                return AnswerOutcome::Written;
+            }
             ScreenedPacket::Query(query) => query,
         };
         let began = self.clock.now();

@@ -61,7 +61,7 @@ pub(crate) fn resolve(
     row_cache: &mut RowCache,
     seed: u64,
 ) -> DnsResponse {
-    let subnet = query.edns.and_then(|edns| edns.subnet?.first_address());
+    let subnet = query.edns.and_then(|edns| edns.subnet).map(|subnet| subnet.addr());
     let mut resolver = DnsResolver {
         client: subnet.unwrap_or(client),
         settings,

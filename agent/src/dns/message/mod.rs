@@ -1,6 +1,6 @@
 //! The format of DNS messages (no I/O).
 //!
-//! `query` validates and parses a packet. `render` encodes the `record`s of an answer for one
+//! `query` parses a packet with hickory. `render` encodes the `record`s of an answer for one
 //! query: their order, limits, the `spelling` of names, and the size of the message. `write`
 //! produces the bytes.
 

@@ -1,6 +1,10 @@
-//! Validates and parses queries.
+//! Parses queries with hickory, and decides which of them are answered.
 
 use std::net::IpAddr;
+
+use hickory_proto::op::{self, Header, HeaderCounts, Message, MessageType, OpCode, Query};
+use hickory_proto::rr::rdata::opt::{ClientSubnet, EdnsCode, EdnsOption};
+use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
 
 /// Length of a message header, in bytes.
 pub(crate) const HEADER: usize = 12;
@@ -65,38 +69,33 @@ pub(crate) struct DnsQuery<'a> {
     pub(crate) name: &'a [u8],
     pub(crate) kind: u16,
     pub(crate) class: u16,
-    pub(crate) edns: Option<Edns<'a>>,
+    pub(crate) edns: Option<Edns>,
 }
 
 /// Contents of the client's OPT record (RFC 6891).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Edns<'a> {
-    /// Largest UDP message that the client claims to accept. Can be any value.
+pub(crate) struct Edns {
+    /// Largest UDP message that the client claims to accept, in bytes. It is at least 512.
     pub(crate) size: u16,
-    /// Client subnet option (RFC 7871), if it is well-formed.
-    pub(crate) subnet: Option<ClientSubnet<'a>>,
+    /// Version of EDNS. Only 0 is defined.
+    version: u8,
+    /// The DO bit, which the response repeats (RFC 3225 §3).
+    pub(crate) dnssec_ok: bool,
+    /// Client subnet option (RFC 7871), which the response repeats.
+    pub(crate) subnet: Option<ClientSubnet>,
 }
 
-/// A client subnet option. The answer repeats it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ClientSubnet<'a> {
-    pub(crate) family: u16,
-    pub(crate) source_prefix: u8,
-    pub(crate) address: &'a [u8],
-}
-
-impl ClientSubnet<'_> {
-    /// Returns the first address of the subnet. `None` if its family is unknown.
-    pub(crate) fn first_address(&self) -> Option<IpAddr> {
-        fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
-            let mut octets = [0; N];
-            octets.iter_mut().zip(bytes).for_each(|(octet, byte)| *octet = *byte);
-            octets
-        }
-        match self.family {
-            1 => Some(IpAddr::from(padded::<4>(self.address))),
-            2 => Some(IpAddr::from(padded::<16>(self.address))),
+impl From<op::Edns> for Edns {
+    fn from(edns: op::Edns) -> Self {
+        let subnet = match edns.option(EdnsCode::Subnet) {
+            Some(EdnsOption::Subnet(subnet)) => Some(*subnet),
             _ => None,
+        };
+        Self {
+            size: edns.max_payload(),
+            version: edns.version(),
+            dnssec_ok: edns.flags().dnssec_ok,
+            subnet,
         }
     }
 }
@@ -108,6 +107,8 @@ pub(crate) enum ScreenedPacket<'a> {
     Silent,
     /// An invalid or unsupported packet. The answer is a header without records.
     Refused { id: u16, flags: [u8; 2], rcode: Rcode },
+    /// A query with an unknown version of EDNS. The answer is BADVERS (RFC 6891 §6.1.3).
+    UnknownVersion(DnsQuery<'a>),
     /// A valid query.
     Query(DnsQuery<'a>),
 }
@@ -115,136 +116,62 @@ pub(crate) enum ScreenedPacket<'a> {
 /// Validates a packet by the rules of miekg/dns, the library that Consul uses (its
 /// `DefaultMsgAcceptFunc`).
 pub(crate) fn screen(packet: &[u8]) -> ScreenedPacket<'_> {
-    let Some(header) = packet.first_chunk::<HEADER>() else { return ScreenedPacket::Silent };
-    let [i0, i1, f0, f1, q0, q1, a0, a1, n0, n1, r0, r1] = *header;
-    let (id, flags) = (u16::from_be_bytes([i0, i1]), [f0, f1]);
-    if f0 & 0x80 != 0 {
+    let mut decoder = BinDecoder::new(packet);
+    let Ok(header) = Header::read(&mut decoder) else { return ScreenedPacket::Silent };
+    if header.message_type == MessageType::Response {
         return ScreenedPacket::Silent;
     }
-    // Opcodes QUERY and NOTIFY.
-    if !matches!((f0 >> 3) & 0xf, 0 | 4) {
+
+    let id = header.id;
+    // The header is complete, so it has these bytes.
+    let flags = [packet[2], packet[3]];
+    if !matches!(header.op_code, OpCode::Query | OpCode::Notify) {
         return ScreenedPacket::Refused { id, flags, rcode: Rcode::NotImp };
     }
-    let malformed = ScreenedPacket::Refused { id, flags, rcode: Rcode::FormErr };
-    let [questions, answers, authorities, additionals] =
-        [[q0, q1], [a0, a1], [n0, n1], [r0, r1]].map(u16::from_be_bytes);
-    if questions != 1 || answers > 1 || authorities > 1 || additionals > 2 {
-        return malformed;
-    }
-    let mut reader = Reader { packet, at: HEADER };
-    let Some((name, kind, class)) = reader.question() else { return malformed };
-    let mut edns = None;
-    for _ in 0..answers + authorities {
-        if reader.record().is_none() {
-            return malformed;
+
+    match read_query(packet, &mut decoder, &header, flags) {
+        None => ScreenedPacket::Refused { id, flags, rcode: Rcode::FormErr },
+        Some(query) if query.edns.is_some_and(|edns| edns.version != 0) => {
+            ScreenedPacket::UnknownVersion(query)
         }
+        Some(query) => ScreenedPacket::Query(query),
     }
-    for _ in 0..additionals {
-        match reader.record() {
-            None => return malformed,
-            Some(record) if record.kind == kind::OPT => {
-                edns = Some(Edns { size: record.class, subnet: subnet(record.data) });
-            }
-            Some(_) => {}
-        }
-    }
-    ScreenedPacket::Query(DnsQuery { id, flags, name, kind, class, edns })
 }
 
-struct RawRecord<'a> {
-    kind: u16,
-    class: u16,
-    data: &'a [u8],
-}
-
-struct Reader<'a> {
+/// Reads the sections that follow the header. Returns `None` if they are malformed. Unlike
+/// [`Message::from_vec`], this checks the counts first, and allocates nothing for a plain question.
+fn read_query<'a>(
     packet: &'a [u8],
-    at: usize,
-}
-
-impl<'a> Reader<'a> {
-    fn take(&mut self, count: usize) -> Option<&'a [u8]> {
-        let end = self.at.checked_add(count)?;
-        let bytes = self.packet.get(self.at..end)?;
-        self.at = end;
-        Some(bytes)
+    decoder: &mut BinDecoder<'a>,
+    header: &Header,
+    flags: [u8; 2],
+) -> Option<DnsQuery<'a>> {
+    let HeaderCounts { queries, answers, authorities, additionals, .. } = header.counts;
+    if queries != 1 || answers > 1 || authorities > 1 || additionals > 2 {
+        return None;
     }
 
-    fn u16(&mut self) -> Option<u16> {
-        self.take(2)?.first_chunk().map(|bytes| u16::from_be_bytes(*bytes))
+    let question = Query::read(decoder).ok()?;
+    // Type and class take four bytes.
+    let name = packet.get(HEADER..decoder.index().checked_sub(4)?)?;
+    // hickory follows a compression pointer even into the header, where no name is.
+    if name.len() != question.name().iter().map(|label| 1 + label.len()).sum::<usize>() + 1 {
+        return None;
     }
 
-    /// Reads name, type and class. A compression pointer is an error here: this is the first name
-    /// of the message, so there is nothing to point to.
-    fn question(&mut self) -> Option<(&'a [u8], u16, u16)> {
-        let start = self.at;
-        loop {
-            match usize::from(*self.take(1)?.first()?) {
-                0 => break,
-                label if label <= LABEL_MAX => self.take(label)?,
-                _ => return None,
-            };
-            if self.at - start >= NAME_MAX {
-                return None;
-            }
-        }
-        let name = self.packet.get(start..self.at)?;
-        Some((name, self.u16()?, self.u16()?))
-    }
+    Message::read_records(decoder, usize::from(answers + authorities), false, header.op_code)
+        .ok()?;
+    let (_, edns, _) =
+        Message::read_records(decoder, usize::from(additionals), true, header.op_code).ok()?;
 
-    fn record(&mut self) -> Option<RawRecord<'a>> {
-        self.skip_name()?;
-        let (kind, class) = (self.u16()?, self.u16()?);
-        let _ttl = self.take(4)?;
-        let length = usize::from(self.u16()?);
-        Some(RawRecord { kind, class, data: self.take(length)? })
-    }
-
-    /// Skips a name whose value is not needed.
-    fn skip_name(&mut self) -> Option<()> {
-        let start = self.at;
-        loop {
-            match usize::from(*self.take(1)?.first()?) {
-                0 => return Some(()),
-                label if label <= LABEL_MAX => self.take(label)?,
-                pointer if pointer >= 0xc0 => {
-                    self.take(1)?;
-                    return Some(());
-                }
-                _ => return None,
-            };
-            if self.at - start >= NAME_MAX {
-                return None;
-            }
-        }
-    }
-}
-
-/// Finds the client subnet option in the data of an OPT record. `None` if it is missing or
-/// malformed.
-fn subnet(options: &[u8]) -> Option<ClientSubnet<'_>> {
-    let mut reader = Reader { packet: options, at: 0 };
-    loop {
-        let (code, length) = (reader.u16()?, reader.u16()?);
-        let data = reader.take(usize::from(length))?;
-        if code != 8 {
-            continue;
-        }
-        let mut option = Reader { packet: data, at: 0 };
-        let family = option.u16()?;
-        let [source_prefix, _scope] = *option.take(2)?.first_chunk()?;
-        let address = data.get(4..)?;
-        let bits = match family {
-            // Older versions of dig send this for a prefix of length 0.
-            0 => 0,
-            1 => 32,
-            2 => 128,
-            _ => return None,
-        };
-        let lengths = usize::from(source_prefix.div_ceil(8))..=usize::from(bits / 8_u8);
-        let fits = lengths.contains(&address.len());
-        return fits.then_some(ClientSubnet { family, source_prefix, address });
-    }
+    Some(DnsQuery {
+        id: header.id,
+        flags,
+        name,
+        kind: question.query_type().into(),
+        class: question.query_class().into(),
+        edns: edns.map(Edns::from),
+    })
 }
 
 /// Parses the name of a reverse lookup: exactly 4 labels and `in-addr.arpa`, or 32 and `ip6.arpa`

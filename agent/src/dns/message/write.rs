@@ -2,7 +2,10 @@
 
 use std::net::IpAddr;
 
-use super::query::{DnsQuery, Edns, HEADER, NAME_MAX, Rcode};
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::rdata::opt::EdnsCode;
+
+use super::query::{DnsQuery, Edns, HEADER, NAME_MAX, Rcode, kind};
 use super::record::{DnsName, DnsRecord, NameSuffix, RecordData};
 use super::spelling::NameSuffixes;
 
@@ -11,6 +14,9 @@ const POINTER_MAX: usize = 0x3fff;
 
 /// Length of a compression pointer, in bytes.
 const POINTER_LEN: usize = 2;
+
+/// The DO bit among the flags of an OPT record (RFC 3225 §3).
+const DNSSEC_OK: u16 = 0x8000;
 
 /// Field values of SOA records.
 #[derive(Debug, Clone, Copy)]
@@ -173,33 +179,39 @@ impl<'a> MessageWriter<'a> {
         }
     }
 
-    /// Writes the OPT record. It repeats the client's message size and subnet. The subnet has scope
-    /// 0 if the answer is valid for all subnets (RFC 6891 §6.1, RFC 7871 §7.2.1).
-    pub(crate) fn opt(&mut self, edns: &Edns<'_>, per_subnet: bool) {
-        self.out.push(0);
-        self.u16(super::query::kind::OPT);
-        self.u16(edns.size);
-        self.u32(0);
-        let length = opt_data_len(edns);
-        self.u16(u16::try_from(length).unwrap_or(u16::MAX));
-        if let Some(subnet) = edns.subnet {
-            self.u16(8);
-            self.u16(u16::try_from(length - 4).unwrap_or(u16::MAX));
-            self.u16(subnet.family);
-            let scope = if per_subnet { subnet.source_prefix } else { 0 };
-            self.out.extend_from_slice(&[subnet.source_prefix, scope]);
-            self.out.extend_from_slice(subnet.address);
-        }
+    /// Writes the OPT record. Its subnet has scope 0 if the answer is valid for all subnets (RFC 7871
+    /// §7.2.1).
+    pub(crate) fn opt(&mut self, edns: &Edns, per_subnet: bool) {
+        opt_start(self.out, edns, ResponseCode::NoError);
+        self.u16(opt_data_len(edns));
+
+        let Some(mut subnet) = edns.subnet else { return };
+        subnet.set_scope_prefix(if per_subnet { subnet.source_prefix() } else { 0 });
+        self.u16(EdnsCode::Subnet.into());
+        self.u16(subnet.len());
+        // hickory can encode each subnet that it has decoded.
+        self.out.extend(Vec::<u8>::try_from(&subnet).unwrap_or_default());
     }
 }
 
-fn opt_data_len(edns: &Edns<'_>) -> usize {
-    edns.subnet.map_or(0, |subnet| 8 + subnet.address.len())
+/// Writes an OPT record of version 0, up to the length of its data. It repeats the client's message
+/// size and DO bit, and has the upper bits of `code` (RFC 6891 §6.1.3).
+fn opt_start(out: &mut Vec<u8>, edns: &Edns, code: ResponseCode) {
+    let flags = if edns.dnssec_ok { DNSSEC_OK } else { 0 };
+    out.push(0);
+    out.extend_from_slice(&kind::OPT.to_be_bytes());
+    out.extend_from_slice(&edns.size.to_be_bytes());
+    out.extend_from_slice(&[code.high(), 0]);
+    out.extend_from_slice(&flags.to_be_bytes());
+}
+
+fn opt_data_len(edns: &Edns) -> u16 {
+    edns.subnet.map_or(0, |subnet| 4 + subnet.len())
 }
 
 /// Returns the length of an OPT record, in bytes.
-pub(crate) fn opt_len(edns: &Edns<'_>) -> usize {
-    11 + opt_data_len(edns)
+pub(crate) fn opt_len(edns: &Edns) -> usize {
+    11 + usize::from(opt_data_len(edns))
 }
 
 /// Returns the length of a record in bytes, with its names uncompressed.
@@ -228,6 +240,24 @@ pub(crate) fn header_only(out: &mut Vec<u8>, id: u16, flags: [u8; 2], rcode: Rco
     out.extend_from_slice(&id.to_be_bytes());
     out.extend_from_slice(&[0x80 | opcode | (flags[0] & 1), (flags[1] & 0x10) | rcode as u8]);
     out.extend_from_slice(&[0; HEADER - 4]);
+}
+
+/// Writes the response BADVERS: the question, and an OPT record with the version that we support.
+pub(crate) fn bad_version(out: &mut Vec<u8>, query: &DnsQuery<'_>) {
+    let counts = [1, 0, 0, u16::from(query.edns.is_some())];
+    out.clear();
+    out.extend_from_slice(&query.id.to_be_bytes());
+    // Set QR; copy opcode, RD and CD from the query. The lower bits of BADVERS are 0.
+    out.extend_from_slice(&[0x80 | (query.flags[0] & 0x79), query.flags[1] & 0x10]);
+    out.extend(counts.into_iter().flat_map(u16::to_be_bytes));
+
+    out.extend_from_slice(query.name);
+    out.extend([query.kind, query.class].into_iter().flat_map(u16::to_be_bytes));
+
+    if let Some(edns) = &query.edns {
+        opt_start(out, edns, ResponseCode::BADVERS);
+        out.extend_from_slice(&[0, 0]);
+    }
 }
 
 /// Offsets of all names in the current message and of their suffixes, for compression. The hash

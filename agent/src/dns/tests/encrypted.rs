@@ -154,6 +154,14 @@ async fn both_protocols_answer_like_plain_dns() {
         let answer = over_https(&client, https, &asked).await;
         assert_eq!(sorted(&answer), plain, "{name} over HTTPS");
     }
+
+    let mut asked = with_edns(question("web.service.consul", RecordType::A), 4_096);
+    asked.edns.as_mut().expect("set above").set_version(1);
+    let plain = sorted(&udp(address, &asked).await);
+    send(&mut stream, &asked).await;
+    assert_eq!(sorted(&receive(&mut stream).await), plain, "BADVERS over TLS");
+    assert_eq!(sorted(&over_https(&client, https, &asked).await), plain, "BADVERS over HTTPS");
+
     drop(stream);
     assert!(tasks.stop_and_wait(LIMIT).await.unfinished.is_empty());
 }

@@ -64,6 +64,9 @@ fn invalid_queries_are_answered_with_a_header_only() {
         odd[12] = byte;
         assert_eq!(screened(&odd), Some((1, 0, 12)));
     }
+    // The pointer leads to a zero in the header, which would be the root.
+    let into_header = [&packet()[..12], &[0xc0, 4, 0, 1, 0, 1]].concat();
+    assert_eq!(screened(&into_header), Some((1, 0, 12)));
 }
 
 #[test]

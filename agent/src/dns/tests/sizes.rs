@@ -1,6 +1,6 @@
 //! Tests of size limits, truncation and EDNS.
 
-use hickory_proto::op::Message;
+use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use hickory_proto::rr::rdata::opt::{ClientSubnet, EdnsCode, EdnsOption};
 use model::rpc::RpcError;
@@ -240,12 +240,13 @@ fn compression_can_be_turned_off() {
 }
 
 #[test]
-fn a_malformed_subnet_is_not_echoed() {
+fn a_malformed_subnet_is_a_format_error() {
     let client = many(2, false);
     // The family, the lengths of prefix and scope, and the address.
     for (option, is_echoed) in [
         (&[0, 1, 17, 0, 198, 18, 128][..], true),
-        (&[0, 0, 0, 0], true),
+        (&[0, 1, 0, 0], true),
+        (&[0, 0, 0, 0], false),
         (&[0, 1, 17, 0, 198, 18], false),
         (&[0, 2, 1, 0], false),
         (&[0, 3, 0, 0], false),
@@ -256,11 +257,14 @@ fn a_malformed_subnet_is_not_echoed() {
         let answer = client.bytes(&asked.to_vec().expect("encoded")).expect("an answer");
         let echo = [&[0, 8, 0, option.len() as u8], option].concat();
         assert_eq!(answer.ends_with(&echo), is_echoed, "{option:?}");
+        // RFC 7871 §7.2.1.
+        let code = Message::from_vec(&answer).expect("readable").metadata.response_code;
+        assert_eq!(code == ResponseCode::FormErr, !is_echoed, "{option:?}");
     }
 }
 
 #[test]
-fn the_opt_record_echoes_size_and_subnet() {
+fn the_opt_record_echoes_size_subnet_and_do_bit() {
     let mut client = many(2, false);
     let mut asked = with_edns(question("web.service.consul", RecordType::A), 12_345);
     let subnet = ClientSubnet::new(ip("198.18.0.0"), 21, 0);
@@ -271,7 +275,7 @@ fn the_opt_record_echoes_size_and_subnet() {
         client.catalog.down = down;
         let answer = client.send(&asked).edns.expect("an OPT record");
         assert_eq!(answer.max_payload(), 12_345);
-        assert!(!answer.flags().dnssec_ok);
+        assert!(answer.flags().dnssec_ok);
         assert_eq!(answer.version(), 0);
         let Some(EdnsOption::Subnet(echoed)) = answer.option(EdnsCode::Subnet) else {
             panic!("no subnet in {answer:?}");
@@ -280,4 +284,25 @@ fn the_opt_record_echoes_size_and_subnet() {
         assert_eq!((echoed.source_prefix(), echoed.scope_prefix()), (21, 0));
     }
     assert!(client.ask("web.service.consul", RecordType::A).edns.is_none());
+
+    let plain = with_edns(question("web.service.consul", RecordType::A), 1_232);
+    assert!(!client.send(&plain).edns.expect("an OPT record").flags().dnssec_ok);
+}
+
+#[test]
+fn unknown_version_of_edns_gets_badvers() {
+    let client = many(2, false);
+    for (name, version) in [("wEb.service.consul", 1), ("example.com", 255)] {
+        let mut asked = with_edns(question(name, RecordType::A), 1_232);
+        asked.edns.as_mut().expect("set above").set_version(version).set_dnssec_ok(true);
+
+        let answer = client.send(&asked);
+        assert_eq!(u16::from(answer.metadata.response_code), u16::from(ResponseCode::BADVERS));
+        assert_eq!(answer.queries, asked.queries);
+        assert!(answer.answers.is_empty() && answer.metadata.recursion_desired);
+
+        let edns = answer.edns.expect("an OPT record");
+        assert_eq!(edns.version(), 0);
+        assert!(edns.flags().dnssec_ok);
+    }
 }
