@@ -184,6 +184,18 @@ fn a_tree_is_exported_and_imported_as_json() {
         format!("\u{feff}{by_hand}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     std::fs::write(&file, wide).expect("written");
     assert_eq!(done(&dev, "import", &[&at_file]), "Imported: app/limit\n");
+    let unmarked: Vec<u8> = by_hand.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for (bytes, cause) in [
+        (
+            &b"[\n{\"key\": \"\xc9\xcc\", \"value\": \"\"}]"[..],
+            "line 2: the byte 0xC9 is not UTF-8; save",
+        ),
+        (&unmarked[..], "UTF-16 without a byte order mark; save"),
+    ] {
+        std::fs::write(&file, bytes).expect("written");
+        let error = refused(&dev, "import", &[&at_file]);
+        assert!(error.contains(cause), "{error}");
+    }
     assert_eq!(refused(&dev, "import", &[]), "Error! Missing DATA argument");
     assert_eq!(refused(&dev, "import", &[""]), "Error! Empty DATA argument");
     let many = refused(&dev, "import", &["a", "b"]);

@@ -73,7 +73,7 @@ pub fn compare(format: AppFormatV1, old: ComparedContent, new: ComparedContent) 
         .unified_diff()
         .header(old.label, new.label)
         .to_string();
-    let (from, to) = (before.encoding, after.encoding);
+    let (from, to) = (before.encoding(), after.encoding());
     if from != to && !old.content.is_empty() && !new.content.is_empty() {
         difference.notes.push(format!("The encoding changed from {from} to {to}."));
     }

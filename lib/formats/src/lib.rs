@@ -33,6 +33,7 @@ mod xml;
 mod yaml;
 
 use model::row::AppFormatV1;
+use model::text::encoding::ZERO_BYTE;
 
 pub use self::difference::{COMPARED_BYTES_MAX, ComparedContent, Difference, KeyChanges, compare};
 pub use self::doubts::doubts;
@@ -66,7 +67,9 @@ pub fn check(format: AppFormatV1, content: &[u8]) -> Vec<Problem> {
         _ => false,
     };
     let mut report = ProblemReport::new(&source.text);
-    if source.check_encoding(allows_latin1, &mut report) {
+    if source::lacks_mark(content) {
+        report.add(0, ZERO_BYTE);
+    } else if source.check_encoding(allows_latin1, &mut report) {
         check_text(&source.text, &mut report);
     }
     report.into_problems()

@@ -3,12 +3,14 @@
 use std::borrow::Cow;
 
 use encoding_rs::Encoding;
-use model::text::encoding;
+use model::text::encoding::{UnicodeText, ZERO_BYTE};
 
 use crate::report::ProblemReport;
 use crate::xml;
 
 const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+const UTF16LE_MARK: &[u8] = b"\xff\xfe";
+const UTF16BE_MARK: &[u8] = b"\xfe\xff";
 const LATIN_1: &str = "Latin-1";
 
 /// Returns a content as text, without a byte order mark. Bytes that are neither UTF-8 nor UTF-16 have
@@ -30,9 +32,18 @@ pub fn is_taken_for_latin1(content: &[u8]) -> bool {
 
 /// Returns the text and the name of its encoding.
 fn decode(content: &[u8]) -> (Cow<'_, str>, &'static str) {
-    if let Ok(text) = encoding::decode(content) {
-        return (text, unicode_name(content));
+    let marked = missing_mark(content).map(|mark| [mark, content].concat());
+    let unicode = match &marked {
+        Some(marked) => {
+            let UnicodeText { text, encoding, has_mark, is_damaged } = UnicodeText::new(marked);
+            UnicodeText { text: Cow::Owned(text.into_owned()), encoding, has_mark, is_damaged }
+        }
+        None => UnicodeText::new(content),
+    };
+    if !unicode.is_damaged {
+        return (unicode.text, unicode.encoding.name());
     }
+
     let unmarked = content.strip_prefix(UTF8_MARK).unwrap_or(content);
     let latin1 = encoding_rs::mem::decode_latin1(unmarked);
     let declared = xml::declared_encoding(&latin1)
@@ -43,6 +54,21 @@ fn decode(content: &[u8]) -> (Cow<'_, str>, &'static str) {
     }
 }
 
+/// Returns the byte order mark that a content in UTF-16 lacks. [`crate::check`] refuses such a content,
+/// but stored releases can have one, and their clients must still get its text.
+fn missing_mark(content: &[u8]) -> Option<&'static [u8]> {
+    match content {
+        [1..=255, 0, ..] => Some(UTF16LE_MARK),
+        [0, 1..=255, ..] => Some(UTF16BE_MARK),
+        _ => None,
+    }
+}
+
+/// Whether a content begins as UTF-16 does, but without a byte order mark.
+pub(crate) fn lacks_mark(content: &[u8]) -> bool {
+    missing_mark(content).is_some()
+}
+
 /// Encodes the changed text of a properties file as the original is encoded. Returns `None` if the
 /// result would be read as another text: only its bytes tell which encoding a file has.
 pub(crate) fn encode_like(text: &str, original: &[u8]) -> Option<Vec<u8>> {
@@ -50,13 +76,13 @@ pub(crate) fn encode_like(text: &str, original: &[u8]) -> Option<Vec<u8>> {
     let is_unicode = encoding.starts_with("UTF");
     let text = if is_unicode { Cow::Borrowed(text) } else { escape_beyond_latin1(text).into() };
 
-    let marks = [UTF8_MARK, b"\xff\xfe", b"\xfe\xff"];
+    let marks = [UTF8_MARK, UTF16LE_MARK, UTF16BE_MARK];
     let has_mark = |mark: &&[u8]| original.starts_with(mark) && (*mark == UTF8_MARK || is_unicode);
     let mut bytes = marks.into_iter().find(has_mark).unwrap_or_default().to_vec();
-    match encoding.split(' ').next() {
-        Some("UTF-8") => bytes.extend(text.as_bytes()),
-        Some("UTF-16LE") => bytes.extend(text.encode_utf16().flat_map(u16::to_le_bytes)),
-        Some("UTF-16BE") => bytes.extend(text.encode_utf16().flat_map(u16::to_be_bytes)),
+    match encoding {
+        "UTF-8" => bytes.extend(text.as_bytes()),
+        "UTF-16LE" => bytes.extend(text.encode_utf16().flat_map(u16::to_le_bytes)),
+        "UTF-16BE" => bytes.extend(text.encode_utf16().flat_map(u16::to_be_bytes)),
         _ => bytes.extend(text.chars().filter_map(|character| u8::try_from(character).ok())),
     }
 
@@ -79,8 +105,10 @@ fn escape_beyond_latin1(text: &str) -> String {
 pub(crate) struct DecodedText<'a> {
     /// The text without a byte order mark. All its lines end with `\n`.
     pub(crate) text: Cow<'a, str>,
-    /// The name of the encoding, for people.
-    pub(crate) encoding: &'static str,
+    /// The name of the encoding.
+    encoding: &'static str,
+    /// Whether the content is Unicode with a byte order mark.
+    has_mark: bool,
     /// The name of the original line ends, for people. A text of one line has none.
     pub(crate) line_ends: Option<&'static str>,
     /// The bytes, if they are not Unicode.
@@ -94,7 +122,13 @@ impl<'a> DecodedText<'a> {
         let undecodable = (!encoding.starts_with("UTF")).then_some(unmarked);
         let line_ends = line_ends_name(&text);
         let text = if text.contains('\r') { Cow::Owned(with_line_feeds(&text)) } else { text };
-        DecodedText { text, encoding, line_ends, undecodable }
+        let has_mark = undecodable.is_none() && Encoding::for_bom(content).is_some();
+        DecodedText { text, encoding, has_mark, line_ends, undecodable }
+    }
+
+    /// Describes the encoding for people.
+    pub(crate) fn encoding(&self) -> String {
+        format!("{}{}", self.encoding, if self.has_mark { " with a byte order mark" } else { "" })
     }
 
     /// Returns whether the content is something that people would not read as text.
@@ -106,7 +140,7 @@ impl<'a> DecodedText<'a> {
     /// Returns whether the text can be parsed. If not, adds the reason to the report.
     pub(crate) fn check_encoding(&self, allows_latin1: bool, report: &mut ProblemReport) -> bool {
         if let Some(offset) = self.text.find('\0') {
-            report.add(offset, "zero byte: the file is binary or damaged; save it as UTF-8");
+            report.add(offset, ZERO_BYTE);
             return false;
         }
         let Some(bytes) = self.undecodable.filter(|_| !allows_latin1) else { return true };
@@ -121,18 +155,6 @@ impl<'a> DecodedText<'a> {
 
 fn with_line_feeds(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
-}
-
-/// Names the encoding of a content that [`encoding::decode`] accepts.
-fn unicode_name(content: &[u8]) -> &'static str {
-    match content {
-        [0xef, 0xbb, 0xbf, ..] => "UTF-8 with a byte order mark",
-        [0xff, 0xfe, ..] => "UTF-16LE with a byte order mark",
-        [0xfe, 0xff, ..] => "UTF-16BE with a byte order mark",
-        [1..=255, 0, ..] => "UTF-16LE",
-        [0, 1..=255, ..] => "UTF-16BE",
-        _ => "UTF-8",
-    }
 }
 
 fn line_ends_name(text: &str) -> Option<&'static str> {

@@ -24,6 +24,18 @@ fn as_people_save(text: &str) -> Vec<Vec<u8>> {
     contents
 }
 
+#[test]
+fn utf16_without_a_mark_is_refused_but_stored_contents_are_still_read() {
+    for content in [&b"a\0=\0\xe9\0"[..], b"\0a\0=\0\xe9"] {
+        let refusal = format!("1:1: {}", model::text::encoding::ZERO_BYTE);
+        assert_eq!(problems(Format::Properties, content), [refusal]);
+
+        assert_eq!(crate::text_of(content), "a=\u{e9}");
+        let (_, properties) = crate::properties::list(content).expect("served");
+        assert_eq!(properties[0].value, "\u{e9}");
+    }
+}
+
 const VALID: &[(Format, &str)] = &[
     (Format::Properties, ""),
     (Format::Properties, "# é\na = 1\na = 2\n\tb:\\u00e9\\\n  c\nflag\n"),

@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek as _, SeekFrom, Write};
 
 use model::api::input::{InputError, ObjectReader};
+use model::text::encoding::{self, UnicodeText};
 use serde::Serialize;
 use serde::ser::{SerializeSeq as _, Serializer as _};
 use serde_json::Value;
@@ -15,7 +16,6 @@ use super::json_list::{self, PORTION_BYTES};
 use super::tree::KeyTree;
 use super::{KvEntry, at_most_one, consul_error, decode_base64, key, verbatim};
 use crate::client::BlockingClient;
-use crate::config_file::text;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::progress::Progress;
 use crate::console::{input, out};
@@ -199,59 +199,68 @@ impl ImportText {
         let mut file = opened.map_err(failed)?;
         let start = rt::os::position(&mut file);
         let beginning = input::beginning(&file, PORTION_BYTES).map_err(failed)?;
+        let is_list = begins_list(&beginning);
+        if beginning.len() == PORTION_BYTES && !is_list {
+            return Err(not_understood(&"it is not a list of keys, as kv export writes it"));
+        }
         if let Ok(start) = start
-            && is_utf8(&beginning)
+            && is_list
+            && !UnicodeText::new(&beginning).has_mark
         {
             return Ok(Self::File(file, start));
         }
-        if beginning.len() == PORTION_BYTES && !begins_list(&beginning) {
-            return Err(not_understood(&"it is not a list of keys, as kv export writes it"));
-        }
+
         let all = beginning.as_slice().chain(file);
-        let mut text = input::read(all, IN_MEMORY_BYTES_MAX).map_err(failed)?;
-        if !is_utf8(&text) {
-            let decoded = text::decode(&text).map_err(|error| not_understood(&error))?;
-            text = decoded.into_owned().into_bytes();
-        }
-        Ok(Self::Text(text))
+        let bytes = input::read(all, IN_MEMORY_BYTES_MAX).map_err(failed)?;
+        let text = encoding::decode(&bytes).map_err(|error| not_understood(&error))?;
+        // The text can be too large for a needless copy.
+        let converted = (text.as_bytes() != bytes).then(|| text.into_owned().into_bytes());
+        Ok(Self::Text(converted.unwrap_or(bytes)))
     }
 
     /// Passes the entries to `each`, one by one.
     fn each(&mut self, each: impl FnMut(ExportedKey) -> CommandResult) -> CommandResult {
         match self {
-            Self::Text(text) => read(&text[..], each),
+            Self::Text(text) => read(&text[..], each, |error| not_understood(&error)),
             Self::File(file, start) => {
                 file.seek(SeekFrom::Start(*start)).map_err(|error| {
                     consul_error(format!("Failed to read the file again: {error}"))
                 })?;
-                read(file, each)
+                read(&*file, each, |error| {
+                    let cause = error.is_syntax().then(|| encoding_error(file, *start)).flatten();
+                    not_understood(&cause.unwrap_or_else(|| error.to_string()))
+                })
             }
         }
     }
 }
 
-/// Checks whether JSON text that begins with these bytes is UTF-8 without a byte order mark.
-/// PowerShell's `>` and some editors write other encodings.
-fn is_utf8(text: &[u8]) -> bool {
-    text.iter().take(2).all(|byte| (1..0x80).contains(byte))
+/// Returns why a file is no text from the position `start` on, if that is so.
+fn encoding_error(mut file: &File, start: u64) -> Option<String> {
+    file.seek(SeekFrom::Start(start)).ok()?;
+    encoding::decode(&input::read(file, IN_MEMORY_BYTES_MAX).ok()?).err()
 }
 
-/// Checks whether text in any of these encodings begins with a JSON list.
+/// Checks whether text in UTF-8 or UTF-16 begins with a JSON list.
 fn begins_list(text: &[u8]) -> bool {
     // Byte order marks consist of bytes outside of ASCII.
     text.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[')
 }
 
 /// Reads a JSON list of entries, and passes each to `each`. Field names may have any case, and `null`
-/// means an empty value. Stops when `each` first fails.
-fn read(text: impl Read, mut each: impl FnMut(ExportedKey) -> CommandResult) -> CommandResult {
+/// means an empty value. Stops when `each` first fails. `malformed` describes an error of the JSON.
+fn read(
+    text: impl Read,
+    mut each: impl FnMut(ExportedKey) -> CommandResult,
+    malformed: impl FnOnce(serde_json::Error) -> Failure,
+) -> CommandResult {
     let mut number = 0;
     let each = |value: Value| {
         number += 1;
         let wrong = |why| not_understood(&format!("entry {number} of the list: {why}"));
         each(entry(&value).map_err(wrong)?)
     };
-    json_list::read(text, each, |error| not_understood(&error))
+    json_list::read(text, each, malformed)
 }
 
 fn not_understood(error: &dyn fmt::Display) -> Failure {
@@ -378,7 +387,7 @@ mod tests {
 
     fn entries(text: &str) -> Result<Vec<ExportedKey>, Failure> {
         let mut entries = Vec::new();
-        read(text.as_bytes(), |entry| {
+        ImportText::Text(text.into()).each(|entry| {
             entries.push(entry);
             Ok(())
         })?;

@@ -249,7 +249,7 @@ pub(super) fn read_template(path: &Path, options: Options) -> Result<Template, S
     let (name, bytes) = (path.display().to_string(), read_bytes(path)?);
     let parsed = match encoding::decode(&bytes) {
         Ok(text) => Template::parse(&name, &text, options),
-        // Zero bytes show that this is damaged UTF-16, and not an encoding such as Latin-1.
+        // Zero bytes show that this is not an encoding such as Latin-1.
         Err(error) if bytes.contains(&0) => return Err(format!("{name}: {error}")),
         Err(_) => Template::parse_bytes(&name, &bytes, options),
     };

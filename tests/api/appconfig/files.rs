@@ -97,7 +97,7 @@ fn contents_come_back_byte_for_byte() {
     for (name, content, content_type) in [
         ("bom.json", b"\xef\xbb\xbf{\"a\":\t1}\r\n".to_vec(), text),
         ("powershell.yml", utf16("\u{feff}a: caf\u{e9}\r\n"), bytes),
-        ("unmarked.toml", utf16("a = 1\r\n"), bytes),
+        ("unmarked.txt", utf16("a = 1\r\n"), bytes),
         ("latin1.properties", b"a=caf\xe9 \\\r\n  b\\u00e9".to_vec(), bytes),
         ("page.html", b"<script>alert(1)</script>".to_vec(), text),
         ("empty", Vec::new(), text),

@@ -2,42 +2,61 @@
 
 use std::borrow::Cow;
 
-/// Decodes a text in UTF-8 or UTF-16, with or without a byte order mark. Windows editors and
-/// PowerShell's `>` write all of these. The text must begin with an ASCII character, as JSON, keys
-/// and tokens do.
+use encoding_rs::{Encoding, UTF_8};
+
+/// The cause and the remedy for a zero byte where text is needed.
+pub const ZERO_BYTE: &str =
+    "zero byte: the file is binary, or UTF-16 without a byte order mark; save it as UTF-8";
+
+/// Bytes that were read as UTF-8, or as the UTF-16 that their byte order mark names.
+#[derive(Debug)]
+pub struct UnicodeText<'a> {
+    /// The text without the mark. U+FFFD stands for undecodable bytes.
+    pub text: Cow<'a, str>,
+    /// UTF-8, UTF-16LE or UTF-16BE.
+    pub encoding: &'static Encoding,
+    /// Whether the bytes begin with a byte order mark.
+    pub has_mark: bool,
+    /// Whether some bytes are undecodable.
+    pub is_damaged: bool,
+}
+
+impl<'a> UnicodeText<'a> {
+    /// Reads any bytes. Most callers need [`decode`], which refuses those that are no text.
+    pub fn new(bytes: &'a [u8]) -> Self {
+        let (text, encoding, is_damaged) = UTF_8.decode(bytes);
+        Self { text, encoding, has_mark: Encoding::for_bom(bytes).is_some(), is_damaged }
+    }
+}
+
+/// Decodes a text in UTF-8, or in UTF-16 with a byte order mark, as Windows editors and PowerShell's
+/// `>` write it. An error names the cause and the remedy.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
-    match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest),
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // Without a byte order mark, the position of the zero byte in the first character shows
-        // whether the text is little-endian or big-endian (RFC 4627 §3).
-        [1..=255, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        [0, 1..=255, ..] => utf16(bytes, u16::from_be_bytes),
-        _ => utf8(bytes),
+    let UnicodeText { text, encoding, is_damaged, .. } = UnicodeText::new(bytes);
+    if is_damaged && encoding != UTF_8 {
+        return Err(
+            "the file is UTF-16 with an incomplete character in it; save it as UTF-8".into()
+        );
     }
+
+    if let Some(at) = text.find('\0') {
+        let line = last_line(&text[..at]);
+        return Err(format!("line {line}: {ZERO_BYTE}"));
+    }
+
+    if is_damaged && let Some(chunk) = bytes.utf8_chunks().next() {
+        let line = last_line(chunk.valid());
+        let byte = chunk.invalid().first().copied().unwrap_or_default();
+        return Err(format!(
+            "line {line}: the byte 0x{byte:02X} is not UTF-8; save the file as UTF-8"
+        ));
+    }
+    Ok(text)
 }
 
-fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, String> {
-    std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|error| {
-        let (before, rest) = bytes.split_at(error.valid_up_to());
-        let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-        let byte = rest.first().copied().unwrap_or_default();
-        format!("line {line}: the byte 0x{byte:02X} is not UTF-8; save the file as UTF-8")
-    })
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'_, str>, String> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text: Result<String, _> =
-        char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect();
-    match text {
-        Ok(text) if rest.is_empty() => Ok(Cow::Owned(text)),
-        _ => {
-            Err("the file is UTF-16 with an incomplete character in it; save it as UTF-8"
-                .to_owned())
-        }
-    }
+/// Returns the number of the line in which a text ends, from 1.
+fn last_line(text: &str) -> usize {
+    1 + text.matches('\n').count()
 }
 
 #[cfg(test)]
@@ -57,8 +76,6 @@ mod tests {
             marked.as_bytes().to_vec(),
             utf16(&marked, u16::to_le_bytes),
             utf16(&marked, u16::to_be_bytes),
-            utf16(text, u16::to_le_bytes),
-            utf16(text, u16::to_be_bytes),
         ] {
             assert_eq!(decode(&bytes).as_deref(), Ok(text), "{bytes:?}");
         }
@@ -73,6 +90,18 @@ mod tests {
         for bytes in [&b"\xff\xfe{"[..], b"\xff\xfe\x00\xd8{\x00"] {
             let error = decode(bytes).expect_err("half a character");
             assert!(error.contains("incomplete character"), "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn zero_bytes_are_refused_with_their_likely_cause() {
+        for (bytes, line) in [
+            (utf16("{}", u16::to_le_bytes), 1),
+            (utf16("caf\u{e9}", u16::to_be_bytes), 1),
+            (utf16("\u{feff}a\nb\0", u16::to_le_bytes), 2),
+            (b"a\nb\nc\0".to_vec(), 3),
+        ] {
+            assert_eq!(decode(&bytes), Err(format!("line {line}: {ZERO_BYTE}")), "{bytes:?}");
         }
     }
 }

@@ -124,12 +124,15 @@ async fn the_first_token_is_created_once() {
     let wrong = format!("Invalid bootstrap reset index (specified 1, reset index: {index})");
     assert_eq!(bootstrap("").await, Err(wrong));
     assert_eq!(stage.consensus.proposed(), proposed, "rejected without a log entry");
-    std::fs::write(&file, format!("{index}\n")).expect("written");
+    std::fs::write(&file, format!("\u{feff}{index}\n")).expect("written");
     let secret = first.secret.0.clone();
     let taken = "Provided token cannot be used because a token with that secret already exists.";
     assert_eq!(bootstrap(&secret).await, Err(taken.to_owned()));
     assert!(!file.exists(), "the file is valid once");
-    std::fs::write(&file, format!("{index}\n")).expect("written");
+    // PowerShell's `>` writes this.
+    let wide = format!("\u{feff}{index}\r\n");
+    let wide: Vec<u8> = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(&file, wide).expect("written");
     let second = bootstrap("").await.expect("created again");
     assert_ne!(second.accessor, first.accessor);
     assert_ne!(bootstrap("").await, Err(late), "there is a new reset index");

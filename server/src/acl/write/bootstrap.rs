@@ -12,6 +12,7 @@ use model::acl::{AclRead, GLOBAL_MANAGEMENT};
 use model::command::AclCommandV1;
 use model::row::{AclTokenV1, SecretV1};
 use model::rpc::RpcError;
+use model::text::encoding::decode;
 use model::{LogIndex, Name};
 
 use super::{AclChange, WriteContext, empty_token, new_secret};
@@ -80,11 +81,11 @@ async fn reset_index(before: LogIndex, context: &WriteContext<'_>) -> Result<Log
 
 /// Reads the file. Deletes it if it contains the index `wanted`.
 fn read_reset(path: PathBuf, wanted: LogIndex) -> Option<LogIndex> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     let read =
-        File::open(&path).and_then(|file| file.take(RESET_BYTES_MAX).read_to_string(&mut text));
+        File::open(&path).and_then(|file| file.take(RESET_BYTES_MAX).read_to_end(&mut bytes));
     let found = match read {
-        Ok(_) => text.trim().parse().ok().map(LogIndex),
+        Ok(_) => decode(&bytes).ok().and_then(|text| text.trim().parse().ok()).map(LogIndex),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
         Err(error) => {
             tracing::warn!(path = %path.display(), %error,

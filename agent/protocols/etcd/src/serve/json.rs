@@ -32,7 +32,8 @@ fn descriptor(type_name: &str) -> MessageDescriptor {
 /// Encodes the JSON objects that follow each other in a body. An empty body is one empty message.
 pub(super) fn decode(type_name: &str, body: &[u8], count_max: usize) -> EtcdResult<Vec<Bytes>> {
     let invalid = |text: String| EtcdError::new(GrpcCode::InvalidArgument, text);
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let text = model::text::encoding::decode(body).map_err(invalid)?;
+    let body = text.as_bytes();
     let mut values = Deserializer::from_slice(body).into_iter::<IgnoredAny>();
     let (mut messages, mut start) = (Vec::new(), 0);
     while let Some(value) = values.next() {
