@@ -10,6 +10,8 @@
 use std::io::{self, Write};
 use std::sync::OnceLock;
 
+use unicode_width::UnicodeWidthStr as _;
+
 use crate::escape;
 use crate::{CommandResult, Failure};
 
@@ -138,7 +140,7 @@ pub fn table_with_gap(rows: &[Vec<String>], gap: usize) -> Vec<String> {
     let mut widths = vec![0; columns];
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(escape::cell(cell).chars().count());
+            *width = (*width).max(escape::cell(cell).width());
         }
     }
     let line = |row: &Vec<String>| {
@@ -146,7 +148,7 @@ pub fn table_with_gap(rows: &[Vec<String>], gap: usize) -> Vec<String> {
         for (cell, width) in row.iter().zip(&widths) {
             let cell = escape::cell(cell);
             line.push_str(&cell);
-            line.extend(std::iter::repeat_n(' ', width + gap - cell.chars().count()));
+            line.extend(std::iter::repeat_n(' ', width + gap - cell.width()));
         }
         line.trim_end().to_owned()
     };
@@ -161,5 +163,12 @@ mod tests {
             .map(|row| row.map(str::to_owned).to_vec());
         let lines = ["Node         Status", "a-long-name  alive", r"a \u{20}b\n  left"];
         assert_eq!(super::table(&rows), lines);
+    }
+
+    #[test]
+    fn wide_and_combining_characters_keep_the_columns() {
+        let rows = [["订单.yml", "1"], ["e\u{301}.yml", "2"], ["order.yml", "3"]]
+            .map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(super::table(&rows), ["订单.yml   1", "e\u{301}.yml      2", "order.yml  3"]);
     }
 }
