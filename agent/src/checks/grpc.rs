@@ -7,6 +7,7 @@ use h2::client::SendRequest;
 use http::{HeaderMap, Request, StatusCode, Uri};
 use model::row::Status;
 use percent_encoding::percent_decode_str;
+use prost::Message as _;
 
 use super::dial::Dialer;
 use super::stream::{self, TlsVerification};
@@ -38,6 +39,18 @@ const CODES: [&str; 17] = [
     "DataLoss",
     "Unauthenticated",
 ];
+
+#[derive(prost::Message)]
+struct HealthCheckRequest {
+    #[prost(string, tag = "1")]
+    service: String,
+}
+
+#[derive(prost::Message)]
+struct HealthCheckResponse {
+    #[prost(uint64, tag = "1")]
+    status: u64,
+}
 
 /// Asks a server for the status of a service. `target` is `host:port`, or `host:port/service`;
 /// without a service, the status is that of the whole server.
@@ -156,28 +169,17 @@ fn failure(code: usize, text: &str) -> String {
     format!("rpc error: code = {name} desc = {text}")
 }
 
-/// Encodes the question for the status of a service: a message whose field 1 is the name.
+/// Encodes the question for the status of a service.
 fn question(service: &str) -> Vec<u8> {
-    let mut message = Vec::new();
-    if !service.is_empty() {
-        message.push((1 << 3) | 2);
-        let mut size = service.len();
-        while size > 0x7f {
-            message.push(u8::try_from(size & 0x7f).unwrap_or_default() | 0x80);
-            size >>= 7;
-        }
-        message.push(u8::try_from(size).unwrap_or_default());
-        message.extend_from_slice(service.as_bytes());
-    }
+    let message = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
     // One byte says whether the message is compressed, and four bytes contain its size.
     let size = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
     [&[0], &size[..], &message].concat()
 }
 
-/// Decodes the response to [`question`]: a message whose field 1 is the number that stands for the
-/// status.
+/// Decodes the response to [`question`]. Returns the number that stands for the status.
 fn serving_status(body: &[u8]) -> Result<u64, &'static str> {
-    let Some((&[compressed, ref size @ ..], mut message)) = body.split_first_chunk::<5>() else {
+    let Some((&[compressed, ref size @ ..], message)) = body.split_first_chunk::<5>() else {
         return Err("the response contains no message");
     };
     if compressed != 0 {
@@ -186,49 +188,9 @@ fn serving_status(body: &[u8]) -> Result<u64, &'static str> {
     if usize::try_from(u32::from_be_bytes(*size)) != Ok(message.len()) {
         return Err("the response has the wrong size");
     }
-    // A field with the value 0 is not sent.
-    let mut status = 0;
-    while !message.is_empty() {
-        let (id, value) = field(&mut message).ok_or("the response cannot be decoded")?;
-        if id == 1 {
-            status = value;
-        }
-    }
-    Ok(status)
-}
 
-/// Removes the first field of a message. Returns its number, and its value if that is a number.
-/// Returns `None` if the field is incomplete (Protocol Buffers documentation, "Encoding").
-fn field(message: &mut &[u8]) -> Option<(u64, u64)> {
-    let tag = number(message)?;
-    let mut value = 0;
-    let skipped = match tag & 7 {
-        0 => {
-            value = number(message)?;
-            0
-        }
-        1 => 8,
-        2 => usize::try_from(number(message)?).ok()?,
-        5 => 4,
-        _ => return None,
-    };
-    *message = message.get(skipped..)?;
-    Some((tag >> 3, value))
-}
-
-/// Removes a number from a message: seven bits in each byte, the lowest first. All bytes but the
-/// last have their highest bit set.
-fn number(message: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let (byte, rest) = message.split_first()?;
-        *message = rest;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some(value);
-        }
-    }
-    None
+    let response = HealthCheckResponse::decode(message);
+    response.map(|it| it.status).map_err(|_| "the response cannot be decoded")
 }
 
 #[cfg(test)]

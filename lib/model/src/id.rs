@@ -5,6 +5,8 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 /// A short shared text, such as the name of a node, service or tag. The state shares one allocation
 /// among equal names.
@@ -50,13 +52,13 @@ macro_rules! uuid_type {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write_uuid(&self.0, f)
+                fmt::Display::fmt(&Uuid::from_bytes(self.0).hyphenated(), f)
             }
         }
 
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write_uuid(&self.0, f)
+                fmt::Display::fmt(&Uuid::from_bytes(self.0).hyphenated(), f)
             }
         }
 
@@ -64,7 +66,9 @@ macro_rules! uuid_type {
             type Err = NotUuid;
 
             fn from_str(text: &str) -> Result<Self, NotUuid> {
-                parse_uuid(text).map(Self)
+                // `Uuid` itself accepts further forms.
+                let id: Hyphenated = text.parse().map_err(|_| NotUuid)?;
+                Ok(Self(id.into_uuid().into_bytes()))
             }
         }
     };
@@ -102,41 +106,6 @@ uuid_type! {
     EventId
 }
 
-/// Writes the text in one piece, which is faster. Responses contain many ids.
-fn write_uuid(bytes: &[u8; 16], f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    const HEX: &[u8; 16] = b"0123456789abcdef";
-    let (mut text, mut at) = ([b'-'; 36], 0);
-    for (i, byte) in bytes.iter().enumerate() {
-        at += usize::from(matches!(i, 4 | 6 | 8 | 10));
-        text[at] = HEX[usize::from(byte >> 4)];
-        text[at + 1] = HEX[usize::from(byte & 15)];
-        at += 2;
-    }
-    f.write_str(std::str::from_utf8(&text).unwrap_or_default())
-}
-
-fn parse_uuid(text: &str) -> Result<[u8; 16], NotUuid> {
-    let text = text.as_bytes();
-    if text.len() != 36 {
-        return Err(NotUuid);
-    }
-    let mut bytes = [0_u8; 16];
-    let mut digits = 0_usize;
-    for (i, c) in text.iter().enumerate() {
-        if matches!(i, 8 | 13 | 18 | 23) {
-            if *c != b'-' {
-                return Err(NotUuid);
-            }
-            continue;
-        }
-        let digit = char::from(*c).to_digit(16).ok_or(NotUuid)? as u8;
-        let byte = bytes.get_mut(digits / 2).ok_or(NotUuid)?;
-        *byte = (*byte << 4) | digit;
-        digits += 1;
-    }
-    Ok(bytes)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -153,6 +122,8 @@ mod tests {
             "",
             "40e4a748-2192-161a-0510-9bf59fe950b",
             "40e4a748-2192-161a-0510-9bf59fe950b5a",
+            "40e4a7482192161a05109bf59fe950b5",
+            "{40e4a748-2192-161a-0510-9bf59fe950b5}",
             "40e4a748x2192-161a-0510-9bf59fe950b5",
             "40e4a748-2192-161a-0510-9bf59fe950bg",
             "40e4a748-2192-161a-0510-9bf59fe950é",

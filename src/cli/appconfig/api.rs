@@ -6,7 +6,8 @@ use std::time::Duration;
 use archives::FileName;
 use model::appconfig::attributes::FileAttributes;
 use model::text::suggest;
-use reqwest::{Method, StatusCode, Url};
+use percent_encoding::percent_decode_str;
+use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -327,6 +328,5 @@ fn all_pages(
 
 /// Decodes the value of a parameter.
 fn unescape(value: &str) -> Option<String> {
-    let url = Url::parse(&format!("value:?value={value}")).ok()?;
-    url.query_pairs().next().map(|(_, value)| value.into_owned())
+    percent_decode_str(value).decode_utf8().ok().map(String::from)
 }

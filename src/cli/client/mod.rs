@@ -26,7 +26,7 @@ mod transaction;
 
 use std::sync::Arc;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use reqwest::Method;
 
 pub use self::blocking::{BlockingClient, BodyReader, run};
@@ -249,9 +249,7 @@ pub fn path(folder: &str, name: &str) -> String {
 
 /// Percent-encodes a query parameter or a path segment.
 pub fn escape(text: &str) -> String {
-    const ESCAPED: &AsciiSet =
-        &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-    utf8_percent_encode(text, ESCAPED).to_string()
+    utf8_percent_encode(text, model::text::percent::RESERVED).to_string()
 }
 
 /// Returns the variable `MUSTER_<name>`, or `CONSUL_<name>` if the first one is not set. An empty

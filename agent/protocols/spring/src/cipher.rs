@@ -85,7 +85,7 @@ impl CipherKey {
                 Some(key.open_in_place(nonce, Aad::from(namespace), &mut sealed).ok()?.to_vec())
             })?
         } else {
-            let mut bytes = unhex(encoded)?;
+            let mut bytes = hex::decode(encoded).ok()?;
             let (start, sealed) = bytes.split_first_chunk_mut::<16>()?;
             if sealed.is_empty() || !sealed.len().is_multiple_of(16) {
                 return None;
@@ -114,12 +114,6 @@ pub(crate) fn without_options(mut text: &str) -> &str {
         }
     }
     text
-}
-
-pub(crate) fn unhex(text: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    pairs.iter().map(|[high, low]| u8::try_from(digit(*high)? * 16 + digit(*low)?).ok()).collect()
 }
 
 #[cfg(test)]

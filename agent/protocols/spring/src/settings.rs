@@ -7,7 +7,7 @@ use std::io::Read as _;
 use adapter::{AdapterSettings, Setting, SettingKind};
 use model::text::encoding;
 
-use crate::cipher::{CipherKey, unhex};
+use crate::cipher::CipherKey;
 
 /// Maximum size of the file with the key, in bytes.
 const KEY_FILE_BYTES_MAX: u64 = 4 << 10;
@@ -68,8 +68,8 @@ impl SpringSettings {
             Some("legacy") => true,
             Some(_) => return Err("spring_config.encrypt_format must be muster or legacy".into()),
         };
-        let salt = unhex(settings.text("encrypt_salt").unwrap_or("deadbeef"))
-            .ok_or("spring_config.encrypt_salt must be pairs of hexadecimal digits")?;
+        let salt = hex::decode(settings.text("encrypt_salt").unwrap_or("deadbeef"))
+            .map_err(|_| "spring_config.encrypt_salt must be pairs of hexadecimal digits")?;
         let overrides = settings.text_map("overrides").into_iter();
         Ok(Self {
             prefix: prefix.filter(|part| !part.is_empty()).map(str::to_owned).collect(),

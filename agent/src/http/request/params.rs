@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use model::text::percent::escape_query;
+
 use super::path::unescape_into;
 
 /// Maximum number of parameters in a query string. A query string with more parameters is rejected,
@@ -153,32 +155,14 @@ impl QueryParams {
             if !out.is_empty() {
                 out.push('&');
             }
-            escape(&mut out, name);
+            out.extend(escape_query(name));
             out.push('=');
             match name {
                 b"token" => out.push_str("hidden"),
-                _ => escape(&mut out, value),
+                _ => out.extend(escape_query(value)),
             }
         }
         out
-    }
-}
-
-/// Escapes like Go's `url.QueryEscape`.
-fn escape(out: &mut String, bytes: &[u8]) {
-    const HEX: &[u8; 16] = b"0123456789ABCDEF";
-    for byte in bytes {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
-                out.push(char::from(*byte));
-            }
-            b' ' => out.push('+'),
-            byte => {
-                out.push('%');
-                out.push(char::from(HEX[usize::from(byte >> 4)]));
-                out.push(char::from(HEX[usize::from(byte & 15)]));
-            }
-        }
     }
 }
 

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use percent_encoding::percent_decode;
 
 /// Decodes the percent escapes of a path; `None` if one is malformed.
 pub(crate) fn decode(raw: &str) -> Option<Cow<'_, [u8]>> {
@@ -22,17 +23,17 @@ pub(crate) fn unescape(raw: &[u8], plus: bool) -> Option<Vec<u8>> {
 
 /// Like [`unescape`], but appends the decoded bytes to `out` and returns their number.
 pub(crate) fn unescape_into(out: &mut Vec<u8>, raw: &[u8], plus: bool) -> Option<usize> {
-    let (before, mut rest) = (out.len(), raw.iter());
-    while let Some(byte) = rest.next() {
-        match byte {
-            b'%' => {
-                let high = hex(*rest.next()?)?;
-                let low = hex(*rest.next()?)?;
-                out.push(high << 4 | low);
-            }
-            b'+' if plus => out.push(b' '),
-            byte => out.push(*byte),
-        }
+    // The library passes a malformed escape on, and Go refuses it.
+    let has_digits =
+        |rest: &[u8]| rest.get(..2).is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit));
+    if !raw.split(|byte| *byte == b'%').skip(1).all(has_digits) {
+        return None;
+    }
+
+    let before = out.len();
+    for (number, word) in raw.split(|byte| plus && *byte == b'+').enumerate() {
+        out.extend((number > 0).then_some(b' '));
+        out.extend(percent_decode(word));
     }
     Some(out.len() - before)
 }
@@ -60,10 +61,6 @@ pub(crate) fn escape_first_line(front: Bytes) -> Bytes {
     }
     out.extend_from_slice(rest);
     out.into()
-}
-
-fn hex(digit: u8) -> Option<u8> {
-    char::from(digit).to_digit(16).map(|value| value as u8)
 }
 
 /// Cleans a path that is still percent-encoded: replaces repeated slashes by one slash, resolves

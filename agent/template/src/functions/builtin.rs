@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use model::api::json::is_printable;
+use model::text::percent;
 
 use super::{Function, FunctionBody, MANY, function};
 use crate::output::OutputBuffer;
@@ -171,9 +172,5 @@ fn escape_js(out: &mut OutputBuffer, text: &[u8]) -> Fallible<()> {
 }
 
 fn escape_query(out: &mut OutputBuffer, text: &[u8]) -> Fallible<()> {
-    text.iter().try_for_each(|byte| match byte {
-        b' ' => out.push("+"),
-        byte if byte.is_ascii_alphanumeric() || b"-_.~".contains(byte) => out.push([*byte]),
-        byte => out.push(format!("%{byte:02X}")),
-    })
+    percent::escape_query(text).try_for_each(|part| out.push(part))
 }

@@ -7,6 +7,7 @@
 //! | [`duration`] | durations in Go's syntax, as clients write them |
 //! | [`date`] | wall-clock time as text |
 //! | [`encoding`] | text files in UTF-8 and UTF-16 |
+//! | [`percent`] | escapes the values of a query, as Go does |
 //! | [`regexp`] | compiles regular expressions of users |
 //! | [`remark`] | messages about the values in a configuration file |
 //! | [`strconv`] | parses numbers and booleans in Go's syntax |
@@ -22,6 +23,7 @@ pub mod encoding;
 pub mod filter;
 pub mod hcl;
 pub mod network;
+pub mod percent;
 pub mod regexp;
 pub mod remark;
 pub mod strconv;
@@ -33,8 +35,7 @@ const QUOTED_CHARS_MAX: usize = 200;
 
 /// Writes bytes as hexadecimal digits in lower case.
 pub fn hex(bytes: &[u8]) -> String {
-    let digit = |half: u8| char::from(b"0123456789abcdef"[usize::from(half)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
+    hex::encode(bytes)
 }
 
 /// Shortens a user's text for a message.
