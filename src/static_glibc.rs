@@ -9,16 +9,18 @@ unsafe extern "C" {
     fn __nss_configure_lookup(database: *const c_char, sources: *const c_char) -> c_int;
 }
 
-/// Looks up names only in `/etc/hosts` and over DNS.
+/// Looks up hosts only in `/etc/hosts` and over DNS, and accounts only in their files.
 ///
 /// `/etc/nsswitch.conf` often names more sources, such as `myhostname` and `resolve` of systemd.
 /// glibc loads them from the system's libraries. If those belong to another version of glibc than the
 /// one in this program, the process crashes.
 pub(crate) fn use_own_sources() {
-    const HOSTS: &CStr = c"hosts";
-    const SOURCES: &CStr = c"files dns";
-    // Ignore the result. The call fails only for an unknown database.
-    // SAFETY: both arguments are constant strings that end with a zero byte. No other thread runs
-    // yet.
-    let _ = unsafe { __nss_configure_lookup(HOSTS.as_ptr(), SOURCES.as_ptr()) };
+    const SOURCES: [(&CStr, &CStr); 3] =
+        [(c"hosts", c"files dns"), (c"passwd", c"files"), (c"group", c"files")];
+    for (database, sources) in SOURCES {
+        // Ignore the result. The call fails only for an unknown database.
+        // SAFETY: both arguments are constant strings that end with a zero byte. No other thread runs
+        // yet.
+        let _ = unsafe { __nss_configure_lookup(database.as_ptr(), sources.as_ptr()) };
+    }
 }

@@ -51,24 +51,11 @@ fn host_rule(tree: &SettingsTree, host_name: &str, domains: [&str; 2]) -> Result
 /// Returns the id of a user or group, given by name or number.
 fn id(tree: &SettingsTree, setting: &str, kind: AccountKind) -> Result<Option<u32>, String> {
     let Some(text) = tree.filled(setting) else { return Ok(None) };
-    let names = os::check_unix_sockets().and_then(|()| os::account_table(kind));
-    let names = names.map_err(|error| format!("{setting}: {error}"))?;
-    if let Ok(id) = text.parse() {
-        return Ok(Some(id));
-    }
-    let table = std::fs::read_to_string(names).unwrap_or_default();
-    let found = named(&table, text);
+    let found = os::check_unix_sockets().and_then(|()| os::account_id(kind, text));
+    let found = found.map_err(|error| format!("{setting}: {error}"))?;
     found
         .map(Some)
-        .ok_or_else(|| format!("{setting} \"{text}\" is neither in {names} nor a number"))
-}
-
-/// Returns the number that belongs to a name in a table such as `/etc/passwd`.
-fn named(table: &str, name: &str) -> Option<u32> {
-    table.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        (fields.next() == Some(name)).then(|| fields.nth(1)?.parse().ok())?
-    })
+        .ok_or_else(|| format!("{setting} \"{text}\" is neither a known name nor a number"))
 }
 
 fn mode(tree: &SettingsTree) -> Result<Option<u32>, String> {
@@ -88,12 +75,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_looked_up_in_tables() {
-        let table = "root:x:0:0:root:/root:/bin/sh\nweb:x:33:\nodd\n";
-        assert_eq!(named(table, "web"), Some(33));
-        assert_eq!(named(table, "root"), Some(0));
-        assert_eq!(named(table, "odd"), None);
-        assert_eq!(named(table, "x"), None);
+    fn accounts_are_given_by_name_or_number() {
+        for (name, id) in [("root", Some(0)), ("4711", Some(4_711)), ("no such name", None)] {
+            assert_eq!(os::account_id(AccountKind::User, name).expect("supported"), id);
+        }
+        assert_eq!(os::account_id(AccountKind::Group, "a\0b").expect("supported"), None);
     }
 
     #[test]

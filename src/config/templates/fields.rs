@@ -194,22 +194,15 @@ fn duration(text: &str) -> Result<Duration, String> {
     if duration > DURATION_MAX { Err("it may be at most 24h".into()) } else { Ok(duration) }
 }
 
-/// Returns the id of a user or group. Names are looked up in `database`. An empty name and -1 mean
-/// none.
+/// Returns the id of a user or group. An empty name and -1 mean none.
 fn account(value: Value, kind: AccountKind) -> Result<Option<u32>, String> {
     let name = whole_number(&value).map_or_else(|| text(value), |id| Ok(id.to_string()))?;
     if matches!(name.as_str(), "" | "-1") {
         return Ok(None);
     }
-    let database = os::account_table(kind).map_err(|error| error.to_string())?;
-    let listed = || {
-        let accounts = std::fs::read_to_string(database).ok()?;
-        let entry = accounts.lines().find(|line| line.split(':').next() == Some(name.as_str()))?;
-        entry.split(':').nth(2)?.parse().ok()
-    };
-    let id = name.parse().ok().or_else(listed);
+    let id = os::account_id(kind, &name).map_err(|error| error.to_string())?;
     id.map(Some).ok_or_else(|| {
-        format!("{database} does not list {:?}; use the numeric id", shortened(&name))
+        format!("the system does not know {:?}; use the numeric id", shortened(&name))
     })
 }
 

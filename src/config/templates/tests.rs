@@ -67,7 +67,7 @@ fn mistakes_in_blocks_name_line_field_and_cause() {
         ),
         ("exec { env { clean = true } }", "exec.env.clean is not a known field"),
         ("wait = \"2s:1s\"", "wait: min must not be longer than max"),
-        ("user = \"no such user\"", "user: /etc/passwd does not list"),
+        ("user = \"no such user\"", "user: the system does not know"),
         ("source = \"/a\"", "exactly one of source and contents"),
         (
             "check_cmd = \"test {{.source}}\"",

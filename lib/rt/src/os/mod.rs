@@ -45,7 +45,7 @@ pub use self::system::local_sockets::{
     UnixStream, check_unix_sockets, connect_docker, connect_unix_datagram, listen_unix,
 };
 pub use self::system::machine::{
-    HOME_VARIABLE, HOSTS_FILE, InterfaceTable, RESOLVER_SOURCE, account_table, host_name,
+    HOME_VARIABLE, HOSTS_FILE, InterfaceTable, RESOLVER_SOURCE, account_id, host_name,
     machine_description, own_account, process_usage, resolver_settings, thread_times,
 };
 pub use self::system::open_files::{open_file_usage, open_files, raise_open_files};

@@ -4,6 +4,8 @@
 use std::time::Duration;
 use std::{fs, io};
 
+use nix::unistd::{Group, User};
+
 use crate::os::{AccountKind, MachineDescription, MachineMemory, ProcessUsage, ThreadTimes};
 
 /// The environment variable with the user's home folder.
@@ -33,12 +35,17 @@ pub fn own_account(kind: AccountKind) -> Option<u32> {
     })
 }
 
-/// Returns the path of the table with the names and ids of accounts. Fails if the system has no such
-/// ids.
-pub fn account_table(kind: AccountKind) -> io::Result<&'static str> {
+/// Returns the id of a user or group that is given by name or number, or `None` if there is no such
+/// name. Fails if the system has no such ids.
+pub fn account_id(kind: AccountKind, name: &str) -> io::Result<Option<u32>> {
+    if let Ok(id) = name.parse() {
+        return Ok(Some(id));
+    }
+
+    // C libraries report a missing name or table with various errors; see getpwnam(3).
     Ok(match kind {
-        AccountKind::User => "/etc/passwd",
-        AccountKind::Group => "/etc/group",
+        AccountKind::User => User::from_name(name).ok().flatten().map(|user| user.uid.as_raw()),
+        AccountKind::Group => Group::from_name(name).ok().flatten().map(|group| group.gid.as_raw()),
     })
 }
 

@@ -53,7 +53,7 @@ pub fn own_account(_kind: AccountKind) -> Option<u32> {
 }
 
 /// Fails, because accounts have no numbers.
-pub fn account_table(_kind: AccountKind) -> io::Result<&'static str> {
+pub fn account_id(_kind: AccountKind, _name: &str) -> io::Result<Option<u32>> {
     Err(unsupported(NO_ACCOUNT_IDS))
 }
 
