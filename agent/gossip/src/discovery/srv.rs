@@ -1,27 +1,31 @@
 //! Looks up SRV records (RFC 2782), which the system's resolver does not support.
+//!
+//! hickory asks one server for one name. The order of servers and names is ours: hickory asks no other
+//! server after SERVFAIL, and forgets a failure if a later search domain lacks the name.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::rdata::SRV;
-use hickory_proto::rr::{Name, RData, RecordType};
-use rt::os::{self, RESOLVER_SOURCE};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpStream, UdpSocket};
-use tokio::time::timeout;
+use hickory_proto::rr::{Name, RData};
+use hickory_resolver::config::{NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts};
+use hickory_resolver::net::NetError;
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::{Resolver, system_conf};
+use rt::os::RESOLVER_SOURCE;
 
 /// The port of DNS servers.
 pub(crate) const PORT: u16 = 53;
-/// Timeout of one query to a DNS server.
+/// Timeout of one query to a DNS server that an entry names.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// Number of times that each DNS server is queried.
+/// Number of times that such a server is queried.
 const ROUNDS: usize = 2;
-/// Maximum number of DNS servers that are queried, as in the C library.
+/// The limits of the C library for the system's settings; see resolv.conf(5).
 const SERVERS_MAX: usize = 3;
+const ROUNDS_MAX: usize = 5;
+const TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of search domains that are tried. Kubernetes allows as many.
 const DOMAINS_MAX: usize = 32;
-const RESOLV_CONF_MAX: usize = 64 * 1_024;
 
 /// An SRV name to look up.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +42,7 @@ pub(crate) async fn lookup(question: &SrvQuery) -> Result<Vec<(String, u16)>, St
     let name = &question.name;
     let fail = |why: String| format!("cannot look up SRV {name}: {why}");
     let found = match question.server {
-        Some(server) => search(&[server], std::slice::from_ref(name)).await,
+        Some(server) => DnsServers::at(vec![server]).search(std::slice::from_ref(name)).await,
         None => srv_records(name).await,
     };
     // RFC 2782: the root as the target means that the service is not available.
@@ -54,129 +58,104 @@ pub(crate) async fn lookup(question: &SrvQuery) -> Result<Vec<(String, u16)>, St
 /// Returns the records of a name, from the DNS servers and with the search domains of
 /// the system. A name that does not exist has none.
 pub async fn srv_records(name: &str) -> Result<Vec<SRV>, String> {
-    let text = os::resolver_settings().await;
-    let mut text = text.map_err(|cause| format!("cannot read {RESOLVER_SOURCE}: {cause}"))?;
-    text.truncate(RESOLV_CONF_MAX);
-    let text = String::from_utf8_lossy(&text);
-    search(&servers_of(&text), &candidates(name, &text)).await
+    let unreadable = |cause: String| format!("cannot read {RESOLVER_SOURCE}: {cause}");
+    let read = rt::spawn_blocking(|| system_conf::read_system_conf().map_err(|it| it.to_string()));
+    let (config, options) =
+        read.await.map_err(|it| unreadable(it.to_string()))?.map_err(unreadable)?;
+
+    let servers = config.name_servers().iter().take(SERVERS_MAX);
+    let servers = DnsServers {
+        addresses: servers.map(|server| SocketAddr::new(server.ip, PORT)).collect(),
+        timeout: options.timeout.clamp(Duration::from_secs(1), TIMEOUT_MAX),
+        rounds: options.attempts.clamp(1, ROUNDS_MAX),
+    };
+    servers.search(&candidates(name, config.search(), options.ndots)).await
 }
 
 /// Returns the names to try, in the order of resolv.conf(5): the name itself comes first only if it has at
 /// least `ndots` dots.
-fn candidates(name: &str, resolv_conf: &str) -> Vec<String> {
-    let words = |keyword| {
-        let lines = resolv_conf.lines().filter_map(move |line| line.strip_prefix(keyword));
-        lines.flat_map(str::split_whitespace)
-    };
-    let ndots =
-        words("options").filter_map(|it| it.strip_prefix("ndots:")?.parse().ok()).next_back();
-    let domains = words("search").filter(|domain| *domain != "." && !name.ends_with('.'));
+fn candidates(name: &str, domains: &[Name], ndots: usize) -> Vec<String> {
+    let domains = domains.iter().filter(|domain| domain.num_labels() > 0 && !name.ends_with('.'));
+    let mut names =
+        Vec::from_iter(domains.take(DOMAINS_MAX).map(|it| format!("{name}.{}", it.to_ascii())));
 
-    let mut names = Vec::from_iter(domains.take(DOMAINS_MAX).map(|it| format!("{name}.{it}")));
-    let is_short = name.matches('.').count() < ndots.unwrap_or(1);
+    let is_short = name.matches('.').count() < ndots;
     names.insert(if is_short { names.len() } else { 0 }, name.to_owned());
     names
 }
 
-/// Tries the names until one has records. If none has, any failure counts, because its name may exist.
-async fn search(servers: &[SocketAddr], names: &[String]) -> Result<Vec<SRV>, String> {
-    let mut result = Ok(Vec::new());
-    for name in names {
-        match ask_in_turn(servers, name).await {
-            Ok(found) if found.is_empty() => {}
-            Ok(found) => return Ok(found),
-            Err(why) => result = result.and(Err(why)),
+/// The DNS servers of a lookup.
+struct DnsServers {
+    addresses: Vec<SocketAddr>,
+    /// Timeout of one query.
+    timeout: Duration,
+    /// Number of times that each server is queried.
+    rounds: usize,
+}
+
+impl DnsServers {
+    fn at(addresses: Vec<SocketAddr>) -> Self {
+        Self { addresses, timeout: TIMEOUT, rounds: ROUNDS }
+    }
+
+    /// Tries the names until one has records. If none has, any failure counts, because its name may
+    /// exist.
+    async fn search(&self, names: &[String]) -> Result<Vec<SRV>, String> {
+        let mut result = Ok(Vec::new());
+        for name in names {
+            match self.ask_in_turn(name).await {
+                Ok(found) if found.is_empty() => {}
+                Ok(found) => return Ok(found),
+                Err(why) => result = result.and(Err(why)),
+            }
         }
+        result
     }
-    result
-}
 
-/// Queries the servers in turn, and returns the first conclusive answer. After a timeout or a
-/// failure (SERVFAIL, REFUSED), the next server is queried, as in the C library.
-async fn ask_in_turn(servers: &[SocketAddr], name: &str) -> Result<Vec<SRV>, String> {
-    let mut last = format!("{RESOLVER_SOURCE} lists no DNS server");
-    for server in servers.iter().cycle().take(servers.len() * ROUNDS) {
-        last = match timeout(TIMEOUT, ask(*server, name)).await {
-            Ok(Ok(message)) => match message.metadata.response_code {
-                ResponseCode::NoError | ResponseCode::NXDomain => return Ok(records(message)),
-                other => format!("{server}: {other}"),
-            },
-            Ok(Err(why)) => format!("{server}: {why}"),
-            Err(_) => format!("the DNS server {server} did not answer"),
-        };
-    }
-    Err(last)
-}
+    /// Queries the servers in turn, and returns the first conclusive answer. After a timeout or a
+    /// failure (SERVFAIL, REFUSED), the next server is queried, as in the C library.
+    async fn ask_in_turn(&self, name: &str) -> Result<Vec<SRV>, String> {
+        let mut name = Name::from_ascii(name).map_err(|cause| cause.to_string())?;
+        name.set_fqdn(true);
 
-fn servers_of(resolv_conf: &str) -> Vec<SocketAddr> {
-    let server = |line: &str| {
-        let mut words = line.split_whitespace();
-        let ip = (words.next() == Some("nameserver")).then(|| words.next()).flatten()?;
-        Some(SocketAddr::new(ip.parse().ok()?, PORT))
-    };
-    resolv_conf.lines().filter_map(server).take(SERVERS_MAX).collect()
-}
-
-async fn ask(server: SocketAddr, name: &str) -> Result<Message, String> {
-    let text = |cause: &dyn std::fmt::Display| cause.to_string();
-    let mut asked = Message::query();
-    let mut name = Name::from_ascii(name).map_err(|cause| text(&cause))?;
-    name.set_fqdn(true);
-    asked.add_query(Query::query(name, RecordType::SRV));
-    asked.metadata.recursion_desired = true;
-    let bytes = asked.to_vec().map_err(|cause| text(&cause))?;
-    let answer = over_udp(server, &bytes, &asked).await.map_err(|cause| text(&cause))?;
-    if !answer.metadata.truncation {
-        return Ok(answer);
-    }
-    let answer = over_tcp(server, &bytes).await.map_err(|cause| text(&cause))?;
-    Message::from_vec(&answer).map_err(|cause| text(&cause))
-}
-
-async fn over_udp(server: SocketAddr, bytes: &[u8], asked: &Message) -> std::io::Result<Message> {
-    let any: SocketAddr = if server.is_ipv4() {
-        ([0, 0, 0, 0], 0).into()
-    } else {
-        (std::net::Ipv6Addr::UNSPECIFIED, 0).into()
-    };
-    let socket = UdpSocket::bind(any).await?;
-    // From now on, the kernel accepts only packets from this server.
-    socket.connect(server).await?;
-    socket.send(bytes).await?;
-    let mut buffer = vec![0; 4_096];
-    loop {
-        let length = socket.recv(&mut buffer).await?;
-        // Ignore other packets, such as late answers to an earlier query and forged answers. The
-        // right answer may still arrive.
-        if let Ok(answer) = Message::from_vec(&buffer[..length])
-            && answer.metadata.id == asked.metadata.id
-            && answer.queries == asked.queries
-        {
-            return Ok(answer);
+        let mut last = format!("{RESOLVER_SOURCE} lists no DNS server");
+        for server in self.addresses.iter().cycle().take(self.addresses.len() * self.rounds) {
+            last = match self.ask(*server, name.clone()).await {
+                Ok(found) => return Ok(found),
+                Err(cause) if cause.is_no_records_found() => return Ok(Vec::new()),
+                Err(NetError::Timeout) => format!("the DNS server {server} did not answer"),
+                Err(cause) => format!("{server}: {cause}"),
+            };
         }
+        Err(last)
     }
-}
 
-async fn over_tcp(server: SocketAddr, bytes: &[u8]) -> std::io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect(server).await?;
-    let length = u16::try_from(bytes.len()).map_err(std::io::Error::other)?;
-    stream.write_all(&length.to_be_bytes()).await?;
-    stream.write_all(bytes).await?;
-    let mut answer = vec![0; usize::from(stream.read_u16().await?)];
-    stream.read_exact(&mut answer).await?;
-    Ok(answer)
-}
+    async fn ask(&self, address: SocketAddr, name: Name) -> Result<Vec<SRV>, NetError> {
+        let mut server = NameServerConfig::udp_and_tcp(address.ip());
+        server.connections.iter_mut().for_each(|connection| connection.port = address.port());
 
-fn records(message: Message) -> Vec<SRV> {
-    let srv = |data| if let RData::SRV(srv) = data { Some(srv) } else { None };
-    message.answers.into_iter().filter_map(|record| srv(record.data)).collect()
+        let mut options = ResolverOpts::default();
+        options.timeout = self.timeout;
+        options.attempts = 0;
+        options.cache_size = 0;
+        options.use_hosts_file = ResolveHosts::Never;
+        options.os_port_selection = true;
+
+        let config = ResolverConfig::from_name_servers(vec![server]);
+        let builder = Resolver::builder_with_config(config, TokioRuntimeProvider::default());
+        let found = builder.with_options(options).build()?.srv_lookup(name).await?;
+
+        let srv = |data: &RData| if let RData::SRV(srv) = data { Some(srv.clone()) } else { None };
+        Ok(found.answers().iter().filter_map(|record| srv(&record.data)).collect())
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use hickory_proto::op::MessageType;
+    use hickory_proto::op::{Message, MessageType, ResponseCode};
     use hickory_proto::rr::Record;
-    use tokio::net::TcpListener;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
     use super::*;
 
@@ -268,11 +247,12 @@ mod tests {
     async fn the_next_server_is_asked_after_a_failure() {
         for code in [ResponseCode::ServFail, ResponseCode::Refused] {
             let ((broken, first), (working, second)) = (server().await, server().await);
-            let servers = [first, second].map(|question| question.server.expect("given"));
+            let servers =
+                DnsServers::at([first, second].map(|it| it.server.expect("given")).into());
             let fails = |bytes: &[u8]| vec![answer(bytes, &[], code)];
             let works = |bytes: &[u8]| vec![answer(bytes, &[8_301], ResponseCode::NoError)];
             let found = tokio::select! {
-                found = ask_in_turn(&servers, "_muster._tcp.example") => found,
+                found = servers.ask_in_turn("_muster._tcp.example") => found,
                 () = serve(&broken, fails) => unreachable!("it does not end"),
                 () = serve(&working, works) => unreachable!("it does not end"),
             };
@@ -305,7 +285,7 @@ mod tests {
     #[tokio::test]
     async fn search_domains_are_tried_and_a_failure_is_no_empty_list() {
         let (socket, asked) = server().await;
-        let servers = [asked.server.expect("given")];
+        let servers = DnsServers::at(vec![asked.server.expect("given")]);
         let answers = |bytes: &[u8]| {
             let name = Message::from_vec(bytes).expect("a question").queries[0].name().to_ascii();
             vec![match name.as_str() {
@@ -317,9 +297,9 @@ mod tests {
         for (name, wanted) in
             [("db", Some(1)), ("db.", Some(0)), ("broken", None), ("_db._tcp", Some(1))]
         {
-            let names = candidates(name, "search other test");
+            let names = candidates(name, &domains(&["other", "test"]), 1);
             let found = tokio::select! {
-                found = search(&servers, &names) => found,
+                found = servers.search(&names) => found,
                 () = serve(&socket, answers) => unreachable!("it does not end"),
             };
             assert_eq!(found.ok().map(|found| found.len()), wanted, "{name}");
@@ -328,18 +308,12 @@ mod tests {
 
     #[test]
     fn ndots_decides_whether_the_search_domains_come_first() {
-        assert_eq!(candidates("_a._tcp", "search b"), ["_a._tcp", "_a._tcp.b"]);
-        assert_eq!(
-            candidates("_a._tcp", "search b\noptions edns0 ndots:5"),
-            ["_a._tcp.b", "_a._tcp"]
-        );
+        let domains = domains(&["b", "."]);
+        assert_eq!(candidates("_a._tcp", &domains, 1), ["_a._tcp", "_a._tcp.b"]);
+        assert_eq!(candidates("_a._tcp", &domains, 5), ["_a._tcp.b", "_a._tcp"]);
     }
 
-    #[test]
-    fn the_systems_servers_are_read_from_resolv_conf() {
-        let text = "# nameserver 1.1.1.1\nsearch example\nnameserver 10.0.0.53\nnameserver ::1 \n\
-                    nameserver nonsense\nnameserver 10.0.0.54\nnameserver 10.0.0.55\n";
-        let wanted = ["10.0.0.53:53", "[::1]:53", "10.0.0.54:53"];
-        assert_eq!(servers_of(text), wanted.map(|text| text.parse().expect("an address")));
+    fn domains(names: &[&str]) -> Vec<Name> {
+        names.iter().map(|name| Name::from_ascii(name).expect("a name")).collect()
     }
 }

@@ -46,7 +46,7 @@ pub use self::system::local_sockets::{
 };
 pub use self::system::machine::{
     HOME_VARIABLE, HOSTS_FILE, InterfaceTable, RESOLVER_SOURCE, account_id, host_name,
-    machine_description, own_account, process_usage, resolver_settings, thread_times,
+    machine_description, own_account, process_usage, thread_times,
 };
 pub use self::system::open_files::{open_file_usage, open_files, raise_open_files};
 pub use self::system::process::{

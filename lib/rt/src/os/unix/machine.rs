@@ -10,7 +10,7 @@ use crate::os::{AccountKind, MachineDescription, MachineMemory, ProcessUsage, Th
 
 /// The environment variable with the user's home folder.
 pub const HOME_VARIABLE: &str = "HOME";
-/// Names the origin of [`resolver_settings`] in messages.
+/// Names the origin of the system's DNS servers in messages.
 pub const RESOLVER_SOURCE: &str = "/etc/resolv.conf";
 /// The file with the names that the machine resolves without DNS.
 pub const HOSTS_FILE: &str = "/etc/hosts";
@@ -47,11 +47,6 @@ pub fn account_id(kind: AccountKind, name: &str) -> io::Result<Option<u32>> {
         AccountKind::User => User::from_name(name).ok().flatten().map(|user| user.uid.as_raw()),
         AccountKind::Group => Group::from_name(name).ok().flatten().map(|group| group.gid.as_raw()),
     })
-}
-
-/// Returns the system's DNS servers and search domains, in the format of resolv.conf(5).
-pub async fn resolver_settings() -> io::Result<Vec<u8>> {
-    tokio::fs::read(RESOLVER_SOURCE).await
 }
 
 /// Reads the facts about the machine.

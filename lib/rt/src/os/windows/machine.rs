@@ -1,7 +1,6 @@
 //! Facts about the machine and about this process. Functions that are not async block the thread.
 
 use std::io;
-use std::net::IpAddr;
 use std::num::NonZero;
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ use crate::os::{AccountKind, MachineDescription, MachineMemory, ProcessUsage, Th
 
 /// The environment variable with the user's home folder.
 pub const HOME_VARIABLE: &str = "USERPROFILE";
-/// Names the origin of [`resolver_settings`] in messages.
+/// Names the origin of the system's DNS servers in messages.
 pub const RESOLVER_SOURCE: &str = "the network configuration";
 /// The file with the names that the machine resolves without DNS, in the usual folder of Windows.
 pub const HOSTS_FILE: &str = r"C:\Windows\System32\drivers\etc\hosts";
@@ -55,18 +54,6 @@ pub fn own_account(_kind: AccountKind) -> Option<u32> {
 /// Fails, because accounts have no numbers.
 pub fn account_id(_kind: AccountKind, _name: &str) -> io::Result<Option<u32>> {
     Err(unsupported(NO_ACCOUNT_IDS))
-}
-
-/// Returns the DNS servers of the connected adapters, in the format of resolv.conf(5).
-pub async fn resolver_settings() -> io::Result<Vec<u8>> {
-    let found = tokio::task::spawn_blocking(ipconfig::get_adapters).await;
-    let mut adapters = found.map_err(io::Error::other)?.map_err(io::Error::other)?;
-    adapters.retain(is_up);
-    adapters.sort_by_key(Adapter::ipv4_metric);
-    // An adapter without a server for IPv6 lists obsolete defaults, such as `fec0:0:0:ffff::1`.
-    let is_real = |ip: &&IpAddr| !matches!(ip, IpAddr::V6(ip) if ip.segments()[0] == 0xfec0);
-    let servers = adapters.iter().flat_map(Adapter::dns_servers).filter(is_real);
-    Ok(servers.flat_map(|ip| format!("nameserver {ip}\n").into_bytes()).collect())
 }
 
 /// Reads the facts about the machine, except the release of the kernel.
