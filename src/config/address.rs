@@ -3,6 +3,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use model::text::network::without_brackets;
+
 use super::interface::InterfaceAddress;
 
 /// Reads a setting that must give exactly one IP address.
@@ -43,8 +45,9 @@ pub(crate) fn several(
 }
 
 fn parse(setting: &str, text: &str) -> Result<IpAddr, String> {
-    let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
-    bare.parse().map_err(|_| format!("{setting}: \"{text}\" is not an IP address"))
+    without_brackets(text)
+        .parse()
+        .map_err(|_| format!("{setting}: \"{text}\" is not an IP address"))
 }
 
 fn expand(setting: &str, text: &str, interfaces: &[InterfaceAddress]) -> Result<String, String> {

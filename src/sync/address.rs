@@ -2,6 +2,7 @@
 
 use cli::client::{self, ApiClient, Credential};
 use cli::console::flags::{self, Flag, Kind, ParsedArgs, flag};
+use model::text::network::HostPort;
 use percent_encoding::percent_decode_str;
 
 /// The credentials for the other system.
@@ -50,7 +51,7 @@ impl SourceAddress {
         if host.is_empty() || host.contains(',') || rest.contains('?') {
             return Err(format!("the address must name one host: {scheme}://host:port"));
         }
-        let has_port = host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+        let has_port = HostPort::split(host).is_some();
         let port = if has_port { String::new() } else { format!(":{port}") };
         let base = client::address::base(&format!("{host}{port}{path}"), is_secure);
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();

@@ -12,10 +12,12 @@
 //! | `http_start` | tells HTTP/1 from HTTP/2; the settings of hyper that all ports share |
 //! | `guard` | closes slow or idle connections |
 //! | `closing` | closes connections that are not served, so that the client can read why |
+//! | `compression` | whether a client accepts gzip, and the compression of a response |
 //! | `host_rule`, `hosts_file` | the names that a request may have in its header `Host` |
 
 mod accept;
 mod closing;
+mod compression;
 mod guard;
 mod host_rule;
 mod hosts_file;
@@ -24,6 +26,7 @@ mod https;
 mod listener;
 
 pub use self::accept::{ConnectionServer, OPEN_FILES, accept};
+pub use self::compression::{accepts_gzip, gzip};
 pub use self::guard::{ConnectionActivity, GuardedStream, HEAD, RequestGuard};
 pub use self::host_rule::{HostRule, UnknownHost};
 pub use self::http_start::{HTTP2_PREFACE, first_bytes, http1_builder};

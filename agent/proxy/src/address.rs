@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use listener::{AcceptedConnection, BindError, HttpListen, Listener, SocketFile};
+use model::text::network::HostPort;
 use rt::os::UnixStream;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
@@ -30,14 +31,17 @@ pub enum Address {
 impl Address {
     /// Parses `host:port`, `[IPv6]:port`, `:port` or `port`. The last two mean `default_host`.
     pub fn parse(text: &str, default_host: &str) -> Result<Self, String> {
-        let (host, port) = text.rsplit_once(':').unwrap_or(("", text));
-        let port = port.parse().ok().filter(|port| *port != 0);
-        let port = port.ok_or("it must end with a port from 1 to 65535")?;
-        let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-            Some(inner) => inner,
-            None if host.contains(':') => return Err("an IPv6 address needs brackets".to_owned()),
-            None => host,
-        };
+        let parts = HostPort::split(text).unwrap_or(HostPort {
+            host: "",
+            port: text,
+            lacks_brackets: false,
+        });
+        let port = parts.valid_port().ok_or("it must end with a port from 1 to 65535")?;
+        if parts.lacks_brackets {
+            return Err("an IPv6 address needs brackets".to_owned());
+        }
+
+        let host = parts.host;
         Ok(Self::Tcp(if host.is_empty() { default_host } else { host }.to_owned(), port))
     }
 

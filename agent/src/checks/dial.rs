@@ -10,6 +10,7 @@ use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use model::instance::checker::PortState;
+use model::text::network::HostPort;
 use rt::net::TcpStream;
 use tokio::sync::Semaphore;
 
@@ -182,15 +183,13 @@ fn reject_self_connection(stream: TcpStream, address: SocketAddr) -> io::Result<
 /// Splits `host:port` as Go does, where an IPv6 address must be in brackets. Also accepts an IPv6
 /// address without brackets, which stored checks may have.
 pub(super) fn split(address: &str) -> Result<(&str, u16), String> {
-    let (host, port) = address
-        .rsplit_once(':')
+    let HostPort { host, port, lacks_brackets } = HostPort::split(address)
         .ok_or_else(|| format!("address {address}: missing port in address"))?;
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    if bare.is_none() && host.contains(':') && host.parse::<Ipv6Addr>().is_err() {
+    if lacks_brackets && host.parse::<Ipv6Addr>().is_err() {
         return Err(format!("address {address}: too many colons in address"));
     }
     let port = port.parse().map_err(|_| format!("address {port}: invalid port"))?;
-    Ok((bare.unwrap_or(host), port))
+    Ok((host, port))
 }
 
 /// Describes an error. Common errors have Go's wording, which users know.

@@ -9,6 +9,7 @@ use model::api::{metadata, sizes};
 use model::catalog::ports::{self, NamedPort};
 use model::row::{LocalityV1, NameMap, ServiceAddressV1, ServiceV1, WeightsV1};
 use model::text::duration::quote;
+use model::text::network::without_brackets;
 use serde_json::Value;
 
 use super::check::{OwningService, RawCheck, status_of};
@@ -485,8 +486,7 @@ pub fn tag_warning<'a>(tags: impl IntoIterator<Item = &'a Name>) -> Option<Strin
 }
 
 fn is_unspecified(address: &str) -> bool {
-    let bare = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(address);
-    bare.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+    without_brackets(address).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 fn weights(given: Option<(i64, i64)>) -> Result<WeightsV1, &'static str> {

@@ -388,7 +388,7 @@ impl HttpDispatcher {
         let form = BodyFormat {
             pretty: params.has("pretty"),
             pretty_structures: self.context.config.dev,
-            gzip: served.route.compresses && finish::accepts_gzip(&parts.headers),
+            gzip: served.route.compresses && listener::accepts_gzip(&parts.headers),
         };
         let route = &served.route;
         let parks = route.blocking && (params.has("index") || params.has("hash"));

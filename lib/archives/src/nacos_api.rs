@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor};
 use std::path::{MAIN_SEPARATOR, Path};
 
+use formats::yaml_text::quoted;
+
 use crate::archive::{self, ArchiveLimits, ArchiveWriter};
 use crate::folder::{self, MANIFEST, ManifestEntry};
 use crate::nacos::{self, APP_NAME, METADATA, OLD_METADATA, old_key};
@@ -140,19 +142,6 @@ fn item(file: &NacosFile) -> String {
         quoted(&file.entry.file.app),
         quoted(file.content_type.as_deref().unwrap_or("text")),
     )
-}
-
-/// Returns a text for YAML, which has more line breaks and forbidden characters than JSON.
-fn quoted(text: &str) -> String {
-    let mut quoted = String::from('"');
-    for c in text.chars() {
-        if c.is_control() || "\"\\\u{2028}\u{2029}\u{feff}\u{fffe}\u{ffff}".contains(c) {
-            quoted.push_str(&format!("\\u{:04x}", u32::from(c)));
-        } else {
-            quoted.push(c);
-        }
-    }
-    quoted + "\""
 }
 
 #[cfg(test)]

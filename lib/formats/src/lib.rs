@@ -31,6 +31,7 @@ mod tests;
 mod toml;
 mod xml;
 mod yaml;
+pub mod yaml_text;
 
 use model::row::AppFormatV1;
 use model::text::encoding::ZERO_BYTE;

@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use model::rpc::ClientProtocol;
+use model::text::network::HostPort;
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -210,11 +211,11 @@ impl AgentAddress {
     fn parse(text: &str) -> Result<Self, String> {
         let is_tls = text.starts_with("https://");
         let rest = text.trim_start_matches("https://").trim_start_matches("http://");
-        let parts = rest.trim_end_matches('/').rsplit_once(':').and_then(|(host, port)| {
-            let host = host.trim_start_matches('[').trim_end_matches(']');
+        let parts = HostPort::split(rest.trim_end_matches('/')).and_then(|parts| {
+            let host = parts.host;
             let is_name = host.bytes().all(|it| it.is_ascii_alphanumeric() || b"-._".contains(&it));
             let is_host = !host.is_empty() && is_name || host.parse::<IpAddr>().is_ok();
-            Some((host, port.parse().ok().filter(|port| *port != 0 && is_host)?))
+            Some((host, parts.valid_port().filter(|_| is_host)?))
         });
         let (host, port) =
             parts.ok_or_else(|| format!("-xds-addr {text:?} must have the form host:port"))?;

@@ -1,10 +1,10 @@
 //! The flags of `services register` that describe a health check.
 
 use std::net::SocketAddr;
-use std::num::NonZeroU16;
 use std::time::Duration;
 
 use cli::console::flags::{ParsedArgs, invalid};
+use model::text::network::HostPort;
 use reqwest::Url;
 use serde_json::{Value, json};
 
@@ -70,10 +70,10 @@ fn validate_url(url: &str) -> Result<(), String> {
 
 /// Accepts `host:port`. An empty host means the agent's machine, as in a definition file.
 fn validate_address(address: &str) -> Result<(), String> {
-    let (host, port) = address.rsplit_once(':').unwrap_or_default();
-    let is_host = !host.contains([':', '/', ' ']) || address.parse::<SocketAddr>().is_ok();
+    let parts = HostPort::split(address).filter(|it| it.valid_port().is_some());
+    let is_name = |parts: HostPort<'_>| !parts.host.contains([':', '/', ' ']);
 
-    if is_host && port.parse::<NonZeroU16>().is_ok() {
+    if parts.is_some_and(|it| is_name(it) || address.parse::<SocketAddr>().is_ok()) {
         return Ok(());
     }
     Err(invalid(address, "check-tcp", "expected host:port, such as 127.0.0.1:8080 or [::1]:8080"))

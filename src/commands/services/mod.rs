@@ -12,6 +12,7 @@ use cli::client::{self, BlockingClient};
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use cli::console::{input, out};
 use cli::{Command, CommandResult};
+use model::text::network::HostPort;
 use serde_json::{Map, Value, json};
 
 use crate::config;
@@ -253,9 +254,9 @@ fn from_flags(given: &ParsedArgs) -> Result<Value, String> {
     for pair in given.list("tagged-address") {
         let wrong = || format!("-tagged-address {pair}: use name=address:port");
         let (key, value) = pair.split_once('=').ok_or_else(wrong)?;
-        let (address, port) = value.rsplit_once(':').ok_or_else(wrong)?;
+        let HostPort { host, port, .. } = HostPort::split(value).ok_or_else(wrong)?;
         let port: u16 = port.parse().map_err(|_| wrong())?;
-        tagged.insert(key.to_owned(), json!({"address": address, "port": port}));
+        tagged.insert(key.to_owned(), json!({"address": host, "port": port}));
     }
     if !tagged.is_empty() {
         service.insert("tagged_addresses".to_owned(), Value::Object(tagged));

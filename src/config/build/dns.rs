@@ -8,6 +8,7 @@ use std::time::Duration;
 use agent::config::{DnsSettings, RecursorStrategy};
 use agent::dns::DnsZone;
 use model::text::duration::GoDuration;
+use model::text::network::without_brackets;
 use tls::{Credentials, Settings};
 
 use crate::config::tree::SettingsTree;
@@ -192,8 +193,7 @@ fn recursor_entries(tree: &SettingsTree) -> Result<Vec<Recursor>, String> {
 }
 
 fn parse_recursor(text: &str) -> Result<Recursor, String> {
-    let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
-    let address = bare.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, DNS_PORT));
+    let address = without_brackets(text).parse::<IpAddr>().map(|ip| SocketAddr::new(ip, DNS_PORT));
     if let Ok(address) = address.or_else(|_| text.parse()) {
         if address.ip().is_unspecified() || address.port() == 0 {
             return Err(format!("recursors: \"{text}\" is not the address of a DNS server"));

@@ -2,6 +2,7 @@
 
 use agent::telemetry::push::{Destination, Protocol};
 use agent::telemetry::{MetricNaming, PrefixFilter};
+use model::text::network::{HostPort, without_brackets};
 
 use super::host_name;
 use crate::config::tree::SettingsTree;
@@ -52,21 +53,15 @@ fn address(text: &str) -> Option<String> {
     if text.contains(['/', ' ']) {
         return None;
     }
-    let (host, port) = match text.rsplit_once(':') {
-        // An IPv6 address without brackets has no port.
-        Some((host, _)) if host.contains(':') && !host.ends_with(']') => (text, None),
-        Some((host, port)) if !text.ends_with(']') => (host, Some(port)),
-        _ => (text, None),
-    };
-    let port = port.map_or(Some(PORT), |port| port.parse().ok().filter(|port| *port > 0))?;
-    let host = if host.contains(':') && !host.starts_with('[') {
-        format!("[{host}]")
-    } else if host.is_empty() {
-        "127.0.0.1".to_owned()
-    } else {
-        host.to_owned()
-    };
-    Some(format!("{host}:{port}"))
+
+    // An IPv6 address without brackets has no port.
+    let parts = HostPort::split(text).filter(|it| !it.lacks_brackets);
+    let port = parts.map_or(Some(PORT), |it| it.valid_port())?;
+    Some(match parts.map_or(without_brackets(text), |it| it.host) {
+        "" => format!("127.0.0.1:{port}"),
+        host if host.contains(':') => format!("[{host}]:{port}"),
+        host => format!("{host}:{port}"),
+    })
 }
 
 #[cfg(test)]

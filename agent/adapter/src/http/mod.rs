@@ -28,6 +28,7 @@ mod values;
 
 pub use axum::body::Body;
 pub use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+pub use listener::gzip;
 
 pub use self::connection_task::{ConnectionTask, NewStreams};
 pub use self::error::{HttpError, HttpResult};
@@ -35,7 +36,7 @@ pub use self::gathered_writes::GatheredWrites;
 pub use self::params::HttpParams;
 pub(crate) use self::request::{BODY_PAUSE_MAX, BODY_TIME_MAX, gunzip};
 pub use self::request::{BodyError, HttpRequest};
-pub use self::response::{HttpResponse, empty, gzip, json, response, text};
+pub use self::response::{HttpResponse, empty, json, response, text};
 pub use self::router::{HttpProtocol, router_of};
 pub use self::server::{GrpcHandler, server};
 pub use self::values::count_values;

@@ -165,11 +165,7 @@ impl HttpRequest {
 
     /// Whether the client accepts a response that is compressed with gzip.
     pub fn accepts_gzip(&self) -> bool {
-        self.header("accept-encoding").unwrap_or_default().split(',').any(|entry| {
-            let (name, weight) = entry.split_once(';').unwrap_or((entry, ""));
-            let weight = weight.trim().strip_prefix("q=").and_then(|q| q.parse::<f32>().ok());
-            name.trim().eq_ignore_ascii_case("gzip") && weight.is_none_or(|weight| weight > 0.0)
-        })
+        listener::accepts_gzip(&self.headers)
     }
 
     /// Returns the user and the password of the header `Authorization: Basic`.

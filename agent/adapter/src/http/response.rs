@@ -1,11 +1,6 @@
 //! Creates responses.
 
-use std::io::Write as _;
-
 use axum::body::Body;
-use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use http::{HeaderValue, StatusCode, header};
 
 /// A response. For a stream, use [`Body::from_stream`].
@@ -38,12 +33,4 @@ pub fn text(status: StatusCode, text: impl Into<Body>) -> HttpResponse {
 /// Creates a response with JSON.
 pub fn json(status: StatusCode, value: &serde_json::Value) -> HttpResponse {
     response(status, "application/json", value.to_string())
-}
-
-/// Compresses bytes with the fastest level of gzip.
-pub fn gzip(bytes: &[u8]) -> Bytes {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    // Writing into memory cannot fail.
-    let _ = encoder.write_all(bytes);
-    encoder.finish().unwrap_or_default().into()
 }

@@ -11,6 +11,8 @@ mod srv;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 
+use model::text::network::{HostPort, without_brackets};
+
 use self::aws::AwsQuery;
 use self::srv::SrvQuery;
 pub use self::srv::srv_records;
@@ -160,19 +162,16 @@ fn parse(text: &str, default_port: u16, author: JoinEntrySource) -> Result<JoinE
     }
     // Accept the form `name/address`, in which Consul writes members.
     let address = text.rsplit_once('/').map_or(text, |(_, address)| address);
-    let bare = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-    if let Ok(ip) = bare.unwrap_or(address).parse::<IpAddr>() {
+    if let Ok(ip) = without_brackets(address).parse::<IpAddr>() {
         return Ok(JoinEntry::Address(SocketAddr::new(ip, default_port)));
     }
     if let Ok(address) = address.parse::<SocketAddr>() {
         return Ok(JoinEntry::Address(address));
     }
-    let (host, port) = match address.rsplit_once(':') {
-        Some((host, port)) => match port.parse::<u16>() {
-            Ok(port) if port > 0 => (host, port),
-            _ => return fail("bad port"),
-        },
-        None => (address, default_port),
+    let parts = HostPort::split(address);
+    let host = parts.map_or(address, |it| it.host);
+    let Some(port) = parts.map_or(Some(default_port), |it| it.valid_port()) else {
+        return fail("bad port");
     };
     if host.is_empty() || host.contains([':', '[', ']', ' ', '=', '@']) {
         return fail("neither an address nor a host name");

@@ -1,13 +1,9 @@
 //! Turns an answer or an error into an HTTP response: content type, indentation, compression, and
 //! the headers that all responses have.
 
-use std::io::Write as _;
-
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use futures_util::stream;
 use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, Method, StatusCode};
@@ -46,22 +42,6 @@ impl BodyFormat {
     pub(crate) fn is_slow_for(self, answer: &ApiResponse) -> bool {
         (self.pretty || self.pretty_structures || self.gzip) && answer.body.len() > LARGE_BYTES
     }
-}
-
-/// Whether `Accept-Encoding` allows gzip.
-pub(crate) fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let Some(value) = headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok())
-    else {
-        return false;
-    };
-    value.split(',').any(|coding| {
-        let mut parts = coding.split(';').map(str::trim);
-        let name = parts.next().unwrap_or("");
-        let refused = parts.any(|part| {
-            part.strip_prefix("q=").is_some_and(|q| q.parse::<f32>().is_ok_and(|q| q <= 0.0))
-        });
-        (name.eq_ignore_ascii_case("gzip") || name == "*") && !refused
-    })
 }
 
 /// Converts an answer or an error to a response, without the headers that all responses have.
@@ -164,19 +144,10 @@ fn shape(body: Bytes, json: bool, form: BodyFormat) -> FormattedBody {
     if json && !shaped.body.is_empty() && (form.pretty || (form.pretty_structures && structured)) {
         shaped.body = json::indented(&shaped.body).into();
     }
-    if form.gzip
-        && (COMPRESS_FROM..=COMPRESS_MAX).contains(&shaped.body.len())
-        && let Some(smaller) = gzip(&shaped.body)
-    {
-        shaped = FormattedBody { body: smaller, compressed: true };
+    if form.gzip && (COMPRESS_FROM..=COMPRESS_MAX).contains(&shaped.body.len()) {
+        shaped = FormattedBody { body: listener::gzip(&shaped.body), compressed: true };
     }
     shaped
-}
-
-fn gzip(body: &[u8]) -> Option<Bytes> {
-    let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 3), Compression::fast());
-    encoder.write_all(body).ok()?;
-    encoder.finish().ok().map(Bytes::from)
 }
 
 fn failure(error: &ApiError) -> Response {
@@ -284,26 +255,4 @@ pub(crate) fn with_length(mut response: Response, is_head: bool) -> Response {
         *response.body_mut() = Body::empty();
     }
     response
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn accept_encoding_is_read_with_its_weights() {
-        for (value, accepted) in [
-            ("gzip", true),
-            ("deflate, GZIP;q=0.5", true),
-            ("*", true),
-            ("gzip;q=0", false),
-            ("gzip; q=0.0", false),
-            ("identity", false),
-            ("", false),
-        ] {
-            let mut headers = HeaderMap::new();
-            headers.insert("accept-encoding", value.parse().expect("valid"));
-            assert_eq!(accepts_gzip(&headers), accepted, "{value}");
-        }
-    }
 }

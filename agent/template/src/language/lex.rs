@@ -1,6 +1,7 @@
 //! Splits the source of a template into tokens.
 
 use bytes::Bytes;
+use model::text::strconv::GoEscape;
 use model::text::{shortened, strconv};
 
 use super::{SyntaxError, raw_bytes};
@@ -183,24 +184,21 @@ fn number(text: &str) -> Fallible<(Value, usize)> {
 fn quoted(text: &str, mark: char) -> Fallible<(Value, usize)> {
     let (mut bytes, mut rest) = (Vec::new(), text.chars());
     loop {
-        let character = match rest.next() {
+        match rest.next() {
             None | Some('\n') => return Err("a string has no closing quote".into()),
             Some(c) if c == mark => break,
-            Some('\\') => match escape(&mut rest, mark) {
-                Some(Escape::Character(c)) => c,
-                Some(Escape::Byte(byte)) if mark == '\'' => char::from(byte),
-                Some(Escape::Byte(byte)) => {
-                    bytes.push(byte);
-                    continue;
+            Some('\\') => {
+                let invalid = "invalid escape in a string; write \\\\ for a backslash";
+                let escape = GoEscape::read(&mut rest, mark).ok_or(invalid)?;
+                let start = bytes.len();
+                escape.append_to(&mut bytes).ok_or(invalid)?;
+                if mark == '\'' {
+                    // In a character constant, `\xff` is a character and no byte.
+                    bytes.splice(start.., escape.character.to_string().into_bytes());
                 }
-                None => return Err("invalid escape in a string; write \\\\ for a backslash".into()),
-            },
-            Some(c) => {
-                raw_bytes::push(&mut bytes, c);
-                continue;
             }
-        };
-        bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
+            Some(c) => raw_bytes::push(&mut bytes, c),
+        }
     }
     let length = 1 + text.len() - rest.as_str().len();
     if mark == '"' {
@@ -209,31 +207,5 @@ fn quoted(text: &str, mark: char) -> Fallible<(Value, usize)> {
     match String::from_utf8_lossy(&bytes).chars().collect::<Vec<_>>()[..] {
         [character] => Ok((Value::Int(u32::from(character).into()), length)),
         _ => Err("malformed character constant; strings have double quotes".into()),
-    }
-}
-
-enum Escape {
-    Character(char),
-    Byte(u8),
-}
-
-/// Reads what follows a backslash.
-fn escape(rest: &mut std::str::Chars<'_>, mark: char) -> Option<Escape> {
-    let all = rest.as_str();
-    let letter = rest.next()?;
-    let (digits, radix) = match letter {
-        'x' => (1..3, 16),
-        'u' => (1..5, 16),
-        'U' => (1..9, 16),
-        '0'..='7' => (0..3, 8),
-        _ if letter == mark || letter == '\\' => return Some(Escape::Character(letter)),
-        _ => return "abtnvfr".find(letter).map(|position| Escape::Byte(7 + position as u8)),
-    };
-    *rest = all.get(digits.end..)?.chars();
-    let digits = all.get(digits).filter(|digits| !digits.starts_with('+'))?;
-    let code = u32::from_str_radix(digits, radix).ok()?;
-    match letter {
-        'u' | 'U' => char::from_u32(code).map(Escape::Character),
-        _ => u8::try_from(code).ok().map(Escape::Byte),
     }
 }

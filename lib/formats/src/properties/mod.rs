@@ -205,30 +205,34 @@ fn split_code_unit(text: &str) -> Option<(u16, &str)> {
 /// Writes a line of a properties file. `as_java` escapes all that Java does, including characters
 /// outside ASCII. Otherwise, the line has only the necessary escapes.
 pub fn write_property(text: &mut String, key: &str, value: &str, as_java: bool) {
-    for (part, is_key, end) in [(key, true, '='), (value, false, '\n')] {
-        for (at, character) in part.char_indices() {
-            let is_escaped = match character {
-                '\\' => true,
-                ' ' => is_key || at == 0,
-                '=' | ':' | '#' | '!' => is_key || as_java,
-                _ => false,
-            };
-            let needs_number = character.is_control()
-                || character == '\u{feff}'
-                || (as_java && !character.is_ascii());
-            match character {
-                '\n' => text.push_str("\\n"),
-                '\r' => text.push_str("\\r"),
-                '\t' => text.push_str("\\t"),
-                _ if is_escaped => text.extend(['\\', character]),
-                _ if needs_number => {
-                    for unit in character.encode_utf16(&mut [0; 2]) {
-                        let _ = write!(text, "\\u{unit:04X}");
-                    }
+    write_escaped(text, key, true, as_java);
+    text.push('=');
+    write_escaped(text, value, false, as_java);
+    text.push('\n');
+}
+
+/// Writes a key or a value, as [`write_property`] does.
+pub fn write_escaped(text: &mut String, part: &str, is_key: bool, as_java: bool) {
+    for (at, character) in part.char_indices() {
+        let is_escaped = match character {
+            '\\' => true,
+            ' ' => is_key || at == 0,
+            '=' | ':' | '#' | '!' => is_key || as_java,
+            _ => false,
+        };
+        let needs_number =
+            character.is_control() || character == '\u{feff}' || (as_java && !character.is_ascii());
+        match character {
+            '\n' => text.push_str("\\n"),
+            '\r' => text.push_str("\\r"),
+            '\t' => text.push_str("\\t"),
+            _ if is_escaped => text.extend(['\\', character]),
+            _ if needs_number => {
+                for unit in character.encode_utf16(&mut [0; 2]) {
+                    let _ = write!(text, "\\u{unit:04X}");
                 }
-                _ => text.push(character),
             }
+            _ => text.push(character),
         }
-        text.push(end);
     }
 }

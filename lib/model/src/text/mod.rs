@@ -3,14 +3,14 @@
 //! | module | contents |
 //! |---|---|
 //! | [`case`] | compares names without regard to case |
-//! | [`network`] | networks in CIDR notation |
+//! | [`network`] | networks in CIDR notation, and `host:port` |
 //! | [`duration`] | durations in Go's syntax, as clients write them |
 //! | [`date`] | wall-clock time as text |
 //! | [`encoding`] | text files in UTF-8 and UTF-16 |
 //! | [`percent`] | escapes the values of a query, as Go does |
 //! | [`regexp`] | compiles regular expressions of users |
 //! | [`remark`] | messages about the values in a configuration file |
-//! | [`strconv`] | parses numbers and booleans in Go's syntax |
+//! | [`strconv`] | parses numbers, booleans and escapes in Go's syntax |
 //! | [`suggest`] | finds the name that was meant by a mistyped one |
 //! | [`wildcard`] | patterns in which `*` stands for any text |
 //! | [`filter`] | the expression language of `filter=` |

@@ -1,4 +1,5 @@
-//! Networks in CIDR notation, such as those from which members or clients are allowed to connect.
+//! Networks in CIDR notation, such as those from which members or clients are allowed to connect, and
+//! addresses of the form `host:port`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
@@ -51,6 +52,36 @@ impl FromStr for IpNetwork {
     }
 }
 
+/// The parts of `host:port` or `[host]:port`. Neither is validated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HostPort<'a> {
+    /// The host, without brackets.
+    pub host: &'a str,
+    /// All that follows the last colon.
+    pub port: &'a str,
+    /// Whether the host has a colon but no brackets. The text may then be an IPv6 address without a port.
+    pub lacks_brackets: bool,
+}
+
+impl<'a> HostPort<'a> {
+    /// Splits an address at its last colon. Returns `None` if it has none outside of brackets.
+    pub fn split(address: &'a str) -> Option<Self> {
+        let (written, port) = address.rsplit_once(':').filter(|_| !address.ends_with(']'))?;
+        let host = without_brackets(written);
+        Some(Self { host, port, lacks_brackets: host == written && host.contains(':') })
+    }
+
+    /// Returns the port if it is a number from 1 to 65535.
+    pub fn valid_port(&self) -> Option<u16> {
+        self.port.parse().ok().filter(|port| *port != 0)
+    }
+}
+
+/// Removes the brackets around a host, if it has them.
+pub fn without_brackets(host: &str) -> &str {
+    host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host)
+}
+
 /// Returns whether the host of a URL is this machine: `localhost`, a name that ends in `.localhost`,
 /// a loopback address, `0.0.0.0` or `::`. Requests to such a host use no proxy.
 pub fn is_this_machine(host: &str) -> bool {
@@ -58,7 +89,7 @@ pub fn is_this_machine(host: &str) -> bool {
     if host == "localhost" || host.ends_with(".localhost") {
         return true;
     }
-    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    let address = without_brackets(host).parse::<IpAddr>();
     address.is_ok_and(|ip| ip.to_canonical().is_loopback() || ip.is_unspecified())
 }
 
@@ -140,6 +171,22 @@ mod tests {
             "::/129",
         ] {
             assert!(text.parse::<IpNetwork>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn addresses_are_split_at_the_last_colon_outside_of_brackets() {
+        for (address, wanted) in [
+            ("db:80", Some(("db", Some(80), false))),
+            (":0", Some(("", None, false))),
+            ("[::1]:80", Some(("::1", Some(80), false))),
+            ("::1:80", Some(("::1", Some(80), true))),
+            ("[::1:x", Some(("[::1", None, true))),
+            ("[::1]", None),
+            ("db", None),
+        ] {
+            let parts = HostPort::split(address);
+            assert_eq!(parts.map(|it| (it.host, it.valid_port(), it.lacks_brackets)), wanted);
         }
     }
 }

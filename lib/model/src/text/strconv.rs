@@ -1,7 +1,54 @@
-//! Parses numbers and booleans like Go's package `strconv`. The errors have the wording of that
+//! Parses numbers, booleans and escapes like Go's package `strconv`. The errors have the wording of that
 //! package.
 
+use std::str::Chars;
+
 use crate::text::duration::quote;
+
+/// An escape sequence in a literal of Go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct GoEscape {
+    /// The character with the number that the sequence stands for.
+    pub character: char,
+    /// Whether a string gets that number as one byte, as for `\xff` and `\377`.
+    is_byte: bool,
+}
+
+impl GoEscape {
+    /// Reads what follows a backslash, in a literal between two `mark`s.
+    pub fn read(rest: &mut Chars<'_>, mark: char) -> Option<Self> {
+        let all = rest.as_str();
+        let letter = rest.next()?;
+        let (digits, radix) = match letter {
+            'x' => (1..3, 16),
+            'u' => (1..5, 16),
+            'U' => (1..9, 16),
+            '0'..='7' => (0..3, 8),
+            _ if letter == mark || letter == '\\' => {
+                return Some(Self { character: letter, is_byte: false });
+            }
+            _ => {
+                let character = char::from(7 + "abtnvfr".find(letter)? as u8);
+                return Some(Self { character, is_byte: false });
+            }
+        };
+
+        *rest = all.get(digits.end..)?.chars();
+        let digits = all.get(digits).filter(|digits| !digits.starts_with('+'))?;
+        let character = char::from_u32(u32::from_str_radix(digits, radix).ok()?)?;
+        Some(Self { character, is_byte: !matches!(letter, 'u' | 'U') })
+    }
+
+    /// Appends the sequence's value to a string. Returns `None` for an octal number above 255.
+    pub fn append_to(self, bytes: &mut Vec<u8>) -> Option<()> {
+        if self.is_byte {
+            bytes.push(u8::try_from(self.character).ok()?);
+        } else {
+            bytes.extend_from_slice(self.character.encode_utf8(&mut [0; 4]).as_bytes());
+        }
+        Some(())
+    }
+}
 
 /// Parses a boolean like `strconv.ParseBool`.
 pub fn parse_bool(text: &str) -> Result<bool, String> {

@@ -7,6 +7,7 @@ use model::api::{metadata, sizes};
 use model::command::RegisterV1;
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
 use model::rpc::{Registration, RpcError};
+use model::text::network::without_brackets;
 use state::State;
 
 use crate::endpoint::{Endpoint, rejected};
@@ -196,8 +197,7 @@ fn check_check(asked: &CheckV1, node: &Name) -> Result<CheckV1, RpcError> {
 }
 
 fn unspecified(address: &str) -> bool {
-    let bare = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-    bare.unwrap_or(address).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+    without_brackets(address).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cli::client::https;
 use model::row::{ZnodeStatV1, ZnodeV1};
+use model::text::network::HostPort;
 use model::znode::{ZnodeAclV1, ZnodeCallerV1, ZnodeErrorV1, parent_of};
 use model::{LogIndex, Name};
 use rustls::pki_types::ServerName;
@@ -95,8 +96,8 @@ impl ZooKeeperClient {
         let stream: Box<dyn Stream> = match tls {
             None => Box::new(socket),
             Some(tls) => {
-                let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-                let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+                let host = HostPort::split(address).map_or(address, |it| it.host);
+                let name = ServerName::try_from(host.to_owned());
                 let mut tls = tls.clone();
                 tls.alpn_protocols.clear();
                 let tls = ClientConnection::new(Arc::new(tls), name.map_err(io::Error::other)?);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use formats::flat::FlatProperty;
+use formats::properties::write_escaped;
 use serde_json::Value;
 
 use super::nested::nest;
@@ -59,27 +60,13 @@ pub(super) fn write(sources: &[PropertySource], query: &ConfigQuery) -> SpringRe
         OutputFormat::Yaml => yaml::write(&nest(properties)?),
         _ => {
             let line = |(key, value): &(&str, Value)| {
-                format!("{}: {}", escaped(key, true), escaped(&text_of(value), false))
+                let mut line = String::new();
+                write_escaped(&mut line, key, true, false);
+                line.push_str(": ");
+                write_escaped(&mut line, &text_of(value), false, false);
+                line
             };
             properties.iter().map(line).collect::<Vec<_>>().join("\n")
         }
     })
-}
-
-/// Escapes a key or a value, so that `java.util.Properties` reads it as it is.
-fn escaped(text: &str, is_key: bool) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\x0c' => out.push_str("\\f"),
-            '\\' => out.push_str("\\\\"),
-            ' ' if out.is_empty() => out.push_str("\\ "),
-            ' ' | ':' | '=' | '#' | '!' if is_key => out.extend(['\\', c]),
-            _ => out.push(c),
-        }
-    }
-    out
 }

@@ -1,8 +1,7 @@
 //! Writes YAML in block style, as Spring does.
 
-use std::fmt::Write as _;
-
 use formats::flat::plain_scalar;
+use formats::yaml_text;
 use serde_json::{Map, Value};
 
 /// Writes a document. If its only key is `document`, writes the value of that key.
@@ -51,21 +50,8 @@ fn begin_line(indent: usize, out: &mut String) {
 
 /// Writes a text so that YAML 1.1 and 1.2 read it as this text.
 fn write_text(text: &str, out: &mut String) {
-    let needs_escape = |c: char| {
-        c.is_control()
-            || matches!(c, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
-    };
-    if text.contains(needs_escape) {
-        out.push('"');
-        for c in text.chars() {
-            let _ = match c {
-                '\n' => write!(out, "\\n"),
-                '"' | '\\' => write!(out, "\\{c}"),
-                _ if needs_escape(c) => write!(out, "\\u{:04x}", u32::from(c)),
-                _ => write!(out, "{c}"),
-            };
-        }
-        out.push('"');
+    if text.contains(yaml_text::needs_escape) {
+        out.push_str(&yaml_text::quoted(text));
         return;
     }
     // A text that begins with a digit can be a date, or a number that only some parsers know.

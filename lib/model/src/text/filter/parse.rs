@@ -3,6 +3,7 @@
 //! returns `None` and does not move.
 
 use super::{DEPTH_MAX, EXPRESSION_BYTES_MAX, FilterError};
+use crate::text::strconv::GoEscape;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ParsedExpression {
@@ -353,50 +354,14 @@ impl<'a> FilterParser<'a> {
 /// bytes used.
 fn unquote(rest: &str) -> Option<(String, usize)> {
     let mut out: Vec<u8> = Vec::new();
-    let mut chars = rest.char_indices();
-    while let Some((at, c)) = chars.next() {
-        match c {
-            '"' => return Some((String::from_utf8_lossy(&out).into_owned(), at + 1)),
+    let mut chars = rest.chars();
+    loop {
+        match chars.next()? {
+            '"' => break,
             '\n' => return None,
-            '\\' => match chars.next()?.1 {
-                'a' => out.push(0x07),
-                'b' => out.push(0x08),
-                'f' => out.push(0x0c),
-                'n' => out.push(b'\n'),
-                'r' => out.push(b'\r'),
-                't' => out.push(b'\t'),
-                'v' => out.push(0x0b),
-                '\\' => out.push(b'\\'),
-                '"' => out.push(b'"'),
-                'x' => out.push(u8::try_from(digits(&mut chars, 2, 16, 0)?).ok()?),
-                'u' => push_char(&mut out, digits(&mut chars, 4, 16, 0)?)?,
-                'U' => push_char(&mut out, digits(&mut chars, 8, 16, 0)?)?,
-                first @ '0'..='7' => {
-                    let byte = digits(&mut chars, 2, 8, first.to_digit(8)?)?;
-                    out.push(u8::try_from(byte).ok()?);
-                }
-                _ => return None,
-            },
+            '\\' => GoEscape::read(&mut chars, '"')?.append_to(&mut out)?,
             c => out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
         }
     }
-    None
-}
-
-fn digits(
-    chars: &mut std::str::CharIndices<'_>,
-    count: u32,
-    radix: u32,
-    start: u32,
-) -> Option<u32> {
-    let mut number = start;
-    for _ in 0..count {
-        number = number.checked_mul(radix)?.checked_add(chars.next()?.1.to_digit(radix)?)?;
-    }
-    Some(number)
-}
-
-fn push_char(out: &mut Vec<u8>, code: u32) -> Option<()> {
-    out.extend_from_slice(char::from_u32(code)?.encode_utf8(&mut [0; 4]).as_bytes());
-    Some(())
+    Some((String::from_utf8_lossy(&out).into_owned(), rest.len() - chars.as_str().len()))
 }

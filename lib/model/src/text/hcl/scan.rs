@@ -5,6 +5,7 @@ use std::str::Chars;
 use serde_json::Number;
 
 use super::SyntaxError;
+use crate::text::strconv::GoEscape;
 
 /// A token with the line on which it begins.
 #[derive(Debug, Clone, PartialEq)]
@@ -184,40 +185,11 @@ impl<'a> HclScanner<'a> {
 
     /// Reads the rest of an escape sequence, after its backslash.
     fn escape(&mut self) -> Result<char, SyntaxError> {
-        let wrong = self.error("a backslash in a string is written \\\\");
-        let Some(next) = self.peek().filter(|next| *next != '\n') else { return Err(wrong) };
-        let (digits, radix) = match next {
-            'x' => (2, 16),
-            'u' => (4, 16),
-            'U' => (8, 16),
-            '0'..='7' => (3, 8),
-            _ => {
-                self.step();
-                return Ok(match next {
-                    'a' => '\u{7}',
-                    'b' => '\u{8}',
-                    'f' => '\u{c}',
-                    'n' => '\n',
-                    'r' => '\r',
-                    't' => '\t',
-                    'v' => '\u{b}',
-                    '\\' | '"' => next,
-                    _ => return Err(wrong),
-                });
-            }
-        };
-        if radix == 16 {
-            self.step();
-        }
-        let mut code = 0_u32;
-        for _ in 0..digits {
-            let digit =
-                self.peek().and_then(|next| next.to_digit(radix)).ok_or_else(|| wrong.clone())?;
-            self.step();
-            code = code.wrapping_mul(radix).wrapping_add(digit);
-        }
-        char::from_u32(code).ok_or_else(|| {
-            SyntaxError::new(wrong.line, "an escape sequence in a string is not a character")
+        let escape = GoEscape::read(&mut self.rest, '"');
+        escape.map(|it| it.character).ok_or_else(|| {
+            self.error(
+                "an escape sequence is not a character; a backslash in a string is written \\\\",
+            )
         })
     }
 
