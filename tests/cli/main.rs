@@ -34,6 +34,7 @@ mod query;
 mod readme;
 mod rollouts;
 mod rotation;
+mod round_trips;
 mod secure_setup;
 mod session;
 mod shell;

@@ -14,7 +14,9 @@ use serde_json::Value;
 
 use super::display;
 use crate::Failure;
-use crate::client::{self, ApiClient, ApiResponse, BlockingClient, parse};
+use crate::client::{
+    self, ApiClient, ApiRequest, ApiResponse, BlockingClient, CONCURRENT_MAX, parse,
+};
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
 use crate::escape::quoted;
@@ -96,23 +98,45 @@ impl<'a> AppConfigApi<'a> {
     pub(super) fn call(
         &self,
         method: Method,
-        (kind, object): (&str, &str),
+        target: (&str, &str),
         query: &QueryParams,
         body: Option<Vec<u8>>,
     ) -> Result<ApiResponse, Failure> {
+        Ok(self.agent.run(self.request(method, target, query).body(body))?)
+    }
+
+    fn request(
+        &self,
+        method: Method,
+        (kind, object): (&str, &str),
+        query: &QueryParams,
+    ) -> ApiRequest<'_> {
         let folder = format!("/v1/appconfig/{kind}");
         let path = if object.is_empty() { folder } else { client::path(&folder, object) };
         let mut query = query.to_vec();
         if matches!(method, Method::PUT | Method::DELETE) {
             query.extend(self.flags(&["comment", "override"]));
         }
-        Ok(self.agent.run(
-            self.agent
-                .request(method, &path)
-                .query(&query)
-                .body(body)
-                .within(self.response_time_max),
-        )?)
+        self.agent.request(method, &path).query(&query).within(self.response_time_max)
+    }
+
+    /// Sends a read for each item, several at once. Holds only as many responses in memory.
+    fn read_each<'s, T>(
+        &'s self,
+        items: &'s [T],
+        request: impl Fn(&T) -> ApiRequest<'s> + 's,
+    ) -> impl Iterator<Item = Result<ApiResponse, Failure>> + 's {
+        items.chunks(CONCURRENT_MAX).flat_map(move |items| {
+            let responses = self.agent.run_all(items.iter().map(&request));
+            let checked = items.iter().zip(responses).map(|(item, response)| match response? {
+                // The agent may allow fewer connections.
+                busy if busy.status == StatusCode::TOO_MANY_REQUESTS => {
+                    Ok(self.agent.run(request(item))?)
+                }
+                response => Ok(response),
+            });
+            checked.collect::<Vec<_>>()
+        })
     }
 
     /// Like [`AppConfigApi::call`], for a request about a file.
@@ -198,12 +222,39 @@ impl<'a> AppConfigApi<'a> {
         body(self.call_file(Method::GET, ("file", file), &query, None)?)
     }
 
+    /// Returns the contents of these releases, in their order.
+    pub(super) fn contents<'s>(
+        &'s self,
+        releases: &'s [(FileName, u64)],
+    ) -> impl Iterator<Item = Result<Vec<u8>, Failure>> + 's {
+        let request = move |(file, release): &(FileName, u64)| {
+            let release = release.to_string();
+            let mut query = vec![("release", release.as_str())];
+            query.extend((!file.variant.is_empty()).then_some(("variant", file.variant.as_str())));
+            self.request(Method::GET, ("file", &file.path()), &query)
+        };
+        self.read_each(releases, request).map(|response| body(response?))
+    }
+
     /// Returns all pages of the list of apps, or of the files of an app.
     pub(super) fn list(&self, kind: &str, app: &str) -> Result<Vec<Value>, Failure> {
+        self.list_from(None, kind, app)
+    }
+
+    /// Like [`AppConfigApi::list`], if the response with the `first` page may have arrived already.
+    fn list_from(
+        &self,
+        first: Option<ApiResponse>,
+        kind: &str,
+        app: &str,
+    ) -> Result<Vec<Value>, Failure> {
         let flags = self.flags(&["deleted"]);
+        let first = Cell::new(first);
         all_pages("after", |page| {
-            let response =
-                self.call(Method::GET, (kind, app), &[&flags[..], page].concat(), None)?;
+            let response = match first.take() {
+                Some(response) => response,
+                None => self.call(Method::GET, (kind, app), &[&flags[..], page].concat(), None)?,
+            };
             if !self.is_filtered.get() && self.may_be_filtered(&response, app)? {
                 self.is_filtered.set(true);
                 out::error("warning: files that the token may not read are left out; see -token");
@@ -228,6 +279,20 @@ impl<'a> AppConfigApi<'a> {
     /// Returns the descriptions of all files of an app.
     pub(super) fn files(&self, app: &str) -> Result<Vec<FileDescription>, Failure> {
         convert(self.list("files", app)?)
+    }
+
+    /// Like [`AppConfigApi::files`], for each of these apps.
+    pub(super) fn files_of_each(
+        &self,
+        apps: &[String],
+    ) -> Result<Vec<Vec<FileDescription>>, Failure> {
+        let flags = self.flags(&["deleted"]);
+        let first_pages =
+            self.read_each(apps, move |app| self.request(Method::GET, ("files", app), &flags));
+        let whole = |(app, first): (&String, Result<ApiResponse, Failure>)| {
+            convert(self.list_from(Some(first?), "files", app)?)
+        };
+        apps.iter().zip(first_pages).map(whole).collect()
     }
 
     /// Returns the whole history of a file, newest first.

@@ -1,6 +1,6 @@
 //! `appconfig export|import`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use archives::{FileName, FolderWriter, ImportOptions, ImportSource, ManifestEntry};
@@ -70,8 +70,7 @@ fn export(given: &ParsedArgs) -> CommandResult {
     apps.sort();
     apps.dedup();
     let mut files = Vec::new();
-    for app in &apps {
-        let found = api.files(app)?;
+    for (app, found) in apps.iter().zip(api.files_of_each(&apps)?) {
         if found.is_empty() && !named.is_empty() {
             return Err(format!("the app {app} has no files that you may read").into());
         }
@@ -84,15 +83,24 @@ fn export(given: &ParsedArgs) -> CommandResult {
     let secrets_note = choose_secrets(given, &mut files)?;
     let failed = |error: std::io::Error| Failure::from(format!("cannot export to {root}: {error}"));
     let mut writer = FolderWriter::create(Path::new(root)).map_err(failed)?;
-    let written = files.into_iter().try_for_each(|found| {
-        let content = api.content(&found.file, found.release)?;
-        let FileDescription {
-            file, format, description, secret, public, labels, attributes, ..
-        } = found;
-        let format = Some(format);
-        let entry = ManifestEntry { file, format, description, secret, public, labels, attributes };
-        writer.add(entry, &content).map_err(failed)
-    });
+    let releases: Vec<_> = files.iter().map(|it| (it.file.clone(), it.release)).collect();
+    let written =
+        files.into_iter().zip(api.contents(&releases)).try_for_each(|(found, content)| {
+            let FileDescription {
+                file,
+                format,
+                description,
+                secret,
+                public,
+                labels,
+                attributes,
+                ..
+            } = found;
+            let format = Some(format);
+            let entry =
+                ManifestEntry { file, format, description, secret, public, labels, attributes };
+            writer.add(entry, &content?).map_err(failed)
+        });
     // Also an incomplete folder needs its manifest, which says which files are secret.
     let count = writer.finish().map_err(failed)?;
     if let Some(note) = secrets_note {
@@ -154,17 +162,7 @@ fn import(given: &ParsedArgs) -> CommandResult {
     }
     let (api, total) = (AppConfigApi::new(given)?, files.len());
     check_sizes(&api, &source)?;
-    let (mut app, mut existing) = (String::new(), BTreeMap::new());
-    let (mut changes, mut has_problems) = (Vec::<Change>::new(), false);
-    for (path, entry) in files {
-        if entry.file.app != app {
-            app.clone_from(&entry.file.app);
-            existing = api.files(&app)?.into_iter().map(|old| (old.file.clone(), old)).collect();
-        }
-        let old = existing.remove(&entry.file);
-        let content = source.read(path, entry)?;
-        changes.extend(compare(&api, path, content, entry.clone(), old, &mut has_problems)?);
-    }
+    let (changes, has_problems) = compare_all(&api, &source)?;
     if has_problems && !given.is("force") {
         return Err("nothing was published; correct the files, or use -force".into());
     }
@@ -234,21 +232,43 @@ fn check_sizes(api: &AppConfigApi, source: &ImportSource) -> CommandResult {
     .into())
 }
 
+/// Compares all local files with the published ones. Returns the changes, and whether one has problems.
+fn compare_all(api: &AppConfigApi, source: &ImportSource) -> Result<(Vec<Change>, bool), Failure> {
+    let apps: BTreeSet<_> = source.files.iter().map(|(_, entry)| entry.file.app.clone()).collect();
+    let existing = api.files_of_each(&Vec::from_iter(apps))?.into_iter().flatten();
+    let mut existing: BTreeMap<_, _> = existing.map(|old| (old.file.clone(), old)).collect();
+
+    let published =
+        source.files.iter().map(|(_, entry)| existing.remove(&entry.file).unwrap_or_default());
+    let published: Vec<FileDescription> = published.collect();
+    let live = published.iter().filter(|old| old.live_release() > 0);
+    let releases: Vec<_> = live.map(|old| (old.file.clone(), old.release)).collect();
+    let mut contents = api.contents(&releases);
+
+    let mut changes = Vec::new();
+    let mut has_problems = false;
+    for ((path, entry), old) in source.files.iter().zip(&published) {
+        let old_content = if old.live_release() > 0 { contents.next().transpose()? } else { None };
+        let old = (old, &old_content.unwrap_or_default()[..]);
+        let content = source.read(path, entry)?;
+        changes.extend(compare(path, content, entry.clone(), old, &mut has_problems)?);
+    }
+    Ok((changes, has_problems))
+}
+
 /// Compares a local file with the published one. If they differ, prints how, with the problems of
 /// the local file, and returns the change.
 fn compare(
-    api: &AppConfigApi,
     path: &Path,
     content: Vec<u8>,
     entry: ManifestEntry,
-    old: Option<FileDescription>,
+    (old, old_content): (&FileDescription, &[u8]),
     has_problems: &mut bool,
 ) -> Result<Option<Change>, Failure> {
-    let format_name = entry.format.as_deref().or(old.as_ref().map(|old| &*old.format));
-    let format = format_of(format_name, &entry.file.name)?;
-    let (old, file) = (old.unwrap_or_default(), &entry.file);
+    let old_format = Some(&*old.format).filter(|_| old.file == entry.file);
+    let format = format_of(entry.format.as_deref().or(old_format), &entry.file.name)?;
+    let file = &entry.file;
     let base = old.live_release();
-    let old_content = if base == 0 { Vec::new() } else { api.content(file, base)? };
     let is_described = !entry.description.is_empty() && entry.description != old.description;
     let is_labelled = !entry.labels.is_empty() && entry.labels != old.labels;
     let mut attributes = entry.attributes.iter();
@@ -273,7 +293,7 @@ fn compare(
         out::line("The content is secret, and not shown.");
     } else {
         let labels = (format!("{file} (current)"), path.to_string_lossy());
-        let before = ComparedContent { label: &labels.0, content: &old_content };
+        let before = ComparedContent { label: &labels.0, content: old_content };
         let difference = formats::compare(
             format,
             before,

@@ -4,6 +4,7 @@ use std::io::{self, Read};
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -12,6 +13,10 @@ use tokio::runtime::{Builder, Runtime};
 use super::{ApiClient, ApiResponse, ApiResult, ResponseStream};
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
+
+/// Maximum number of requests that a command has under way at once. Each may need a connection, of which
+/// an agent allows each client 200 by default.
+pub const CONCURRENT_MAX: usize = 32;
 
 /// Runs the whole work of an asynchronous command on the calling thread.
 pub fn run<T, E: From<String>>(work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
@@ -43,6 +48,13 @@ impl BlockingClient {
     /// Runs a request, or any future, to completion on the calling thread.
     pub fn run<T>(&self, work: impl IntoFuture<Output = T>) -> T {
         self.runtime.block_on(work.into_future())
+    }
+
+    /// Runs up to [`CONCURRENT_MAX`] requests at once, so that few of them wait for a round trip of their
+    /// own. Returns the results in the order of the requests.
+    pub fn run_all<T>(&self, requests: impl IntoIterator<Item: IntoFuture<Output = T>>) -> Vec<T> {
+        let requests = stream::iter(requests).map(IntoFuture::into_future);
+        self.run(requests.buffered(CONCURRENT_MAX).collect::<Vec<T>>())
     }
 
     /// Sends a request, and returns a response of any status.
@@ -95,11 +107,7 @@ impl BlockingClient {
         name: &str,
         query: &[(&str, &str)],
     ) -> ApiResult<bool> {
-        let question = json!([{"Resource": resource, "Segment": name, "Access": "read"}]);
-        let body = Some(question.to_string().into_bytes());
-        let response = self.call(Method::POST, "/v1/internal/acl/authorize", query, body)?;
-        let answers: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        Ok(answers[0]["Allow"] == false)
+        self.run(self.is_read_denied(resource, name, query))
     }
 
     /// Returns the end of a message about a missing object, which names the namespace unless it is `default`.
@@ -145,6 +153,23 @@ impl BlockingClient {
                  with -token or MUSTER_HTTP_TOKEN"
             }
         }
+    }
+}
+
+impl ApiClient {
+    /// Like [`BlockingClient::denies_read`], for asynchronous code.
+    pub async fn is_read_denied(
+        &self,
+        resource: &str,
+        name: &str,
+        query: &[(&str, &str)],
+    ) -> ApiResult<bool> {
+        let question = json!([{"Resource": resource, "Segment": name, "Access": "read"}]);
+        let request = self.request(Method::POST, "/v1/internal/acl/authorize");
+        let response = request.query(query).json(&question).await?;
+
+        let answers: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        Ok(answers[0]["Allow"] == false)
     }
 }
 

@@ -29,7 +29,7 @@ use std::sync::Arc;
 use percent_encoding::utf8_percent_encode;
 use reqwest::Method;
 
-pub use self::blocking::{BlockingClient, BodyReader, run};
+pub use self::blocking::{BlockingClient, BodyReader, CONCURRENT_MAX, run};
 use self::connections::AgentConnections;
 pub use self::credential::Credential;
 pub use self::error::{ApiError, ApiResult, per_object};

@@ -30,12 +30,33 @@ pub(super) struct AnswerSource<'a> {
 }
 
 impl AnswerSource<'_> {
-    pub(super) fn answer(&self, read: &DataRequest) -> DataAnswer {
-        let answer = match read {
-            DataRequest::Cluster { op, dc, namespace } => self.rows(op, dc, namespace),
+    /// Answers all reads. Those for the agent are sent several at once.
+    pub(super) fn answer_all(&self, reads: Vec<DataRequest>) -> Vec<(DataRequest, DataAnswer)> {
+        let (mut reads, others): (Vec<_>, Vec<_>) = reads.into_iter().partition(needs_agent);
+        let mut answers = self.agent.run_all(reads.iter().map(|read| self.answer(read)));
+        for (read, answer) in reads.iter().zip(&mut answers) {
+            // The agent may allow fewer connections.
+            if answer.as_ref().is_err_and(is_busy) {
+                *answer = self.agent.run(self.answer(read));
+            }
+        }
+
+        answers.extend(others.iter().map(|read| self.agent.run(self.answer(read))));
+        reads.extend(others);
+
+        let failure = |error: ApiError| match error.is_outage() || is_busy(&error) {
+            true => DataAnswer::Unavailable(error.into()),
+            false => DataAnswer::Failed(error.into()),
+        };
+        reads.into_iter().zip(answers.into_iter().map(|it| it.unwrap_or_else(failure))).collect()
+    }
+
+    async fn answer(&self, read: &DataRequest) -> ApiResult<DataAnswer> {
+        match read {
+            DataRequest::Cluster { op, dc, namespace } => self.rows(op, dc, namespace).await,
             DataRequest::AppFile { file, namespace } => {
                 let path = client::path("/v1/appconfig/file", &file.path());
-                self.get(&path, vec![("variant", &file.variant)], namespace).map(|response| {
+                self.get(&path, vec![("variant", &file.variant)], namespace).await.map(|response| {
                     let is_properties = response.header("X-Muster-Format") == Some("properties");
                     // The agent forbids caching only for secret files.
                     let is_secret = response.header("Cache-Control") == Some("no-store");
@@ -48,33 +69,30 @@ impl AnswerSource<'_> {
                     DataAnswer::AppFile((response.status == StatusCode::OK).then_some(file))
                 })
             }
-            DataRequest::Leaf(service) => {
-                self.json(&client::path("/v1/agent/connect/ca/leaf", service)).and_then(|json| {
+            DataRequest::Leaf(service) => self
+                .json(&client::path("/v1/agent/connect/ca/leaf", service))
+                .await
+                .and_then(|json| {
                     let leaf = LeafCertificate::from_json(&json)
                         .ok_or_else(|| malformed("the agent sent no certificate"))?;
                     Ok(DataAnswer::Leaf(leaf.into()))
-                })
-            }
+                }),
             DataRequest::CaRoots => self
                 .json("/v1/agent/connect/ca/roots")
+                .await
                 .map(|json| DataAnswer::CaRoots(items(&json["Roots"]).iter().map(root).collect())),
-            DataRequest::Vault(request) => {
-                Ok(self.agent.run(self.vault.answer(request, self.file)))
-            }
-            local => Ok(self.agent.run(agent::templates::read_locally(local))),
-        };
-        answer.unwrap_or_else(|error| match error.is_outage() {
-            true => DataAnswer::Unavailable(error.into()),
-            false => DataAnswer::Failed(error.into()),
-        })
+            DataRequest::Vault(request) => Ok(self.vault.answer(request, self.file).await),
+            local => Ok(agent::templates::read_locally(local).await),
+        }
     }
 
-    fn json(&self, path: &str) -> ApiResult<Value> {
-        client::parse(&self.get(path, Vec::new(), "default")?.body).map_err(ApiError::Malformed)
+    async fn json(&self, path: &str) -> ApiResult<Value> {
+        client::parse(&self.get(path, Vec::new(), "default").await?.body)
+            .map_err(ApiError::Malformed)
     }
 
     /// Sends a request with those parameters that have a value. The status is 200 or 404.
-    fn get<'a>(
+    async fn get<'a>(
         &self,
         path: &str,
         mut query: Vec<(&'a str, &'a str)>,
@@ -82,10 +100,13 @@ impl AnswerSource<'_> {
     ) -> ApiResult<ApiResponse> {
         query.push(("ns", namespace));
         query.retain(|(_, value)| !value.is_empty());
-        let response = self.agent.call(Method::GET, path, &query, None)?;
+        let response = self.agent.request(Method::GET, path).query(&query).await?;
         // Such a token would read only empty lists.
         if response.namespace_choices().is_some() {
             return Err(ApiError::Refused(StatusCode::FORBIDDEN, "this needs -namespace".into()));
+        }
+        if response.status == StatusCode::TOO_MANY_REQUESTS {
+            return Err(ApiError::Refused(response.status, response.error().into()));
         }
         // A missing key has no text, and a missing file has an index. Anything else is an error, such
         // as a missing namespace.
@@ -98,7 +119,7 @@ impl AnswerSource<'_> {
         }
     }
 
-    fn rows(&self, op: &Op, dc: &str, namespace: &str) -> ApiResult<DataAnswer> {
+    async fn rows(&self, op: &Op, dc: &str, namespace: &str) -> ApiResult<DataAnswer> {
         let mut query = vec![("dc", dc)];
         if let Op::Nearest { to, .. } = op {
             query.push(("near", if to.is_empty() { "_agent" } else { to }));
@@ -136,7 +157,7 @@ impl AnswerSource<'_> {
             Op::Datacenters => ("/v1/catalog/datacenters".into(), |json| Body::Names(names(json))),
             _ => return Err(malformed("this read has no HTTP request")),
         };
-        let response = self.get(&path, query, namespace)?;
+        let response = self.get(&path, query, namespace).await?;
         if matches!(op, Op::PreparedQueryExecute(_)) && response.status != StatusCode::OK {
             return Err(response.error());
         }
@@ -146,13 +167,13 @@ impl AnswerSource<'_> {
         // A request without a token is not told that rows were left out.
         let may_deny = response.header("X-Consul-Default-Acl-Policy") == Some("deny");
         if answer.is_empty_list() && may_deny && !self.agent.has_token() {
-            self.require_read(op, &answer, dc, namespace)?;
+            self.require_read(op, &answer, dc, namespace).await?;
         }
         Ok(answer)
     }
 
     /// Fails if the agent says that the subject of a list may not be read.
-    fn require_read(
+    async fn require_read(
         &self,
         op: &Op,
         answer: &DataAnswer,
@@ -166,7 +187,7 @@ impl AnswerSource<'_> {
             Op::Nodes { .. } => ("node", String::new()),
             _ => ("service", answer.queried_service().map(ToString::to_string).unwrap_or_default()),
         };
-        if self.agent.denies_read(resource, &name, &[("dc", dc), ("ns", namespace)])? {
+        if self.agent.is_read_denied(resource, &name, &[("dc", dc), ("ns", namespace)]).await? {
             return Err(ApiError::Refused(
                 StatusCode::FORBIDDEN,
                 format!("this needs a token with {resource}:read"),
@@ -174,6 +195,10 @@ impl AnswerSource<'_> {
         }
         Ok(())
     }
+}
+
+fn is_busy(error: &ApiError) -> bool {
+    error.is_refusal(StatusCode::TOO_MANY_REQUESTS)
 }
 
 /// Returns whether the agent answers this read.

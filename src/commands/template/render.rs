@@ -216,9 +216,9 @@ fn render(
                 }
             }
             RenderOutcome::Unanswered => {
-                for (read, _) in rendering.reads {
-                    answers.entry(read).or_insert_with_key(|read| source.answer(read));
-                }
+                let reads = rendering.reads.into_iter().map(|(read, _)| read);
+                let missing = reads.filter(|read| !answers.contains_key(read)).collect();
+                answers.extend(source.answer_all(missing));
                 passes += 1;
             }
         }
