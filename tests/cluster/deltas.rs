@@ -99,6 +99,55 @@ fn a_change_among_3000_instances_costs_at_most_twice_as_much_as_among_300() {
 }
 
 #[test]
+fn filter_on_a_whole_table_costs_only_the_bytes_of_its_answer() {
+    let cluster = Cluster::start_as(1, Network::new(), |_, server| server);
+    let server = &cluster.servers[0];
+    let agent = cluster.client(9);
+    agent.wait_for_leader();
+    for first in (0..600).step_by(20) {
+        let ops = (first..first + 20).flat_map(|number| {
+            let node = format!("host-{number}");
+            let service = json!({"Service": format!("svc-{number}"), "Tags": ["a"]});
+            let check = json!({"Node": node, "CheckID": "c", "Name": "c", "Status": "passing"});
+            [
+                json!({"Node": {"Verb": "set", "Node": {"Node": node, "Address": "10.0.0.1"}}}),
+                json!({"Service": {"Verb": "set", "Node": node, "Service": service}}),
+                json!({"Check": {"Verb": "set", "Check": check}}),
+            ]
+        });
+        server.put("/v1/txn", Value::from_iter(ops).to_string());
+    }
+
+    for read in [
+        "catalog/nodes?filter=Node==%22host-7%22+and+Datacenter==dc1",
+        "catalog/nodes?near=_agent&filter=Node==%22host-7%22",
+        "catalog/services?filter=Node==%22host-7%22",
+        "health/state/any?filter=Node==%22host-7%22",
+        "internal/ui/nodes?filter=Node==%22host-7%22",
+        "internal/ui/services?filter=Node.Node==%22host-7%22",
+    ] {
+        let path = format!("/v1/{read}");
+        let wanted = server.get(&path).text();
+        assert!(wanted.contains("-7\""), "{read}: {wanted}");
+        // The agent asks for other things at random times, so the cheapest attempt counts.
+        let cost = |_| {
+            let before = sent_bytes(server);
+            assert_eq!(agent.get(&path).text(), wanted, "{read}");
+            sent_bytes(server) - before
+        };
+        let bytes = (0..3).map(cost).fold(f64::MAX, f64::min);
+        assert!(bytes > 0.0 && bytes < 1_000.0, "{read}: {bytes} bytes");
+    }
+
+    let path = "/v1/catalog/nodes?filter=Node==late";
+    let waiting = (agent.address(), format!("{path}&index={}", agent.get(path).index()));
+    let waiter = thread(move || http(&waiting.0, "GET", &waiting.1, b""));
+    server.put("/v1/catalog/register", json!({"Node": "late", "Address": "10.0.0.2"}).to_string());
+    let answer = waiter.join().expect("no panic").expect("an answer");
+    assert_eq!(answer.json()[0]["Node"], "late");
+}
+
+#[test]
 fn a_kept_list_follows_changes_of_permissions() {
     let folder = tempfile::tempdir().expect("a directory");
     let file = folder.path().join("acl.json");

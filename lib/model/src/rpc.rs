@@ -25,6 +25,7 @@ use crate::acl::{AclRead, AclWrite};
 use crate::appconfig::AppOp;
 use crate::catalog::agent_action::AgentAction;
 use crate::catalog::delta::ListVersion;
+use crate::catalog::filtered::FilteredRead;
 use crate::catalog::summary::SummaryScope;
 use crate::client_lease::LeaseOp;
 use crate::command::{NamespaceCommandV1, RetryV1};
@@ -412,6 +413,8 @@ pub enum Op {
     /// Only inside `AgentWrites`: reports an action for the audit log, and gives the write that it
     /// [explains](AgentAction::explains) its cause. Needs `node:write` on the agent's node.
     AgentAction(Box<AgentAction>),
+    /// Reads the part of a table that matches a filter expression.
+    Filtered(Box<FilteredRead>),
 }
 
 /// The content of a variant that no release sends any more, so it has no values. The variant stays,
@@ -495,11 +498,12 @@ impl std::hash::Hash for AutopilotWrite {
 }
 
 impl Op {
-    /// Returns the inner operation of `Op::Nearest` or `Op::AtIndex`, and any other operation
-    /// unchanged.
+    /// Returns the inner operation of `Op::Nearest`, `Op::AtIndex` or `Op::Filtered`, and any other
+    /// operation unchanged.
     pub fn unordered(&self) -> &Op {
         match self {
             Op::Nearest { op, .. } | Op::AtIndex { op, .. } => op,
+            Op::Filtered(read) => &read.op,
             op => op,
         }
     }

@@ -1,6 +1,6 @@
 //! Removes from responses what the token of the request may not read.
 //!
-//! Agents apply the filter expressions of clients afterwards, so an expression cannot reveal
+//! The filter expressions of clients are applied afterwards, so an expression cannot reveal
 //! anything about the removed objects.
 
 use std::sync::Arc;

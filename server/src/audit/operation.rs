@@ -94,6 +94,7 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         | Op::FullNodes { .. }
         | Op::CatalogHealth
         | Op::CatalogSummary(_)
+        | Op::Filtered(_)
         | Op::NodeCopies { .. }
         | Op::Timeline(_)
         | Op::Coordinates => ("catalog.read", Vec::new()),

@@ -151,6 +151,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         | Op::ConfigEntryRead(_)
         | Op::FullNodes { .. }
         | Op::CatalogSummary(_)
+        | Op::Filtered(_)
         | Op::CatalogHealth
         | Op::LockedKeys { .. }
         | Op::LockQueue { .. }
@@ -299,6 +300,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             RequiredPermission::Permission(Resource::Service, Access::Read, service.as_bytes())
         }
         Op::Nearest { op, .. } | Op::AtIndex { op, .. } => need(op),
+        Op::Filtered(read) => need(&read.op),
         Op::RetiredBatch(never) | Op::RetiredInstanceDelta(never) => match *never {},
         Op::RangeTxn(txn) => RequiredPermission::RangeTxn(txn),
         Op::History(op) => RequiredPermission::History(op),

@@ -156,7 +156,7 @@ fn as_requested(
     if let Op::HealthState { state: Some(CheckStateFilter::Only(status)), .. } = op.unordered() {
         checks.retain(|check| check.status == *status);
     }
-    if matches!(op, Op::Nearest { .. }) {
+    if matches!(op, Op::Nearest { .. }) || matches!(op, Op::Filtered(read) if read.near.is_some()) {
         let places: BTreeMap<&Name, usize> = known.iter().map(|it| &it.node).zip(0..).collect();
         checks.sort_by_cached_key(|check| places.get(&check.node).copied().unwrap_or(usize::MAX));
     }

@@ -138,7 +138,7 @@ impl ViewQuery {
     pub fn is_held(&self) -> bool {
         self.consistency == Consistency::Stale
             && !self.op.is_write()
-            && !matches!(self.op, Op::AllInstances { .. } | Op::PreparedQueryExecute(_))
+            && !matches!(self.op.unordered(), Op::AllInstances { .. } | Op::PreparedQueryExecute(_))
             && InstanceRead::of(&self.op).is_none_or(InstanceRead::is_followed)
     }
 

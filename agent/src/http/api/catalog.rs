@@ -1,6 +1,5 @@
 //! `/v1/catalog`: nodes, services and their instances.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Name;
@@ -8,8 +7,9 @@ use model::api::input::{self, BodyValue};
 use model::api::json::Json;
 use model::api::registration::{self, RegistrationError};
 use model::api::{self};
+use model::catalog::filtered;
 use model::row::{NodeV1, ServiceV1};
-use model::rpc::{Consistency, Instance, NewLease, NodeWithServices, Op};
+use model::rpc::{Body, Consistency, Instance, NewLease, NodeWithServices, Op};
 use model::text::filter::{
     NODE, NodeRecord, SERVICE, SERVICE_NODE, ServiceNodeRecord, ServiceRecord,
 };
@@ -107,7 +107,7 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.discovery_options()?;
     let filter = filter(&call, &NODE)?;
     let op = near(&call, &options, Op::Nodes { meta: node_meta(&call) });
-    let (reply, source) = call.discover(&options, op).await?;
+    let (reply, source) = call.discover_filtered(&options, op).await?;
     let dc = shown_dc(&call, &options);
     let answer = call
         .encoded(reply.body, |mut rows: Vec<Arc<NodeV1>>| {
@@ -134,22 +134,14 @@ async fn services(call: Call) -> Result<ApiResponse, ApiError> {
         return Ok(source.add_headers(answer.meta(&reply.meta)));
     };
     // A filter applies to instances, so the names are collected from the matching instances.
-    let (reply, source) = call.discover(&options, Op::AllInstances { meta }).await?;
+    let (reply, source) = call.discover_filtered(&options, Op::AllInstances { meta }).await?;
     let dc = shown_dc(&call, &options);
     let answer = call
         .encoded(reply.body, |body| {
-            let mut names: BTreeMap<Name, BTreeSet<Name>> = BTreeMap::new();
-            for instance in instances(body)?.iter() {
-                if filter.matches(&ServiceNodeRecord(instance, dc)) {
-                    let service = &instance.service;
-                    names
-                        .entry(service.name.clone())
-                        .or_default()
-                        .extend(service.tags.iter().cloned());
-                }
-            }
-            let list: Vec<(Name, Vec<Name>)> =
-                names.into_iter().map(|(name, tags)| (name, tags.into_iter().collect())).collect();
+            let list = match body {
+                Body::Services(list) => list,
+                body => filtered::services(&instances(body)?, &filter, dc),
+            };
             Ok(services_answer(&list))
         })
         .await?;

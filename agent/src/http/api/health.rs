@@ -79,7 +79,7 @@ async fn checks(call: Call, op: Result<Op, ApiError>) -> Result<ApiResponse, Api
     if let Some(service) = &service {
         call.await_round(&mut options, service).await;
     }
-    let (reply, source) = call.discover(&options, near(&call, &options, op)).await?;
+    let (reply, source) = call.discover_filtered(&options, near(&call, &options, op)).await?;
     let answer = call
         .encoded(reply.body, |mut rows: Vec<Arc<CheckV1>>| {
             if let Some(filter) = filter {

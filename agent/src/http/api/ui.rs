@@ -15,7 +15,7 @@ use model::catalog::summary::{CatalogSummary, SummaryScope};
 use model::gossip::members::Members;
 use model::row::{NameMap, SERF_HEALTH};
 use model::rpc::{Body, Consistency, Instance, LockHolders, LockedKey, Meta, Op, Reply, RpcError};
-use model::text::filter::{FULL_NODE, FullNodeRecord, HEALTH, HealthRecord};
+use model::text::filter::{FULL_NODE, Filter, FullNodeRecord, HEALTH, HealthRecord};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use tokio::time::timeout;
 
@@ -57,10 +57,20 @@ pub(crate) fn routes() -> Vec<Route> {
 /// Like [`Call::discover`], but if there is no leader, any server may answer in every read mode. So
 /// the web UI still works when it is needed most.
 async fn ask(call: &Call, options: &Options, op: Op) -> Result<(Reply, CacheStatus), ApiError> {
-    match call.discover(options, op.clone()).await {
+    ask_or(call, options, None, op).await
+}
+
+/// Like [`ask`], with the choice of [`Call::discover_or`].
+async fn ask_or(
+    call: &Call,
+    options: &Options,
+    filtered: Option<Op>,
+    whole: Op,
+) -> Result<(Reply, CacheStatus), ApiError> {
+    match call.discover_or(options, filtered.clone(), whole.clone()).await {
         Err(ApiError::Rpc(RpcError::NoLeader)) if options.consistency != Consistency::Stale => {
             let stale = Options { consistency: Consistency::Stale, ..options.clone() };
-            call.discover(&stale, op).await
+            call.discover_or(&stale, filtered, whole).await
         }
         answered => answered,
     }
@@ -72,8 +82,14 @@ async fn full_nodes(
     call: &Call,
     options: &Options,
     node: Option<Name>,
+    filter: Option<&Filter>,
 ) -> Result<(Meta, CacheStatus, Vec<FullNode>), ApiError> {
-    let (Reply { meta, body }, source) = ask(call, options, Op::FullNodes { node }).await?;
+    let op = Op::FullNodes { node };
+    // The servers do not know the versions that are added here.
+    let for_servers = filter.filter(|filter| !filter.depends_on(&["Meta", VERSION]));
+    let filtered = for_servers.and_then(|_| call.with_filter(options, &op));
+    let (Reply { meta, body }, source) = ask_or(call, options, filtered, op).await?;
+
     let mut nodes: Vec<FullNode> = body.try_into()?;
     let gossip = &call.context.gossip;
     let members = if options.dc.is_empty() { gossip.members() } else { gossip.wan_members() };
@@ -104,7 +120,7 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &FULL_NODE)?;
-    let (meta, source, nodes) = full_nodes(&call, &options, None).await?;
+    let (meta, source, nodes) = full_nodes(&call, &options, None, filter.as_ref()).await?;
     let answer = call
         .encoded(Body::FullNodes(nodes), |mut nodes: Vec<FullNode>| {
             nodes.retain(|node| {
@@ -123,7 +139,7 @@ async fn node(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let name = call.named("Missing node name")?;
     let elsewhere = elsewhere(&call)?;
-    let (meta, source, nodes) = full_nodes(&call, &options, Some(name)).await?;
+    let (meta, source, nodes) = full_nodes(&call, &options, Some(name), None).await?;
     let answer = match nodes.first().filter(|_| !elsewhere) {
         Some(node) => {
             // Without a leader, the question would only delay the answer.
@@ -172,10 +188,14 @@ async fn services(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &HEALTH)?;
-    // A filter applies to instances, and only agents evaluate filters.
+    let summary = Op::CatalogSummary(SummaryScope::Services);
+    // A filter applies to instances, which a summary lacks.
     let (reply, source) = match filter.is_some() || elsewhere {
-        true => ask(&call, &options, Op::FullNodes { node: None }).await?,
-        false => ask(&call, &options, Op::CatalogSummary(SummaryScope::Services)).await?,
+        true => {
+            let filtered = call.with_filter(&options, &summary).filter(|_| !elsewhere);
+            ask_or(&call, &options, filtered, Op::FullNodes { node: None }).await?
+        }
+        false => ask(&call, &options, summary).await?,
     };
     let dc = shown_dc(&call, &options);
     let encode = |body| {

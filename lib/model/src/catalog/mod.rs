@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`compare`] | finds out whether a registration changes a row of the catalog |
 //! | [`delta`] | sends only the changed instances of a service |
+//! | [`filtered`] | applies `?filter=` to a whole table on a server |
 //! | [`summary`] | what web UIs show of all services, summed up |
 //! | [`ports`] | the named ports of an instance |
 //! | [`protection`] | decides whether answers contain instances that are not healthy |
@@ -18,6 +19,7 @@ pub mod agent_action;
 pub mod blocked_gossip;
 pub mod compare;
 pub mod delta;
+pub mod filtered;
 pub mod maintenance;
 pub mod node_copy;
 pub mod overview;

@@ -41,6 +41,7 @@ impl Op {
             | Op::HealthState { .. }
             | Op::FullNodes { .. }
             | Op::CatalogSummary(_)
+            | Op::Filtered(_)
             | Op::Datacenters
             | Op::AddressOwner { .. }
             | Op::PreparedQueryExecute(_) => DISCOVERY,

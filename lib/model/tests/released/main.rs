@@ -286,6 +286,12 @@ fn ops() -> Vec<(&'static str, Op)> {
     ]
 }
 
+fn filtered() -> Op {
+    let nodes = Op::Nearest { to: "n1".into(), op: Box::new(Op::Nodes { meta: map() }) };
+    let read = model::catalog::filtered::FilteredRead::new(&nodes, "Node == n2", "dc1");
+    Op::Filtered(Box::new(read.expect("supported")))
+}
+
 fn certificate_request() -> CertificateRequest {
     CertificateRequest {
         node: "n1".into(),
@@ -455,6 +461,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(traffic::ops())
         .chain(undo::ops())
         .chain(timeline::ops())
+        .chain([("filtered", filtered())])
         .chain(diagnosis::ops())
         .chain(clients::ops())
         .chain(znodes::ops())

@@ -170,7 +170,12 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::CoordinateUpdate(_) => {
             (Needs::Write, Op::Nearest { to: text(), op: Box::new(Op::Nodes { meta }) })
         }
-        Op::Nearest { .. } => (Needs::Token, Op::EventFire(Box::new(event()))),
+        Op::Nearest { .. } => {
+            let nodes = Op::Nodes { meta: Default::default() };
+            let read = model::catalog::filtered::FilteredRead::new(&nodes, "Node == a", "dc1");
+            (Needs::Token, Op::Filtered(Box::new(read.expect("supported"))))
+        }
+        Op::Filtered(_) => (Needs::Token, Op::EventFire(Box::new(event()))),
         Op::EventFire(_) => (Needs::Write, Op::Usage),
         Op::Usage => (Needs::Read, Op::AgentWrites { id: NodeId([1; 16]), ops: vec![] }),
         Op::AgentWrites { .. } => {

@@ -64,6 +64,9 @@ pub(super) fn filtered(
     changes: Option<ListChanges>,
 ) -> Result<(Body, bool), RpcError> {
     let (mut body, is_filtered) = acl::filter(subject, op.unordered(), body)?;
+    if let Op::Filtered(read) = op {
+        return Ok((read.apply(body).map_err(|why| rejected(&why))?, is_filtered));
+    }
     match (&mut body, op) {
         // The limit counts only the keys that the token may read.
         (Body::LockedKeys(rows), Op::LockedKeys { limit, .. }) => {

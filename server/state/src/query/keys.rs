@@ -62,6 +62,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         // `Op::Nearest` wakes when the wrapped read would wake. It does not wake when only
         // distances have changed.
         Op::Nearest { op, .. } => watched(op),
+        Op::Filtered(read) => watched(&read.op),
         Op::PreparedQueries => vec![WatchedData::Table(Table::PreparedQueries)],
         Op::PreparedQuery { id } => id.parse().map(WatchedData::PreparedQuery).into_iter().collect(),
         Op::AclRead(read) => tables_of(read).iter().map(|table| WatchedData::Table(*table)).collect(),

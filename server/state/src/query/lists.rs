@@ -105,6 +105,8 @@ pub fn is_large(state: &State, namespace: &str, op: &Op) -> bool {
     }
     let space = || state.space(namespace);
     match op.unordered() {
+        // Its regular expressions can take a tenth of a second to compile.
+        _ if matches!(op, Op::Filtered(_)) => true,
         Op::Nodes { .. } | Op::Coordinates => space().nodes.count() > LARGE_ROWS,
         Op::Services { meta } if meta.is_empty() => space().services.counts().0 > LARGE_ROWS,
         Op::Services { .. }

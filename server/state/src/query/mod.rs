@@ -131,7 +131,20 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
             coordinate::sort(state.space(model::DEFAULT_NAMESPACE), &fold(to), &mut answered.body);
             answered
         }
-        Op::StatusLeader
+        // The endpoint evaluates the expression, after it has removed what the token may not read.
+        Op::Filtered(read) if read.is_supported() => {
+            let mut answered = query(state, namespace, &read.op)?;
+            if let Some(to) = &read.near {
+                coordinate::sort(
+                    state.space(model::DEFAULT_NAMESPACE),
+                    &fold(to),
+                    &mut answered.body,
+                );
+            }
+            answered
+        }
+        Op::Filtered(_)
+        | Op::StatusLeader
         | Op::StatusPeers
         | Op::ServerStatus
         | Op::Diagnosis(_)

@@ -51,6 +51,11 @@ impl Filter {
     pub fn matches(&self, record: &dyn FilterRecord) -> bool {
         self.0.holds(record)
     }
+
+    /// Whether the expression selects this field, a part of it, or something that contains it.
+    pub fn depends_on(&self, field: &[&str]) -> bool {
+        self.0.depends_on(field)
+    }
 }
 
 fn compile(
@@ -128,6 +133,18 @@ fn test(
 }
 
 impl Condition {
+    fn depends_on(&self, field: &[&str]) -> bool {
+        match self {
+            Condition::Or(parts) | Condition::And(parts) => {
+                parts.iter().any(|part| part.depends_on(field))
+            }
+            Condition::Not(inner) => inner.depends_on(field),
+            Condition::Match { path, .. } => {
+                path.iter().zip(field).all(|(step, name)| step.name == *name)
+            }
+        }
+    }
+
     fn holds(&self, record: &dyn FilterRecord) -> bool {
         match self {
             Condition::Or(parts) => parts.iter().any(|part| part.holds(record)),
