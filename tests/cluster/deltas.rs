@@ -148,6 +148,43 @@ fn filter_on_a_whole_table_costs_only_the_bytes_of_its_answer() {
 }
 
 #[test]
+fn tokens_with_one_large_policy_cost_its_bytes_only_a_few_times() {
+    const TOKENS: usize = 60;
+    let folder = tempfile::tempdir().expect("a directory");
+    let file = folder.path().join("acl.json");
+    let tokens = json!({"initial_management": ROOT, "default": ROOT});
+    let acl =
+        json!({"enabled": true, "default_policy": "deny", "token_ttl": "1s", "tokens": tokens});
+    std::fs::write(&file, json!({"acl": acl}).to_string()).expect("settings");
+    let settings = format!("-config-file={}", file.display());
+    let cluster = Cluster::start_as(1, Network::new(), |_, server| server.argument(&settings));
+    let server = &cluster.servers[0];
+    let agent = cluster.client_with(9, &[&settings]);
+    agent.wait_for_leader();
+
+    let rule = |n| format!("key_prefix \"folder-{n}/\" {{ policy = \"read\" }}\n");
+    let rules: String = (0..1_000).map(rule).collect();
+    server.put("/v1/acl/policy", json!({"Name": "large", "Rules": rules}).to_string());
+    server.put("/v1/kv/folder-1/key", "1");
+    let new_token = |_| {
+        let body = json!({"Policies": [{"Name": "large"}]}).to_string();
+        server.http("PUT", "/v1/acl/token", body).json()["SecretID"].clone()
+    };
+    let secrets: Vec<Value> = (0..TOKENS).map(new_token).collect();
+
+    let before = sent_bytes(server);
+    for secret in &secrets {
+        let path = format!("/v1/kv/folder-1/key?raw&token={}", secret.as_str().expect("a secret"));
+        assert_eq!(agent.get(&path).text(), "1");
+    }
+    // The agent checks its tokens about once a second. This is time for several checks.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+
+    let copies = (sent_bytes(server) - before) / rules.len() as f64;
+    assert!((1.0..TOKENS as f64 / 2.0).contains(&copies), "the policy was sent {copies} times");
+}
+
+#[test]
 fn a_kept_list_follows_changes_of_permissions() {
     let folder = tempfile::tempdir().expect("a directory");
     let file = folder.path().join("acl.json");

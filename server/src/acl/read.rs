@@ -84,6 +84,7 @@ pub(crate) fn owner_of_read(read: &AclRead, config: &Config) -> Result<OwningDat
         | AclRead::RoleNamed { .. }
         | AclRead::Roles { .. }
         | AclRead::Identity
+        | AclRead::IdentityWithout(_)
         | AclRead::Grants(_)
         | AclRead::Recheck(_)
         | AclRead::MayRegister { .. }

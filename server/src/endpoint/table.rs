@@ -161,7 +161,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         | Op::ConnectRoots => OpRule::read(),
         // Agents ask for the permissions of their clients' tokens. Without a response, they would
         // use old permissions or the default policy.
-        Op::AclRead(AclRead::Identity | AclRead::Recheck(_))
+        Op::AclRead(AclRead::Identity | AclRead::IdentityWithout(_) | AclRead::Recheck(_))
         | Op::AutopilotConfiguration
         | Op::Usage => OpRule::read().exempt(),
         Op::AclRead(_) => OpRule::read(),
@@ -454,9 +454,12 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             // Users and roles can lock all other etcd clients out of the namespace.
             _ => RequiredPermission::WriteKeysBelow(b""),
         },
-        Op::AclRead(AclRead::Identity | AclRead::Grants(_) | AclRead::MayRegister { .. }) => {
-            RequiredPermission::ValidToken
-        }
+        Op::AclRead(
+            AclRead::Identity
+            | AclRead::IdentityWithout(_)
+            | AclRead::Grants(_)
+            | AclRead::MayRegister { .. },
+        ) => RequiredPermission::ValidToken,
         // The handlers of this and of `MemberSet` check whether the token owns the namespace.
         Op::AclRead(AclRead::Members { .. }) => RequiredPermission::ValidToken,
         Op::AclRead(AclRead::SignedInUser) => RequiredPermission::ValidToken,

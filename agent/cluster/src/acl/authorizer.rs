@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::confirmation::ConfirmationWait;
 use super::homes::{HomeLookup, HomeWatch, WatchedHomes};
+use super::identity_reader::IdentityReader;
 use super::known::{ENTRIES_MAX, SECRET_BYTES_MAX};
 use super::login::{LoginClient, Logins};
 use super::login_archive::LoginArchive;
@@ -51,6 +52,7 @@ pub struct Authorizer {
     recheck_interval: Duration,
     tokens: Arc<TokenStore>,
     backend: Arc<dyn Backend>,
+    identities: IdentityReader,
     contact: Contact,
     clock: Clock,
     tasks: Tasks,
@@ -94,6 +96,7 @@ impl Authorizer {
                 clock.clone(),
             )),
             sign_ins: SignIns::new(Arc::clone(&backend), contact.clone()),
+            identities: IdentityReader::new(Arc::clone(&backend), config.server),
             tokens,
             backend,
             contact,
@@ -696,8 +699,7 @@ impl Authorizer {
             hold_ms: HOLD_MS,
             ..Request::new(Op::AclRead(AclRead::Identity))
         };
-        let reply = self.contact.unless_unreachable(self.backend.ask(request)).await;
-        reply?.body.try_into()
+        self.contact.unless_unreachable(Box::pin(self.identities.ask(request))).await
     }
 
     /// Compiles the policies of a token. If they have not changed, reuses the earlier result.

@@ -7,6 +7,7 @@
 //! | `resolution` | the servers' answer about a token |
 //! | `known`, `shared` | the one store of these answers, for requests and for the file (no I/O); the handle that shares it |
 //! | `authorizer` | asks the servers about tokens, and applies `acl.down_policy` in an outage |
+//! | `identity_reader` | sends these requests, and lets the servers leave out large policies that the agent has |
 //! | `homes` | the result of the lookup of a token's namespace; tells waiting reads that their token has moved |
 //! | `other_namespaces` | finds out whether the servers have namespaces besides `default` |
 //! | `confirmation` | ends the wait for slow servers if the agent knows the token or the login |
@@ -28,6 +29,7 @@ mod error;
 mod failed_credentials;
 mod file;
 mod homes;
+mod identity_reader;
 mod known;
 mod login;
 mod login_archive;
@@ -48,6 +50,7 @@ pub use authorizer::Authorizer;
 pub use caller::Caller;
 pub use error::{AclError, LoginError};
 pub use homes::{HomeLookup, HomeWatch};
+pub(crate) use identity_reader::IdentityReader;
 pub(crate) use known::{SecretHash, TokenFile};
 pub use login::LoginClient;
 pub(crate) use origin::OriginCluster;

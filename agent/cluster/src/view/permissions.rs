@@ -1,36 +1,56 @@
 //! Notices when the permissions of a token change.
 //!
 //! Servers leave out the rows that a token may not read, but only a change of the rows ends a
-//! blocking read. So the view checks each token that it has answers for at short intervals. One
-//! check serves all questions with this token.
+//! blocking read. So the view checks each token that it has answers for at short intervals. One request
+//! with the fingerprints of all tokens finds the unchanged ones, and only the others are read again.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream};
 use model::Name;
-use model::acl::{AclRead, AclReply};
+use model::acl::{
+    AclRead, RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint, TokenVerdict,
+    secret_hash,
+};
 use model::backend::Backend;
-use model::rpc::{Body, Op};
+use model::rpc::{Body, Op, Request, RpcError};
 use rt::Tasks;
 use tokio::sync::watch;
 
 use super::{ASK_HOLD, ViewQuery};
+use crate::acl::IdentityReader;
 use crate::last_known::names_hash;
 use crate::settings::ClusterSettings;
 
-/// A datacenter and the secret of a token. Each datacenter has its own copy of the policies.
-type TokenKey = (Name, Name);
+/// Maximum number of tokens of one datacenter whose permissions are read at once.
+const READS_MAX: usize = 16;
 
 /// Checks the permissions of the tokens that cached questions use.
 pub struct PermissionWatch {
     /// Time between two checks of a token.
     interval: Duration,
     backend: Arc<dyn Backend>,
+    identities: IdentityReader,
     tasks: Tasks,
-    /// For each token that a task checks, the channel on which the task reports changes.
-    tokens: Mutex<BTreeMap<TokenKey, watch::Sender<()>>>,
+    /// The tokens by their datacenter and their secret. Each datacenter has its own copy of the policies, and
+    /// its own task.
+    tokens: Mutex<BTreeMap<Name, BTreeMap<Name, WatchedToken>>>,
+}
+
+struct WatchedToken {
+    changes: watch::Sender<()>,
+    state: TokenState,
+}
+
+/// The result of the last check of a token.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TokenState {
+    /// The first check counts as a change, because the permissions at the time of the first read are unknown.
+    Unchecked,
+    Refused,
+    Valid(TokenFingerprint),
 }
 
 impl PermissionWatch {
@@ -40,69 +60,121 @@ impl PermissionWatch {
         backend: Arc<dyn Backend>,
         tasks: &Tasks,
     ) -> Option<Arc<Self>> {
-        let interval = config.token_recheck_interval();
-        let new = || Self { interval, backend, tasks: tasks.clone(), tokens: Mutex::default() };
+        let new = || Self {
+            interval: config.token_recheck_interval(),
+            identities: IdentityReader::new(Arc::clone(&backend), config.server),
+            backend,
+            tasks: tasks.clone(),
+            tokens: Mutex::default(),
+        };
         config.acl.enabled.then(|| Arc::new(new()))
     }
 
     /// Returns a receiver that is notified when the permissions for this question may have changed.
     /// The token is checked as long as any such receiver exists.
     pub(super) fn subscribe(self: &Arc<Self>, question: &ViewQuery) -> watch::Receiver<()> {
-        let key = (Name::clone(&question.dc), Name::clone(&question.token));
+        let new = || WatchedToken { changes: watch::Sender::new(()), state: TokenState::Unchecked };
         let mut tokens = rt::lock(&self.tokens);
-        if let Some(changes) = tokens.get(&key) {
-            return changes.subscribe();
-        }
-        let (changes, receiver) = watch::channel(());
-        tokens.insert(key.clone(), changes.clone());
+        let is_first = !tokens.contains_key(&question.dc);
+        let of_datacenter = tokens.entry(Name::clone(&question.dc)).or_default();
+        let receiver = of_datacenter
+            .entry(Name::clone(&question.token))
+            .or_insert_with(new)
+            .changes
+            .subscribe();
         drop(tokens);
-        self.tasks.spawn_until_stop("view-permissions", Arc::clone(self).check(key, changes));
+
+        if is_first {
+            let checking = Arc::clone(self).run(Name::clone(&question.dc));
+            self.tasks.spawn_until_stop("view-permissions", checking);
+        }
         receiver
     }
 
-    /// Checks a token until no question uses it. The first result counts as a change, because the
-    /// permissions at the time of the first read are unknown.
-    async fn check(self: Arc<Self>, key: TokenKey, changes: watch::Sender<()>) {
-        let mut known = None;
+    /// Checks the tokens of a datacenter until no question uses any of them.
+    async fn run(self: Arc<Self>, dc: Name) {
         loop {
             tokio::time::sleep(self.interval).await;
-            {
-                let mut tokens = rt::lock(&self.tokens);
-                if changes.is_closed() {
-                    tokens.remove(&key);
-                    return;
-                }
-            }
-            if let Some(current) = self.fingerprint(&key).await
-                && known.replace(current) != Some(current)
-            {
-                changes.send_replace(());
-            }
+            let Some(tokens) = self.used_tokens(&dc) else { return };
+
+            let doubtful = self.doubtful(&dc, tokens).await;
+            let read = |secret| self.read(&dc, secret);
+            stream::iter(doubtful).for_each_concurrent(READS_MAX, read).await;
         }
     }
 
-    /// Returns a number that changes with the permissions of a token; `None` if no server can
-    /// answer. All tokens that the servers refuse have the same number.
-    async fn fingerprint(&self, (dc, token): &TokenKey) -> Option<u64> {
-        let (dc, token) = (Name::clone(dc), Name::clone(token));
-        let question = ViewQuery { dc, token, ..ViewQuery::new(Op::AclRead(AclRead::Identity)) };
-        let body = match self.backend.ask(question.request(ASK_HOLD)).await {
-            Err(error) if error.kind().is_outage() => return None,
-            answer => answer.map(|reply| reply.body),
-        };
-        let mut hasher = DefaultHasher::new();
-        if let Ok(Body::Acl(reply)) = body
-            && let AclReply::Identity(identity) = *reply
-        {
-            (identity.accessor, identity.default_allow).hash(&mut hasher);
-            // Policies that are made from templates have no index, but their ids depend on their
-            // rules.
-            for policy in &identity.policies {
-                (policy.id, policy.modify_index).hash(&mut hasher);
+    /// Forgets the tokens that no question uses, and returns the others. `None` if there are none.
+    fn used_tokens(&self, dc: &Name) -> Option<Vec<(Name, TokenState)>> {
+        let mut all = rt::lock(&self.tokens);
+        let tokens = all.get_mut(dc)?;
+        tokens.retain(|_, token| !token.changes.is_closed());
+        if tokens.is_empty() {
+            all.remove(dc);
+            return None;
+        }
+        Some(tokens.iter().map(|(secret, token)| (Name::clone(secret), token.state)).collect())
+    }
+
+    /// Returns the secrets of the tokens that may have changed.
+    async fn doubtful(&self, dc: &Name, tokens: Vec<(Name, TokenState)>) -> Vec<Name> {
+        let mut doubtful = Vec::new();
+        let mut valid = Vec::new();
+        for (secret, state) in tokens {
+            match state {
+                TokenState::Valid(fingerprint) => valid.push((secret, fingerprint)),
+                TokenState::Unchecked | TokenState::Refused => doubtful.push(secret),
             }
         }
-        Some(hasher.finish())
+
+        for batch in valid.chunks(RECHECK_ITEMS_MAX) {
+            let verdicts = match self.verdicts(dc, batch).await {
+                Err(error) if error.kind().is_outage() => continue,
+                verdicts => verdicts.unwrap_or_default(),
+            };
+            for (at, (secret, _)) in batch.iter().enumerate() {
+                if verdicts.get(at) != Some(&TokenVerdict::Unchanged) {
+                    doubtful.push(Name::clone(secret));
+                }
+            }
+        }
+        doubtful
     }
+
+    async fn verdicts(
+        &self,
+        dc: &Name,
+        batch: &[(Name, TokenFingerprint)],
+    ) -> Result<Vec<TokenVerdict>, RpcError> {
+        let tokens = batch.iter().map(|(_, fingerprint)| *fingerprint).collect();
+        let read =
+            AclRead::Recheck(Box::new(RecheckRequest { tokens, ..RecheckRequest::default() }));
+        let reply: RecheckReply =
+            self.backend.ask(request(dc, Name::default(), read)).await?.body.try_into()?;
+        Ok(reply.tokens)
+    }
+
+    /// Reads the permissions of a token, and reports if they have changed.
+    async fn read(&self, dc: &Name, secret: Name) {
+        let state =
+            match self.identities.ask(request(dc, Name::clone(&secret), AclRead::Identity)).await {
+                Ok(identity) => {
+                    TokenState::Valid(TokenFingerprint::new(secret_hash(&secret), &identity))
+                }
+                Err(error) if error.kind().is_outage() => return,
+                Err(_) => TokenState::Refused,
+            };
+
+        let mut all = rt::lock(&self.tokens);
+        if let Some(token) = all.get_mut(dc).and_then(|tokens| tokens.get_mut(&secret))
+            && std::mem::replace(&mut token.state, state) != state
+        {
+            token.changes.send_replace(());
+        }
+    }
+}
+
+fn request(dc: &Name, token: Name, read: AclRead) -> Request {
+    ViewQuery { dc: Name::clone(dc), token, ..ViewQuery::new(Op::AclRead(read)) }.request(ASK_HOLD)
 }
 
 /// Decides when a cache entry reads its rows again although they have not changed.

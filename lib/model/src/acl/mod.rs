@@ -24,6 +24,7 @@ mod down_policy;
 mod grant;
 mod home;
 mod item;
+mod known_rules;
 mod layer;
 mod recheck;
 mod request;
@@ -47,6 +48,7 @@ pub use builtin::{
 pub use down_policy::DownPolicy;
 pub use grant::{GrantReply, GrantRequest, GrantTerms, NamePattern, PublicKey, SignedGrant};
 pub use home::TokenHome;
+pub use known_rules::KnownRules;
 pub use recheck::{
     RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint, TokenVerdict, secret_hash,
 };

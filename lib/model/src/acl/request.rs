@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::builtin::UNCHECKED_ACCESSOR;
 use super::grant::{GrantReply, GrantRequest};
+use super::known_rules::KnownRules;
 use super::recheck::{RecheckReply, RecheckRequest};
 use super::team::{TeamMember, TeamRole};
 use super::user::{AclUser, AclUserInput, PasswordLogin, SignedText};
@@ -81,6 +82,8 @@ pub enum AclRead {
     /// Returns the token of the user, if the request has that of a sign-in, and otherwise no token. Needs
     /// no permission. Agents keep it for what must outlast the sign-in, and never give it to a client.
     SignedInUser,
+    /// Like `Identity`, but the policies with these rules have [`KnownRules::LEFT_OUT`] instead.
+    IdentityWithout(Vec<KnownRules>),
 }
 
 /// Selects tokens. At most one field may be set; the others are empty.

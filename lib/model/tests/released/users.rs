@@ -64,6 +64,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ),
         ("acl recheck", recheck()),
         ("acl may register", Op::AclRead(AclRead::MayRegister { service: "s".into() })),
+        ("acl identity without", Op::AclRead(AclRead::IdentityWithout(vec![known_rules()]))),
         ("acl signed-in user", Op::AclRead(AclRead::SignedInUser)),
         ("acl sign in", write(AclWrite::SignIn)),
         ("acl user create", write(AclWrite::UserCreate(input()))),
@@ -200,4 +201,16 @@ fn rechecked() -> Body {
         tokens: vec![TokenVerdict::Unchanged, changed, TokenVerdict::Gone, TokenVerdict::Undecided],
         namespaces: vec![None, Some(model::LogIndex(7))],
     })))
+}
+
+fn known_rules() -> model::acl::KnownRules {
+    model::acl::KnownRules::of(&model::row::AclPolicyV1 {
+        id: model::AclId([3; 16]),
+        name: "p".into(),
+        description: "".into(),
+        rules: "acl = \"read\"".into(),
+        datacenters: Vec::new(),
+        create_index: model::LogIndex(1),
+        modify_index: model::LogIndex(2),
+    })
 }

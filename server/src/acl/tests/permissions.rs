@@ -294,7 +294,8 @@ fn expected_of_read(read: &AclRead) -> (Needs, Option<Op>) {
         AclRead::Grants(_) => (Needs::Token, AclRead::Recheck(Box::default())),
         AclRead::Recheck(_) => (Needs::Nothing, AclRead::MayRegister { service: text() }),
         AclRead::MayRegister { .. } => (Needs::Token, AclRead::SignedInUser),
-        AclRead::SignedInUser => (Needs::Token, AclRead::Replication),
+        AclRead::SignedInUser => (Needs::Token, AclRead::IdentityWithout(Vec::new())),
+        AclRead::IdentityWithout(_) => (Needs::Token, AclRead::Replication),
         AclRead::Replication => {
             (Needs::Nothing, AclRead::Token { accessor: text(), expanded: true })
         }

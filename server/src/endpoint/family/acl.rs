@@ -1,7 +1,7 @@
 //! Checks the tokens of requests, and handles reads and changes of tokens and policies.
 //! [`crate::acl`] does the work.
 
-use model::acl::{AclNames, AclRead, AclReply, AclWrite};
+use model::acl::{AclNames, AclRead, AclReply, AclWrite, KnownRules};
 use model::command::{AclCommandV1, Command};
 use model::connect::ConnectOp;
 use model::etcd_auth::EtcdCaller;
@@ -162,11 +162,14 @@ impl Endpoint {
                 let checking = acl::recheck(known, &self.resolver, &*self.parts.consensus, config);
                 AclReply::Recheck(Box::pin(checking).await?)
             }
-            AclRead::Identity => {
+            AclRead::Identity | AclRead::IdentityWithout(_) => {
                 self.confirm(confirm).await?;
                 let subject = self.authorize(request).await?;
-                let identity = subject.identity().cloned();
-                AclReply::Identity(identity.ok_or(RpcError::AclNotFound)?)
+                let mut identity = subject.identity().cloned().ok_or(RpcError::AclNotFound)?;
+                if let AclRead::IdentityWithout(known) = read {
+                    KnownRules::leave_out(known, &mut identity);
+                }
+                AclReply::Identity(identity)
             }
             AclRead::Login { .. } | AclRead::SigningToken { .. } => {
                 self.confirm(confirm).await?;

@@ -48,6 +48,7 @@ pub(super) fn tables_of(read: &AclRead) -> &'static [Table] {
             &[Table::AclUsers, Table::AclTokens, Table::AclPolicies, Table::AclRoles]
         }
         AclRead::Identity
+        | AclRead::IdentityWithout(_)
         | AclRead::Replication
         | AclRead::Login { .. }
         | AclRead::Grants(_)
@@ -104,6 +105,7 @@ pub(super) fn read(space: &Space, read: &AclRead) -> Option<QueryResult> {
         | AclRead::SigningToken { .. }
         | AclRead::OwnToken { .. }
         | AclRead::Identity
+        | AclRead::IdentityWithout(_)
         | AclRead::Grants(_)
         | AclRead::Recheck(_)
         | AclRead::MayRegister { .. }

@@ -1,6 +1,6 @@
 //! Tests of cached answers whose tokens get other permissions.
 
-use model::acl::AclReply;
+use model::acl::{AclRead, AclReply, RecheckReply, TokenFingerprint, TokenVerdict};
 use model::id::AclId;
 use tokio::time::sleep;
 
@@ -44,7 +44,23 @@ impl AclFixture {
                 filtered: rows.is_empty(),
             };
             let identity = identity(AclId([u8::from(rows.is_empty()); 16]), "");
-            let body = match request.op {
+            let verdict = |known: &TokenFingerprint| match TokenFingerprint::new(
+                known.secret_hash,
+                &identity,
+            ) == *known
+            {
+                true => TokenVerdict::Unchanged,
+                false => TokenVerdict::Undecided,
+            };
+            let body = match &request.op {
+                Op::AclRead(AclRead::Recheck(known)) => {
+                    Body::Acl(Box::new(AclReply::Recheck(RecheckReply {
+                        cluster_id: None,
+                        refuses_registrations: false,
+                        tokens: known.tokens.iter().map(verdict).collect(),
+                        namespaces: Vec::new(),
+                    })))
+                }
                 Op::AclRead(_) => Body::Acl(Box::new(AclReply::Identity(identity))),
                 _ => Body::Names(rows),
             };
@@ -120,6 +136,20 @@ async fn one_check_serves_all_questions_of_a_token_and_ends_with_them() {
     let before = fixture.requests();
     sleep(IDLE_MAX).await;
     assert_eq!(fixture.requests(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_request_checks_all_unchanged_tokens() {
+    let fixture = AclFixture::new(false, true);
+    for token in 0..100 {
+        let question = ViewQuery { token: token.to_string().into(), ..question("web") };
+        fixture.view.ask(question).await.expect("answered");
+    }
+    sleep(Duration::from_secs(50)).await;
+
+    let (checks, reads) = fixture.requests();
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(fixture.requests(), (checks + 3, reads));
 }
 
 #[tokio::test(start_paused = true)]

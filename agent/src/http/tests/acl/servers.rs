@@ -126,11 +126,11 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             AclRead::BindingRules { .. } => rules(false),
             AclRead::User { .. } | AclRead::Users => AclReply::Users(Vec::new(), names()),
             AclRead::Login { .. } | AclRead::SigningToken { .. } => tokens(true),
-            AclRead::Recheck(_) => unreachable!("no route sends this"),
+            AclRead::Recheck(_) => return Err(RpcError::unexpected_reply()),
             AclRead::MayRegister { .. } | AclRead::SignedInUser => tokens(false),
             AclRead::Members { .. } => AclReply::Members(Vec::new()),
             AclRead::Grants(_) => AclReply::Grants(Default::default()),
-            AclRead::Identity => return identity(request),
+            AclRead::Identity | AclRead::IdentityWithout(_) => return identity(request),
             AclRead::Replication => AclReply::Replication(AclReplication::default()),
         },
         Op::AclWrite(write) => match &**write {
