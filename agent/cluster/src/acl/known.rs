@@ -39,6 +39,9 @@ const MISSING_TTL: Duration = Duration::from_secs(5);
 /// Minimum time between two requests about the same known token while no server responds.
 const RETRY: Duration = Duration::from_secs(5);
 
+/// Number of tokens that one search for the least recently used ones finds.
+const EVICTABLE_MAX: usize = 64;
+
 /// Time of use, in milliseconds, after which the tokens of short jobs no longer displace a token.
 const SHORT_LIFE_MS: u64 = 60_000;
 
@@ -67,6 +70,10 @@ pub(crate) struct KnownTokens {
     rules: Arc<ParsedPolicyCache>,
     /// Logical clock, which advances with each use.
     turn: u64,
+    /// The next tokens to remove from a full store, last first, each with its `turn` when it was chosen.
+    evictable: Vec<(SecretHash, u64)>,
+    /// Size of the field `identity` of all valid tokens, in bytes.
+    identity_bytes: usize,
     /// Whether the agent keeps a file and last known answers.
     has_file: bool,
     /// Whether the file lacks a change.
@@ -123,6 +130,8 @@ impl KnownTokens {
             ttl,
             rules: Arc::new(rules),
             turn: 0,
+            evictable: Vec::new(),
+            identity_bytes: 0,
             has_file: false,
             is_unsaved: false,
         }
@@ -131,6 +140,7 @@ impl KnownTokens {
     /// Replaces all tokens by those of a file, and from now on keeps what the file needs.
     pub(crate) fn load(&mut self, file: TokenFile) {
         TokenFile(self.origin, self.valid, self.outdated) = file;
+        self.identity_bytes = self.valid.values().map(|token| token.identity.len()).sum();
         self.missing.clear();
         self.has_file = true;
     }
@@ -193,6 +203,7 @@ impl KnownTokens {
                 is_short_lived: true,
                 compiled: None,
             };
+            self.identity_bytes += new.identity.len();
             self.valid.insert(hash, new);
             self.is_unsaved |= self.has_file;
         } else if self.has_file && !self.is_from_lost_cluster(secret) {
@@ -207,19 +218,31 @@ impl KnownTokens {
     /// Removes the least recently used token if the store is full. While most tokens are short-lived,
     /// it is one of these.
     fn make_room(&mut self) {
-        if self.valid.len() < ENTRIES_MAX {
-            return;
+        while self.valid.len() >= ENTRIES_MAX {
+            match self.evictable.pop() {
+                Some((hash, turn)) if self.valid.get(&hash).is_some_and(|it| it.turn == turn) => {
+                    _ = self.remove(hash)
+                }
+                // This token was used or removed since the search.
+                Some(_) => {}
+                None => self.evictable = self.least_recently_used(),
+            }
         }
+    }
 
+    /// Looks at all tokens, and returns the value for `evictable`.
+    fn least_recently_used(&self) -> Vec<(SecretHash, u64)> {
         let short_lived = self.valid.values().filter(|token| token.is_short_lived).count();
         let candidates = self
             .valid
             .iter()
             .filter(|(_, token)| token.is_short_lived || short_lived <= ENTRIES_MAX / 2);
-        let oldest = candidates.min_by_key(|(_, it)| (it.turn, it.used_ms, it.added_ms));
-        if let Some((&hash, _)) = oldest {
-            self.remove(hash);
-        }
+        let mut order: Vec<_> =
+            candidates.map(|(hash, it)| (it.turn, it.used_ms, it.added_ms, hash)).collect();
+
+        order.sort_unstable();
+        order.truncate(EVICTABLE_MAX);
+        order.into_iter().rev().map(|(turn, .., hash)| (*hash, turn)).collect()
     }
 
     /// Like [`KnownTokens::put`], with permissions that requests can use until the TTL has passed.
@@ -278,6 +301,7 @@ impl KnownTokens {
         self.missing.remove(&hash);
         if let Some(token) = self.valid.get_mut(&hash) {
             self.is_unsaved |= !token.identity.is_empty();
+            self.identity_bytes -= token.identity.len();
             (token.compiled, token.identity) = (None, Vec::new());
         }
     }
@@ -291,6 +315,7 @@ impl KnownTokens {
         now_ms: u64,
     ) {
         let Some(mut token) = self.valid.remove(&hash) else { return };
+        self.identity_bytes -= token.identity.len();
         if let Some(new) = identity {
             let has_changed = !token.is_described_by(new);
             if has_changed {
@@ -304,12 +329,16 @@ impl KnownTokens {
         }
         token.drop_other_permissions();
         token.checked_ms = now_ms;
+        self.identity_bytes += token.identity.len();
         self.valid.insert(hash, token);
     }
 
     /// Removes a valid token. Returns whether there was one.
     pub(super) fn remove(&mut self, hash: SecretHash) -> bool {
-        let was_valid = self.valid.remove(&hash).is_some();
+        let removed = self.valid.remove(&hash);
+        self.identity_bytes -= removed.as_ref().map_or(0, |token| token.identity.len());
+
+        let was_valid = removed.is_some();
         if was_valid && self.has_file {
             self.outdated.insert(hash, u64::MAX);
             self.is_unsaved = true;
@@ -341,6 +370,7 @@ impl KnownTokens {
             }
             let is_young = now_ms.saturating_sub(token.used_ms) <= age_max_ms;
             if !is_young {
+                self.identity_bytes -= token.identity.len();
                 self.outdated.insert(*hash, u64::MAX);
                 self.is_unsaved = true;
             }
@@ -415,8 +445,10 @@ impl KnownTokens {
         if !self.has_file {
             return Vec::new();
         }
-        let used: usize = self.valid.values().map(|token| token.identity.len()).sum();
-        Some(record::encode(identity)).filter(|it| used + it.len() <= BYTES_MAX).unwrap_or_default()
+        let room = BYTES_MAX.saturating_sub(self.identity_bytes);
+        let rules_bytes: usize = identity.policies.iter().map(|policy| policy.rules.len()).sum();
+        let encoded = (rules_bytes <= room).then(|| record::encode(identity));
+        encoded.filter(|it| it.len() <= room).unwrap_or_default()
     }
 }
 
@@ -430,4 +462,37 @@ fn end_of_first_eighth<T: Ord + Copy>(values: impl Iterator<Item = T>) -> Option
     let mut values: Vec<_> = values.collect();
     values.sort_unstable();
     values.get(values.len() / 8).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::AclId;
+
+    use super::*;
+    use crate::fake::identity;
+
+    #[test]
+    fn full_store_looks_at_all_tokens_only_once_for_many_new_ones() {
+        let mut known = KnownTokens::new(Duration::from_secs(30), ParsedPolicyCache::default());
+        known.load(TokenFile::default());
+        let permissions = identity(AclId([1; 16]), "");
+        let often = Name::from("often");
+
+        let mut searches = 0;
+        for number in 0..ENTRIES_MAX + 10 * EVICTABLE_MAX {
+            let before = known.evictable.len();
+            known.put(&number.to_string().into(), &permissions, 0);
+            known.put(&often, &permissions, 0);
+            searches += usize::from(known.evictable.len() > before);
+        }
+        assert!((10..=11).contains(&searches), "{searches}");
+        assert!(known.has_permissions(&often) && known.valid.len() == ENTRIES_MAX);
+
+        known.doubt(&often);
+        let sum: usize = known.valid.values().map(|token| token.identity.len()).sum();
+        assert_eq!(known.identity_bytes, sum);
+        known.valid.values_mut().for_each(|token| token.secret = None);
+        known.expire(9, 1);
+        assert_eq!(known.identity_bytes, 0);
+    }
 }
