@@ -14,6 +14,7 @@ use model::history::HistoryOp;
 use model::row::{CheckV1, PreparedQueryV1, SecretV1};
 use model::rpc::{AddressOwner, Body, Instance, Op, RpcError};
 use model::txn::TxnResultV1;
+use state::KeyListing;
 
 use super::{AclSubject, HIDDEN, PERMISSION_DENIED, config_entry, ranges};
 
@@ -30,6 +31,24 @@ pub(crate) fn has_acl_prefix(query: &PreparedQueryV1) -> bool {
 pub(crate) fn needs_whole_keys(subject: &AclSubject, op: &Op) -> bool {
     matches!(op.unordered(), Op::KvKeys { separator, .. } if !separator.is_empty())
         && !subject.reads_all(Resource::Key)
+}
+
+/// Returns a readable and an unreadable key of a folder, as far as it has such keys. For [`filter()`], they
+/// stand for all its keys.
+pub(crate) fn deciding_keys(
+    subject: &AclSubject,
+    keys: &KeyListing,
+    folder: &[u8],
+) -> [Option<Bytes>; 2] {
+    let is_uniform = subject.reads_all_below(Resource::Key, folder)
+        || !subject.reads_some_below(Resource::Key, folder);
+    let mut keys = keys.rows_from(folder).map(|row| row.key());
+    let Some(first) = keys.next() else { return [None, None] };
+
+    let is_readable = reads_key(subject, first);
+    let other =
+        if is_uniform { None } else { keys.find(|key| reads_key(subject, key) != is_readable) };
+    [Some(first), other].map(|key| key.map(Bytes::copy_from_slice))
 }
 
 /// Removes what the subject may not read. Also returns whether the response must say that something

@@ -65,7 +65,7 @@ use model::rpc::RpcError;
 
 pub(crate) use self::appconfig::AppPermissions;
 pub(crate) use self::clients::ClientPermissions;
-pub(crate) use self::filter::{filter, has_acl_prefix, needs_whole_keys};
+pub(crate) use self::filter::{deciding_keys, filter, has_acl_prefix, needs_whole_keys};
 pub(crate) use self::grants::sign_grants;
 pub(crate) use self::login::{LoginClient, OidcLogins, try_directories, verify};
 pub(crate) use self::need::RequiredPermission;

@@ -102,6 +102,24 @@ fn look_at_all(context: &ListContext<'_>, request: &Request) -> Result<QueryResu
             changes.unwrap_or_else(|| znodes::look(subject, state, &request.namespace, reads))
         );
     }
+    if let Op::KvKeys { prefix, separator } = &request.op
+        && acl::needs_whole_keys(subject, &request.op)
+    {
+        let mut found = look(state, request, &request.op)?;
+        if let Body::Keys(keys) = &mut found.body {
+            let is_folder = |key: &[u8]| key[prefix.len()..].ends_with(separator);
+            let samples = |key: Bytes| match is_folder(&key) {
+                true => acl::deciding_keys(
+                    subject,
+                    &state.key_listing(&request.namespace, key.clone()),
+                    &key,
+                ),
+                false => [Some(key), None],
+            };
+            *keys = keys.drain(..).flat_map(samples).flatten().collect();
+        }
+        return Ok(found);
+    }
     if let Op::KvKeys { prefix, .. } = request.op.unordered()
         && acl::needs_whole_keys(subject, &request.op)
     {

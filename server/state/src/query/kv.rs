@@ -14,6 +14,9 @@ use crate::table::Kv;
 
 const TABLES: [Table; 2] = [Table::Kv, Table::Tombstones];
 
+/// Number of rows of a folder after which a search for the next folder is cheaper than walking on.
+const WALKED_MAX: usize = 8;
+
 /// The keys with a prefix, as one state has them. It keeps no other table of that state in memory.
 #[derive(Debug, Clone)]
 pub struct KeyListing {
@@ -55,10 +58,40 @@ pub(super) fn list(space: &Space, prefix: &Bytes) -> QueryResult {
 }
 
 pub(super) fn keys(space: &Space, prefix: &Bytes, separator: &Bytes) -> QueryResult {
+    // Only the top has the index of the table. That of another prefix depends on all its rows.
+    if prefix.is_empty() && !separator.is_empty() {
+        let keys = fold_keys(top_rows(&space.kv, separator), prefix, separator);
+        return QueryResult::new(index(space, prefix, None), Body::Keys(keys));
+    }
+
     let mut newest: Option<LogIndex> = None;
     let note = |row: &&KvRow| newest = newest.max(Some(row.modify_index()));
     let keys = fold_keys(space.kv.under(prefix).inspect(note), prefix, separator);
     QueryResult::new(index(space, prefix, newest), Body::Keys(keys))
+}
+
+/// Returns the rows outside of folders, and at most [`WALKED_MAX`] rows of each folder at the top.
+fn top_rows<'a>(table: &'a Kv, separator: &'a [u8]) -> impl Iterator<Item = &'a KvRow> {
+    let mut rows = Some(table.under_from(b"", b""));
+    let mut folder: &[u8] = b"";
+    let mut walked = 0;
+    std::iter::from_fn(move || {
+        let row = rows.as_mut()?.next()?;
+        let folded = fold_key(row.key(), 0, separator);
+        walked = if folded == folder { walked + 1 } else { 1 };
+        folder = folded;
+
+        if walked == WALKED_MAX {
+            rows = first_key_after(folder).map(|next| table.under_from(b"", &next));
+        }
+        Some(row)
+    })
+}
+
+/// Returns the lowest key above all that begin with a prefix, if there is one.
+fn first_key_after(prefix: &[u8]) -> Option<Vec<u8>> {
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
+    Some([&prefix[..last], &[prefix[last] + 1]].concat())
 }
 
 /// Returns the keys of sorted rows, each up to the first separator after the prefix.
@@ -133,5 +166,49 @@ fn index(space: &Space, prefix: &[u8], newest: Option<LogIndex>) -> LogIndex {
         // does not look for them, so it does not wake the readers of this prefix.
         (None, deleted) => deleted.max(space.tombstones.max_above(prefix)),
         (Some(newest), deleted) => newest.max(deleted).max(space.indexes.floor),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::kv_row::KvNumbers;
+
+    fn table(keys: impl IntoIterator<Item = Vec<u8>>) -> Kv {
+        let numbers = KvNumbers {
+            flags: 0,
+            lock_index: 0,
+            session: None,
+            version: 1,
+            lease: None,
+            create_index: LogIndex::ZERO,
+            modify_index: LogIndex::ZERO,
+        };
+        let mut table = Kv::default();
+        for key in keys {
+            table.put(KvRow::new(&key, b"", &numbers));
+        }
+        table
+    }
+
+    #[test]
+    fn folders_at_the_top_cost_few_rows_each() {
+        let table = table((0..10_000).map(|n| format!("{}/{n}", n % 2).into_bytes()));
+        assert_eq!(top_rows(&table, b"/").count(), 2 * WALKED_MAX);
+    }
+
+    proptest! {
+        #[test]
+        fn skipping_rows_loses_no_folder(
+            keys in vec(vec(prop::sample::select(&b"a/0\xff"[..]), 1..6), 0..300),
+            separator in vec(prop::sample::select(&b"/\xff"[..]), 1..3),
+        ) {
+            let table = table(keys);
+            let wanted = fold_keys(table.iter(), b"", &separator);
+            prop_assert_eq!(fold_keys(top_rows(&table, &separator), b"", &separator), wanted);
+        }
     }
 }
