@@ -20,7 +20,7 @@ use model::appconfig::{
 };
 use model::row::{AppFileIdV1, AppTagV1};
 use model::rpc::{Body, RpcError};
-use state::{State, query};
+use state::{ListVisibility, State, query};
 
 use super::AclSubject;
 
@@ -336,6 +336,18 @@ impl AppPermissions<'_> {
 
     fn operator(&self, access: Access) -> Result<(), RpcError> {
         self.subject.require(Resource::Operator, access, b"")
+    }
+}
+
+impl ListVisibility for AppPermissions<'_> {
+    fn shows_summary(&self, row: &FileSummary, with_deleted: bool) -> bool {
+        let is_listed = row.file.as_ref().is_some_and(|view| with_deleted || !view.file.deleted);
+        (is_listed && self.reads(&row.id))
+            || (row.draft_revision > 0 && self.may_use_draft(Access::Read, &row.id))
+    }
+
+    fn shows_releases(&self, file: &AppFileIdV1) -> bool {
+        self.reads(file)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds the rows for a read, and removes those that its token may not see.
 
 use bytes::Bytes;
+use model::appconfig::AppRead;
 use model::catalog::delta;
 use model::catalog::summary::CatalogSummary;
 use model::instance::{CatalogInstance, InstanceRead};
@@ -8,8 +9,8 @@ use model::rpc::{Body, Op, Request, RpcError};
 use model::znode::ZnodeOp;
 use state::{QueryResult, State, query, query_revisions};
 
-use super::{timeline, znodes};
-use crate::acl::{self, AclSubject};
+use super::{appconfig, timeline, znodes};
+use crate::acl::{self, AclSubject, AppPermissions};
 use crate::endpoint::family::namespace;
 use crate::endpoint::rejected;
 use crate::lists::{self, ListChanges, ListContext};
@@ -53,6 +54,7 @@ pub(super) fn is_same_for(subject: &AclSubject, request: &Request) -> bool {
     request.known.is_none()
         && !matches!(request.op, Op::Timeline(_))
         && !acl::needs_whole_keys(subject, &request.op)
+        && limited_page(subject, &request.op).is_none()
         && !matches!(InstanceRead::of(&request.op), Some(InstanceRead::Page(_)))
 }
 
@@ -83,12 +85,26 @@ pub(super) fn filtered(
     Ok((body, is_filtered))
 }
 
+/// Returns the read of a page of files or releases, if its end depends on the permissions of the subject.
+fn limited_page<'a>(subject: &AclSubject, op: &'a Op) -> Option<&'a AppRead> {
+    let (read, _) = appconfig::file_read(op)?;
+    let is_page = matches!(read, AppRead::List { .. } | AppRead::NewReleases { .. });
+    (is_page && !subject.is_unlimited()).then_some(read)
+}
+
 fn look_at_all(context: &ListContext<'_>, request: &Request) -> Result<QueryResult, RpcError> {
     let ListContext { state, subject, .. } = *context;
     if let Some(InstanceRead::Page(after)) = InstanceRead::of(&request.op) {
         namespace::require(state, &request.namespace)?;
         let is_visible = |it: &CatalogInstance| it.is_readable(|of, name| subject.reads(of, name));
         return Ok(state.clients(&request.namespace).page(after.as_ref(), &is_visible));
+    }
+    if let Some(read) = limited_page(subject, &request.op) {
+        let namespace = &*request.namespace;
+        namespace::require(state, &request.namespace)?;
+        return Ok(state
+            .appconfig(namespace)
+            .read_for(read, &AppPermissions { subject, state, namespace }));
     }
     if let Op::Timeline(read) = &request.op {
         return timeline::look(state, subject, request, read);

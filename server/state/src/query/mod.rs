@@ -36,7 +36,7 @@ use crate::fold::fold;
 use crate::state::{Space, State};
 
 pub use acl::AclTables;
-pub use appconfig::{AppTables, AppUsage};
+pub use appconfig::{AppTables, AppUsage, ListVisibility};
 pub use clients::ClientTablesReader;
 pub use history::query_revisions;
 pub use keys::watch_keys;

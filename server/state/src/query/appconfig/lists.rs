@@ -1,9 +1,11 @@
 //! The lists of apps, files, releases, proposals, tags and data keys. None of them has contents.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use model::appconfig::limits::{LATEST_RELEASES, NEW_RELEASES_MAX};
 use model::appconfig::{
     AppSummary, DataKeySummary, FileSummary, NewRelease, ProposedChange, ReleaseView, TagSummary,
 };
@@ -25,23 +27,71 @@ pub(super) fn apps(tables: &AppConfig, after: &str) -> Vec<AppSummary> {
     .collect()
 }
 
-pub(super) fn files(
-    tables: &AppConfig,
+/// Decides which entries of a list count towards its limit: those that the reader will see. The list also has
+/// the other entries up to there, which the server removes.
+pub trait ListVisibility {
+    /// Whether the reader sees this entry of a list of files.
+    fn shows_summary(&self, row: &FileSummary, with_deleted: bool) -> bool;
+
+    /// Whether the reader sees the releases of this file.
+    fn shows_releases(&self, file: &AppFileIdV1) -> bool;
+}
+
+/// The visibility for a reader that may read everything.
+pub(super) struct AllVisible;
+
+impl ListVisibility for AllVisible {
+    fn shows_summary(&self, _: &FileSummary, _: bool) -> bool {
+        true
+    }
+
+    fn shows_releases(&self, _: &AppFileIdV1) -> bool {
+        true
+    }
+}
+
+/// Returns the files and drafts of an app in their order. It builds each entry only when that is needed.
+pub(super) fn files<'a>(
+    tables: &'a AppConfig,
     app: &str,
-    after: Option<&AppFileIdV1>,
-) -> Vec<FileSummary> {
-    let Some(app) = tables.app(app) else { return Vec::new() };
+    after: Option<&'a AppFileIdV1>,
+    variant: Option<&'a Name>,
+) -> impl Iterator<Item = FileSummary> + use<'a> {
     let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-    let files = app.files.range::<_, AppFileIdV1>(range).map(|(id, _)| &**id);
-    let drafts = app.drafts.range::<_, AppFileIdV1>(range).map(|(id, _)| &**id);
-    let ids: BTreeSet<&AppFileIdV1> = files.chain(drafts).collect();
-    let mut views = ViewBuilder::bare(tables);
-    let summary = |id: &AppFileIdV1| FileSummary {
-        id: id.clone(),
-        file: app.files.get(id).and_then(|file| views.file(file)),
-        draft_revision: tables.draft(id).map_or(0, |(row, _)| row.revision),
-    };
-    ids.into_iter().map(summary).collect()
+    tables.app(app).into_iter().flat_map(move |app| {
+        let mut files = app.files.range::<_, AppFileIdV1>(range).map(|(id, _)| &**id).peekable();
+        let mut drafts = app.drafts.range::<_, AppFileIdV1>(range).map(|(id, _)| &**id).peekable();
+        let ids = std::iter::from_fn(move || {
+            let id = *files.peek().into_iter().chain(drafts.peek()).min()?;
+            files.next_if_eq(&id);
+            drafts.next_if_eq(&id);
+            Some(id)
+        });
+
+        let mut views = ViewBuilder::bare(tables);
+        ids.filter(move |id| super::has_variant(id, variant)).map(move |id| FileSummary {
+            id: id.clone(),
+            file: app.files.get(id).and_then(|file| views.file(file)),
+            draft_revision: tables.draft(id).map_or(0, |(row, _)| row.revision),
+        })
+    })
+}
+
+/// Returns the first entries, up to the one with which `limit` of them are visible.
+pub(super) fn page<T>(
+    mut entries: impl Iterator<Item = T>,
+    limit: usize,
+    is_visible: impl Fn(&T) -> bool,
+) -> Vec<T> {
+    let mut page = Vec::new();
+    let mut visible = 0;
+    while visible < limit
+        && let Some(entry) = entries.next()
+    {
+        visible += usize::from(is_visible(&entry));
+        page.push(entry);
+    }
+    page
 }
 
 pub(super) fn releases(
@@ -85,13 +135,14 @@ pub(super) fn proposals(
     found
 }
 
-/// Without `after`, it returns the newest release of each file. The server shortens the list, after it
-/// has removed what the token may not read.
+/// Returns the first releases after an index, or else the current ones of the files that have changed last.
+/// The server shortens the list, after it has removed what the token may not read.
 pub(super) fn new_releases(
     tables: &AppConfig,
     app: Option<&Name>,
     name: Option<&Name>,
     after: Option<LogIndex>,
+    visibility: &dyn ListVisibility,
 ) -> Vec<NewRelease> {
     let apps = tables.apps().iter().filter(|(own, _)| app.is_none_or(|app| *own == app));
     let changed = apps.filter(|(_, rows)| Some(rows.files_index) > after);
@@ -104,22 +155,42 @@ pub(super) fn new_releases(
         if name.is_some_and(|name| id.name != *name) && path != Some((&*id.app, &*id.name)) {
             continue;
         }
-        let is_encrypted =
-            |number| file.release(number).is_some_and(|it| it.content.data_key.is_some());
         let newer =
             file.releases.values().rev().take_while(|it| Some(it.info.create_index) > after);
-        found.extend(newer.take(after.map_or(1, |_| usize::MAX)).map(|release| {
-            let AppReleaseInfoV1 { number, previous, .. } = *release.info;
-            NewRelease {
-                file: id.clone(),
-                info: AppReleaseInfoV1 { adapter_data: None, ..(*release.info).clone() },
-                is_secret: tables.is_secret(id) || is_encrypted(number) || is_encrypted(previous),
-                review: tables.release_review(id, number).cloned(),
-            }
-        }));
+        found.extend(newer.take(after.map_or(1, |_| usize::MAX)).map(|it| (&**file, &*it.info)));
     }
-    found.sort_by_key(|release| (release.info.create_index, release.info.number));
-    found
+
+    // A heap sorts only the few releases that are taken from it.
+    let order =
+        found.iter().enumerate().map(|(at, (_, info))| (info.create_index, info.number, at));
+    let is_visible =
+        |&(.., at): &(LogIndex, u64, usize)| visibility.shows_releases(&found[at].0.row.id);
+    let mut chosen;
+    if after.is_some() {
+        let mut oldest: BinaryHeap<_> = order.map(Reverse).collect();
+        let mut sorted = std::iter::from_fn(|| oldest.pop().map(|it| it.0));
+        chosen = page(&mut sorted, NEW_RELEASES_MAX, is_visible);
+        // A client continues after the index of the last release, so no log entry is split.
+        let last = chosen.last().map(|(index, ..)| *index);
+        chosen.extend(sorted.take_while(|(index, ..)| Some(*index) == last));
+    } else {
+        let mut newest: BinaryHeap<_> = order.collect();
+        chosen = page(std::iter::from_fn(|| newest.pop()), LATEST_RELEASES, is_visible);
+        chosen.reverse();
+    }
+    chosen.into_iter().map(|(.., at)| new_release(tables, found[at].0, found[at].1)).collect()
+}
+
+fn new_release(tables: &AppConfig, file: &FileHistory, info: &AppReleaseInfoV1) -> NewRelease {
+    let id = &file.row.id;
+    let is_encrypted =
+        |number| file.release(number).is_some_and(|it| it.content.data_key.is_some());
+    NewRelease {
+        file: id.clone(),
+        info: AppReleaseInfoV1 { adapter_data: None, ..info.clone() },
+        is_secret: tables.is_secret(id) || is_encrypted(info.number) || is_encrypted(info.previous),
+        review: tables.release_review(id, info.number).cloned(),
+    }
 }
 
 pub(super) fn tags(tables: &AppConfig, app: &str) -> Vec<TagSummary> {

@@ -15,6 +15,7 @@ use model::appconfig::{ALL_APPS, AppRead, AppReply, ReleaseSelector};
 use model::row::{AppFileIdV1, AppPolicyV1};
 use model::{LogIndex, Name};
 
+pub use self::lists::ListVisibility;
 pub use self::tables::{AppTables, AppUsage};
 use self::views::ViewBuilder;
 use super::QueryResult;
@@ -24,6 +25,10 @@ use crate::table::{AppConfig, FileHistory, public_files_id};
 use crate::watch::WatchedData;
 
 pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
+    read_for(space, read, &lists::AllVisible)
+}
+
+fn read_for(space: &Space, read: &AppRead, visibility: &dyn ListVisibility) -> QueryResult {
     let tables = &*space.appconfig;
     let mut own_index = None;
     let reply = match read {
@@ -49,14 +54,14 @@ pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
             AppReply::Files(files.into_iter().filter_map(|file| views.file(file)).collect())
         }
         AppRead::Apps { after, .. } => AppReply::Apps(lists::apps(tables, after)),
-        AppRead::List { app, variant, deleted, after, .. } => {
-            let mut rows = lists::files(tables, app, after.as_ref());
-            rows.retain(|row| {
+        AppRead::List { app, variant, deleted, after, limit } => {
+            let rows = lists::files(tables, app, after.as_ref(), variant.as_ref()).filter(|row| {
                 let is_live = row.file.as_ref().is_some_and(|view| !view.file.deleted);
-                (*deleted || is_live || row.draft_revision > 0)
-                    && has_variant(&row.id, variant.as_ref())
+                *deleted || is_live || row.draft_revision > 0
             });
-            AppReply::List(rows)
+            AppReply::List(lists::page(rows, *limit as usize, |row| {
+                visibility.shows_summary(row, *deleted)
+            }))
         }
         AppRead::History { file, before, limit } => {
             AppReply::History(tables.file(file).map(|file| {
@@ -86,9 +91,13 @@ pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
             proposals.retain(|proposal| tables.is_draft_outdated(&proposal.file));
             AppReply::Proposals(proposals)
         }
-        AppRead::NewReleases { app, name, after } => {
-            AppReply::NewReleases(lists::new_releases(tables, app.as_ref(), name.as_ref(), *after))
-        }
+        AppRead::NewReleases { app, name, after } => AppReply::NewReleases(lists::new_releases(
+            tables,
+            app.as_ref(),
+            name.as_ref(),
+            *after,
+            visibility,
+        )),
         AppRead::RequiredApprovals { app } => {
             AppReply::RequiredApprovals(tables.review_policy(app).map_or(0, |it| it.approvals))
         }

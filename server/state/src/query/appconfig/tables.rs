@@ -4,10 +4,11 @@
 use std::sync::Arc;
 
 use model::Name;
-use model::appconfig::{AppChangeV1, FileEditV1};
+use model::appconfig::{AppChangeV1, AppRead, FileEditV1};
 use model::row::{AppContentV1, AppDataKeyV1, AppFileIdV1, AppFileV1, AppReleaseV1};
 
-use super::lists::is_adapter_draft;
+use super::lists::{ListVisibility, is_adapter_draft};
+use crate::query::QueryResult;
 use crate::state::{Space, State};
 use crate::table::AppWriteTarget;
 
@@ -38,6 +39,11 @@ impl State {
 }
 
 impl<'a> AppTables<'a> {
+    /// Like [`query()`](crate::query()), for a reader that sees only some entries of a list.
+    pub fn read_for(self, read: &AppRead, visibility: &dyn ListVisibility) -> QueryResult {
+        super::read_for(self.space, read, visibility)
+    }
+
     /// Whether any app is bound to a prefix of keys.
     pub fn has_bindings(self) -> bool {
         self.space.appconfig.has_bindings()

@@ -286,3 +286,51 @@ fn layers_are_own_and_public_files_with_a_name_in_any_case() {
     machine.edit(put("base/DB", "", false));
     assert_eq!(layers(&machine), ["shop/db (variant eu)"]);
 }
+
+/// Hides the files whose names end with an odd digit, and counts the entries that it is asked about.
+#[derive(Default)]
+struct EvenFiles(std::cell::Cell<usize>);
+
+impl crate::ListVisibility for EvenFiles {
+    fn shows_summary(&self, row: &model::appconfig::FileSummary, _: bool) -> bool {
+        self.shows_releases(&row.id)
+    }
+
+    fn shows_releases(&self, file: &AppFileIdV1) -> bool {
+        self.0.set(self.0.get() + 1);
+        file.name.ends_with(['0', '2', '4', '6', '8'])
+    }
+}
+
+#[test]
+fn a_page_builds_only_the_entries_up_to_its_last_visible_one() {
+    let mut machine = Machine::default();
+    for batch in 0..6 {
+        let changes = (0..100).map(|n| publish(&format!("f{batch}{n:02}"), "a")).collect();
+        machine.try_edit(changes).expect("accepted");
+    }
+    let page = |read: AppRead| {
+        let visibility = EvenFiles::default();
+        let found = machine.state.appconfig(NS).read_for(&read, &visibility);
+        let Body::AppConfig(reply) = found.body else { panic!("{found:?}") };
+        let files: Vec<AppFileIdV1> = match *reply {
+            AppReply::List(rows) => rows.into_iter().map(|row| row.id).collect(),
+            AppReply::NewReleases(rows) => rows.into_iter().map(|row| row.file).collect(),
+            other => panic!("{other:?}"),
+        };
+        assert!(visibility.0.get() <= files.len());
+        format!("{} to {}: {}", files[0].name, files[files.len() - 1].name, files.len())
+    };
+
+    let after = Some(id("f099"));
+    let files = AppRead::List { app: APP.into(), variant: None, deleted: false, after, limit: 10 };
+    assert_eq!(page(files), "f100 to f118: 19");
+    let releases = |after| AppRead::NewReleases { app: None, name: None, after };
+    assert_eq!(page(releases(None)), "f580 to f599: 20");
+    // The 256th visible release is in the last log entry, which is not split.
+    assert_eq!(page(releases(Some(LogIndex::ZERO))), "f000 to f599: 600");
+    let AppReply::NewReleases(all_visible) = machine.reply(releases(Some(LogIndex::ZERO))) else {
+        panic!("releases")
+    };
+    assert_eq!(all_visible.len(), 300);
+}
