@@ -2,14 +2,13 @@
 //! expressions in all texts of [`QueryServiceV1`].
 
 use std::fmt;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use model::Name;
 use model::row::{
     NameMap, PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1,
 };
-use model::text::regexp;
-use regex::Regex;
+use model::text::regexp::GroupMatcher;
 use rt::{BoundedCache, MemoryShare};
 
 use crate::expression::{self, ExpressionError, TemplateValues};
@@ -58,7 +57,7 @@ pub(crate) enum TemplateError {
 /// Cache of compiled regular expressions. The key is the text of the expression. Compiling an
 /// expression takes longer than the rest of running a query.
 #[derive(Debug)]
-pub(crate) struct RegexCache(Mutex<BoundedCache<Name, Regex>>);
+pub(crate) struct RegexCache(Mutex<BoundedCache<Name, Arc<GroupMatcher>>>);
 
 impl Default for RegexCache {
     fn default() -> Self {
@@ -67,12 +66,18 @@ impl Default for RegexCache {
 }
 
 impl RegexCache {
-    fn compile(&self, text: &Name) -> Result<Regex, TemplateError> {
+    fn compile(&self, text: &Name) -> Result<Arc<GroupMatcher>, TemplateError> {
         if let Some(compiled) = rt::lock(&self.0).get(text) {
-            return Ok(compiled.clone());
+            return Ok(Arc::clone(compiled));
         }
-        let compiled = regexp::compile(text, REGEXP_BYTES_MAX).map_err(TemplateError::Regexp)?;
-        rt::lock(&self.0).put(Name::clone(text), compiled.clone(), REGEXP_BYTES_MAX);
+
+        let compiled =
+            Arc::new(GroupMatcher::new(text, REGEXP_BYTES_MAX).map_err(TemplateError::Regexp)?);
+        rt::lock(&self.0).put(
+            Name::clone(text),
+            Arc::clone(&compiled),
+            text.len() + compiled.memory(),
+        );
         Ok(compiled)
     }
 }
@@ -88,9 +93,7 @@ pub(super) fn render(
         return Err(TemplateError::Kind(Name::clone(kind)));
     }
     let compiled = (!regexp.is_empty()).then(|| patterns.compile(regexp)).transpose()?;
-    let found = compiled.as_ref().and_then(|compiled| compiled.captures(name));
-    let groups = found.iter().flat_map(regex::Captures::iter);
-    let groups = groups.map(|group| group.map_or("", |group| group.as_str())).collect();
+    let groups = compiled.map(|compiled| compiled.groups(name)).unwrap_or_default();
     let mut texts = TextRenderer {
         values: TemplateValues { full: name, prefix: &query.name, groups },
         room: RENDERED_BYTES_MAX,
@@ -378,5 +381,18 @@ mod tests {
                 prop_assert!(length <= RENDERED_BYTES_MAX);
             }
         }
+    }
+
+    #[test]
+    fn many_usual_expressions_are_compiled_only_once() {
+        let patterns = RegexCache::default();
+        let compile =
+            |n| patterns.compile(&format!("^geo-db{n}-(.*?)-([^\\-]+?)$").into()).expect("valid");
+        let first: Vec<_> = (0..1_000).map(compile).collect();
+
+        let reused = first.iter().enumerate().filter(|(n, it)| Arc::ptr_eq(it, &compile(*n)));
+        assert_eq!(reused.count(), 1_000, "each takes {} bytes", first[0].memory());
+        assert_eq!(first[7].groups("geo-db7-a-b"), ["geo-db7-a-b", "a", "b"]);
+        assert!(first[7].groups("geo-db8-a-b").is_empty());
     }
 }

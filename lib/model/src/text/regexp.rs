@@ -2,11 +2,13 @@
 //! Errors have one line, in the wording of Go's library.
 
 mod budget;
+mod groups;
 mod translate;
 
 use regex::{Regex, RegexBuilder};
 
 pub(crate) use budget::{RegexBudget, RegexMatcher};
+pub use groups::GroupMatcher;
 
 /// Maximum memory for the regular expressions of one request together, in bytes. Compiling them
 /// takes about a tenth of a second.
@@ -15,13 +17,18 @@ const BUDGET_BYTES: usize = 8 << 20;
 /// Compiles a regular expression that needs at most `bytes_max` bytes of memory. The error text is
 /// the one that Go writes after `error parsing regexp: `.
 pub fn compile(text: &str, bytes_max: usize) -> Result<Regex, String> {
+    let mut builder = RegexBuilder::new(&translated(text)?);
+    builder.size_limit(bytes_max).dfa_size_limit(bytes_max);
+    builder.build().map_err(|error| one_line(&error.to_string(), text))
+}
+
+/// Returns an expression in the syntax of the library, unless its classes are too large.
+fn translated(text: &str) -> Result<String, String> {
     let translation = translate::translate(text)?;
     if translation.class_bytes > BUDGET_BYTES {
         return Err(format!("expression too large: `{text}`"));
     }
-    let mut builder = RegexBuilder::new(&translation.text);
-    builder.size_limit(bytes_max).dfa_size_limit(bytes_max);
-    builder.build().map_err(|error| one_line(&error.to_string(), text))
+    Ok(translation.text)
 }
 
 /// Shortens an error of the regex library about the expression `text`. Such an error has several
