@@ -93,7 +93,8 @@ impl Dialer {
                 if address.is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { address };
             return Ok(Arc::new([SocketAddr::new(address, 0)]));
         }
-        if host.is_empty() {
+        // This name always means loopback (RFC 6761 §6.3), so it needs no thread for a lookup.
+        if host.is_empty() || host.eq_ignore_ascii_case("localhost") {
             let this: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
             return Ok(Arc::new(this.map(|address| SocketAddr::new(address, 0))));
         }
@@ -243,6 +244,14 @@ mod tests {
     async fn unspecified_ipv4_address_means_loopback_on_each_system() {
         let found = Dialer::default().resolve("0.0.0.0:80").await;
         assert_eq!(found, Ok(vec![([127, 0, 0, 1], 80).into()]));
+    }
+
+    #[tokio::test]
+    async fn localhost_needs_no_lookup() {
+        let dialer = Dialer::with(|_| Err(io::Error::other("a lookup was started")));
+        let wanted = ["127.0.0.1:80", "[::1]:80"].map(|it| it.parse().expect("an address"));
+        assert_eq!(dialer.resolve("LocalHost:80").await, Ok(wanted.to_vec()));
+        assert!(dialer.resolve("localhost.example:80").await.is_err());
     }
 
     /// Lookups of names that begin with `hangs` block until the sender of this channel is dropped.
