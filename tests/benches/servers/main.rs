@@ -190,6 +190,14 @@ impl Bench<'_> {
         if self.options.has("fanout") && self.program.kind == Kind::Muster {
             fanout::in_cluster(self, table).await?;
         }
+        if self.options.has("park") {
+            // A new server has no freed memory, which would hide the growth.
+            let cluster = Cluster::start(self.program, 1, &self.dir.join("park")).await?;
+            let each_kib = Some(park::run(&cluster, true).await?);
+            let what = format!("{} parked queries, on used connections", park::PARKED);
+            table.add(what, cluster.kind(), Figures { each_kib, ..Figures::default() });
+            cluster.stop();
+        }
         if self.options.has("health") {
             large_catalog::run(self, table).await?;
         }
@@ -223,7 +231,7 @@ impl Bench<'_> {
         if self.options.has("idle") {
             idle::run(self, table).await?;
         }
-        Ok(())
+        measurements::through_agent::run(self, table).await
     }
 
     async fn three(&self, cluster: &Cluster, table: &mut Table) -> Result<(), String> {
@@ -290,7 +298,7 @@ impl Bench<'_> {
             fanout::at_single_server(cluster, self.options.watchers, table).await?;
         }
         if self.options.has("park") && (kind.is_consul() || kind == Kind::Bare) {
-            let each_kib = Some(park::run(cluster).await?);
+            let each_kib = Some(park::run(cluster, false).await?);
             let what = format!("{} parked queries", park::PARKED);
             table.add(what, kind, Figures { each_kib, ..Figures::default() });
         }

@@ -58,6 +58,11 @@ impl Http {
         Self { stream, headers, request: Vec::new(), answer: Vec::new(), index: 0 }
     }
 
+    /// Sends this token, and no other header of the target, with the following requests.
+    pub(crate) fn use_token(&mut self, secret: &str) {
+        self.headers = format!("X-Consul-Token: {secret}\r\n");
+    }
+
     /// Sends a request. Returns status and body of the response.
     pub(crate) async fn ask(
         &mut self,

@@ -13,7 +13,7 @@ use crate::table::Table;
 use crate::{Bench, USUAL};
 
 /// Secret of the token that may do everything.
-const MANAGEMENT: &str = "5a2e2f0c-5b0e-4ac1-9b9d-0d6b3a1f7c11";
+pub(crate) const MANAGEMENT: &str = "5a2e2f0c-5b0e-4ac1-9b9d-0d6b3a1f7c11";
 /// Number of services in the catalog, with ten instances each.
 const SERVICES: u64 = 100;
 /// Rules that allow the measured reads.

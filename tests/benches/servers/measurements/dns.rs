@@ -23,8 +23,9 @@ const LOST: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES: usize = 512;
 /// The header of a query after its id: recursion desired, and one question (RFC 1035 §4.1.1).
 const HEADER: [u8; 10] = [1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-const TYPE_A: u8 = 1;
-const TYPE_SRV: u8 = 33;
+pub(crate) const TYPE_A: u8 = 1;
+pub(crate) const TYPE_PTR: u8 = 12;
+pub(crate) const TYPE_SRV: u8 = 33;
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let cluster = Cluster::start(bench.program, 1, &bench.dir.join("dns")).await?;
@@ -38,10 +39,10 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     Ok(())
 }
 
-/// Returns a query for the records of a service.
-fn query(id: u16, service: &str, record_type: u8) -> Vec<u8> {
+/// Returns a query for the name with these labels.
+fn query(id: u16, labels: &[&str], record_type: u8) -> Vec<u8> {
     let mut query = [&id.to_be_bytes()[..], &HEADER].concat();
-    for label in [service, "service", "consul"] {
+    for label in labels {
         query.push(label.len() as u8);
         query.extend_from_slice(label.as_bytes());
     }
@@ -55,7 +56,7 @@ pub(crate) async fn addresses_over_tcp(
     socket: &mut TcpStream,
     service: &str,
 ) -> std::io::Result<Vec<u8>> {
-    let query = query(1, service, TYPE_A);
+    let query = query(1, &[service, "service", "consul"], TYPE_A);
     socket.write_all(&[&(query.len() as u16).to_be_bytes()[..], &query].concat()).await?;
 
     let mut response = vec![0; socket.read_u16().await?.into()];
@@ -87,9 +88,15 @@ impl Resolver {
 
     /// Returns the number of SRV records of a service.
     pub(crate) async fn count(&mut self, service: &str) -> Result<u16, String> {
+        self.ask(&[service, "service", "consul"], TYPE_SRV).await
+    }
+
+    /// Returns the number of records in the answer for the name with these labels.
+    pub(crate) async fn ask(&mut self, labels: &[&str], record_type: u8) -> Result<u16, String> {
         self.id = self.id.wrapping_add(1);
-        let query = query(self.id, service, TYPE_SRV);
-        let failed = |cause: &dyn std::fmt::Display| format!("DNS query for {service}: {cause}");
+        let query = query(self.id, labels, record_type);
+        let failed =
+            |cause: &dyn std::fmt::Display| format!("DNS query for {}: {cause}", labels.join("."));
         self.socket.send(&query).await.map_err(|cause| failed(&cause))?;
         let mut response = [0; RESPONSE_BYTES];
         let received = timeout(LOST, self.socket.recv(&mut response)).await;

@@ -19,7 +19,7 @@ pub(crate) const SERVER_NAME: &str = "server.dc1.consul";
 
 /// Creates a certificate for the servers. Returns the settings with which Muster and Consul use the
 /// certificate, and the TLS settings with which clients trust it.
-fn certificate(dir: &Path) -> Result<(serde_json::Value, Arc<ClientConfig>), String> {
+pub(crate) fn certificate(dir: &Path) -> Result<(serde_json::Value, Arc<ClientConfig>), String> {
     std::fs::create_dir_all(dir).map_err(|cause| cause.to_string())?;
     let authority = Authority::new(dir, "authority");
     let issued = authority.issue(SERVER_NAME);

@@ -19,4 +19,5 @@ pub(crate) mod park;
 pub(crate) mod proxies;
 pub(crate) mod start_page;
 pub(crate) mod templates;
+pub(crate) mod through_agent;
 pub(crate) mod traffic;

@@ -14,7 +14,8 @@ pub(crate) const PARKED: usize = 5_000;
 const SETTLE: Duration = Duration::from_secs(2);
 
 /// Returns the resident memory for each query that watches a service, including its connection, in KiB.
-pub(crate) async fn run(cluster: &Cluster) -> Result<f64, String> {
+/// If `is_reused`, each connection has had a response before, as it has from a client's second query on.
+pub(crate) async fn run(cluster: &Cluster, is_reused: bool) -> Result<f64, String> {
     let to = cluster.leader().await?;
     let path = match cluster.kind() {
         Kind::Bare => "/sleep".to_owned(),
@@ -31,6 +32,9 @@ pub(crate) async fn run(cluster: &Cluster) -> Result<f64, String> {
     let mut parked = Vec::with_capacity(PARKED);
     for _ in 0..PARKED {
         let mut http = Http::connect(to).await.map_err(|cause| cause.to_string())?;
+        if is_reused {
+            asked(&mut http, "GET", &Watched::Service.path(), b"").await?;
+        }
         http.send(&path).await.map_err(|cause| cause.to_string())?;
         parked.push(http);
     }

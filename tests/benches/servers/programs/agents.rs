@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::Muster;
-use support::child::Processes;
+use support::child::{ChildProcess, Processes};
 use tokio::time::{Instant, sleep};
 
 use crate::clients::client::asked;
@@ -30,7 +30,7 @@ const LOAD_MAX: f64 = 0.6;
 /// Pause between two checks of whether all agents have registered their service.
 const LOOK: Duration = Duration::from_millis(200);
 /// Name of the service of which each agent has one instance.
-const SERVICE: &str = "on-each-agent";
+pub(crate) const SERVICE: &str = "on-each-agent";
 
 /// Returns the address at which an agent serves HTTP.
 pub(crate) fn address(number: u32) -> SocketAddr {
@@ -46,17 +46,7 @@ pub(crate) async fn start(
 ) -> Result<Processes, String> {
     let mut agents = Processes::default();
     for number in 0..count {
-        let (dir, ip) = (dir.join(format!("agent-{number}")), address(number).ip());
-        let settings = json!({
-            "node_name": format!("a{number}"),
-            "retry_join": servers.gossip_addresses(),
-            "log_level": "WARN",
-            "limits": {"http_max_conns_per_client": connections_max()},
-            "service": {"name": SERVICE, "port": 80},
-        });
-        let agent = Muster::with_settings(&program.path, &dir, &ip.to_string(), settings)
-            .and_then(|agent| agent.spawn());
-        agents.push(agent.map_err(|cause| format!("cannot start agent {number}: {cause}"))?);
+        agents.push(spawn(program, servers, number, dir, &Value::Null)?);
         sleep(START_PAUSE).await;
         if number % LOAD_EVERY == LOAD_EVERY - 1 && is_overloaded(&agents).await {
             return Err(format!("this machine is too small for more than {} agents", number + 1));
@@ -64,6 +54,31 @@ pub(crate) async fn start(
     }
     until_healthy(servers, count).await?;
     Ok(agents)
+}
+
+/// Starts one agent with further settings, and does not wait for it.
+pub(crate) fn spawn(
+    program: &Program,
+    servers: &Cluster,
+    number: u32,
+    dir: &Path,
+    further: &Value,
+) -> Result<ChildProcess, String> {
+    let (dir, ip) = (dir.join(format!("agent-{number}")), address(number).ip());
+    let mut settings = json!({
+        "node_name": format!("a{number}"),
+        "retry_join": servers.gossip_addresses(),
+        "log_level": "WARN",
+        "limits": {"http_max_conns_per_client": connections_max()},
+        "service": {"name": SERVICE, "port": 80},
+    });
+    for (name, value) in further.as_object().into_iter().flatten() {
+        settings[name] = value.clone();
+    }
+
+    Muster::with_settings(&program.path, &dir, &ip.to_string(), settings)
+        .and_then(|agent| agent.spawn())
+        .map_err(|cause| format!("cannot start agent {number}: {cause}"))
 }
 
 async fn is_overloaded(agents: &Processes) -> bool {
