@@ -489,6 +489,8 @@ interface Finding {
   Code: string;
   Message: string;
   Advice: string;
+  /** A topic of the manual. */
+  Manual: string;
   Arguments: Record<string, string>;
 }
 

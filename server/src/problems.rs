@@ -78,7 +78,7 @@ pub(crate) static MERGED_CLUSTERS: ProblemKind = ProblemKind::new(
     "merged-clusters",
     "keep its cluster apart from another one",
     "Two clusters have merged in gossip, so agents may read and write in either. Keep the data of \
-     both, and part them as the manual says under \"Members\".",
+     both, and separate them: `muster docs operating/members#separate-two-clusters-that-have-merged`.",
 )
 .severe()
 .if_repeated()
@@ -88,8 +88,8 @@ pub(crate) static OTHER_HISTORY: ProblemKind = ProblemKind::new(
     "other-history",
     "form one cluster with all servers",
     "Keep the data of both sides, because either may have the only copy of a write. To let a server join \
-     the other side, stop it and run `muster operator raft reset -force`, which moves its data aside. The \
-     manual has the steps under \"Disaster recovery\".",
+     the other side, stop it and run `muster operator raft reset -force`, which moves its data aside. See \
+     `muster docs operating/disaster-recovery#servers-with-another-history`.",
 )
 .severe()
 .at_once();
@@ -109,8 +109,8 @@ pub(crate) static LOST_DATA: ProblemKind = ProblemKind::new(
     "lost-data",
     "elect a leader, because too many servers lack their data",
     "Start the missing servers with their old data directories. If these are lost, recover the cluster \
-     with peers.json on a server that has the data, as the manual says under \"Disaster recovery\". Do \
-     not empty that server's data directory.",
+     with peers.json on a server that has the data. Do not empty that server's data directory. See \
+     `muster docs operating/disaster-recovery#recovering-from-permanent-loss-of-quorum`.",
 )
 .severe()
 .at_once();

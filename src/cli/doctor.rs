@@ -1,7 +1,7 @@
 //! `doctor`: shows the agent's findings about the cluster or about a service. Consul has no such
 //! command.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use reqwest::{Method, StatusCode};
@@ -59,6 +59,9 @@ pub(crate) struct Finding {
     pub(crate) code: String,
     pub(crate) message: String,
     pub(crate) advice: String,
+    /// A topic of the manual. Agents of 0.5.0 name none.
+    #[serde(default)]
+    manual: String,
     arguments: BTreeMap<String, String>,
 }
 
@@ -106,17 +109,28 @@ impl DoctorReport {
     fn only(level: &str, code: &str, message: String, advice: &str) -> Self {
         let [level, subject, code, advice] = [level, "agent", code, advice].map(str::to_owned);
         let arguments = BTreeMap::new();
-        let finding = Finding { level: level.clone(), subject, code, message, advice, arguments };
+        let manual = String::new();
+        let finding =
+            Finding { level: level.clone(), subject, code, message, advice, manual, arguments };
         Self { level, findings: vec![finding] }
     }
 
     fn print(&self) {
-        let rows = self.findings.iter().flat_map(|it| {
-            let first = vec![it.level.clone(), it.subject.clone(), it.message.clone()];
-            let advice = vec![String::new(), String::new(), it.advice.clone()];
-            std::iter::once(first).chain((!it.advice.is_empty()).then_some(advice))
-        });
-        out::lines(out::table(&rows.collect::<Vec<_>>()));
+        let below = |text: String| vec![String::new(), String::new(), text];
+        let mut topics = BTreeSet::from([""]);
+        let mut rows = Vec::new();
+        for it in &self.findings {
+            rows.push(vec![it.level.clone(), it.subject.clone(), it.message.clone()]);
+            if it.advice.is_empty() {
+                continue;
+            }
+
+            rows.push(below(it.advice.clone()));
+            if topics.insert(&it.manual) {
+                rows.push(below(format!("More: muster docs {}", it.manual)));
+            }
+        }
+        out::lines(out::table(&rows));
     }
 }
 

@@ -322,6 +322,13 @@ fn from_flags(given: &ParsedArgs) -> Result<Value, Failure> {
     let (Some(name), Some(service)) = (given.get("name"), given.get("service")) else {
         return Err("give -name and -service, or a definition".into());
     };
+    if service.contains("${") {
+        out::error(
+            "warning: only a template replaces ${…}, and flags make an ordinary query; see \
+             muster docs using/prepared-queries#templates",
+        );
+    }
+
     let mut selection = Map::new();
     selection.insert("Service".to_owned(), json!(service));
     selection.insert("OnlyPassing".to_owned(), json!(given.is("only-passing")));

@@ -68,6 +68,7 @@ fn overview(commands: &[Command]) -> String {
         let (name, summary) = (escape(&page_name(command)), first_line(command.summary));
         let _ = writeln!(page, ".TP\n.BR {name} (1)\n{}", escape(&summary));
     }
+    page.push_str(".SH SEE ALSO\n.B muster docs\nshows the manual.\n");
     page
 }
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod agent;
 mod completion;
+mod docs;
 mod help;
 mod idle_flags;
 mod init;
@@ -28,7 +29,7 @@ use crate::log;
 fn commands() -> Vec<Command> {
     let mut commands = cli::commands();
     commands.extend([agent::COMMAND, proxy::COMMAND, validate::COMMAND]);
-    commands.extend([completion::COMMAND, help::COMMAND, man::COMMAND]);
+    commands.extend([completion::COMMAND, docs::COMMAND, help::COMMAND, man::COMMAND]);
     commands.extend([init::COMMAND, master_key::COMMAND, raft_reset::COMMAND]);
     commands.extend(services::COMMANDS);
     commands.extend(snapshot::COMMANDS);
@@ -83,6 +84,11 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
     }
     match words.first() {
         Some(word) => out::error(unknown(&commands, "", word)),
+        None if args.len() > 1 => {
+            out::error(
+                "options follow the command, as in \"muster members -http-addr=…\"; see muster -help",
+            );
+        }
         None => out::errors(help::overview(&commands)),
     }
     ExitCode::from(127)
@@ -98,7 +104,9 @@ const ABSENT: [(&str, &str); 5] = [
 ];
 
 /// Commands that users expect from other programs, and those that do their job.
-const EXPECTED: [(&str, &str); 7] = [
+const EXPECTED: [(&str, &str); 9] = [
+    ("status", "doctor\" or \"members"),
+    ("manual", "docs"),
     ("services list", "catalog services"),
     ("services ls", "catalog services"),
     ("nodes", "catalog nodes"),

@@ -23,6 +23,11 @@ static FLAGS: &[Flag] = &[
     flag("quiet", Kind::Bool, "Print nothing if the configuration is valid."),
 ];
 
+/// Stands for the data directory if the files name none. It is not read.
+const ASSUMED_DIR: &str = ".";
+const NO_DIR: &str =
+    "these files set no data_dir, so the agent needs it from another file or from -data-dir";
+
 fn run(given: &ParsedArgs) -> CommandResult {
     if given.rest.is_empty() {
         return Err("Must specify at least one config file or directory".into());
@@ -47,10 +52,16 @@ fn run(given: &ParsedArgs) -> CommandResult {
 
 /// Builds the settings as the agent does at its start, but does not write to the data directory.
 fn check(given: &ParsedArgs) -> Result<Settings, String> {
-    let tree = config::load(given)?;
-    let mut warning = None;
+    let mut tree = config::load(given)?;
+    // The agent may get its directory from a flag, or from a file that is not being checked.
+    let lacks_dir = tree.filled("data_dir").is_none();
+    if lacks_dir {
+        tree = config::load(&given.with("data-dir", ASSUMED_DIR))?;
+    }
+
+    let mut warning = lacks_dir.then(|| NO_DIR.to_owned());
     let identity = |configured: Option<&str>| {
-        if let Some(dir) = tree.filled("data_dir") {
+        if let Some(dir) = tree.filled("data_dir").filter(|_| !lacks_dir) {
             warning = data_dir::check(Path::new(dir), configured)?;
         }
         Ok::<_, String>(NodeId([0; 16]))

@@ -53,7 +53,7 @@ fn refuse_consuls(dir: &Path) -> Result<(), String> {
     }
     Err(format!(
         "data_dir {} holds the data of a Consul agent: {}. Muster cannot read it and has changed \
-         nothing. Choose a new directory with -data-dir; docs/migrating-from-consul.md describes \
+         nothing. Choose a new directory with -data-dir; `muster docs migrating-from-consul` describes \
          how to migrate services and keys",
         dir.display(),
         found.join(", ")

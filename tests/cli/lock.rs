@@ -155,8 +155,14 @@ fn exit_codes_and_texts() {
     ];
     assert_eq!(out.lines().collect::<Vec<_>>(), said);
     for (rest, said) in [
-        (&[][..], "Key prefix and child command must be specified\n"),
-        (&["p"], "Key prefix and child command must be specified\n"),
+        (
+            &[][..],
+            "Key prefix and child command must be specified\nUsage: muster lock [options] <prefix> <program>…\n",
+        ),
+        (
+            &["p"],
+            "Key prefix and child command must be specified\nUsage: muster lock [options] <prefix> <program>…\n",
+        ),
         (&["-n=0", "p", "true"], "Lock holder limit must be positive\n"),
         (&["-n=-1", "p", "true"], "Lock holder limit must be positive\n"),
         (&["-monitor-retry=-1", "p", "true"], "Number for 'monitor-retry' must be >= 0\n"),

@@ -27,6 +27,7 @@ mod lock;
 mod login_proxy;
 mod logs;
 mod maintenance;
+mod manual;
 mod namespace;
 mod output;
 mod process;

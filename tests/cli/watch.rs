@@ -41,11 +41,12 @@ fn without_a_program_the_current_data_is_printed() {
     assert_eq!(now(&dev, &["-type=checks", "-state=critical"]), json!([]));
     assert_eq!(now(&dev, &["-type=checks", "-service=web"]), json!([]));
     assert_eq!(now(&dev, &["-type=event", "-name=none"]), json!([]));
+    let types = "-type takes one of: key, keyprefix, services, nodes, service, checks, event, approvals, appconfig\n";
     for (flags, said) in [
-        (&[][..], "Watch type must be specified\n"),
+        (&[][..], &*format!("Watch type must be specified\n{types}")),
         (&["-type=key"], "Must specify a single key to watch\n"),
         (&["-type=key", "-key=a", "-state=any"], "Invalid parameters: [state]\n"),
-        (&["-type=connect_roots"], "Unsupported watch type: connect_roots\n"),
+        (&["-type=connect_roots"], &format!("Unsupported watch type: connect_roots\n{types}")),
         (
             &["-type=service", "-service=a", "-passingonly=x"],
             "Failed to parse passingonly flag: x: use true or false\n",

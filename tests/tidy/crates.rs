@@ -44,6 +44,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         ],
         &["openraft", "foca"],
     ),
+    ("manual", &[], &["tokio"]),
     ("cli", &["archives", "formats", "model", "rt", "tls"], &["openraft", "foca"]),
     (
         "sync",
@@ -74,6 +75,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &[
             "node",
             "cli",
+            "manual",
             "sync",
             "model",
             "proxy",

@@ -10,6 +10,7 @@
 //! | `imports` | finds the imports between the modules of a crate |
 //! | `links` | the links in Markdown files lead to files and headings that exist |
 //! | `systems` | only `rt::os` calls the interface of one operating system |
+//! | `topics` | links to the manual lead to sections that exist |
 //! | `translations` | the Chinese pages have the commands of the English ones |
 
 mod circles;
@@ -19,6 +20,7 @@ mod imports;
 mod links;
 mod problems;
 mod systems;
+mod topics;
 mod translations;
 
 use std::collections::BTreeSet;

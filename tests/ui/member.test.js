@@ -43,7 +43,7 @@ testInEachLanguage('an editor starts with the state of the team, and sees only u
   await page.getByText(language === 'zh' ? '用户 editor' : 'User editor').first().waitFor();
 
   const sections = await page.locator('.navigation a').evaluateAll((all) => all.map(({ href }) => href.split('/').at(-1)));
-  assert.deepEqual(sections, ['overview', 'connect', 'services', 'nodes', 'appconfig']);
+  assert.deepEqual(sections, ['overview', 'connect', 'services', 'nodes', 'appconfig', 'web-ui']);
   assert.deepEqual(await page.getByRole('banner').getByRole('option').allTextContents(), ['shop']);
   assert.equal(await page.locator('main :is(.problem, .notice)').count(), 0);
 });

@@ -184,12 +184,23 @@ impl Config {
 }
 
 /// Settings of the web UI.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct UiSettings {
     /// Path of the UI, with a slash at both ends.
     pub path: String,
     /// Folder whose files are served instead of those in the program.
     pub dir: Option<PathBuf>,
+    /// The manual that the UI shows.
+    pub manual: Manual,
+}
+
+/// The manual. The binary provides it, so that a changed page does not rebuild this crate.
+#[derive(Debug, Clone, Copy)]
+pub struct Manual {
+    /// Returns a page as JSON, a picture or an example, by its path.
+    pub file: fn(&str) -> Option<Vec<u8>>,
+    /// Returns the sections that contain some words, as JSON.
+    pub search: fn(&str) -> Vec<u8>,
 }
 
 /// Listeners that use TLS.

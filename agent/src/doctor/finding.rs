@@ -4,6 +4,8 @@ use std::fmt::Display;
 
 use serde_json::{Map, Value, json};
 
+use super::topics::topic_of;
+
 /// Maximum length of an argument in characters. Outputs of checks and errors of templates can be
 /// much longer.
 const ARGUMENT_CHARS_MAX: usize = 400;
@@ -98,6 +100,7 @@ impl Finding {
             "Code": self.kind.code,
             "Message": self.filled(self.kind.message),
             "Advice": self.filled(self.kind.advice),
+            "Manual": topic_of(self.kind.code, self.kind.subject),
             "Arguments": self.arguments.iter().map(argument).collect::<Map<_, _>>(),
         })
     }

@@ -322,7 +322,7 @@ pub(super) static SERVERS_OUTSIDE: FindingKind = problem(
     ("servers-outside", Failure, "servers"),
     "These servers of {datacenter} run, but are not in its Raft cluster: {servers}",
     "If they have a leader of their own, two clusters have merged in gossip. Keep the data of both, \
-     and part them as the manual says under \"Members\". The leader's log has other causes.",
+     and separate them. The leader's log has other causes.",
 );
 pub(super) static SERVERS_REMOVED: FindingKind = problem(
     ("servers-removed", Warning, "servers"),
@@ -521,7 +521,7 @@ pub(super) static TAKEN_OUT_ITSELF: FindingKind = problem(
 );
 pub(super) static CLIENT_SILENT: FindingKind = problem(
     ("client-silent", Warning, "checks"),
-    "{instance} on {node} may be dead: its client is silent, and only the brake on removals keeps it.",
+    "{instance} on {node} may be dead: its client is silent, and only removal protection keeps it.",
     "Check that the program runs, and the load balancer and the network between it and its agent.",
 );
 pub(super) static WEIGHT_ZERO: FindingKind = problem(

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `finding` | a finding, its level and its JSON |
 //! | `kinds` | all kinds of findings, with their codes and texts |
+//! | `topics` | the section of the manual for each kind |
 //! | `cluster` | servers, backups, services, syncs, templates, and work that fails |
 //! | `agents` | settings, keys, certificates and limits of the servers and of this agent |
 //! | `gossip` | the servers of gossip and of Raft, in all datacenters |
@@ -26,6 +27,7 @@ mod reports;
 mod service;
 #[cfg(test)]
 mod tests;
+mod topics;
 mod trials;
 
 pub(crate) use self::answers::{

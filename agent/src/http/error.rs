@@ -45,8 +45,7 @@ pub enum ApiError {
     },
     /// The announced length of the body exceeds the endpoint's limit.
     #[error(
-        "Request body({found} bytes) too large, max size: {limit} bytes. See the limits in the \
-         documentation."
+        "Request body({found} bytes) too large, max size: {limit} bytes. See `muster docs reference/limits#http`."
     )]
     TooLarge {
         /// Bytes announced.
@@ -56,7 +55,7 @@ pub enum ApiError {
     },
     /// More bytes arrived than the endpoint allows.
     #[error(
-        "Request body too large, max size: {limit} bytes. See the limits in the documentation."
+        "Request body too large, max size: {limit} bytes. See `muster docs reference/limits#http`."
     )]
     TooLong {
         /// Bytes allowed.

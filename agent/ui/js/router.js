@@ -103,6 +103,11 @@ async function load(path) {
   }
 }
 
+/** Returns the topic of the manual about the current page. */
+export function currentTopic() {
+  return match(placeOf(current.path).parts)?.route.manual ?? 'index';
+}
+
 /** @param {string} path */
 export function placeOf(path) {
   const all = partsOf(path);

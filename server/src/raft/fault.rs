@@ -83,7 +83,7 @@ pub enum StartError {
     /// The directory holds the Raft log of a Consul server.
     #[error(
         "{path} holds the Raft log of a Consul server, which Muster cannot read; choose a new \
-         directory with -data-dir; docs/migrating-from-consul.md says how to take the data along"
+         directory with -data-dir; `muster docs migrating-from-consul` says how to take the data along"
     )]
     OfConsul {
         /// The directory.

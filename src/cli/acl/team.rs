@@ -30,7 +30,7 @@ pub(super) const COMMANDS: [Command; 5] = [
         name: "team create",
         summary: "Gives a team its namespace, its roles, and its first user as owner.
 The roles are NAME-owner, NAME-publisher, NAME-editor, NAME-reader and NAME-app, each with a policy
-of the same name. The policy NAME-home makes the namespace the home of an account. The command creates
+of the same name. The policy NAME-home makes it the default namespace of an account. The command creates
 only what is missing, and changes no password. It gives outdated roles their current
 permissions, and names the accounts that are left over from an earlier team.
 
@@ -251,7 +251,7 @@ fn complete_home(agent: &BlockingClient, home: HomePolicy<'_>) -> CommandResult 
         return Ok(());
     }
 
-    let description = format!("Makes {} the home of an account", home.namespace);
+    let description = format!("Makes {} the default namespace of an account", home.namespace);
     let policy = json!({"Name": name, "Description": description, "Rules": home.rules()});
     Ok(create_object(agent, POLICY.one, &policy)?)
 }

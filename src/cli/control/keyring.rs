@@ -128,9 +128,20 @@ fn keyring(given: &ParsedArgs) -> CommandResult {
     for (flag, method, doing) in changes {
         let Some(key) = given.get(flag) else { continue };
         out::line(format!("==> {doing}"));
+        if flag == "remove" && is_unknown(&agent, key) {
+            out::error(
+                "warning: no member has this key, so all keys stay valid; see muster keyring -list",
+            );
+        }
         change_key(&agent, method, key, &query)?;
     }
     Ok(())
+}
+
+/// Whether it is certain that no member has a key.
+fn is_unknown(agent: &BlockingClient, key: &str) -> bool {
+    let lacks = |pool: &Pool| pool.error.is_empty() && !pool.keys.contains_key(key.trim());
+    agent.get::<Vec<Pool>>(PATH, &[]).is_ok_and(|pools| pools.iter().all(lacks))
 }
 
 /// Makes all members install (`POST`), use (`PUT`) or remove (`DELETE`) a key.

@@ -58,6 +58,10 @@ fn run(given: &ParsedArgs) -> CommandResult {
         });
         rows.push(vec![place, id, node, name]);
     }
+    if rows.is_empty() && !key.ends_with("/.lock") {
+        let prefix = key.trim_end_matches('/');
+        out::error(format!("nobody holds this key; for muster lock, name {prefix}/.lock"));
+    }
     out::print_table(&["Place", "Session", "Node", "Name"], rows);
     Ok(())
 }

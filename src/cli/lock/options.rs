@@ -97,12 +97,16 @@ impl LockOptions {
             }
         }
         let retries = count(given, "monitor-retry", "Number for 'monitor-retry' must be >= 0")?;
+        let incomplete = || {
+            out::error("Key prefix and child command must be specified");
+            verbatim("Usage: muster lock [options] <prefix> <program>…")
+        };
         let [prefix, program @ ..] = &given.rest[..] else {
-            return Err(verbatim("Key prefix and child command must be specified"));
+            return Err(incomplete());
         };
         let program = program.strip_prefix(&["--".to_owned()]).unwrap_or(program);
         if program.is_empty() {
-            return Err(verbatim("Key prefix and child command must be specified"));
+            return Err(incomplete());
         }
         let prefix = prefix.strip_prefix('/').unwrap_or(prefix);
         let ours = || format!("Consul lock for '{}' at '{prefix}'", program.join(" "));

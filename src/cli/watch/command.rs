@@ -53,6 +53,18 @@ static FLAGS: &[Flag] = &[
     ),
 ];
 
+const TYPES: [&str; 9] = [
+    "key",
+    "keyprefix",
+    "services",
+    "nodes",
+    "service",
+    "checks",
+    "event",
+    "approvals",
+    "appconfig",
+];
+
 pub(crate) const COMMAND: Command = Command {
     name: "watch",
     summary: "Prints the current data; with a program, runs it now and after each change.
@@ -93,7 +105,14 @@ fn spec(given: &ParsedArgs) -> Result<WatchSpec, Failure> {
         })?;
         parameters.insert("passingonly".to_owned(), json!(on));
     }
-    WatchSpec::new(parameters).map_err(Failure::Verbatim)
+
+    WatchSpec::new(parameters).map_err(|error| {
+        if given.get("type").is_some_and(|kind| TYPES.contains(&kind)) {
+            return Failure::Verbatim(error);
+        }
+        out::error(error);
+        Failure::Verbatim(format!("-type takes one of: {}", TYPES.join(", ")))
+    })
 }
 
 fn run(given: &ParsedArgs) -> CommandResult {

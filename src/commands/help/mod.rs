@@ -46,7 +46,7 @@ const TOPICS: [(&str, &[&str]); 6] = [
     ("Operations", &["join", "leave", "force-leave", "maint", "snapshot", "undo", "operator"]),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring", "connect", "intention"]),
     ("Diagnosis", &["top", "info", "monitor", "debug", "rtt", "containers"]),
-    ("This program", &["help", "version", "completion", "man"]),
+    ("This program", &["docs", "help", "version", "completion", "man"]),
 ];
 
 fn run(given: &ParsedArgs) -> CommandResult {
@@ -88,7 +88,7 @@ pub(crate) fn overview(commands: &[Command]) -> Vec<String> {
     lines.extend(block("More commands", &topics));
     lines.push(String::new());
     lines.push(
-        "\"muster help kv\" describes a group or a command. \"muster help all\" lists all."
+        "See also \"muster help kv\", \"muster help all\", and the manual: \"muster docs\"."
             .to_owned(),
     );
     lines

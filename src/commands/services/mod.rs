@@ -112,15 +112,27 @@ fn register(given: &ParsedArgs) -> CommandResult {
         if given.rest.is_empty() { &[] } else { &[("replace-existing-checks", "true")] };
     for service in services {
         let body = service.to_api_body().to_string().into_bytes();
-        agent.put("/v1/agent/service/register", query, Some(body)).map_err(
-            |error| match origins.get(&*service.service.id) {
+        agent.put("/v1/agent/service/register", query, Some(body)).map_err(|error| {
+            let error = with_advice(error.into());
+            match origins.get(&*service.service.id) {
                 Some(origin) => format!("{origin}: {error}"),
-                None => error.into(),
-            },
-        )?;
+                None => error,
+            }
+        })?;
         out::line(format!("Registered service: {}", service.service.name));
     }
     Ok(())
+}
+
+/// Adds the safe way to Consul's error about command checks, which names only the dangerous setting.
+fn with_advice(error: String) -> String {
+    if !error.contains("'enable_script_checks'") {
+        return error;
+    }
+    format!(
+        "{error}. That lets every caller run programs; it is safer to put the file into the agent's \
+         configuration directory, see muster docs using/checks#command-checks"
+    )
 }
 
 fn deregister(given: &ParsedArgs) -> CommandResult {

@@ -2,12 +2,20 @@
 
 use std::path::PathBuf;
 
-use agent::config::UiSettings;
+use agent::config::{Manual, UiSettings};
 
 use crate::config::tree::SettingsTree;
 
 const CONTENT_PATH: &str = "ui_config.content_path";
 const DIR: &str = "ui_config.dir";
+
+const MANUAL: Manual = Manual {
+    file: |name| match name.strip_suffix(".json").and_then(manual::page) {
+        Some(page) => Some(page.json()),
+        None => manual::file(name).map(<[u8]>::to_vec),
+    },
+    search: |words| serde_json::to_vec(&manual::search(words)).unwrap_or_default(),
+};
 
 /// Reads the settings of the web UI; `None` if it is disabled.
 pub(super) fn read(
@@ -27,7 +35,7 @@ pub(super) fn read(
             warnings.push(format!("{DIR}: {} is not a directory", dir.display()));
         }
     }
-    Ok((is_on || dir.is_some()).then_some(UiSettings { path, dir }))
+    Ok((is_on || dir.is_some()).then_some(UiSettings { path, dir, manual: MANUAL }))
 }
 
 /// Returns the path with a slash at both ends.
@@ -80,7 +88,7 @@ mod tests {
 
     #[test]
     fn ui_needs_a_switch_or_a_folder() {
-        assert_eq!(settings(json!({}), false), Ok(None));
+        assert!(settings(json!({}), false).expect("valid").is_none());
         let folder = |enabled: bool, dev| settings(json!({"dir": "/", "enabled": enabled}), dev);
         for found in [folder(false, false), folder(true, true)] {
             let dir = found.expect("valid").expect("enabled").dir;

@@ -153,7 +153,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         }
         (_, None, Some("cleanup")) => client::run(follow::clean_up(given)),
         (None, None, _) => {
-            Err("name a Consul agent with -from, or its data with -from-data-dir".into())
+            Err("name a Consul agent or a server of etcd, Eureka, Nacos or ZooKeeper with -from, or Consul's data with -from-data-dir".into())
         }
         (Some(_), None, Some("follow")) => client::run(follow::run(given)),
         (Some(_), None, Some("compare")) => {

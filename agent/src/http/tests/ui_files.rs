@@ -5,10 +5,15 @@ use std::path::PathBuf;
 use model::rpc::Body;
 
 use super::fixture::{TestServer, config, open_with, reply};
-use crate::config::{AclSettings, Config, UiSettings};
+use crate::config::{AclSettings, Config, Manual, UiSettings};
+
+const MANUAL: Manual = Manual {
+    file: |name| (name != "missing.json").then(|| name.into()),
+    search: |words| words.into(),
+};
 
 async fn serve(path: &str, dir: Option<PathBuf>) -> TestServer {
-    let ui = Some(UiSettings { path: path.to_owned(), dir });
+    let ui = Some(UiSettings { path: path.to_owned(), dir, manual: MANUAL });
     open_with(Config { ui, ..config() }, vec![], |_| reply(Body::Names(vec![]))).await
 }
 
@@ -95,7 +100,7 @@ async fn known_files_are_not_sent_again() {
 #[tokio::test]
 async fn page_cannot_be_framed_and_configured_headers_take_precedence() {
     let mut config = Config {
-        ui: Some(UiSettings { path: "/a/b/".to_owned(), dir: None }),
+        ui: Some(UiSettings { path: "/a/b/".to_owned(), dir: None, manual: MANUAL }),
         acl: AclSettings { enabled: true, default_allow: false, ..AclSettings::default() },
         node_name: "\"><b>".to_owned(),
         ..config()
@@ -136,4 +141,20 @@ async fn folder_replaces_the_files_and_no_path_leaves_it() {
     assert_eq!(server.get("/ui/js/link.js").await.status, 404);
     std::fs::remove_file(folder.join("index.html")).expect("removed");
     assert_eq!(server.get("/ui/").await.status, 404);
+}
+
+#[tokio::test]
+async fn manual_is_served_also_with_a_folder_and_examples_stay_text() {
+    let server = serve("/ui/", Some(PathBuf::from("/nonexistent"))).await;
+    for (path, body, kind) in [
+        ("using/dns.json", "using/dns.json", "application/json"),
+        ("search?q=%3Cb%3E+c", "<b> c", "application/json"),
+        ("pictures/a.png", "pictures/a.png", "image/png"),
+        ("examples/a.html", "examples/a.html", "text/plain; charset=utf-8"),
+    ] {
+        let seen = server.get(&format!("/ui/@manual/{path}")).await;
+        assert_eq!((&*seen.text(), seen.header("content-type")), (body, Some(kind)));
+        assert_eq!(seen.header("cache-control"), Some("no-cache"), "an upgrade changes it");
+    }
+    assert_eq!(server.get("/ui/@manual/missing.json").await.status, 404);
 }

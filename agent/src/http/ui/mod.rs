@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `@<version>/js/main.js` | the file, joined with what it imports (`join`). Browsers keep it for a year |
 //! | `js/main.js` | the same file. Browsers ask each time whether it has changed |
+//! | `@manual/…` | a page or a search of the manual (`manual`) |
 //! | any other path | `index.html`. Its scripts read the path and show that page, so every page can be bookmarked |
 //!
 //! The version is a hash of all files together. `index.html` contains the current version, and the
@@ -16,6 +17,7 @@
 mod assets;
 mod folder;
 mod join;
+mod manual;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -34,7 +36,7 @@ use super::error::ApiError;
 use super::reads::watch_groups::FormattedBodies;
 use super::response::ApiResponse;
 use super::route::Route;
-use crate::config::{Config, DownPolicy, UiSettings};
+use crate::config::{Config, DownPolicy, Manual, UiSettings};
 
 /// The page that is returned for every path that is not a file.
 const INDEX: &str = "index.html";
@@ -70,6 +72,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
 /// The files of the web UI.
 struct Ui {
     source: FileSource,
+    manual: Manual,
     /// Texts that replace placeholders in `index.html`, by the name of the placeholder.
     values: [(&'static str, String); 8],
 }
@@ -132,31 +135,26 @@ impl Ui {
             ("{{off}}", off.collect::<Vec<_>>().join(" ")),
             ("{{version}}", MUSTER_VERSION.to_owned()),
         ];
-        Self { source, values }
+        Self { source, manual: settings.manual, values }
     }
 
     async fn answer(self: Arc<Self>, call: Call) -> Result<ApiResponse, ApiError> {
         let path = call.rest_text();
         let versioned = path.strip_prefix('@').and_then(|path| path.split_once('/'));
-        let (is_file, name) = match (versioned, &self.source) {
-            (Some((asked, name)), FileSource::Program { version, .. }) if asked == version => {
-                (true, name)
+        let (name, UiFile { body, tag, forms }) = match versioned {
+            Some((manual::FOLDER, name)) => {
+                let found = manual::read(self.manual, name, call.params.text("q").into()).await;
+                found
+                    .map(|(name, body)| (name, UiFile::new(body)))
+                    .ok_or_else(|| not_found(&path))?
             }
-            // The page in the browser is from another release. Its scripts ask the user to reload
-            // the page.
-            (Some(_), _) => return Err(not_found(&path)),
-            (None, _) => (is_script_or_style(&path), &*path),
-        };
-        let file = if name == INDEX { None } else { self.source.read(name).await };
-        let (name, UiFile { body, tag, forms }) = match file {
-            Some(file) => (name, file),
-            None if is_file => return Err(not_found(&path)),
-            None => (INDEX, UiFile::new(self.index().await?)),
+            _ => self.file(&path, versioned).await?,
         };
         let caching = match versioned {
+            Some((manual::FOLDER, _)) | None => "no-cache",
             Some(_) => "public, max-age=31536000, immutable",
-            None => "no-cache",
         };
+
         let answer = match has_tag(&call.headers, &tag) {
             true => ApiResponse::missing().status(StatusCode::NOT_MODIFIED),
             false => {
@@ -175,6 +173,30 @@ impl Ui {
             }
         }
         Ok(answer)
+    }
+
+    /// Returns the name and the content of the file for a path. `versioned` is its version and the rest.
+    async fn file<'a>(
+        &self,
+        path: &'a str,
+        versioned: Option<(&str, &'a str)>,
+    ) -> Result<(&'a str, UiFile), ApiError> {
+        let (is_file, name) = match (versioned, &self.source) {
+            (Some((asked, name)), FileSource::Program { version, .. }) if asked == version => {
+                (true, name)
+            }
+            // The page in the browser is from another release. Its scripts ask the user to reload
+            // the page.
+            (Some(_), _) => return Err(not_found(path)),
+            (None, _) => (is_script_or_style(path), path),
+        };
+
+        let file = if name == INDEX { None } else { self.source.read(name).await };
+        match file {
+            Some(file) => Ok((name, file)),
+            None if is_file => Err(not_found(path)),
+            None => Ok((INDEX, UiFile::new(self.index().await?))),
+        }
     }
 
     /// Returns `index.html` with the values of this agent.

@@ -7,6 +7,7 @@ import { outage } from '../outage.js';
 import { say } from '../text/outage.js';
 import { say as common } from '../text/shell.js';
 import { icon } from './icon.js';
+import { manualLink } from './manual-link.js';
 import { relativeTime } from './time.js';
 
 /** @param {import('../page.js').Page | undefined} page */
@@ -19,7 +20,7 @@ export function outageBanner(page) {
     h('strong', { role: 'alert' }, say[kind](datacenter)),
     failed.length > 0 && h('ul', failed.toSorted((a, b) => compareNames(a.name, b.name)).map(({ name, since }) =>
       h('li', { key: name }, say.failed(h('code', name), since && relativeTime(since))))),
-    h('p', datacenter === agent.datacenter && [discovery(kind), ' '], say.changesFail),
+    h('p', datacenter === agent.datacenter && [discovery(kind), ' '], say.changesFail, ' ', manualLink('operating/troubleshooting#no-leader')),
     confirmed && h('p', say.dataAge([relativeTime(confirmed), kind === 'leaderless' && [' ', common.orEarlier]]))));
 }
 

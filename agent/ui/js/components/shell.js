@@ -6,13 +6,14 @@ import { ApiError, get } from '../api.js';
 import { h, redraw } from '../dom.js';
 import { DEFAULT_NAMESPACE, namespaceNames, namespaceTitle } from '../namespaces.js';
 import { isMember, isOffered, mayUse } from '../rights.js';
-import { UNKNOWN, current } from '../router.js';
+import { UNKNOWN, current, currentTopic } from '../router.js';
 import { NAMESPACED, groups } from '../routes.js';
 import { account } from '../session.js';
 import { say } from '../text/shell.js';
 import { accountMenu, invalidTokenCover } from './account.js';
 import { dialogs } from './dialog.js';
 import { icon, logo } from './icon.js';
+import { manualPath } from './manual-link.js';
 import { outageBanner } from './outage-banner.js';
 import { settingsMenu } from './settings.js';
 import { empty, skeleton } from './state.js';
@@ -68,11 +69,12 @@ export function shell() {
         href: pathOf(datacenter, [path], namespace),
         'aria-current': path === section ? 'page' : undefined,
       }, icon(name), text())))),
+    h('a.manual', { href: manualPath(currentTopic()), 'aria-current': section === 'manual' ? 'page' : undefined }, icon('book'), say.manual),
     !agent.hasAcl && h('a.unprotected', { href: pathOf(datacenter, ['acls'], namespace) }, icon('warning'), say.unprotected)),
     // The styles of a section apply only inside this element.
     h('div.section', { 'data-section': section },
       h('main', { id: 'main', tabindex: -1, key: current.path, class: current.page?.isOutdated && 'is-outdated' },
-        outageBanner(current.page), invalidTokenCover() || content()),
+        outageBanner(current.page), (section !== 'manual' && invalidTokenCover()) || content()),
       dialogs(invalidTokenCover())),
     toasts());
 }

@@ -10,6 +10,7 @@ import { say } from '../text/shell.js';
 import { secret } from '../token.js';
 import { signIn } from './account.js';
 import { icon } from './icon.js';
+import { manualLink } from './manual-link.js';
 import { relativeTime } from './time.js';
 
 /**
@@ -86,7 +87,7 @@ export function empty(title, text, action) {
  */
 export function emptyList({ answer }, rule, view) {
   const mayHide = agent.hasAcl && (answer?.isFiltered || (answer?.deniesByDefault && !secret()));
-  return mayHide ? problem('lock', say.hidden, say.needs(rule, ''), signInButton()) : view;
+  return mayHide ? problem('lock', say.hidden, say.needs(rule, ''), accessActions()) : view;
 }
 
 /**
@@ -102,7 +103,7 @@ export function emptyList({ answer }, rule, view) {
 export function absent(page, resource, name, view) {
   const mayRead = page.may(resource, name, 'read');
   if (mayRead === undefined) return skeleton();
-  return mayRead ? view : problem('lock', say.denied, say.needs(`${resource}:read`, name), signInButton());
+  return mayRead ? view : problem('lock', say.denied, say.needs(`${resource}:read`, name), accessActions());
 }
 
 /**
@@ -115,13 +116,13 @@ export function failure(error, { isRetried = false } = {}) {
   const { status, text, permission } = error instanceof ApiError ? error : new ApiError(-1, String(error));
   const explained = explain(error);
   if (permission) {
-    return problem('lock', say.denied, say.needs(permission.rule, permission.name), signInButton());
+    return problem('lock', say.denied, say.needs(permission.rule, permission.name), accessActions());
   }
   if (status === 403 && text.includes('ACL not found')) {
     // The frame covers the page if it is our own token that does not exist.
     return empty(say.missing, say.missingText);
   }
-  if (status === 403) return problem('lock', say.denied, explained.text, signInButton());
+  if (status === 403) return problem('lock', say.denied, explained.text, accessActions());
   if (status === 0) return problem('warning', say.offline, isRetried ? say.offlineText : say.tryAgain);
   if (status === 404 && isRetried) return empty(say.missing, say.missingText);
   if ([400, 404, 409, 413, 422].includes(status) && !isRetried) return problem('warning', say.refused, explained.text);
@@ -138,6 +139,9 @@ export function problem(name, title, text, action) {
   return h('div.problem', { role: 'alert' }, icon(name), h('div', h('strong', title), h('p', text), action));
 }
 
-function signInButton() {
-  return h('button', { type: 'button', onclick: () => signIn() }, secret() ? say.signInAsOther : say.signIn);
+function accessActions() {
+  return [
+    h('button', { type: 'button', onclick: () => signIn() }, secret() ? say.signInAsOther : say.signIn),
+    manualLink('operating/troubleshooting#a-request-gets-403'),
+  ];
 }

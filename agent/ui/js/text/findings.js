@@ -20,7 +20,7 @@ const CHINESE = {
   'few-servers': ['投票 Server 只有 {voters} 个，不能容忍任何故障。', '请运行三个或五个 Server。'],
   'gossip-blocked': ['Agent {node} 能连接 Server，但 Gossip 无法通过 {address} 访问它。', '请为 UDP 和 TCP 开放该端口。在此之前，只有 Leader 能连接的实例会收到调用。'],
   'members-failed': ['有 {count} 个 Client Agent 故障：{nodes}', '请启动它们。不再恢复的可用 `muster force-leave` 移除。'],
-  'servers-outside': ['{datacenter} 的以下 Server 正在运行，但不在其 Raft 集群中：{servers}', '如果它们有自己的 Leader，说明两个集群已在 Gossip 中合并。请保留两个集群的数据，并按手册“Members”一章将它们分开。其他原因见 Leader 的日志。'],
+  'servers-outside': ['{datacenter} 的以下 Server 正在运行，但不在其 Raft 集群中：{servers}', '如果它们有自己的 Leader，说明两个集群已在 Gossip 中合并。请保留两个集群的数据，并将它们分开。其他原因见 Leader 的日志。'],
   'servers-removed': ['以下 Server 已故障或已离开，不再属于 Raft 集群：{servers}', '请启动或替换它们。不再恢复的可用 `muster force-leave -prune` 彻底移除。'],
   'datacenter-down': ['数据中心 {datacenter} 没有 Server 响应：{servers}', '请启动它们，并检查 8300 和 8302 端口。不再恢复的可用 `muster force-leave -wan` 移除。'],
   'remote-servers-down': ['数据中心 {datacenter} 的以下 Server 已故障：{servers}', '请运行 `muster doctor -datacenter={datacenter}`。'],

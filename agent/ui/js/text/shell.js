@@ -5,6 +5,7 @@ import { texts } from '../i18n.js';
 
 export const say = texts({
   // Navigation
+  manual: { en: 'Manual', zh: '手册' },
   navigation: { en: 'Navigation', zh: '导航' },
   skip: { en: 'Skip to the content', zh: '跳到内容' },
   overview: { en: 'Overview', zh: '概览' },

@@ -2,6 +2,7 @@
 
 import { pathOf } from '../../address.js';
 import { icon } from '../../components/icon.js';
+import { manualLink } from '../../components/manual-link.js';
 import { skeleton } from '../../components/state.js';
 import { h } from '../../dom.js';
 import { DEFAULT_NAMESPACE } from '../../namespaces.js';
@@ -40,7 +41,7 @@ export function findingPanel(page) {
       h('p', withCode(say.message(finding)), equal.length > 0 && [' ', h('span.muted', say.also(equal.map(serverOf).join(', ')))]),
       h('p.muted', namespace
         ? h('a', { href: pathOf(page.datacenter, ['overview'], namespace) }, say.open(namespace))
-        : withCode(say.advice(finding))));
+        : [withCode(say.advice(finding)), ' ', manualLink(finding.Manual)]));
   }
 
   /** @param {Finding[]} findings */
@@ -88,10 +89,14 @@ function withoutServer({ Code, Advice, Arguments }) {
 }
 
 /**
- * Shows the parts between backticks as code.
+ * Shows the parts between backticks as code, and a command for the manual as a link.
  *
  * @param {string} text
  */
 function withCode(text) {
-  return text.split('`').map((part, i) => (i % 2 === 1 ? h('code', part) : part));
+  return text.split('`').map((part, i) => {
+    if (i % 2 === 0) return part;
+    const topic = /^muster docs (\S+)$/.exec(part)?.[1];
+    return topic ? manualLink(topic, h('code', part)) : h('code', part);
+  });
 }
