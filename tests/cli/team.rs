@@ -125,7 +125,9 @@ fn an_owner_gives_and_takes_rights_that_apply_at_the_port_for_nacos() {
     let instance = "ns/instance?namespaceId=shop&groupName=g&serviceName=web&ip=10.0.0.1&port=80";
     assert_eq!([owner("POST", config), app("GET", config), app("POST", config)], [200, 200, 403]);
     assert_eq!([app("POST", instance), app("GET", instance)], [200, 200]);
-    assert_eq!(app("POST", &instance.replace("shop", "public")), 403);
+    let in_public = instance.replace("shop", "public").replace("10.0.0.1", "10.0.0.2");
+    assert_eq!(app("POST", &in_public), 200);
+    assert_eq!(app("GET", &instance.replace("10.0.0.1", "10.0.0.2")), 200, "it is in its home");
 
     let draft = format!("/v1/appconfig/draft/a/b?ns=shop&token={}", token_of(&agent, "bob"));
     let rights =
