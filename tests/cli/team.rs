@@ -139,7 +139,7 @@ fn an_owner_gives_and_takes_rights_that_apply_at_the_port_for_nacos() {
         let out = run(&agent, &ann, &format!("team grant shop -user=BOB -role={role}"));
         assert_eq!(out, Ok(format!("User  Role\nann   owner\nbob   {role}\n")));
         assert_eq!(rights(), wanted, "{role}");
-        assert_eq!(bob("GET", &config.replace("shop", "public")), 403);
+        assert_eq!(agent.http("PUT", &draft.replace("ns=shop", "ns=default"), "1").status, 403);
     }
     run(&agent, &ann, "team revoke shop -user=bob").expect("revoked");
     // The agent has cached the file, and follows within `token_ttl`.

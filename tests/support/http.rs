@@ -78,10 +78,11 @@ pub fn request(
     limit: Duration,
 ) -> Result<Answer, String> {
     let mut head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Length: {}\r\n",
+        "{method} {path} HTTP/1.1\r\nConnection: close\r\nContent-Length: {}\r\n",
         body.len()
     );
-    for (name, value) in headers {
+    let has_host = headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("host"));
+    for (name, value) in headers.iter().chain((!has_host).then_some(&("Host", address))) {
         head.push_str(&format!("{name}: {value}\r\n"));
     }
     head.push_str("\r\n");

@@ -152,7 +152,8 @@ fn only_the_contact_decides_about_an_outage() {
         "agent/cluster/src/known_lists.rs",
         "agent/cluster/src/rpc_limits.rs",
         "agent/src/token_backend.rs",
-        // These only choose when to send, and answer no client.
+        // These only choose when or what to send, and answer no client.
+        "agent/cluster/src/acl/identity_reader.rs",
         "agent/gossip/src/coordinate/upload.rs",
         "agent/src/local/sync/mod.rs",
     ];

@@ -346,7 +346,8 @@ mod tests {
         for regexp in ["^([\\w-]+)-(\\w+)-(\\d+)$", "^(.*?)-(.*?)-(.*?)-([^\\-]+?)$", "\\w{1,30}"] {
             assert!(render(&template("", regexp), "x", &patterns).is_ok(), "{regexp}");
         }
-        for i in 0..64 {
+        // Each counts with at least 6 KiB, and the cache has 16 MiB.
+        for i in 0..3_000 {
             assert!(render(&template("", &format!("a{i}")), "x", &patterns).is_ok());
         }
         assert!(rt::lock(&patterns.0).get("a0").is_none());

@@ -93,5 +93,5 @@ fn an_operator_sees_the_namespaces_of_a_machine() {
     cluster
         .pay
         .put(REGISTER, json!({"Name": "late", "Check": {"TTL": "100ms", "Status": "passing"}}));
-    cluster.agent.wait_for_log("within its TTL: namespace=pay check=service:late");
+    cluster.agent.wait_for_log("is now critical: namespace=pay check=service:late");
 }

@@ -122,7 +122,7 @@ mod tests {
             document("# head\r\n\r\n# why\r\nz = 1\r\n  b: x\\\r\n  y\r\nz=2\r\nc 3\r\n# end");
         assert_eq!(old.items, [item("z", "2", ""), item("b", "xy", ""), item("c", "3", "")]);
         let new = old.changed(&[item("z", "9", "new"), item("a b", " ü=", "")], &["b"]);
-        let text = "# head\n\n# new\nz=9\nc 3\n# end\n\na\\ b=\\ ü=\n";
+        let text = "# head\n\n# new\nz = 9\nc 3\n# end\n\na\\ b=\\ ü=\n";
         assert_eq!(new.map(|new| new.text).as_deref(), Ok(text));
     }
 

@@ -151,7 +151,7 @@ const COVERED: &[(&str, &[&str])] = &[
     ("the_preferred_instances_stay_in_a_truncated_answer", &["EDNS_Truncate_AgentSource"]),
     ("compression_can_be_turned_off", &["Compression_trimUDPResponse", "Compression_Query"]),
     ("a_foreign_query_is_passed_on_as_the_client_sent_it", &["Compression_Recurse", "Recurse"]),
-    ("the_opt_record_echoes_size_and_subnet", &["EDNS0"]),
+    ("the_opt_record_echoes_size_subnet_and_do_bit", &["EDNS0"]),
     (
         "instances_come_in_the_order_for_the_client",
         &["EDNS0_ECS", "ECSNotGlobalError", "PreparedQueryNearIPEDNS", "PreparedQueryNearIP"],
