@@ -489,8 +489,8 @@ interface Finding {
   Code: string;
   Message: string;
   Advice: string;
-  /** A topic of the manual. */
-  Manual: string;
+  /** A topic of the manual. Behind a load balancer, the answer can be from an agent of 0.5.0, which names none. */
+  Manual?: string;
   Arguments: Record<string, string>;
 }
 
@@ -1051,11 +1051,11 @@ type Handlers<E> = {
 };
 
 type AttributeName =
-  | 'accept' | 'autocapitalize' | 'autocomplete' | 'autofocus' | 'checked' | 'cols' | 'colspan'
+  | 'accept' | 'alt' | 'autocapitalize' | 'autocomplete' | 'autofocus' | 'checked' | 'cols' | 'colspan'
   | 'datetime' | 'dir' | 'disabled' | 'download' | 'enterkeyhint' | 'for' | 'hidden' | 'href' | 'id'
   | 'inert' | 'inputmode' | 'lang' | 'list' | 'max' | 'maxlength' | 'min' | 'minlength' | 'multiple'
   | 'name' | 'open' | 'pattern' | 'placeholder' | 'popover' | 'popovertarget' | 'readonly' | 'rel'
-  | 'required' | 'role' | 'rows' | 'scope' | 'selected' | 'spellcheck' | 'step' | 'tabindex'
+  | 'required' | 'role' | 'rows' | 'scope' | 'selected' | 'spellcheck' | 'src' | 'start' | 'step' | 'tabindex'
   | 'target' | 'title' | 'type' | 'value' | 'wrap' | `aria-${string}` | `data-${string}`
   // SVG
   | 'cx' | 'cy' | 'd' | 'fill' | 'height' | 'points' | 'preserveAspectRatio' | 'r' | 'rx' | 'transform'

@@ -37,9 +37,9 @@ before(async () => {
 test('the styles of each section apply only to its pages', async (t) => {
   const page = await open(t, agent, '/ui/');
   await page.getByRole('heading', { name: 'Overview' }).waitFor();
-  const links = await page.locator('.navigation a').evaluateAll((all) => all.map(({ href }) => href));
+  const sections = await page.locator('.navigation a').evaluateAll((all) => all.map(({ pathname }) => pathname.split('/')[3]));
   const turnedOff = (await page.locator('html').getAttribute('data-off')).split(' ');
-  const unused = new Set([...links, ...turnedOff].map((link) => `:where([data-section="${link.split('/').at(-1)}"])`));
+  const unused = new Set([...sections, ...turnedOff].map((name) => `:where([data-section="${name}"])`));
   for (const file of (await readdir(CSS)).filter((name) => !GLOBAL.includes(name))) {
     const selectors = await page.evaluate((text) => {
       const sheet = new CSSStyleSheet();

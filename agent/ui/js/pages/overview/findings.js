@@ -41,7 +41,7 @@ export function findingPanel(page) {
       h('p', withCode(say.message(finding)), equal.length > 0 && [' ', h('span.muted', say.also(equal.map(serverOf).join(', ')))]),
       h('p.muted', namespace
         ? h('a', { href: pathOf(page.datacenter, ['overview'], namespace) }, say.open(namespace))
-        : [withCode(say.advice(finding)), ' ', manualLink(finding.Manual)]));
+        : [withCode(say.advice(finding)), finding.Manual && [' ', manualLink(finding.Manual)]]));
   }
 
   /** @param {Finding[]} findings */
