@@ -42,7 +42,7 @@ jobs:
     timeout-minutes: 120
     # The tests install Debian's packages, mount file systems and create network namespaces.
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init
       volumes:
         - /usr/local/lib/android:/unused/android
@@ -65,7 +65,14 @@ jobs:
           cache-dependency-path: tests/compat/go/go.sum
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version-file: tests/ui/package.json
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - run: git config --global --add safe.directory "$PWD"
       - if: github.ref_type != 'tag'
         uses: actions/cache@v4
@@ -102,7 +109,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: rustup toolchain install
       - run: cargo build --locked -p muster --bins
       - run: cargo test --locked -p rt --lib -- os::tests os::names os::windows
@@ -178,7 +185,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: actions/download-artifact@v5
         with:
           name: untested-zip

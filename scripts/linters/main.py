@@ -79,8 +79,8 @@ def python_linter(name: str) -> Path:
     folder = TOOLS / "python"
     requirements = HERE / "requirements.txt"
     pip: Command = [folder / "bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    # A virtual environment works only at the path at which it was made.
-    version = f"{folder}\n{requirements.read_text()}"
+    # A virtual environment works only at the path, and with the Python, with which it was made.
+    version = f"{folder}\n{sys.version}\n{requirements.read_text()}"
     install(folder, version, [sys.executable, "-m", "venv", folder], [*pip, "--requirement", requirements])
     return folder / "bin" / name
 
@@ -100,8 +100,6 @@ def shellcheck() -> Path:
 
 
 def biome() -> Path:
-    if not shutil.which("npm"):
-        subprocess.run([ROOT / "scripts/install-packages", "nodejs", "npm"], check=True)
     folder = TOOLS / "biome"
     options = ["--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--loglevel=error"]
     install(folder, BIOME, ["npm", "install", "--prefix", folder, *options, f"@biomejs/biome@{BIOME}"])

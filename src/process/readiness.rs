@@ -1,7 +1,6 @@
 //! Finds out whether the servers respond and whether this node is in the catalog. Reports the
 //! progress of the start to systemd.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use agent::config::Config;
@@ -49,7 +48,7 @@ fn servers() -> Request {
 }
 
 /// Repeatedly asks systemd for more time to start, until this future is dropped.
-pub(super) async fn extend_start(manager: &ServiceManager) -> Infallible {
+pub(super) async fn extend_start(manager: &ServiceManager) -> ! {
     loop {
         manager.notify(STARTING);
         tokio::time::sleep(STARTING_PERIOD).await;

@@ -59,7 +59,7 @@ mod tests {
                 let served = Arc::clone(&served);
                 tasks.spawn_until_stop("busy", async move {
                     start.wait().await;
-                    for round in 0_u64.. {
+                    for round in 0..=u64::MAX {
                         served.fetch_add(usize::from(round == 20), Ordering::Relaxed);
                         stay_busy().await;
                     }

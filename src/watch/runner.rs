@@ -1,7 +1,6 @@
 //! Runs the watches of the agent's setting `watches`. Each watch has its own task, and uses the
 //! agent's HTTP API like any other client.
 
-use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -284,7 +283,7 @@ impl WatchTask {
 }
 
 impl WatchSource for WatchTask {
-    type Error = Infallible;
+    type Error = !;
 
     /// A token counts as refused after status 403, and if all of the data is hidden from it. Lists
     /// are refused only in the second way.
@@ -321,7 +320,7 @@ impl WatchSource for WatchTask {
         Ok((if spec.is_of_events() { second_index } else { first_index }, second))
     }
 
-    fn on_failure(&self, error: WatchError, pause: Duration) -> Result<Duration, Infallible> {
+    fn on_failure(&self, error: WatchError, pause: Duration) -> Result<Duration, !> {
         let (WatchError::Temporary(why) | WatchError::Permanent(why)) = error;
         // After an outage, the watches of all agents fail at the same time. The random part keeps
         // them from reading the data again at the same time.

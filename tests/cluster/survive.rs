@@ -263,12 +263,12 @@ fn servers_restarted_one_by_one_are_not_noticed_by_a_client_that_waits() {
         let answer = http(address, "GET", "/v1/kv/count?raw&stale", b"")?;
         answer.text().parse::<u32>().map_err(|error| format!("{error}: {}", answer.text()))
     };
-    for i in 0..3 {
-        cluster.servers[i].signal(libc::SIGTERM);
-        cluster.servers[i].wait(PATIENCE);
-        cluster.servers[i].start();
-        cluster.servers[i].wait_for_leader();
-        let address = cluster.servers[i].address();
+    for server in &mut cluster.servers {
+        server.signal(libc::SIGTERM);
+        server.wait(PATIENCE);
+        server.start();
+        server.wait_for_leader();
+        let address = server.address();
         let before = eventually("it has the data", || count(&address));
         eventually("it follows", || match count(&address)? {
             now if now > before + 5 => Ok(()),

@@ -34,7 +34,7 @@ class Release:
         kubeconfig = cluster.write_kubeconfig(namespace)
         self.environment = cluster.environment | {"KUBECONFIG": str(kubeconfig), "NAMESPACE": namespace}
 
-    def __enter__(self) -> "Release":
+    def __enter__(self) -> Release:
         self.folder.mkdir()
         (self.folder / "packaging").symlink_to(CHART.parents[1])
         self.kubectl(f"create namespace {self.namespace}")

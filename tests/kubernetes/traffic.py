@@ -31,7 +31,7 @@ class Repeated:
         self.stop = threading.Event()
         self.thread = threading.Thread(target=self.repeat, daemon=True)
 
-    def __enter__(self) -> "Repeated":
+    def __enter__(self) -> Repeated:
         self.thread.start()
         return self
 

@@ -1,11 +1,10 @@
 # Prepares what `support.js` needs, and exports its variables. Scripts source this after
-# tests/suite.sh. Installs what is missing: Chromium, Node.js and slapd from the system's packages, the rest under
+# tests/suite.sh. Installs what is missing: Chromium and slapd from the system's packages, the rest under
 # target/. Builds the program unless MUSTER_BINARY names one.
 
 missing=()
 command -v chromium >/dev/null || missing+=(chromium)
 [ -x /usr/sbin/slapd ] || missing+=(slapd)
-command -v npm >/dev/null || missing+=(nodejs npm)
 scripts/install-packages "${missing[@]}"
 
 tools="$target/ui-tools"

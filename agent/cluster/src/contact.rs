@@ -12,7 +12,6 @@
 //! | [`Contact::is_unreachable`] | requests no longer wait for a server | after 1 s without a connection |
 //! | [`ContactPhase::Returning`] | the leader is back, and peers still correct its catalog | at the end of an outage, for at least 90 s |
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -219,7 +218,7 @@ impl Contact {
 
     /// Raises an alarm if a request still waits at this time. Having waited for a silent server, it must not
     /// also wait for a whole election.
-    pub async fn alarm_at(&self, time: Instant) -> Infallible {
+    pub async fn alarm_at(&self, time: Instant) -> ! {
         self.0.clock.sleep_until(time).await;
         self.on_alarm();
         pending().await

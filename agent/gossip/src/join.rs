@@ -7,7 +7,6 @@ mod id_conflict;
 pub(crate) mod known;
 mod servers;
 
-use std::convert::Infallible;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -240,12 +239,7 @@ const REJOIN_DELAYS: RejoinDelays = RejoinDelays {
 /// Runs after [`run`], and never ends. Joins the cluster again after a minute in which this node
 /// was alone, or in which more than half of the members that it once knew were missing. Also does so
 /// while a server or a datacenter is missing.
-pub async fn keep(
-    gossip: Arc<Gossip>,
-    settings: JoinSettings,
-    clock: Clock,
-    rng: Rng,
-) -> Infallible {
+pub async fn keep(gossip: Arc<Gossip>, settings: JoinSettings, clock: Clock, rng: Rng) -> ! {
     keep_with(REJOIN_DELAYS, gossip, settings, clock, rng).await
 }
 
@@ -256,7 +250,7 @@ pub(crate) async fn keep_with(
     settings: JoinSettings,
     clock: Clock,
     rng: Rng,
-) -> Infallible {
+) -> ! {
     tokio::select! {
         biased;
         never = keep_members(delays, &gossip, settings.clone(), &clock, &rng) => never,
@@ -271,9 +265,9 @@ async fn keep_members(
     settings: JoinSettings,
     clock: &Clock,
     rng: &Rng,
-) -> Infallible {
+) -> ! {
     if settings.addresses.is_empty() && gossip.peers.is_empty() {
-        return std::future::pending().await;
+        std::future::pending::<!>().await;
     }
     let settings = JoinSettings { attempts_max: 0, ..settings };
     tokio::time::sleep(delays.second_look).await;

@@ -2,7 +2,6 @@
 //! and every minute.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -49,10 +48,7 @@ impl DockerFollower {
 
     /// Follows Docker until the connection fails. Subscribes before it reads the list, so that no
     /// change falls between the two.
-    async fn follow(
-        &self,
-        compared: &mut Option<oneshot::Sender<()>>,
-    ) -> Result<Infallible, DockerError> {
+    async fn follow(&self, compared: &mut Option<oneshot::Sender<()>>) -> Result<!, DockerError> {
         let events = EventStream::open(&self.client, self.clock.wall_ms() / 1_000).await?;
         let mut event = pin!(events.changed());
         let mut listing = pin!(self.list_after(Duration::ZERO));

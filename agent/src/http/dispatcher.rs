@@ -241,7 +241,6 @@ impl HttpDispatcher {
 
     /// Finds the route of a request and checks the request. If no handler needs to run, returns the
     /// complete response as `Err`.
-    #[expect(clippy::result_large_err, reason = "both are what the caller goes on with")]
     fn prepare(self: &Arc<Self>, request: Request) -> Result<Task, Response> {
         let (parts, incoming) = request.into_parts();
         let target = self.find(&parts)?;
@@ -274,7 +273,6 @@ impl HttpDispatcher {
     }
 
     /// Finds the route of a request, and checks everything except the token and the body.
-    #[expect(clippy::result_large_err, reason = "both are what the caller goes on with")]
     fn find(&self, parts: &Parts) -> Result<Target, Response> {
         if let Some(text) = bad_host(parts) {
             return Err(finish::text(StatusCode::BAD_REQUEST, text));
@@ -331,7 +329,6 @@ impl HttpDispatcher {
     }
 
     /// Refuses a client with a public address, unless it sends a probe. Returns the query of that probe.
-    #[expect(clippy::result_large_err, reason = "both are what the caller goes on with")]
     fn admit_public(&self, parts: &Parts, path: &[u8]) -> Result<Option<String>, Response> {
         let Some(client) = self.client.filter(|_| self.is_public) else { return Ok(None) };
 

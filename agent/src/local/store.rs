@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use model::row::Status;
 use model::{DEFAULT_NAMESPACE, Name};
-use redb::{Database, ReadableDatabase, TableDefinition};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use rt::disk;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};

@@ -114,8 +114,8 @@ impl Telemetry {
     /// Collects recorded values regularly, until this future is dropped.
     pub async fn run(self: Arc<Self>) {
         let _end = EndOfIntervals(Arc::clone(&self));
-        for round in 0_u64.. {
-            if round % MACHINE_EVERY == 0 {
+        for round in (0..MACHINE_EVERY).cycle() {
+            if round == 0 {
                 self.observe_machine().await;
             }
             self.collect();
@@ -264,6 +264,7 @@ impl Telemetry {
 }
 
 /// Adds an empty distribution for a histogram that has none.
+#[expect(clippy::mutable_key_type, reason = "the order of keys never changes")]
 fn add_missing(distributions: &mut BTreeMap<Key, MetricDistribution>, key: &Key) {
     if !distributions.contains_key(key) {
         distributions.insert(key.clone(), MetricDistribution::new(key.name()));
@@ -295,18 +296,21 @@ impl Recorder for TelemetryRecorder {
     fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
 
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
-        let found = |counter: &Arc<_>| Counter::from_arc(Arc::clone(counter));
-        self.0.registry.get_or_create_counter(&key.to_retained(), found)
+        self.0.registry.get_or_create_counter(&key.to_retained(), |counter| {
+            Counter::from_arc(Arc::clone(counter) as _)
+        })
     }
 
     fn register_gauge(&self, key: &Key, _: &Metadata<'_>) -> Gauge {
-        let found = |gauge: &Arc<_>| Gauge::from_arc(Arc::clone(gauge));
-        self.0.registry.get_or_create_gauge(&key.to_retained(), found)
+        self.0.registry.get_or_create_gauge(&key.to_retained(), |gauge| {
+            Gauge::from_arc(Arc::clone(gauge) as _)
+        })
     }
 
     fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> Histogram {
-        let found = |values: &Arc<_>| Histogram::from_arc(Arc::clone(values));
-        self.0.registry.get_or_create_histogram(&key.to_retained(), found)
+        self.0.registry.get_or_create_histogram(&key.to_retained(), |values| {
+            Histogram::from_arc(Arc::clone(values) as _)
+        })
     }
 }
 

@@ -19,7 +19,7 @@
     <!-- The applications with Spring Cloud Alibaba, Tencent or Dubbo replace these with Spring Boot 3. -->
     <boot.version>4.2.0</boot.version>
     <cloud.version>2026.0.0</cloud.version>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <maven.compiler.parameters>true</maven.compiler.parameters>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <shop.target>${maven.multiModuleProjectDirectory}/../../../target/shop</shop.target>

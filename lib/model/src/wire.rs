@@ -4,7 +4,7 @@
 //! No other code calls postcard. Trailing bytes are an error. The size is checked before decoding,
 //! and postcard does not allocate more than the available bytes can fill.
 
-use postcard::ser_flavors::Flavor;
+use postcard::{DecodeError, DeserializerError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -85,47 +85,20 @@ pub fn encoded_length<T: Serialize>(value: &T) -> usize {
 }
 
 fn body_length<T: Serialize>(value: &T) -> usize {
-    let length = postcard::experimental::serialized_size(value);
+    let length = postcard::serialized_size(value);
     length.expect("counting cannot fail for plain data")
 }
 
 /// Like [`encode`], but appends the encoding to `bytes`.
 pub fn append<T: Serialize>(mut bytes: Vec<u8>, kind: WireKind, value: &T) -> Vec<u8> {
     bytes.extend([kind as u8, VERSION]);
-    postcard::serialize_with_flavor(value, OutputBuffer(bytes))
+    postcard::serialize_with_flavor(value, bytes)
         .expect("writing to a vector cannot fail for plain data")
 }
 
 /// Returns the size of an encoded value in bytes, without kind and version.
 pub fn size<T: Serialize>(value: &T) -> u64 {
     body_length(value) as u64
-}
-
-/// Output buffer for postcard. postcard's own buffer type copies single bytes. This is so slow that
-/// encoding a large value would delay the thread that sends heartbeats.
-struct OutputBuffer(Vec<u8>);
-
-impl Flavor for OutputBuffer {
-    type Output = Vec<u8>;
-
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        // Most numbers and lengths have one byte, for which a call of `memcpy` is slow.
-        match bytes {
-            [] => {}
-            [byte] => self.0.push(*byte),
-            _ => self.0.extend_from_slice(bytes),
-        }
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
-        Ok(self.0)
-    }
 }
 
 /// Decodes a value. There may be at most `limit` bytes, and all of them must belong to the value.
@@ -156,7 +129,9 @@ pub fn decode_start<T: DeserializeOwned>(
     }
     match postcard::take_from_bytes(body) {
         Ok(decoded) => Ok(decoded),
-        Err(postcard::Error::DeserializeUnexpectedEnd) => Err(WireError::Malformed("cut short")),
+        Err(DeserializerError::Decode(DecodeError::Pop(_))) => {
+            Err(WireError::Malformed("cut short"))
+        }
         Err(_) => Err(WireError::Malformed("not a value of this kind")),
     }
 }

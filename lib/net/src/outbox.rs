@@ -1,6 +1,5 @@
 //! Frames that wait to be written to a connection. All queued frames are combined into one write.
 
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Mutex;
@@ -124,7 +123,7 @@ impl Outbox {
     /// answers. It polls this future first and [`Outbox::write_to`] last, so it finds the answers
     /// without being woken. If it woke itself, it would have to run again, and the runtime would
     /// wake another thread to take over the task. Together, this costs more than a short request.
-    pub(crate) async fn suppress_wakes(&self) -> Infallible {
+    pub(crate) async fn suppress_wakes(&self) -> ! {
         poll_fn(|_| {
             let writer = self.with(|queue| queue.writer.take());
             drop(writer);

@@ -1,7 +1,6 @@
 //! Turns the changes of a request into those of a command: encrypts secret contents, and hashes the
 //! others.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use model::acl::{Access, Resource};
@@ -76,7 +75,7 @@ impl UnsealedChanges {
     pub(crate) fn seal(self, rng: &Rng) -> Vec<AppChangeV1> {
         let sealed = self.changes.iter().map(|(change, is_secret)| {
             let Ok(sealed) = change.map_content(|text| {
-                Ok::<_, Infallible>(match (change, self.key.as_ref().filter(|_| *is_secret)) {
+                Ok::<_, !>(match (change, self.key.as_ref().filter(|_| *is_secret)) {
                     (AppChangeV1::File(file, _), Some(key)) => key.encrypt(file, &text.0, rng),
                     _ => AppContentV1::plain(text.0.clone()),
                 })

@@ -136,7 +136,7 @@ impl Counts {
 fn take(count: &AtomicUsize, room: usize) -> Result<(), RpcError> {
     let add = |now: usize| (now < room).then_some(now + 1);
     count
-        .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+        .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
         .map(drop)
         .map_err(|_| RpcError::Busy)
 }

@@ -265,7 +265,7 @@ fn compare(
     (old, old_content): (&FileDescription, &[u8]),
     has_problems: &mut bool,
 ) -> Result<Option<Change>, Failure> {
-    let old_format = Some(&*old.format).filter(|_| old.file == entry.file);
+    let old_format = (old.file == entry.file).then_some(&*old.format);
     let format = format_of(entry.format.as_deref().or(old_format), &entry.file.name)?;
     let file = &entry.file;
     let base = old.live_release();

@@ -166,7 +166,7 @@ impl LocalClock {
     /// Formats a time that is given in RFC 3339.
     fn format(&self, time: &str, format: &str) -> String {
         match time.parse::<Timestamp>() {
-            Ok(time) => time.to_zoned(self.zone.clone()).strftime(format).to_string(),
+            Ok(time) => time.to_zoned_datetime(self.zone.clone()).strftime(format).to_string(),
             Err(_) => time.to_owned(),
         }
     }

@@ -1,7 +1,6 @@
 //! Reads the sources again and again, and redraws the screen until the user quits.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -90,7 +89,7 @@ async fn follow(
     source: DataSource,
     facts: &RefCell<ClusterFacts>,
     pause: Duration,
-) -> Infallible {
+) -> ! {
     let query: &[(&str, &str)] = match source {
         DataSource::Members => members_query(&facts.borrow()),
         _ => &[],

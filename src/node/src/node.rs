@@ -168,7 +168,7 @@ impl Node {
                     server_tasks,
                 )
                 .await;
-                certificate_pool = Some(pool).filter(|_| requests_certificate);
+                certificate_pool = requests_certificate.then_some(pool);
                 (Arc::clone(&client) as Arc<dyn Backend>, client as Arc<dyn BackendControl>)
             }
         };

@@ -18,7 +18,6 @@ mod status_service;
 mod team_lease;
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
 use std::time::Duration;
 
 use cli::client::{ApiClient, ApiRequest, ApiResult};
@@ -429,7 +428,7 @@ async fn home_of(muster: &ApiClient, is_once: bool) -> Result<ApiClient, String>
 }
 
 /// Runs `work` again whenever it ends. The pauses grow while it ends soon after its start.
-pub(crate) async fn repeat(work: impl AsyncFn()) -> Infallible {
+pub(crate) async fn repeat(work: impl AsyncFn()) -> ! {
     let mut pause = Duration::ZERO;
     loop {
         let start = Instant::now();

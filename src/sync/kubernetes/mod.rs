@@ -25,7 +25,6 @@ mod writer;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::Duration;
 
 use cli::console::flags::{Flag, Kind, flag};
@@ -121,7 +120,7 @@ async fn connect(options: ConnectOptions<'_>) -> Result<Box<dyn Connector>, Stri
 }
 
 impl KubernetesConnector {
-    async fn follow(&self, observer: &dyn Observer) -> Result<Infallible, String> {
+    async fn follow(&self, observer: &dyn Observer) -> Result<!, String> {
         let old = self.config.borrow().clone();
         let config = old.reloaded().await;
         self.config.replace(config.clone());
@@ -160,7 +159,7 @@ impl KubernetesConnector {
         client: Client,
         refused: &RefusedNamespaces,
         observer: &dyn Observer,
-    ) -> Result<Infallible, String> {
+    ) -> Result<!, String> {
         let mut settings = self.settings.clone();
         if let Some(namespaces) = &mut settings.namespaces {
             namespaces.retain(|namespace| !refused.contains_key(namespace));
@@ -223,10 +222,7 @@ impl InstanceSource for KubernetesConnector {
         )
     }
 
-    fn watch<'a>(
-        &'a self,
-        observer: &'a dyn Observer,
-    ) -> LocalBoxFuture<'a, Result<Infallible, String>> {
+    fn watch<'a>(&'a self, observer: &'a dyn Observer) -> LocalBoxFuture<'a, Result<!, String>> {
         Box::pin(self.follow(observer))
     }
 

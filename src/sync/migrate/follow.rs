@@ -4,7 +4,6 @@
 //! command can be stopped at any moment. A round whose reads fail writes nothing.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use cli::CommandResult;
@@ -66,7 +65,7 @@ async fn repeat<T: PartialEq>(
     what: &str,
     index: impl AsyncFn() -> Result<T, ApiError>,
     round: impl AsyncFn() -> RoundResult,
-) -> Infallible {
+) -> ! {
     let mut problems = ProblemLog::default();
     // The index before the last complete round, and the polls left until that round is repeated.
     let (mut seen, mut retry): (Option<T>, Option<u32>) = (None, None);

@@ -3,7 +3,6 @@
 //! All futures run on one thread, so a connector keeps its state in `RefCell`s.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use cli::console::flags::{Flag, ParsedArgs};
@@ -58,10 +57,7 @@ pub(crate) trait InstanceSource {
     /// Reports all services with [`Observer::list`], and then each change, until the system fails.
     /// After an error, and after the future was dropped, it is called again and starts afresh.
     /// The sync counts as current while this runs, so a silent connection must become an error.
-    fn watch<'a>(
-        &'a self,
-        observer: &'a dyn Observer,
-    ) -> LocalBoxFuture<'a, Result<Infallible, String>>;
+    fn watch<'a>(&'a self, observer: &'a dyn Observer) -> LocalBoxFuture<'a, Result<!, String>>;
 
     /// Says whether [`InstanceSource::watch`] would report the original of a copy that names this system
     /// as its origin.
@@ -148,7 +144,7 @@ pub(crate) trait Observer {
 pub(crate) async fn poll(
     observer: &dyn Observer,
     read: impl AsyncFn() -> Result<BTreeMap<Name, ObservedInstances>, String>,
-) -> Result<Infallible, String> {
+) -> Result<!, String> {
     let clock = Clock::system();
     loop {
         let start = clock.now();

@@ -1,7 +1,6 @@
 //! The connector for `eureka://`.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io::Read as _;
 use std::time::Duration;
 
@@ -118,10 +117,7 @@ impl InstanceSource for EurekaConnector {
         self.url.clone()
     }
 
-    fn watch<'a>(
-        &'a self,
-        observer: &'a dyn Observer,
-    ) -> LocalBoxFuture<'a, Result<Infallible, String>> {
+    fn watch<'a>(&'a self, observer: &'a dyn Observer) -> LocalBoxFuture<'a, Result<!, String>> {
         Box::pin(poll(observer, async || {
             self.read().await.map_err(|it| about_source("Eureka", &it))
         }))

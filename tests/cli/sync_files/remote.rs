@@ -23,7 +23,13 @@ const LOGIN: &str = "us3r:s3cr@t";
 fn serve(listener: TcpListener, issued: &Issued, folder: PathBuf) {
     let chain = vec![CertificateDer::from_pem_file(&issued.certificate).expect("a certificate")];
     let key = PrivateKeyDer::from_pem_file(&issued.key).expect("a key");
-    let config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key);
+    let config = ServerConfig::builder_with_provider(Arc::new(
+        rustls::crypto::aws_lc_rs::default_provider(),
+    ))
+    .with_safe_default_protocol_versions()
+    .expect("versions")
+    .with_no_client_auth()
+    .with_single_cert(chain, key);
     let config = Arc::new(config.expect("valid"));
     let respond = move |socket: TcpStream| -> io::Result<()> {
         let connection = ServerConnection::new(Arc::clone(&config)).map_err(io::Error::other)?;

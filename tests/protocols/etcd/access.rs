@@ -84,7 +84,12 @@ pub(super) async fn connect(
     let certificate = |file: &Path| CertificateDer::from_pem_file(file).expect("a certificate");
     let mut roots = RootCertStore::empty();
     roots.add(certificate(authority)).expect("an authority");
-    let builder = ClientConfig::builder().with_root_certificates(roots);
+    let builder = ClientConfig::builder_with_provider(Arc::new(
+        rustls::crypto::aws_lc_rs::default_provider(),
+    ))
+    .with_safe_default_protocol_versions()
+    .expect("versions")
+    .with_root_certificates(roots);
     let mut config = match own {
         Some(own) => {
             let key = PrivateKeyDer::from_pem_file(&own.key).expect("a key");

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use rt::Rng;
 use server::sim::SimDisk;
 use tokio_util::sync::CancellationToken;
@@ -290,36 +290,36 @@ impl LogFile {
 }
 
 impl StorageBackend for LogFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.handle.alive()?.log[self.number].bytes().len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.handle.alive()?.log[self.number].read(offset, out)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.handle.alive()?.log[self.number].read(offset, out)?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut inner = self.handle.alive()?;
         inner.changing()?;
-        inner.log[self.number].set_len(len)
+        Ok(inner.log[self.number].set_len(len)?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut inner = self.handle.alive()?;
         inner.changing()?;
         if inner.fail_sync {
             inner.dead = true;
-            return Err(io::Error::other("the disk says that it could not sync"));
+            return Err(io::Error::other("the disk says that it could not sync").into());
         }
         inner.log[self.number].sync();
         inner.syncs += 1;
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut inner = self.handle.alive()?;
         inner.changing()?;
-        inner.log[self.number].write(offset, data)
+        Ok(inner.log[self.number].write(offset, data)?)
     }
 }
 

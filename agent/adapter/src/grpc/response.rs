@@ -1,6 +1,5 @@
 //! Encodes messages, and creates responses.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
@@ -145,7 +144,7 @@ enum MessageBody {
 
 impl hyper::body::Body for MessageBody {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
     fn size_hint(&self) -> SizeHint {
         // With an upper bound, hyper would send the header Content-Length.
@@ -159,7 +158,7 @@ impl hyper::body::Body for MessageBody {
     fn poll_frame(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         let status = match &mut *self {
             Self::Single(message) => {
                 let frame = Frame::data(std::mem::take(message));

@@ -1,6 +1,5 @@
 //! The tower layers around each router. All but the one for errors apply to gRPC too.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use futures_util::{FutureExt, TryFutureExt as _, future};
@@ -16,16 +15,16 @@ use crate::AdapterContext;
 use crate::grpc::{self, GrpcCode, GrpcStatus};
 use crate::memory::EXHAUSTED;
 
-pub(super) type FutureResponse = future::BoxFuture<'static, Result<HttpResponse, Infallible>>;
+pub(super) type FutureResponse = future::BoxFuture<'static, Result<HttpResponse, !>>;
 
 /// A service that answers each request. All of ours are always ready.
 pub(super) trait HttpService:
-    Service<HttpRequest, Response = HttpResponse, Error = Infallible, Future = FutureResponse>
+    Service<HttpRequest, Response = HttpResponse, Error = !, Future = FutureResponse>
 {
 }
 
 impl<S> HttpService for S where
-    S: Service<HttpRequest, Response = HttpResponse, Error = Infallible, Future = FutureResponse>
+    S: Service<HttpRequest, Response = HttpResponse, Error = !, Future = FutureResponse>
 {
 }
 

@@ -1,7 +1,5 @@
 //! The parameters of a query string or a form.
 
-use std::convert::Infallible;
-
 use bytes::Bytes;
 use futures_util::stream;
 use url::form_urlencoded;
@@ -42,7 +40,7 @@ impl HttpParams {
     ) -> Result<(), BodyError> {
         let malformed = |_: multer::Error| BodyError::Multipart;
         let boundary = multer::parse_boundary(content_type).map_err(malformed)?;
-        let mut form = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
+        let mut form = multer::Multipart::new(stream::iter([Ok::<_, !>(body)]), boundary);
 
         for _ in self.texts.len()..PARAMS_MAX {
             let Some(part) = form.next_field().await.map_err(malformed)? else { break };

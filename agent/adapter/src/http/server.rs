@@ -1,6 +1,5 @@
 //! Serves the HTTP/1 or HTTP/2 of one connection.
 
-use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -131,7 +130,7 @@ impl HttpServer {
         self: Arc<Self>,
         request: HttpRequest,
         host: UnknownHost,
-    ) -> Result<HttpResponse, Infallible> {
+    ) -> Result<HttpResponse, !> {
         if host.is_in_hosts_file().await || self.has_valid_token(&request).await {
             return self.call(request, false).await;
         }

@@ -359,7 +359,7 @@ impl LastKnown {
     fn store(&self, read: &ReadKey, reply: &Reply) {
         let Some(rows) = rows(&reply.body) else { return };
         let now_ms = self.clock.wall_ms().saturating_sub(reply.meta.last_contact_ms);
-        let index = Some(reply.meta.index).filter(|_| has_index(&reply.body));
+        let index = has_index(&reply.body).then_some(reply.meta.index);
         let may_lag = reply.meta.consistency == Consistency::Stale;
         let hash = if self.acl || index.is_none() { names_hash(&reply.body) } else { 0 };
         // A change of permissions changes the rows, but not their index.

@@ -2,7 +2,6 @@
 //! service without rules needs no read of its own.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -229,7 +228,7 @@ impl RuleFeeds {
         &self,
         scope: &TrafficScope,
         rules: &watch::Sender<LatestRuleSet>,
-    ) -> Result<Infallible, RpcError> {
+    ) -> Result<!, RpcError> {
         let question = scope.question(TrafficOp::List.into());
         let mut subscription = ViewSubscription::new(&self.view, question, ASK_HOLD)?;
         loop {

@@ -246,7 +246,7 @@ impl CacheEntry {
         if moved {
             // Change the version only after the rows, so that a reader of the new version finds the
             // new rows. An ended entry keeps the version [`ENDED`].
-            let _ = self.version.fetch_update(Ordering::AcqRel, Ordering::Acquire, |version| {
+            let _ = self.version.try_update(Ordering::AcqRel, Ordering::Acquire, |version| {
                 (version != ENDED).then(|| version + 1)
             });
         }

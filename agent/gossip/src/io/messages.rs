@@ -100,7 +100,7 @@ impl MessageStreams {
     }
 
     /// Drives the streams. Never returns, and loses nothing when it is cancelled.
-    pub(crate) async fn run(&mut self) -> std::convert::Infallible {
+    pub(crate) async fn run(&mut self) -> ! {
         while let Some(is_sent) = self.open.next().await {
             if !is_sent {
                 dropped("message");

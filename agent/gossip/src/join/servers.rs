@@ -5,7 +5,6 @@
 //! may still have many client agents, and a WAN pool the servers of other datacenters.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use model::gossip::members::{MemberState, Members, Membership};
@@ -47,7 +46,7 @@ pub(super) async fn keep(
     gossip: &Gossip,
     settings: &JoinSettings,
     rng: &Rng,
-) -> Infallible {
+) -> ! {
     let mut missing = MissingServers::default();
     loop {
         while missing == MissingServers::default() {
@@ -143,7 +142,7 @@ fn report(gossip: &Gossip, missing: &MissingServers, settings: &JoinSettings) {
 
 /// Tries the join addresses again and again. A member that answers does not end the search, because
 /// it may lack the same servers.
-async fn search(gossip: &Gossip, settings: &JoinSettings, rng: &Rng) -> Infallible {
+async fn search(gossip: &Gossip, settings: &JoinSettings, rng: &Rng) -> ! {
     let mut next_pause = pauses(settings.interval, rng);
     let mut logged = None;
     let mut problem = join_problem(gossip);
@@ -165,7 +164,7 @@ async fn search(gossip: &Gossip, settings: &JoinSettings, rng: &Rng) -> Infallib
 
 /// Like [`search`], while other servers run. The missing one is usually just down, so its address is
 /// expected to fail.
-async fn search_quietly(gossip: &Gossip, settings: &JoinSettings, rng: &Rng) -> Infallible {
+async fn search_quietly(gossip: &Gossip, settings: &JoinSettings, rng: &Rng) -> ! {
     let mut next_pause = pauses(settings.interval, rng);
     loop {
         let alive = gossip.members().alive().count();

@@ -90,9 +90,8 @@ fn replayed_and_forged_datagrams_cause_no_reaction() {
     let now = sim.now;
     for (_, to, bytes) in &heard {
         // Replay the datagrams to the original receiver, to the sender, and to other members.
-        for at in 0..4 {
-            let core = &mut sim.nodes[at].core;
-            assert_eq!(provoked(core, now, bytes), 0, "for {to}, to {at}");
+        for (at, node) in sim.nodes[..4].iter_mut().enumerate() {
+            assert_eq!(provoked(&mut node.core, now, bytes), 0, "for {to}, to {at}");
         }
         let mut forged = bytes.clone();
         let last = forged.len() - 1;
@@ -121,8 +120,8 @@ fn datagrams_from_before_a_restart_are_rejected_after_it() {
     for (from, _, bytes) in &heard {
         // No member reacts to replayed packets from the node's earlier run, and the node ignores
         // packets that were meant for that run.
-        for at in 0..4 {
-            assert_eq!(provoked(&mut sim.nodes[at].core, now, bytes), 0, "of {from} at {at}");
+        for (at, node) in sim.nodes[..4].iter_mut().enumerate() {
+            assert_eq!(provoked(&mut node.core, now, bytes), 0, "of {from} at {at}");
         }
     }
 }

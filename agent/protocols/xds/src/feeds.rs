@@ -2,7 +2,6 @@
 //!
 //! If the agent loses its data, a feed keeps its last state.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use adapter::grpc::{GrpcCode, GrpcStatus};
@@ -101,7 +100,7 @@ struct FeedFollower {
 }
 
 impl FeedFollower {
-    async fn follow(&self, subject: &FeedSubject) -> Infallible {
+    async fn follow(&self, subject: &FeedSubject) -> ! {
         loop {
             let Err(error) = match subject {
                 FeedSubject::Service(service) => self.publish_service(service).await,
@@ -127,7 +126,7 @@ impl FeedFollower {
         }
     }
 
-    async fn publish_names(&self) -> Result<Infallible, RpcError> {
+    async fn publish_names(&self) -> Result<!, RpcError> {
         let mut subscription = self.read(InstanceRead::ServiceNames)?;
         let mut reported = Vec::new();
         loop {
@@ -158,7 +157,7 @@ impl FeedFollower {
         );
     }
 
-    async fn publish_service(&self, service: &Name) -> Result<Infallible, RpcError> {
+    async fn publish_service(&self, service: &Name) -> Result<!, RpcError> {
         let mut subscription = self.read(InstanceRead::Service(Name::clone(service)))?;
         let (answer, mut routing) =
             tokio::join!(subscription.answer(), self.context.routing(&self.sender, service));

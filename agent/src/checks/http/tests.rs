@@ -51,7 +51,7 @@ fn client(proxies: Matcher) -> HttpProber {
 }
 
 fn direct() -> HttpProber {
-    client(Matcher::builder().build())
+    client(Matcher::builder().build_lossy())
 }
 
 fn template(url: &str) -> RequestTemplate<'_> {
@@ -293,7 +293,10 @@ async fn proxy_is_not_used_for_this_machine() {
     let (proxy, asked) = server(vec![ok]).await;
     let proxies = || Matcher::builder().all(format!("http://me:secret@{proxy}"));
     let there = template("http://shop.example/up");
-    assert_eq!(client(proxies().build()).probe(&there, TIMEOUT, 100).await.status, Status::Passing);
+    assert_eq!(
+        client(proxies().build_lossy()).probe(&there, TIMEOUT, 100).await.status,
+        Status::Passing
+    );
     let asked = asked.await.expect("served").concat();
     assert!(asked.starts_with("GET http://shop.example/up HTTP/1.1\r\nHost: shop.example\r\n"));
     assert!(asked.contains("Proxy-Authorization: Basic bWU6c2VjcmV0\r\n"), "{asked}");
@@ -302,7 +305,7 @@ async fn proxy_is_not_used_for_this_machine() {
     let (address, _) = server(vec![ok, ok]).await;
     for host in [address.clone(), address.replace("127.0.0.1", "localhost")] {
         let url = format!("http://{host}/");
-        let found = client(proxies().build()).probe(&template(&url), TIMEOUT, 100).await;
+        let found = client(proxies().build_lossy()).probe(&template(&url), TIMEOUT, 100).await;
         assert_eq!(found.status, Status::Passing, "{found:?}");
     }
 }
@@ -310,7 +313,7 @@ async fn proxy_is_not_used_for_this_machine() {
 #[tokio::test]
 async fn https_goes_through_a_tunnel_of_the_proxy() {
     let (proxy, asked) = server(vec!["HTTP/1.1 407 Proxy Authentication Required\r\n\r\n"]).await;
-    let proxies = Matcher::builder().https(format!("http://{proxy}")).build();
+    let proxies = Matcher::builder().https(format!("http://{proxy}")).build_lossy();
     let found = client(proxies).probe(&template("https://shop.example/"), TIMEOUT, 200).await;
     assert!(found.output.ends_with("407 Proxy Authentication Required"), "{found:?}");
     let asked = asked.await.expect("served").concat();
@@ -332,7 +335,7 @@ async fn a_socks_proxy_connects_by_name() {
         socket.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.expect("written");
         (wanted, asked)
     });
-    let proxies = Matcher::builder().all(format!("socks5://{address}")).build();
+    let proxies = Matcher::builder().all(format!("socks5://{address}")).build_lossy();
     let found = client(proxies).probe(&template("http://shop.example/"), TIMEOUT, 200).await;
     assert_eq!(found.status, Status::Passing, "{found:?}");
     let (wanted, asked) = server.await.expect("served");

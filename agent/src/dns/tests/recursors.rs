@@ -256,7 +256,7 @@ async fn records_of_a_host_name_are_passed_on() {
         for (name, data) in [
             ("www.example.com.", RData::CNAME(CNAME(host("web.example.com.")))),
             ("web.example.com.", RData::A(std::net::Ipv4Addr::new(192, 0, 2, 1).into())),
-            ("web.example.com.", RData::TXT(TXT::new(vec!["text".to_owned()]))),
+            ("web.example.com.", RData::TXT(TXT::try_from("text".to_owned()).expect("short"))),
         ] {
             answer.add_answer(HickoryRecord::from_rdata(host(name), 60, data));
         }

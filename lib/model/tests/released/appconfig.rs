@@ -1,6 +1,5 @@
 //! Examples of messages, log entries and rows of the configuration centre.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use model::LogIndex;
@@ -232,7 +231,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
 
 pub(super) fn ops() -> Vec<(&'static str, Op)> {
     let plain = |change: &AppChangeV1| {
-        let Ok(change) = change.map_content(|_| Ok::<_, Infallible>(PlainText("text".into())));
+        let Ok(change) = change.map_content(|_| Ok::<_, !>(PlainText("text".into())));
         change
     };
     let changes = changes().iter().map(plain).collect();

@@ -213,7 +213,7 @@ struct Replication<'a> {
 impl Replication<'_> {
     /// Copies everything, and then every change. Returns only if there is an error. Reports the
     /// first success to `retry`.
-    async fn follow(&self, retry: &mut Retry) -> Result<std::convert::Infallible, RpcError> {
+    async fn follow(&self, retry: &mut Retry) -> Result<!, RpcError> {
         let first = match self.context.config.acl.replicate_tokens {
             true => ObjectKind::Tokens,
             false => ObjectKind::Roles,

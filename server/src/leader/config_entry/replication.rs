@@ -2,7 +2,6 @@
 //! does this.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,11 +49,7 @@ pub(crate) async fn run(context: LeaderContext) {
 
 /// Copies all entries, and then every change. Returns only if there is an error. Reports each
 /// success to `retry`.
-async fn follow(
-    context: &LeaderContext,
-    primary: &Name,
-    retry: &mut Retry,
-) -> Result<Infallible, RpcError> {
+async fn follow(context: &LeaderContext, primary: &Name, retry: &mut Retry) -> Result<!, RpcError> {
     let rounds = &context.duties.config_rounds;
     let (mut changed, mut is_first) = (None, true);
     loop {

@@ -74,7 +74,7 @@ impl BytesInFlight {
             let after = total.checked_add(bytes)?;
             (total == 0 || after <= bytes_max).then_some(after)
         };
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(AdmittedBytes { bytes, total: Arc::clone(&self.0) })
     }
 }

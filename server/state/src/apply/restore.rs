@@ -46,7 +46,7 @@ impl RestoreEntry<'_> {
         names.sort_by_key(|name| &**name != DEFAULT_NAMESPACE);
         for name in names {
             let default = restored.spaces.get(DEFAULT_NAMESPACE).cloned().unwrap_or_default();
-            let default = Some(&*default).filter(|_| &*name != DEFAULT_NAMESPACE);
+            let default = (&*name != DEFAULT_NAMESPACE).then_some(&*default);
             let before = before.spaces.get(&name).map(|before| &**before);
             if let Some(space) = restored.spaces.get_mut(&name) {
                 self.merge_space(Arc::make_mut(space), before, default, &restored.names);

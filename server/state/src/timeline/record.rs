@@ -266,9 +266,7 @@ impl<'a> EventRecorder<'a> {
             }
             _ => TimelineEventV1 {
                 check,
-                detail: Some(row)
-                    .filter(|_| after > HealthV1::Passing)
-                    .and_then(|it| shortened(&it.output)),
+                detail: (after > HealthV1::Passing).then(|| shortened(&row.output)).flatten(),
                 ..self.event(EventKindV1::Check(row.status))
             },
         })

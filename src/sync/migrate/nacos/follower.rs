@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::Duration;
 
 use cli::CommandResult;
@@ -117,10 +116,7 @@ impl InstanceSource for NamespaceFollower<'_> {
         self.nacos.url().to_owned()
     }
 
-    fn watch<'a>(
-        &'a self,
-        observer: &'a dyn Observer,
-    ) -> LocalBoxFuture<'a, Result<Infallible, String>> {
+    fn watch<'a>(&'a self, observer: &'a dyn Observer) -> LocalBoxFuture<'a, Result<!, String>> {
         Box::pin(poll(observer, async || self.round().await))
     }
 }

@@ -14,7 +14,6 @@ mod write;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use cli::client::ApiClient;
@@ -91,10 +90,7 @@ impl InstanceSource for CatalogConnector<'_> {
         self.origin.clone()
     }
 
-    fn watch<'a>(
-        &'a self,
-        observer: &'a dyn Observer,
-    ) -> LocalBoxFuture<'a, Result<Infallible, String>> {
+    fn watch<'a>(&'a self, observer: &'a dyn Observer) -> LocalBoxFuture<'a, Result<!, String>> {
         Box::pin(async move {
             watch::follow(&self.agent, observer).await.map_err(|it| self.explain(it))
         })

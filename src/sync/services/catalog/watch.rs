@@ -2,7 +2,6 @@
 //! again. Without streams, the whole catalog is read after each change.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::time::Duration;
 
 use cli::client::{self, ApiClient, ApiError, ApiRequest, ApiResponse, ResponseStream, parse};
@@ -61,10 +60,7 @@ struct ChangedObject {
     service: Name,
 }
 
-pub(super) async fn follow(
-    agent: &ApiClient,
-    observer: &dyn Observer,
-) -> Result<Infallible, String> {
+pub(super) async fn follow(agent: &ApiClient, observer: &dyn Observer) -> Result<!, String> {
     let mut reader =
         ServiceReader { agent, observer, services: BTreeMap::new(), detailed: BTreeSet::new() };
     // A stream turns on the history, and a dry run changes nothing.
@@ -91,7 +87,7 @@ struct ServiceReader<'a> {
 }
 
 impl ServiceReader<'_> {
-    async fn follow(&mut self, mut stream: ResponseStream) -> Result<Infallible, String> {
+    async fn follow(&mut self, mut stream: ResponseStream) -> Result<!, String> {
         let clock = Clock::system();
         let (mut is_listed, mut details_due) = (false, clock.now());
         loop {
@@ -176,7 +172,7 @@ impl ServiceReader<'_> {
         Ok(all)
     }
 
-    async fn poll(&self) -> Result<Infallible, String> {
+    async fn poll(&self) -> Result<!, String> {
         let clock = Clock::system();
         loop {
             let start = clock.now();

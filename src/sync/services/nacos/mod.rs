@@ -7,7 +7,6 @@ pub(crate) mod api;
 pub(crate) mod http;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
@@ -122,10 +121,7 @@ impl InstanceSource for NacosConnector {
         format!("{} {}", self.api.http.url, self.namespace).trim_end().to_owned()
     }
 
-    fn watch<'a>(
-        &'a self,
-        observer: &'a dyn Observer,
-    ) -> LocalBoxFuture<'a, Result<Infallible, String>> {
+    fn watch<'a>(&'a self, observer: &'a dyn Observer) -> LocalBoxFuture<'a, Result<!, String>> {
         Box::pin(poll(observer, async move || self.read(observer).await))
     }
 }

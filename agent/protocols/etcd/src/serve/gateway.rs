@@ -1,7 +1,5 @@
 //! Runs a method for a request with JSON (etcd's documentation, "Why gRPC gateway").
 
-use std::convert::Infallible;
-
 use adapter::grpc::{EncodedMessage, GrpcCode};
 use adapter::http::{self, Body, BodyError, HttpRequest, HttpResponse, StatusCode};
 use futures_util::{StreamExt as _, stream};
@@ -55,7 +53,7 @@ async fn run(
             let responses = run(call, stream::iter(messages).map(Ok).boxed());
             // Each line is one chunk of HTTP, because etcd3gw parses each chunk by itself.
             let lines = dispatcher.supervise(&request, responses).map(move |response| {
-                Ok::<_, Infallible>(result_line(response_type, response).unwrap_or_else(error_line))
+                Ok::<_, !>(result_line(response_type, response).unwrap_or_else(error_line))
             });
             Ok(http::response(StatusCode::OK, JSON, Body::from_stream(lines)))
         }

@@ -169,7 +169,6 @@ impl Drop for PushStream {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use adapter::AdapterContext;
     use adapter::http::Body;
@@ -189,7 +188,7 @@ mod tests {
         let context = Arc::new(AdapterContext::fake(ClientProtocol::NACOS, servers.backend()));
         let access = Arc::new(ClusterAccess::new(Arc::clone(&context)));
         let api = GrpcApi::new(&access, &NamingService::new(&access), &ConfigService::new(&access));
-        let (sender, mut sent) = mpsc::channel::<Result<Vec<u8>, Infallible>>(2);
+        let (sender, mut sent) = mpsc::channel::<Result<Vec<u8>, !>>(2);
         let send = |kind: &str| {
             let message = push(kind, "internal", &|_| {});
             let length = (message.payload().len() as u32).to_be_bytes();

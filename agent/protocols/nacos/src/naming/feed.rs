@@ -7,7 +7,6 @@
 //! [paced](cluster::pacing).
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -177,7 +176,7 @@ impl ServiceFeeds {
         sender: &Sender,
         query: &ServiceQuery,
         feed: &watch::Sender<FeedState>,
-    ) -> Result<Infallible, RpcError> {
+    ) -> Result<!, RpcError> {
         let read = InstanceRead::Service(Name::clone(&query.service.catalog));
         let mut subscription = self.access.context.follow(sender, read.into())?;
         let mut answer = subscription.answer().await?;

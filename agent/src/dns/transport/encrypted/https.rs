@@ -1,6 +1,5 @@
 //! DNS over HTTPS (RFC 8484), with HTTP/2 and HTTP/1.1.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -98,7 +97,7 @@ impl HttpsServer {
                 let _unanswered = client.begin();
                 let answer = server.answer(request, client.address).await;
                 answered.notify_one();
-                Ok::<_, Infallible>(answer.map_or_else(refusal, success))
+                Ok::<_, !>(answer.map_or_else(refusal, success))
             }
         });
         let stream = TokioIo::new(stream);

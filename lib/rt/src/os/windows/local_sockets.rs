@@ -94,7 +94,7 @@ impl UnixDatagram {
 
 /// A connection of a Unix socket.
 #[derive(Debug)]
-pub struct UnixStream(std::convert::Infallible);
+pub struct UnixStream(!);
 
 impl UnixStream {
     /// Always fails.

@@ -1,9 +1,10 @@
 //! Where the log is stored: in files, in memory or on a simulated disk.
 
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+
+use redb::BackendError;
 
 use super::witness::WitnessMemory;
 use crate::raft::storage::snapshot::files::FileSystem;
@@ -59,19 +60,19 @@ impl std::fmt::Debug for CommitDelay {
 pub(crate) struct SharedBackend(pub(crate) Arc<dyn redb::StorageBackend>);
 
 impl redb::StorageBackend for SharedBackend {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.0.read(offset, out)
     }
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.0.set_len(len)
     }
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.0.sync_data()
     }
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.0.write(offset, data)
     }
 }

@@ -196,8 +196,7 @@ fn open_bytes(options: &fs::OpenOptions, path: &Path) -> Result<SharedBackend, S
         io::ErrorKind::NotFound => StartError::damaged(path, "it is missing"),
         _ => StartError::io("open", path, cause),
     })?;
-    let bytes = FileBackend::new(file).map_err(|cause| refusal(path, cause))?;
-    Ok(SharedBackend(Arc::new(bytes)))
+    Ok(SharedBackend(Arc::new(FileBackend::new(file))))
 }
 
 /// Returns whether there is no log yet: the directory is missing or empty.

@@ -109,12 +109,12 @@ impl Journal {
         mark: [u8; 8],
         after: u64,
     ) -> Result<(Self, LogChangesV1, u64), JournalError> {
-        let length = file.len()?;
+        let length = file.len().map_err(io::Error::from)?;
         if length > BYTES_MIN + BYTES_MORE {
             return Err(JournalError::Foreign);
         }
         let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
-        file.read(0, &mut bytes)?;
+        file.read(0, &mut bytes).map_err(io::Error::from)?;
         if bytes.get(..HEADER) != Some(&header(mark)) {
             return Err(JournalError::Foreign);
         }

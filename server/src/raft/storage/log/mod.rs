@@ -36,7 +36,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use model::NodeId;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{OptionalSend, alias::EntryOf};
-use redb::{Database, ReadableDatabase as _};
+use redb::{Database, ReadableDatabase as _, ReadableTable as _};
 use tokio::sync::{mpsc, oneshot};
 
 use self::changes::LogChangesV1;

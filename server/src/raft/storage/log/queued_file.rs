@@ -125,7 +125,7 @@ impl QueuedFile {
     fn read_padded(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let (stored, missing) = out.split_at_mut(distance(offset, self.file.len()?, out.len()));
         missing.fill(0);
-        if stored.is_empty() { Ok(()) } else { self.file.read(offset, stored) }
+        if stored.is_empty() { Ok(()) } else { Ok(self.file.read(offset, stored)?) }
     }
 }
 
@@ -152,7 +152,7 @@ fn distance(from: u64, to: u64, max: usize) -> usize {
 }
 
 impl StorageBackend for QueuedFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         let queue = rt::lock(&self.queue);
         Ok(queue.operations.iter().fold(self.file.len()?, |length, operation| match operation {
             FileOperation::Write(offset, data) => length.max(offset + data.len() as u64),
@@ -161,12 +161,12 @@ impl StorageBackend for QueuedFile {
         }))
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if !self.is_behind() {
             return self.file.read(offset, out);
         }
         if offset.saturating_add(out.len() as u64) > self.len()? {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(BackendError::Io(io::ErrorKind::UnexpectedEof.into()));
         }
         let queue = rt::lock(&self.queue);
         self.read_padded(offset, out)?;
@@ -174,19 +174,19 @@ impl StorageBackend for QueuedFile {
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
-        self.push(FileOperation::SetLength(length))
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
+        Ok(self.push(FileOperation::SetLength(length))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.push(FileOperation::Sync)
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.push(FileOperation::Sync)?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.push(FileOperation::Write(offset, data.to_vec()))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.push(FileOperation::Write(offset, data.to_vec()))?)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 
@@ -234,22 +234,22 @@ mod tests {
     }
 
     impl StorageBackend for LossyDisk {
-        fn len(&self) -> io::Result<u64> {
+        fn len(&self) -> Result<u64, BackendError> {
             self.content.len()
         }
-        fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
             StorageBackend::read(&self.content, offset, out)
         }
-        fn set_len(&self, length: u64) -> io::Result<()> {
+        fn set_len(&self, length: u64) -> Result<(), BackendError> {
             self.content.set_len(length)
         }
-        fn sync_data(&self) -> io::Result<()> {
+        fn sync_data(&self) -> Result<(), BackendError> {
             match self.fails_syncs.load(Ordering::SeqCst) {
-                true => Err(io::ErrorKind::StorageFull.into()),
+                true => Err(BackendError::Io(io::ErrorKind::StorageFull.into())),
                 false => Ok(()),
             }
         }
-        fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
             match self.loses_writes.load(Ordering::SeqCst) {
                 true => Ok(()),
                 false => StorageBackend::write(&self.content, offset, data),
@@ -259,7 +259,8 @@ mod tests {
 
     fn content(file: &dyn StorageBackend) -> io::Result<Vec<u8>> {
         let mut bytes = vec![9; distance(0, file.len()?, 100)];
-        file.read(0, &mut bytes).map(|()| bytes)
+        file.read(0, &mut bytes)?;
+        Ok(bytes)
     }
 
     #[test]

@@ -185,7 +185,7 @@ pub(super) fn compact(
     while first_index(&db)?.is_some_and(|first| first < purged_below) {
         take_over(&db, &LogChangesV1::default(), sequence, purged_below)?;
     }
-    db.compact()?;
+    db.compact(redb::CompactionMode::Balanced)?;
     Ok(())
 }
 

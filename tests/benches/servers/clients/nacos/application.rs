@@ -4,7 +4,6 @@
 //! again, one after the other. Lists are not parsed, because that would cost more than the servers spend.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -118,10 +117,7 @@ impl Application {
     }
 
     /// Returns when the server no longer answers.
-    async fn keep_registered(
-        &self,
-        connection: &ServerConnection<'_>,
-    ) -> Result<Infallible, String> {
+    async fn keep_registered(&self, connection: &ServerConnection<'_>) -> Result<!, String> {
         let fleet = connection.fleet;
         sleep_until(self.next_redo(fleet)).await;
 

@@ -106,7 +106,7 @@ impl SharedState {
     /// Renews the session at each server in turn.
     async fn keep_renewing(self: Arc<Self>, session: String) {
         let path = format!("/v1/session/renew/{session}");
-        for turn in 0_usize.. {
+        for turn in 0..=usize::MAX {
             sleep(RENEWAL_PAUSE).await;
             let servers = self.state().led_servers.clone();
             let Some(server) = servers.iter().cycle().nth(turn) else { continue };
