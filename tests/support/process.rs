@@ -22,7 +22,8 @@ pub fn program() -> &'static str {
     PATH.get_or_init(|| {
         std::env::var("CARGO_BIN_EXE_muster").unwrap_or_else(|_| {
             let test = std::env::current_exe().expect("the path of the test");
-            test.ancestors().nth(2).expect("a build folder").join("muster").display().to_string()
+            let mut paths = test.ancestors().map(|folder| folder.join("muster"));
+            paths.find(|path| path.is_file()).expect("the program is built").display().to_string()
         })
     })
 }

@@ -62,7 +62,7 @@ pub fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
         );
     }
     if let Some(breaker) = rules.breaker {
-        warn(true, "Breaker", "polaris-go ignores it, and uses its own settings");
+        warn(true, "Breaker", "polaris-go before 1.6 ignores it, and uses its own settings");
         warn(
             breaker.excluded_max < TrafficRulesV1::WHOLE,
             "Breaker.MaxExcluded",

@@ -1,10 +1,14 @@
 """nacos-sdk-python 1.0, which uses version 1 of the HTTP API."""
 
+import multiprocessing
 import os
 import queue
 import time
 
 import nacos
+
+# The client starts a process for its watchers. By default, that process would run this script again.
+multiprocessing.set_start_method("fork")
 
 
 def eventually(look):

@@ -16,13 +16,11 @@ import (
 	"github.com/polarismesh/polaris-go/pkg/model"
 )
 
-// Only the addresses are needed. The rest turns reporting off, and shortens the pause of the library's breaker.
+// Only the addresses are needed. The rest turns reporting off.
 const settings = `
 global:
   serverConnector: {addresses: ["127.0.0.1:8091"]}
   statReporter: {enable: false}
-consumer:
-  circuitBreaker: {checkPeriod: 1s, sleepWindow: 2s}
 config:
   configConnector: {addresses: ["127.0.0.1:8093"]}
 `
@@ -86,19 +84,23 @@ func (c client) register(port int, zone string) string {
 func (c client) call(times int, user string, failing uint32) map[uint32]int {
 	consumer, counts := polaris.NewConsumerAPIByContext(c.context), map[uint32]int{}
 	for ; times > 0; times-- {
-		request, result := &polaris.GetOneInstanceRequest{}, &polaris.ServiceCallResult{}
+		request := &polaris.GetOneInstanceRequest{}
 		request.Namespace, request.Service = "default", c.service
 		request.SourceService = &model.ServiceInfo{Namespace: "default", Service: "caller", Metadata: map[string]string{"user": user}}
 		response, err := consumer.GetOneInstance(request)
 		if err != nil {
 			return nil
 		}
-		counts[response.GetInstance().GetPort()]++
-		result.SetCalledInstance(response.GetInstance()).SetRetCode(0).SetDelay(time.Millisecond).SetRetStatus(model.RetSuccess)
-		if response.GetInstance().GetPort() == failing {
-			result.SetRetStatus(model.RetFail)
+		instance := response.GetInstance()
+		counts[instance.GetPort()]++
+		service := &model.ServiceKey{Namespace: "default", Service: c.service}
+		called, err := model.NewInstanceResource(service, nil, "http", instance.GetHost(), instance.GetPort())
+		c.check(err)
+		result := &model.ResourceStat{Resource: called, RetCode: "0", Delay: time.Millisecond, RetStatus: model.RetSuccess}
+		if instance.GetPort() == failing {
+			result.RetStatus = model.RetFail
 		}
-		c.check(consumer.UpdateServiceCallResult(result))
+		c.check(polaris.NewCircuitBreakerAPIByContext(c.context).Report(result))
 	}
 	return counts
 }
@@ -192,10 +194,11 @@ func TestLimitRefusesCallsOfEachUser(t *testing.T) {
 	})
 }
 
-func TestTheLibrarysOwnBreakerOpensAndCloses(t *testing.T) {
+func TestBreakerOpensAndCloses(t *testing.T) {
 	c := start(t, "fragile")
 	c.register(1, "a")
 	c.register(2, "a")
+	c.muster(`Breaker = { Consecutive = 3, Pause = "2s" }`, "traffic", "write", "fragile", "-")
 	c.expectPorts("[1 2]", "", 0)
 	c.expectPorts("[1]", "", 2)
 	c.expectPorts("[1 2]", "", 0)

@@ -229,7 +229,8 @@ class XdsScenarios:
         backend = Backend("a")
         instance = {"Name": "secure", "Port": backend.port}
         eventually("it is registered", lambda: call(f"{agent.ip}:8500", "PUT", "/v1/agent/service/register", instance) == "")
-        assert [port["TLS"] for port in call(f"{agent.ip}:8500", "GET", "/v1/internal/ui/ports")] == [False, True]
+        has_tls = {port["Protocol"]: port["TLS"] for port in call(f"{agent.ip}:8500", "GET", "/v1/internal/ui/ports")}
+        assert (has_tls["http"], has_tls["xds"]) == (False, True), has_tls
         flags = [f"-ca-file={authority}", f"-client-cert={own}", f"-client-key={own_key}"]
         with Caller(self.machine, self.client, "secure", flags) as caller:
             caller.expect("a")

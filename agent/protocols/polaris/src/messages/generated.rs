@@ -368,11 +368,40 @@ pub struct Breaker {
     /// 4 gives each instance its own breaker.
     #[prost(int32, tag = "21")]
     pub level: i32,
+    /// polaris-go needs this with both of its parts, and `fallback`.
+    #[prost(message, optional, tag = "22")]
+    pub scope: ::core::option::Option<BreakerScope>,
+    /// polaris-go reads the conditions from these two fields, and polaris-java from `conditions`.
+    #[prost(message, repeated, tag = "23")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorCondition>,
+    #[prost(message, repeated, tag = "24")]
+    pub triggers: ::prost::alloc::vec::Vec<Trigger>,
     #[prost(message, optional, tag = "26")]
     pub recovery: ::core::option::Option<Recovery>,
+    #[prost(message, optional, tag = "28")]
+    pub fallback: ::core::option::Option<Fallback>,
     #[prost(message, repeated, tag = "29")]
     pub conditions: ::prost::alloc::vec::Vec<BreakerConditions>,
 }
+/// The calls for which a breaker counts.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BreakerScope {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<ServicePattern>,
+    #[prost(message, optional, tag = "2")]
+    pub called: ::core::option::Option<ServicePattern>,
+}
+/// `*` matches every name.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServicePattern {
+    #[prost(string, tag = "1")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub namespace: ::prost::alloc::string::String,
+}
+/// Without fields, it gives callers no substitute for a response.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Fallback {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Recovery {
     #[prost(uint32, tag = "1")]

@@ -14,9 +14,9 @@ use model::row::{
 
 use crate::messages::nearby_levels::Level;
 use crate::messages::{
-    Amount, Breaker, BreakerConditions, Destination, ErrorCondition, Matcher, NearbyLevels,
-    NearbyRule, PackedNearbyLevels, Period, RateLimit, Recovery, Route, Source, Trigger,
-    error_condition, matcher, revision_of, trigger,
+    Amount, Breaker, BreakerConditions, BreakerScope, Destination, ErrorCondition, Fallback,
+    Matcher, NearbyLevels, NearbyRule, PackedNearbyLevels, Period, RateLimit, Recovery, Route,
+    ServicePattern, Source, Trigger, error_condition, matcher, revision_of, trigger,
 };
 
 /// The label for the path of a call, which has a special place in the rules of Polaris.
@@ -159,13 +159,19 @@ pub(crate) fn breaker(rules: &TrafficRulesV1) -> Option<Breaker> {
     let errors =
         errors.map(|(input, it)| ErrorCondition { input: input.into(), matcher: Some(it) });
     let triggers = consecutive.into_iter().chain(rate).collect();
+    let conditions = BreakerConditions { errors: errors.collect(), triggers };
+    let any = Some(ServicePattern { service: "*".to_owned(), namespace: "*".to_owned() });
     let rule = Breaker {
         id: "breaker".to_owned(),
         name: "breaker".to_owned(),
         enable: true,
         level: 4,
+        scope: Some(BreakerScope { caller: any.clone(), called: any }),
+        errors: conditions.errors.clone(),
+        triggers: conditions.triggers.clone(),
         recovery: Some(Recovery { pause_seconds: whole_seconds(breaker.pause_ms), successes: 3 }),
-        conditions: vec![BreakerConditions { errors: errors.collect(), triggers }],
+        fallback: Some(Fallback {}),
+        conditions: vec![conditions],
         revision: String::new(),
     };
     Some(Breaker { revision: revision_of(&rule), ..rule })

@@ -1,11 +1,15 @@
 """An application with nacos-sdk-python 1.0."""
 
+import multiprocessing
 import os
 import sys
 import time
 
 sys.path.insert(0, f"{os.environ['CLIENTS_HOME']}/python1")
 import nacos
+
+# The client starts a process for its watchers. By default, that process would run this script again.
+multiprocessing.set_start_method("fork")
 
 
 def show(subject, number):
