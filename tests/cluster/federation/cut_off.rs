@@ -69,14 +69,18 @@ fn cut_and_mend() {
 
         namespaces.mend();
         federation.wait_for_web(&second);
-        // DNS gives its last result if a busy server does not answer within a moment.
-        eventually("DNS is back at dc2", || {
-            let found = by_name(client, "web.query.consul");
-            if found == second.addresses { Ok(()) } else { Err(format!("{found:?}")) }
+        // Gossip may mark the server of dc2 as failed just after the repair, until that server rejoins.
+        // And DNS gives its last result if a busy server does not answer within a moment.
+        for name in ["web.query.consul", "web.service.dc2.consul"] {
+            eventually(&format!("{name} is back at dc2"), || {
+                let found = by_name(client, name);
+                if found == second.addresses { Ok(()) } else { Err(format!("{found:?}")) }
+            });
+        }
+        eventually("dc2 has the key that was written while it was cut off", || {
+            let found = client.get("/v1/kv/alone?dc=dc2&raw").text();
+            if found == value { Ok(()) } else { Err(found) }
         });
-        assert_eq!(by_name(client, "web.service.dc2.consul"), second.addresses);
-        let key = client.get("/v1/kv/alone?dc=dc2&raw");
-        assert_eq!(key.text(), value, "written while dc2 was cut off");
     }
     clients.end();
 }
