@@ -30,6 +30,8 @@ type client struct {
 	*testing.T
 	context api.SDKContext
 	service string
+	// Whether calls are reported to the circuit breaker.
+	hasBreaker bool
 }
 
 func start(t *testing.T, service string) client {
@@ -80,6 +82,19 @@ func (c client) register(port int, zone string) string {
 	return response.InstanceID
 }
 
+// report tells the circuit breaker about a call, and returns the instance as the breaker knows it.
+func (c client) report(port uint32, hasFailed bool) model.Resource {
+	service := &model.ServiceKey{Namespace: "default", Service: c.service}
+	called, err := model.NewInstanceResource(service, nil, "http", "127.0.0.1", port)
+	c.check(err)
+	result := &model.ResourceStat{Resource: called, RetCode: "0", Delay: time.Millisecond, RetStatus: model.RetSuccess}
+	if hasFailed {
+		result.RetStatus = model.RetFail
+	}
+	c.check(polaris.NewCircuitBreakerAPIByContext(c.context).Report(result))
+	return called
+}
+
 // call chooses instances for a user, and counts their ports. Calls to the port `failing` are reported as errors.
 func (c client) call(times int, user string, failing uint32) map[uint32]int {
 	consumer, counts := polaris.NewConsumerAPIByContext(c.context), map[uint32]int{}
@@ -91,16 +106,11 @@ func (c client) call(times int, user string, failing uint32) map[uint32]int {
 		if err != nil {
 			return nil
 		}
-		instance := response.GetInstance()
-		counts[instance.GetPort()]++
-		service := &model.ServiceKey{Namespace: "default", Service: c.service}
-		called, err := model.NewInstanceResource(service, nil, "http", instance.GetHost(), instance.GetPort())
-		c.check(err)
-		result := &model.ResourceStat{Resource: called, RetCode: "0", Delay: time.Millisecond, RetStatus: model.RetSuccess}
-		if instance.GetPort() == failing {
-			result.RetStatus = model.RetFail
+		port := response.GetInstance().GetPort()
+		counts[port]++
+		if c.hasBreaker {
+			c.report(port, port == failing)
 		}
-		c.check(polaris.NewCircuitBreakerAPIByContext(c.context).Report(result))
 	}
 	return counts
 }
@@ -199,6 +209,16 @@ func TestBreakerOpensAndCloses(t *testing.T) {
 	c.register(1, "a")
 	c.register(2, "a")
 	c.muster(`Breaker = { Consecutive = 3, Pause = "2s" }`, "traffic", "write", "fragile", "-")
+	// The library blocks for ever if it gets a burst of reports about an instance before it has loaded the rule.
+	for _, port := range []uint32{1, 2} {
+		called := c.report(port, false)
+		c.expect("breaker", func() string {
+			state, err := polaris.NewCircuitBreakerAPIByContext(c.context).Check(called)
+			c.check(err)
+			return state.RuleName
+		})
+	}
+	c.hasBreaker = true
 	c.expectPorts("[1 2]", "", 0)
 	c.expectPorts("[1]", "", 2)
 	c.expectPorts("[1 2]", "", 0)
