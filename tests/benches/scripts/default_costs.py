@@ -59,7 +59,7 @@ if __name__ == "__main__":
     settings = [("default", [], ""), ("undo off", ["-hcl=undo { enabled = false }"], "")]
     settings += [("gossip key", [f"-encrypt={KEY}"], "")] + [("other release", [], path) for path in sys.argv[1:]]
 
-    with tempfile.TemporaryDirectory() as home, Machine(Path(home)) as machine:
+    with tempfile.TemporaryDirectory() as home, Machine(Path(home) / "run") as machine:
         clusters = {name: Cluster(machine, n, flags, program) for n, (name, flags, program) in enumerate(settings)}
         for method in ["PUT", "GET"] * ROUNDS:
             for cluster in clusters.values():

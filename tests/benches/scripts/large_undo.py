@@ -36,7 +36,7 @@ def measure(address: str, count: int) -> None:
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as home, Machine(Path(home)) as machine:
+    with tempfile.TemporaryDirectory() as home, Machine(Path(home) / "run") as machine:
         server = AgentProgram(machine, "n1", f"{NETWORK}.1", ["-server", "-bootstrap"])
         eventually("a write", lambda: call(f"{server.ip}:8500", "PUT", "/v1/kv/ready", 1))
         for size in (10_000, 100_000):
