@@ -10,6 +10,8 @@
   <properties>
     <boot.version>3.3.13</boot.version>
     <cloud.version>2023.0.6</cloud.version>
+    <!-- This version of Spring cannot read classes for Java 25. -->
+    <maven.compiler.release>21</maven.compiler.release>
     <tencent.version>2.1.0.0-2023.0.6</tencent.version>
   </properties>
 

@@ -10,6 +10,8 @@
   <properties>
     <boot.version>3.2.9</boot.version>
     <cloud.version>2023.0.3</cloud.version>
+    <!-- This version of Spring cannot read classes for Java 25. -->
+    <maven.compiler.release>21</maven.compiler.release>
   </properties>
 
   <dependencies>
