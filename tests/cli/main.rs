@@ -47,6 +47,7 @@ mod team;
 mod template;
 mod terminal;
 mod tls;
+mod tls_server;
 mod top;
 mod traffic;
 mod watch;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 use rustls::pki_types::PrivatePkcs8KeyDer;
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use rustls::{ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use support::process::cli_with;
 
@@ -52,17 +52,8 @@ fn watch_handler_with_a_trusted_self_signed_certificate_is_called() {
     let certificate = params.self_signed(&key).expect("signed");
     let trusted = dir.path().join("trusted.pem");
     std::fs::write(&trusted, certificate.pem()).expect("written");
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let tls = ServerConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("supported")
-        .with_no_client_auth()
-        .with_single_cert(
-            vec![certificate.der().clone()],
-            PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
-        )
-        .expect("they belong together");
-    let tls = Arc::new(tls);
+    let key = PrivatePkcs8KeyDer::from(key.serialize_der()).into();
+    let tls = crate::tls_server::config(certificate.der().clone(), key);
     let calls = hook_over(&format!("{ip}:9443"), move |stream| {
         StreamOwned::new(ServerConnection::new(Arc::clone(&tls)).expect("valid"), stream)
     });

@@ -15,5 +15,6 @@ mod routing;
 mod service_permissions;
 mod shared_files;
 mod spring;
+mod tls_client;
 mod xds;
 mod zookeeper;

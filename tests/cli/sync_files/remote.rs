@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use rustls::{ServerConnection, StreamOwned};
 use support::PATIENCE;
 use support::certificates::{Authority, Issued};
 
@@ -21,16 +21,9 @@ const LOGIN: &str = "us3r:s3cr@t";
 /// Serves the files of a repository over HTTPS, which git calls its dumb protocol. The thread ends
 /// with the test process.
 fn serve(listener: TcpListener, issued: &Issued, folder: PathBuf) {
-    let chain = vec![CertificateDer::from_pem_file(&issued.certificate).expect("a certificate")];
+    let certificate = CertificateDer::from_pem_file(&issued.certificate).expect("a certificate");
     let key = PrivateKeyDer::from_pem_file(&issued.key).expect("a key");
-    let config = ServerConfig::builder_with_provider(Arc::new(
-        rustls::crypto::aws_lc_rs::default_provider(),
-    ))
-    .with_safe_default_protocol_versions()
-    .expect("versions")
-    .with_no_client_auth()
-    .with_single_cert(chain, key);
-    let config = Arc::new(config.expect("valid"));
+    let config = crate::tls_server::config(certificate, key);
     let respond = move |socket: TcpStream| -> io::Result<()> {
         let connection = ServerConnection::new(Arc::clone(&config)).map_err(io::Error::other)?;
         let mut stream = StreamOwned::new(connection, socket);

@@ -4,9 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use etcd::messages::{CompactionRequest, HeaderResponse, RangeRequest, prefix_end};
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::ServerName;
 use support::certificates::{Authority, Issued};
 use support::grpc::GrpcClient;
 use tokio::net::TcpStream;
@@ -81,24 +79,7 @@ pub(super) async fn connect(
     authority: &Path,
     own: Option<&Issued>,
 ) -> Result<EtcdClient, String> {
-    let certificate = |file: &Path| CertificateDer::from_pem_file(file).expect("a certificate");
-    let mut roots = RootCertStore::empty();
-    roots.add(certificate(authority)).expect("an authority");
-    let builder = ClientConfig::builder_with_provider(Arc::new(
-        rustls::crypto::aws_lc_rs::default_provider(),
-    ))
-    .with_safe_default_protocol_versions()
-    .expect("versions")
-    .with_root_certificates(roots);
-    let mut config = match own {
-        Some(own) => {
-            let key = PrivateKeyDer::from_pem_file(&own.key).expect("a key");
-            builder
-                .with_client_auth_cert(vec![certificate(&own.certificate)], key)
-                .expect("they fit")
-        }
-        None => builder.with_no_client_auth(),
-    };
+    let mut config = crate::tls_client::config(authority, own);
     config.alpn_protocols = vec![b"h2".to_vec()];
     let stream = TcpStream::connect((ip, 2379)).await.expect("it listens");
     let name = ServerName::try_from("etcd.test").expect("a name");

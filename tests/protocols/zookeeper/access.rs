@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use support::certificates::Authority;
 use support::eventually;
 use support::process::cli;
@@ -73,20 +71,8 @@ fn connect_with_tls(
     authority: &Authority,
     name: Option<&str>,
 ) -> ZookeeperClient {
-    let mut roots = rustls::RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(&authority.file).expect("read")).expect("added");
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let config = rustls::ClientConfig::builder_with_provider(provider);
-    let config = config.with_safe_default_protocol_versions().expect("versions");
-    let config = config.with_root_certificates(roots);
-    let config = Arc::new(match name.map(|name| authority.issue(name)) {
-        Some(own) => {
-            let certificate = CertificateDer::from_pem_file(&own.certificate).expect("read");
-            let key = PrivateKeyDer::from_pem_file(&own.key).expect("read");
-            config.with_client_auth_cert(vec![certificate], key).expect("they fit")
-        }
-        None => config.with_no_client_auth(),
-    });
+    let own = name.map(|name| authority.issue(name));
+    let config = Arc::new(crate::tls_client::config(&authority.file, own.as_ref()));
     let tls = rustls::ClientConnection::new(config, "localhost".try_into().expect("a name"));
     let stream = rustls::StreamOwned::new(tls.expect("a client"), socket(agent, 2281));
     ZookeeperClient::over(Box::new(stream), &new_session()).expect("a session")
