@@ -151,7 +151,7 @@ impl Catalog {
                 let found = self.nodes.iter().find(|have| {
                     let id = have.id.map(|id| id.to_string()).unwrap_or_default();
                     have.name.eq_ignore_ascii_case(node)
-                        || node.len() > 1 && id.starts_with(&**node)
+                        || node.len() >= 8 && id.starts_with(&**node)
                 });
                 Body::Node(found.map(|node| (Arc::clone(node), Vec::new())))
             }

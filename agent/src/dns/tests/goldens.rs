@@ -297,7 +297,7 @@ fn nodes() {
     check(&client, "foo.node.consul TXT", &["ok", "an foo.node.consul. 0 TXT env=prod"]);
     let any = ["ok", "an foo.node.consul. 0 A 10.1.2.3", "an foo.node.consul. 0 TXT env=prod"];
     check(&client, "foo.node.consul ANY", &any);
-    for name in ["FOO.node.dc1.consul", &format!("{id}.node.consul"), "40e4.node.consul"] {
+    for name in ["FOO.node.dc1.consul", &format!("{id}.node.consul"), "40e4a748.node.consul"] {
         let message = client.ask(name, RecordType::A);
         assert_eq!(lines(&message.answers), [format!("{name}. 0 A 10.1.2.3")]);
     }

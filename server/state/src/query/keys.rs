@@ -13,6 +13,7 @@ use model::{DEFAULT_NAMESPACE, Name, SessionId};
 use super::acl::tables_of;
 use crate::change::Table;
 use crate::fold::fold;
+use crate::table::id_prefix;
 use crate::watch::{WatchKey, WatchedData};
 
 /// Returns the keys whose changes wake a blocking read of this operation.
@@ -187,12 +188,4 @@ fn with_nodes(meta: &NameMap, key: WatchedData) -> Vec<WatchedData> {
         true => vec![key],
         false => vec![key, WatchedData::Table(Table::Nodes)],
     }
-}
-
-/// Parses a text as the beginning of a node's id. Returns its hexadecimal digits without dashes, or
-/// `None` if the text cannot be the beginning of an id.
-fn id_prefix(text: &str) -> Option<Name> {
-    let digits: String = text.chars().filter(|c| *c != '-').collect();
-    let fits = (2..=32).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_hexdigit());
-    fits.then(|| digits.to_ascii_lowercase().into())
 }

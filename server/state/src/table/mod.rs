@@ -52,7 +52,7 @@ pub(crate) use leases::{LeasedRow, Leases};
 pub(crate) use lock_delays::LockDelays;
 pub(crate) use lock_waiters::LockWaiters;
 pub(crate) use node_copies::NodeCopyMarks;
-pub(crate) use nodes::Nodes;
+pub(crate) use nodes::{Nodes, id_prefix};
 pub(crate) use prepared_queries::PreparedQueries;
 pub(crate) use record::{Rows, TableRecord};
 #[cfg(test)]

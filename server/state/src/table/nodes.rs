@@ -15,6 +15,10 @@ use crate::intern::Interner;
 use crate::state::Space;
 use crate::watch::AffectedData;
 
+/// Minimum number of hexadecimal digits that find a node by the beginning of its id. `catalog nodes`
+/// prints as many. With fewer, the name of a missing node, such as `db1`, would find another machine.
+const ID_DIGITS_MIN: usize = 8;
+
 /// Rows by lower-case name.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Nodes {
@@ -41,25 +45,14 @@ impl Nodes {
         from.take_while(move |(at, _)| *at == address).filter_map(|(_, name)| self.rows.get(name))
     }
 
-    /// Finds the only node whose id starts with these hexadecimal digits, ignoring dashes. `None`
-    /// if there are fewer than two digits, or not exactly one such node.
+    /// Finds the only node whose id begins with this text; see [`id_prefix`]. `None` unless there
+    /// is exactly one such node.
     pub(crate) fn by_id_prefix(&self, text: &str) -> Option<&Arc<NodeV1>> {
-        let mut low = [0_u8; 16];
-        let mut digits = 0_usize;
-        for c in text.chars().filter(|c| *c != '-') {
-            let digit = u8::try_from(c.to_digit(16)?).ok()?;
-            let byte = low.get_mut(digits / 2)?;
-            *byte |= if digits.is_multiple_of(2) { digit << 4 } else { digit };
-            digits += 1;
-        }
-        if digits < 2 {
-            return None;
-        }
-        let mut high = low;
-        for digit in digits..32 {
-            high[digit / 2] |= if digit.is_multiple_of(2) { 0xf0 } else { 0x0f };
-        }
-        let mut found = self.by_id.range(NodeId(low)..=NodeId(high));
+        let digits = id_prefix(text)?;
+        let [low, high] = [format!("{digits:0<32}"), format!("{digits:f<32}")]
+            .map(|id| u128::from_str_radix(&id, 16).ok().map(|id| NodeId(id.to_be_bytes())));
+
+        let mut found = self.by_id.range(low?..=high?);
         match (found.next(), found.next()) {
             (Some((_, name)), None) => self.rows.get(name),
             _ => None,
@@ -125,6 +118,15 @@ impl Nodes {
         }
         Ok(())
     }
+}
+
+/// Parses a text as the beginning of a node's id. Returns its hexadecimal digits without dashes, or
+/// `None` if the text cannot stand for an id.
+pub(crate) fn id_prefix(text: &str) -> Option<Name> {
+    let digits = || text.chars().filter(|c| *c != '-');
+    let fits =
+        digits().all(|c| c.is_ascii_hexdigit()) && (ID_DIGITS_MIN..=32).contains(&digits().count());
+    fits.then(|| digits().collect::<String>().to_ascii_lowercase().into())
 }
 
 impl TableRecord for Arc<NodeV1> {
