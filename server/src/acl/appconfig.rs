@@ -209,9 +209,10 @@ impl AppPermissions<'_> {
                 }
             }
             (AppReply::BoundPrefixes(prefixes), _) => {
-                prefixes.retain(|prefix| {
+                // An agent uses a whole list for all tokens, so this holds without a token too.
+                return Ok(retain(prefixes, limit, |prefix| {
                     self.subject.reads_some_below(Resource::Key, prefix.as_bytes())
-                });
+                }));
             }
             (AppReply::Binding(policy), AppRead::Binding { key }) => {
                 let path = policy.as_ref().and_then(|policy| {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use model::Name;
 use model::backend::Backend;
 use model::rpc::{Consistency, RpcResult};
-use rt::{Clock, MemoryGauge, Rng};
+use rt::{BoundedCache, Clock, MemoryGauge, MemoryShare, Rng};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -39,6 +39,8 @@ pub(super) struct EntryTable {
     pub(super) merge_budget: Mutex<MergeBudget>,
     /// A time, and the prepared queries whose definitions were read since, with token and namespace.
     pub(super) definitions: Mutex<(u64, BTreeSet<[Name; 3]>)>,
+    /// For each namespace without bound prefixes, a token whose list has shown that.
+    pub(super) unbound: Mutex<BoundedCache<Name, Name>>,
     /// Limits the prepared queries that still run although their clients have an answer.
     pub(super) late_queries: Arc<Semaphore>,
     entries: Mutex<Entries>,
@@ -85,6 +87,7 @@ impl EntryTable {
             overlays: AtomicUsize::new(0),
             merge_budget: Mutex::default(),
             definitions: Mutex::default(),
+            unbound: Mutex::new(BoundedCache::new("unbound_namespaces", MemoryShare(1))),
             late_queries: Arc::new(Semaphore::new(LATE_QUERIES_MAX)),
             entries: Mutex::default(),
             memory: MemoryGauge::new("followed_reads"),

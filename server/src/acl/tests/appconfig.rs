@@ -209,6 +209,19 @@ async fn lists_have_and_count_only_what_the_token_may_read() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn list_of_bound_prefixes_says_whether_it_is_whole() {
+    let stage = files_stage(|_| ());
+    grant(&stage, 11, "token", r#"key_prefix "shop/" { policy = "read" }"#);
+    let is_filtered = async |secret| {
+        ask(&stage, secret, AppRead::BoundPrefixes.into()).await.expect("allowed").meta.filtered
+    };
+    assert_eq!([is_filtered("token").await, is_filtered("").await], [false, false]);
+
+    change(&stage, bind("shop", "shop/")).await;
+    assert_eq!([is_filtered("token").await, is_filtered("").await], [false, true]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn contents_are_checked_before_they_are_published() {
     let stage = files_stage(|_| ());
     // The second content is large enough to be checked on another thread.
