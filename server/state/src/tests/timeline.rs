@@ -98,6 +98,24 @@ fn changes_of_status_are_events_and_changes_of_output_are_none() {
 }
 
 #[test]
+fn history_of_a_node_counts_its_services_on_all_nodes() {
+    let mut machine = machine();
+    let instances = vec![service("w1", "web", &[]), service("d1", "db", &[])];
+    machine.register(node("n1", 1), instances, vec![]);
+    machine.register(node("n2", 2), vec![service("w2", "Web", &[])], vec![]);
+    machine.deregister("n1", Some("w1"), None);
+    machine.deregister("n1", Some("d1"), None);
+    machine.deregister("n2", Some("w2"), None);
+
+    let outages = |node: &str| {
+        let found = read(&machine, NS, &TimelineRead { node: Some(node.into()), ..everything() });
+        let last = found.entries.into_iter().filter(|entry| entry.healthy == Some(0));
+        Vec::from_iter(last.filter_map(|entry| Some(entry.event.instance.as_ref()?.1.to_string())))
+    };
+    assert_eq!([outages("n1"), outages("n2")], [["d1"], ["w2"]]);
+}
+
+#[test]
 fn lost_lock_has_its_cause_although_the_failure_of_the_check_was_never_visible() {
     let mut machine = machine();
     machine.with_session(1, SessionBehavior::Release);

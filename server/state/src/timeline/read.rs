@@ -1,6 +1,6 @@
 //! Selects events for a reader, and counts the healthy instances at their times.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::acl::Resource;
@@ -31,7 +31,8 @@ impl State {
 
         let healthy_now = read.service.as_ref().map(|name| self.healthy(namespace, name, reads));
         let mut counter = BackwardCounter { healthy: healthy_now, entry: None };
-        let mut outages = ServiceOutages::default();
+        let services = self.services_of_read_node(namespace, read);
+        let mut outages = ServiceOutages { services, ..ServiceOutages::default() };
         for event in self.events(namespace).rev().filter(|event| is_of_service(event, read)) {
             if event.wall_ms < read.since_ms {
                 break;
@@ -87,6 +88,18 @@ impl State {
         gone.map(|(_, name)| Name::clone(name)).collect()
     }
 
+    /// Returns the lower-case names of the services with events on the node that a read names.
+    fn services_of_read_node(
+        &self,
+        namespace: &str,
+        read: &TimelineRead,
+    ) -> Option<BTreeSet<Name>> {
+        read.node.as_ref()?;
+        let recent = self.events(namespace).rev().take_while(|it| it.wall_ms >= read.since_ms);
+        let on_node = recent.filter(|event| is_on_node(event, read));
+        Some(on_node.filter_map(|it| it.instance.as_ref()).map(|(name, _)| fold(name)).collect())
+    }
+
     fn events(&self, namespace: &str) -> impl DoubleEndedIterator<Item = &Arc<TimelineEventV1>> {
         self.timeline.logs.get(namespace).into_iter().flat_map(|log| &log.events)
     }
@@ -133,6 +146,9 @@ impl BackwardCounter {
 /// Finds the events with which services lose their last healthy instance, from the newest to the oldest.
 #[derive(Default)]
 struct ServiceOutages {
+    /// The lower-case names of the services whose events can be listed; `None` for all. The instances
+    /// of other services are not counted.
+    services: Option<BTreeSet<Name>>,
     by_service: BTreeMap<Name, BackwardCounter>,
     /// The numbers before a restore are not known.
     has_passed_restore: bool,
@@ -149,8 +165,13 @@ impl ServiceOutages {
             return false;
         }
 
+        let key = fold(service);
+        if self.services.as_ref().is_some_and(|services| !services.contains(&key)) {
+            return false;
+        }
+
         let new = || BackwardCounter { healthy: Some(healthy_now(service)), entry: None };
-        let counter = self.by_service.entry(fold(service)).or_insert_with(new);
+        let counter = self.by_service.entry(key).or_insert_with(new);
         counter.pass(event) == Some(0) && was_healthy
     }
 }
