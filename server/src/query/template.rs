@@ -396,4 +396,11 @@ mod tests {
         assert_eq!(first[7].groups("geo-db7-a-b"), ["geo-db7-a-b", "a", "b"]);
         assert!(first[7].groups("geo-db8-a-b").is_empty());
     }
+
+    #[test]
+    fn a_short_expression_needs_little_memory() {
+        // The library would build further automata for such a one.
+        let compiled = RegexCache::default().compile(&"^t7-(.+)$".into()).expect("valid");
+        assert!(compiled.memory() < 12 << 10, "{}", compiled.memory());
+    }
 }

@@ -37,6 +37,8 @@ impl RegexBudget {
             .which_captures(WhichCaptures::Implicit)
             .nfa_size_limit(Some(ONE_BYTES_MAX))
             .hybrid_cache_capacity(self.cache_bytes)
+            // A request would wait for states that its texts never reach.
+            .dfa(false)
             // These engines need memory of their own, and mainly speed up the search for groups.
             .onepass(false)
             .backtrack(false);

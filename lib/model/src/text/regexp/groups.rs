@@ -14,8 +14,9 @@ pub struct GroupMatcher(meta::Regex);
 impl GroupMatcher {
     /// Like [`super::compile`].
     pub fn new(text: &str, bytes_max: usize) -> Result<Self, String> {
-        // A lazy automaton pays only if its states are kept from one search to the next.
-        let config = meta::Config::new().nfa_size_limit(Some(bytes_max)).hybrid(false);
+        // Deterministic automata pay only for long texts, and take most of the time and memory of compiling.
+        let config = meta::Config::new().nfa_size_limit(Some(bytes_max));
+        let config = config.dfa(false).hybrid(false).onepass(false);
         let built = meta::Builder::new().configure(config).build(&translated(text)?);
         built.map(Self).map_err(|error| match error.syntax_error() {
             Some(cause) => one_line(&cause.to_string(), text),
