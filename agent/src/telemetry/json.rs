@@ -10,8 +10,13 @@ use super::store::{INTERVAL_MS, MetricsInterval, Telemetry, labels};
 type NamedMetric<T> = (String, Vec<(String, String)>, T);
 
 impl Telemetry {
-    /// Returns the values of an interval in the form of `/v1/agent/metrics`.
+    /// Returns the values of an interval in the form of `/v1/agent/metrics`. An interval keeps the names
+    /// with which it was first shown.
     pub(crate) fn json(&self, interval: &MetricsInterval) -> Vec<u8> {
+        interval.json.get_or_init(|| self.encode(interval)).clone()
+    }
+
+    fn encode(&self, interval: &MetricsInterval) -> Vec<u8> {
         let naming = self.naming();
         Json::build_object(|top| {
             top.text("Timestamp", &timestamp(interval.start_ms));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
@@ -50,6 +50,8 @@ pub(crate) struct MetricsInterval {
     pub(super) gauges: Vec<(Key, f64)>,
     pub(super) counters: Vec<(Key, SampleStatistics)>,
     pub(super) distributions: Vec<(Key, SampleStatistics)>,
+    /// The values as JSON, which all readers share.
+    pub(super) json: OnceLock<Vec<u8>>,
 }
 
 /// Values that were collected from the registry.
@@ -188,6 +190,11 @@ impl Telemetry {
         self.collect();
         let finished = self.finished.borrow().interval.clone();
         finished.unwrap_or_else(|| Arc::new(self.interval(&rt::lock(&self.collected))))
+    }
+
+    /// Whether [`Telemetry::last_interval`] returns the running interval.
+    pub(crate) fn is_in_first_interval(&self) -> bool {
+        self.finished.borrow().interval.is_none()
     }
 
     /// Watches the finished intervals.

@@ -22,8 +22,7 @@ use crate::http::response::ApiResponse;
 use crate::local::LocalRegistry;
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Maximum number of streams at the same time. The values of each interval are encoded separately
-/// for each stream.
+/// Maximum number of streams at the same time. Each gets its own copy of an interval.
 const STREAMS_MAX: usize = 64;
 
 pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
@@ -44,7 +43,6 @@ async fn metrics(
 ) -> Result<ApiResponse, ApiError> {
     call.check_namespace()?;
     let telemetry = &call.context.metrics;
-    telemetry.observe_machine().await;
     let checks = local.checks();
     let syncs = checks.iter().filter(|check| &*check.service_name == SYNC_SERVICE);
     let failing = syncs.filter(|check| check.status != Status::Passing).count();
@@ -55,6 +53,11 @@ async fn metrics(
     let asked = call.params.text("format") == "prometheus"
         || accept.contains("application/openmetrics-text")
         || accept.replace(' ', "").contains("text/plain;version=0.");
+    // Current values cannot change an interval that has ended.
+    if asked || telemetry.is_in_first_interval() {
+        telemetry.observe_machine().await;
+    }
+
     if asked {
         health.count_findings(&*call.context.backend_control, call.context.clock.now()).await;
         let services = service_gauges::for_caller(&call).await;
