@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use model::Name;
 use model::acl::{
     AclIdentity, ParsedPolicyCache, RECHECK_ITEMS_MAX, TokenFingerprint, secret_hash,
@@ -84,7 +85,7 @@ pub(crate) struct KnownTokens {
 struct ValidToken {
     fingerprint: TokenFingerprint,
     /// The record of its [`AclIdentity`]; empty if there is no room or no file.
-    identity: Vec<u8>,
+    identity: Bytes,
     logins: BTreeMap<LoginName, SealedSecret>,
     added_ms: u64,
     /// When the agent last had the secret. [`KnownTokens::expire`] advances it in large steps.
@@ -302,7 +303,7 @@ impl KnownTokens {
         if let Some(token) = self.valid.get_mut(&hash) {
             self.is_unsaved |= !token.identity.is_empty();
             self.identity_bytes -= token.identity.len();
-            (token.compiled, token.identity) = (None, Vec::new());
+            (token.compiled, token.identity) = (None, Bytes::new());
         }
     }
 
@@ -441,14 +442,14 @@ impl KnownTokens {
         }
     }
 
-    fn encoded(&self, identity: &AclIdentity) -> Vec<u8> {
+    fn encoded(&self, identity: &AclIdentity) -> Bytes {
         if !self.has_file {
-            return Vec::new();
+            return Bytes::new();
         }
         let room = BYTES_MAX.saturating_sub(self.identity_bytes);
         let rules_bytes: usize = identity.policies.iter().map(|policy| policy.rules.len()).sum();
         let encoded = (rules_bytes <= room).then(|| record::encode(identity));
-        encoded.filter(|it| it.len() <= room).unwrap_or_default()
+        encoded.filter(|it| it.len() <= room).unwrap_or_default().into()
     }
 }
 
