@@ -5,6 +5,7 @@ use std::sync::Arc;
 use model::appconfig::{
     AppOp, AppRead, AppReply, ContentBody, ContentView, FileView, ReleaseSelector, ReleaseView,
 };
+use model::row::AppFileV1;
 use model::rpc::{Body, Op};
 use model::{LogIndex, Name};
 
@@ -72,19 +73,24 @@ pub(super) fn files(body: &Body) -> &[FileView] {
     }
 }
 
+/// Returns the rows of the files whose contents an answer can have.
+pub(super) fn file_rows(body: &Body) -> impl Iterator<Item = &Arc<AppFileV1>> {
+    files(body).iter().map(|view| &view.file).chain(single_release(body).map(|(file, _)| file))
+}
+
+fn single_release(body: &Body) -> Option<&(Arc<AppFileV1>, ReleaseView)> {
+    let Body::AppConfig(reply) = body else { return None };
+    let AppReply::Release(found) = &**reply else { return None };
+    found.as_ref()
+}
+
 fn releases(view: &FileView) -> impl Iterator<Item = &ReleaseView> {
     std::iter::once(&view.current).chain(&view.grey)
 }
 
 /// Returns the contents of an answer. It has none unless it is about configuration files.
 pub(super) fn contents(body: &Body) -> impl Iterator<Item = &ContentView> {
-    let single = match body {
-        Body::AppConfig(reply) => match &**reply {
-            AppReply::Release(Some((_, release))) => Some(release),
-            _ => None,
-        },
-        _ => None,
-    };
+    let single = single_release(body).map(|(_, release)| release);
     files(body).iter().flat_map(releases).chain(single).map(|release| &release.content)
 }
 

@@ -1,7 +1,7 @@
 //! The file with the stored answers, `last-known.redb`. The README describes its format.
 
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use model::rpc::Body;
@@ -22,6 +22,9 @@ const CACHE_BYTES: usize = 1 << 20;
 
 /// The key of a stored answer, and what is known about the answer.
 type StoredInfo = (Arc<[u8]>, AnswerInfo);
+
+/// Gets the key and the record of an answer. Returns `None` to keep the record.
+type RecordEdit<'a> = &'a dyn Fn(&[u8], &[u8]) -> Option<Vec<u8>>;
 
 /// Changes that are written together.
 #[derive(Debug, Default)]
@@ -62,6 +65,9 @@ impl AnswerFile {
     /// Opens or creates the file. Returns the information about all stored answers, without their
     /// rows.
     pub(super) fn open(&self) -> Result<Vec<StoredInfo>, redb::Error> {
+        // A crash may have left a copy.
+        _ = std::fs::remove_file(self.draft_path());
+
         // redb may panic on a damaged file.
         let damage = match rt::panic_as_error(|| self.load()) {
             Ok(Ok(infos)) => return Ok(infos),
@@ -77,7 +83,7 @@ impl AnswerFile {
     }
 
     fn load(&self) -> Result<Vec<StoredInfo>, redb::Error> {
-        let database = self.connect()?;
+        let database = connect(&self.path)?;
         let read = database.begin_read()?;
         let format = match read.open_table(META) {
             Ok(meta) => meta.get("format")?.map(|found| found.value() == FORMAT),
@@ -107,15 +113,6 @@ impl AnswerFile {
         Ok(infos)
     }
 
-    fn connect(&self) -> Result<Arc<Database>, redb::Error> {
-        let mut builder = Database::builder();
-        builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
-        let database = builder.create(&self.path)?;
-        // Some file systems have no permissions.
-        _ = rt::os::make_private(&self.path);
-        Ok(Arc::new(database))
-    }
-
     /// Writes all changes in one transaction. After a failure, the next call opens the file again.
     pub(super) fn write(&self, changes: &AnswerFileEdits) -> Result<(), redb::Error> {
         let open = rt::lock(&self.database).clone();
@@ -123,7 +120,7 @@ impl AnswerFile {
             let database = match open {
                 Some(database) => database,
                 None => {
-                    let database = self.connect()?;
+                    let database = connect(&self.path)?;
                     create_tables(&database)?;
                     *rt::lock(&self.database) = Some(Arc::clone(&database));
                     database
@@ -136,6 +133,34 @@ impl AnswerFile {
             *rt::lock(&self.database) = None;
         }
         written
+    }
+
+    /// Replaces the file by a copy of its answers, which has nothing of earlier ones. `edit` gets the
+    /// key and the record of each answer, and can return another record.
+    pub(super) fn replace_by_copy(&self, edit: RecordEdit<'_>) -> Result<(), redb::Error> {
+        let draft = self.draft_path();
+        let replaced = rt::panic_as_error(|| {
+            let open = rt::lock(&self.database).clone();
+            let old = open.map_or_else(|| connect(&self.path), Ok)?;
+            // An existing file would be opened with its contents.
+            _ = std::fs::remove_file(&draft);
+            copy(&old, &*connect(&draft)?, edit)?;
+            drop(old);
+
+            // Windows cannot replace an open file. Readers wait for the lock meanwhile.
+            let mut database = rt::lock(&self.database);
+            *database = None;
+            let renamed = rt::os::rename(&draft, &self.path);
+            *database = Some(connect(&self.path)?);
+            Ok(renamed?)
+        });
+
+        _ = std::fs::remove_file(&draft);
+        replaced.unwrap_or_else(|panic| Err(redb::Error::Corrupted(panic)))
+    }
+
+    fn draft_path(&self) -> PathBuf {
+        self.path.with_added_extension("tmp")
     }
 
     /// Returns the rows of an answer. `None` if they cannot be read.
@@ -159,6 +184,31 @@ impl AnswerFile {
             }
         }
     }
+}
+
+fn connect(path: &Path) -> Result<Arc<Database>, redb::Error> {
+    let mut builder = Database::builder();
+    builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
+    let database = builder.create(path)?;
+    // Some file systems have no permissions.
+    _ = rt::os::make_private(path);
+    Ok(Arc::new(database))
+}
+
+fn copy(old: &Database, new: &Database, edit: RecordEdit<'_>) -> Result<(), redb::Error> {
+    create_tables(new)?;
+    let read = old.begin_read()?;
+    let write = new.begin_write()?;
+
+    for (table, edit) in [(ANSWERS, Some(edit)), (INFOS, None)] {
+        let mut copies = write.open_table(table)?;
+        for row in read.open_table(table)?.iter()? {
+            let (key, record) = row?;
+            let edited = edit.and_then(|edit| edit(key.value(), record.value()));
+            copies.insert(key.value(), edited.as_deref().unwrap_or(record.value()))?;
+        }
+    }
+    Ok(write.commit()?)
 }
 
 fn create_tables(database: &Database) -> Result<(), redb::Error> {

@@ -11,6 +11,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `app_files` | finds files in the answers about their apps, and removes secrets (no I/O) |
+//! | `erasure` | decides when the contents of files that have become secret leave the disk (no I/O) |
 //! | `lost_rows` | adds the rows of a replaced cluster to lists (no I/O) |
 //! | `premature` | recognises wrong answers just after an outage (no I/O) |
 //! | `read_key` | identifies the reads whose answers are stored (no I/O) |
@@ -24,6 +25,7 @@
 //! | `writer` | the task that writes the file |
 
 mod app_files;
+mod erasure;
 mod file;
 mod lost_rows;
 mod on_server;
@@ -64,6 +66,7 @@ use tokio::time::{Instant, sleep};
 
 pub use self::app_files::STREAM_CONTENT_BYTES_MAX;
 pub use self::app_files::app_read;
+use self::erasure::ErasureSchedule;
 use self::file::AnswerFile;
 use self::lost_rows::RecreatedRows;
 use self::premature::{is_premature, is_premature_result};
@@ -158,6 +161,7 @@ pub struct LastKnown {
     /// The answers of each [`AnswerBudget`].
     shares: [Mutex<StoredAnswers>; 2],
     file: Arc<AnswerFile>,
+    erasures: Mutex<ErasureSchedule>,
     /// The namespaces of the answers, each with the index of its creation once that is known.
     namespaces: Mutex<BTreeMap<Name, LogIndex>>,
     /// For the stored lists of a replaced cluster, by their keys.
@@ -210,6 +214,7 @@ impl OutagePolicy {
             contact,
             shares: AnswerBudget::ALL.map(empty).map(Mutex::new),
             file: Arc::new(AnswerFile::new(path)),
+            erasures: Mutex::new(ErasureSchedule::new()),
             namespaces: Mutex::default(),
             recreated: Mutex::default(),
             restored_ms: AtomicU64::new(0),

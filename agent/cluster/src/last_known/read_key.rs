@@ -102,11 +102,17 @@ pub(super) fn token_prefix(share: AnswerBudget, hash: &[u8; 32]) -> Vec<u8> {
 }
 
 /// Returns the namespace in a key, unless it is `default` or belongs to another datacenter.
-pub(super) fn namespace_of(key: &[u8]) -> Option<&str> {
+pub(super) fn namespace_of(key: &[u8]) -> Option<String> {
+    let (dc, namespace) = scope_of(key)?;
+    (dc.is_empty() && !namespace.is_empty()).then_some(namespace)
+}
+
+/// Returns the datacenter and the namespace in a key. They are empty for ours and for `default`.
+pub(super) fn scope_of(key: &[u8]) -> Option<(String, String)> {
     let read = key.get(AnswerBudget::of_key(key).prefix().len()..)?;
     let ((_, dc, _), rest) =
         wire::decode_start::<([u8; 32], String, Op)>(WireKind::AgentRecord, read).ok()?;
-    str::from_utf8(rest).ok().filter(|name| dc.is_empty() && !name.is_empty())
+    Some((dc, str::from_utf8(rest).ok()?.to_owned()))
 }
 
 #[cfg(test)]

@@ -155,7 +155,7 @@ impl Rechecker {
             self.last_known.answers(share).remove_if(&[], &|key, info| {
                 created.is_none_or(|created| info.index < created)
                     && key.ends_with(name.as_bytes())
-                    && namespace_of(key) == Some(&**name)
+                    && namespace_of(key).as_deref() == Some(&**name)
             });
             self.last_known.unsaved.notify_one();
         }

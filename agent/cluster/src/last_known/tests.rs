@@ -139,14 +139,20 @@ impl Fixture {
 
     /// Stores the answer about a secret file with the content `password`, and returns its key.
     fn put_secret(&self, name: &str) -> ReadKey {
-        let id = AppFileIdV1::new("shop", name);
+        self.put_file(("default", name), "", "password", true)
+    }
+
+    /// Stores the answer about a file of a namespace for a token, and returns its key.
+    fn put_file(&self, file: (&str, &str), token: &str, text: &str, is_secret: bool) -> ReadKey {
+        let id = AppFileIdV1::new("shop", file.1);
         let mut view = file_at(&id, 1);
-        view.current.content.secret = true;
-        view.current.content.body = ContentBody::Plain(PlainText("password".into()));
+        Arc::make_mut(&mut view.file).secret = is_secret;
+        view.current.content.secret = is_secret;
+        view.current.content.body = ContentBody::Plain(PlainText(text.to_owned().into()));
         let request = Request::new(AppRead::File(id).into());
         let read =
-            self.last_known.key(&request.op, "", &"default".into(), &"".into()).expect("stored");
-        let meta = answer(&request, 10).expect("answered").meta;
+            self.last_known.key(&request.op, "", &file.0.into(), &token.into()).expect("stored");
+        let meta = answer(&request, 10 + u64::from(is_secret)).expect("answered").meta;
         let reply = Reply { meta, body: AppReply::File(Some(view)).into() };
         self.last_known.checked(&read, Ok(reply)).expect("accepted");
         read
@@ -432,6 +438,42 @@ async fn secrets_survive_a_restart_only_if_the_setting_allows_it() {
         assert_eq!(agent.content_bytes(&read).await, Some(if cache_secrets { 8 } else { 0 }));
         agent.stop().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contents_leave_the_disk_when_their_file_becomes_secret() {
+    let (folder, servers) = (tempfile::tempdir().expect("a folder"), Servers::new());
+    let is_on_disk = |text: &str| {
+        let bytes = std::fs::read(folder.path().join(FILE)).unwrap_or_default();
+        bytes.windows(text.len()).any(|window| window == text.as_bytes())
+    };
+    let until = async |text: &str, is_wanted: bool| {
+        let waiting = async {
+            while is_on_disk(text) != is_wanted {
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        timeout(3 * LIMIT, waiting).await.expect(text);
+    };
+
+    let agent = start(&servers, folder.path());
+    let elsewhere = agent.put_file(("dev", "db"), "", "harmless", false);
+    // The second file must wait for the pause after the first copy.
+    for name in ["db", "queue"] {
+        let text = format!("password of {name}");
+        agent.put_file(("default", name), "", &text, false);
+        agent.put_file(("default", name), "reader", &text, false);
+        until(&text, true).await;
+
+        let read = agent.put_file(("default", name), "", &text, true);
+        until(&text, false).await;
+        assert_eq!(agent.content_bytes(&read).await, Some(text.len()));
+    }
+
+    agent.stop().await;
+    let agent = start(&servers, folder.path());
+    assert_eq!(agent.content_bytes(&elsewhere).await, Some("harmless".len()));
+    agent.stop().await;
 }
 
 #[tokio::test(start_paused = true)]

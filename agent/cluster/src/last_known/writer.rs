@@ -68,7 +68,7 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
                     break;
                 }
             }
-            return;
+            return last_known.erase_secrets().await;
         }
         let now = last_known.clock.now();
         let with_infos = now >= infos_due;
@@ -79,7 +79,8 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
             Some(bytes) => PAUSE.max(Duration::from_secs((bytes / BYTES_PER_SECOND) as u64)),
             None => RETRY,
         };
-        if last_known.has_unsaved() {
+        last_known.erase_secrets().await;
+        if last_known.has_unsaved() || rt::lock(&last_known.erasures).is_pending() {
             last_known.unsaved.notify_one();
         }
     }
@@ -117,6 +118,24 @@ impl LastKnown {
 
     fn has_unsaved(&self) -> bool {
         AnswerBudget::ALL.into_iter().any(|share| self.answers(share).has_unsaved())
+    }
+
+    /// Erases the earlier contents of secret files from the disk, if that is due.
+    async fn erase_secrets(self: &Arc<Self>) {
+        let Some(erasure) = rt::lock(&self.erasures).begin(self.clock.now()) else { return };
+        let this = Arc::clone(self);
+        let erase = move || {
+            let copied = this.file.replace_by_copy(&|key, record| erasure.apply(key, record));
+            problems::OUTAGE_FILES.note("last known answers without secrets", &copied);
+            match copied {
+                Ok(()) => rt::lock(&this.erasures).on_erased(erasure),
+                Err(cause) => tracing::warn!(%cause,
+                    "cannot erase the earlier contents of secret files from the last known answers; \
+                     retrying"),
+            }
+        };
+        // This fails only if the runtime stops.
+        let _ = rt::spawn_blocking(erase).await;
     }
 
     /// Calls [`LastKnown::write_next`] for each share, and returns the sum of the results.
@@ -198,6 +217,10 @@ impl LastKnown {
             let checksum = checksum(&answer.body, &record);
             (record, (size, checksum))
         };
+        for answer in unsaved.iter().filter(|_| !self.cache_secrets) {
+            rt::lock(&self.erasures).on_answer(&answer.read.bytes, &answer.body);
+        }
+
         // Encode before taking the lock, because this may take milliseconds.
         let encoded: Vec<_> = unsaved.iter().map(encode).collect();
         let mut changes = AnswerFileEdits::default();
