@@ -39,3 +39,37 @@ fn mistakes_are_explained_without_showing_a_secret() {
         assert!(!format!("{out}{err}").contains("hidden"), "{out}{err}");
     }
 }
+
+#[test]
+fn a_second_cluster_cannot_use_the_default_name_of_the_first() {
+    let (dir, dev) = dev();
+    let file = dir.path().join("config");
+    // Returns whether the name is refused. All other runs fail later, because the agent is no API server.
+    let is_refused = |cluster: &str, flags: &str| {
+        let config = format!(
+            "current-context: a\ncontexts: [{{name: a, context: {{cluster: a}}}}]\n\
+             clusters: [{{name: a, cluster: {{server: 'http://{}/{cluster}'}}}}]\n",
+            dev.address()
+        );
+        std::fs::write(&file, config).expect("a file");
+
+        let address = dev.address();
+        let line = format!("sync services -http-addr={address} -import=* {flags} kubernetes://");
+        let variables = [("KUBECONFIG", file.to_str().expect("UTF-8"))];
+        let (_, _, err) = cli_with(&variables, &line.split(' ').collect::<Vec<_>>());
+        let is_refused = err.contains("belongs to another cluster");
+        assert!(is_refused || err.contains("Kubernetes: "), "{err}");
+        is_refused
+    };
+
+    assert!(!is_refused("west", "-dry-run"), "a dry run takes no name");
+    assert!(!is_refused("east", "-once"));
+    assert!(!is_refused("east", "-once"));
+    for flags in ["-once", "-dry-run", "-cleanup"] {
+        assert!(is_refused("west", flags), "{flags}");
+    }
+    assert!(!is_refused("west", "-once -name=west"));
+
+    assert!(!is_refused("west", "-once -name=kubernetes"));
+    assert!(is_refused("east", "-once"));
+}

@@ -5,6 +5,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `lock`, `team_lease`, `export_id` | which process works; the id in the marks of exports |
+//! | `source_id` | keeps a default name to one system |
 //! | `report`, `publisher` | the state as the work describes it, and its way into the cluster |
 //! | `status_record`, `status_service`, `status` | its two stored forms, and the command that reads them |
 
@@ -12,6 +13,7 @@ mod export_id;
 mod lock;
 mod publisher;
 mod report;
+mod source_id;
 pub(crate) mod status;
 mod status_record;
 mod status_service;

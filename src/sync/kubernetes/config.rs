@@ -5,10 +5,13 @@ use std::io::ErrorKind;
 use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use cli::console::input;
 use kube::Config;
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use model::text::encoding::decode;
+use sha2::{Digest as _, Sha256};
 
 /// The API server ends each watch after this time, and so shows that it is alive.
 pub(super) const WATCH_SECONDS: u32 = 15;
@@ -75,6 +78,14 @@ impl ClusterConfig {
             }
             _ => self,
         }
+    }
+
+    /// Returns a hash of the cluster's certificate authority, or else of its URL. The URL alone would
+    /// not do: the pods of most clusters reach their API at the same address.
+    pub(super) fn cluster_id(&self) -> String {
+        let url = || self.config.cluster_url.to_string().into_bytes();
+        let identity = self.config.root_cert.as_ref().map_or_else(url, |roots| roots.concat());
+        STANDARD.encode(Sha256::digest(identity))
     }
 
     async fn from_files(files: Vec<PathBuf>, context: Option<String>) -> Result<Self, String> {

@@ -239,6 +239,10 @@ impl InstanceSource for KubernetesConnector {
 }
 
 impl Connector for KubernetesConnector {
+    fn source_id(&self) -> Option<String> {
+        Some(self.config.borrow().cluster_id())
+    }
+
     fn service_name(&self, name: &str) -> Name {
         export::service_name(name)
     }

@@ -92,6 +92,11 @@ pub(crate) trait Connector: InstanceSource {
     /// Carries out a change. It may be repeated, and runs next to the changes of other services.
     fn write<'a>(&'a self, change: &'a ServiceChange) -> LocalBoxFuture<'a, Result<(), String>>;
 
+    /// Returns what tells this system from others, if its address does not.
+    fn source_id(&self) -> Option<String> {
+        None
+    }
+
     /// The longest time until [`InstanceSource::watch`] shows a write.
     fn lag(&self) -> Duration {
         Duration::from_secs(10)

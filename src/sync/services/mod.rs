@@ -111,11 +111,17 @@ async fn run(given: &ParsedArgs) -> CommandResult {
     };
     let sync =
         ServiceSync { driver: &driver, muster: &muster, other: &*other, imports, exports, mode };
-    match given.get("cleanup-id") {
-        Some(id) => Ok(sync.remove_exports_of(id).await?),
-        None if driver.is_cleanup => driver.run(async || sync.clean_up().await).await,
-        None => driver.run(async || sync.copy().await).await,
+    if let Some(id) = given.get("cleanup-id") {
+        return Ok(sync.remove_exports_of(id).await?);
     }
+
+    let work = async || {
+        if let Some(source_id) = other.source_id() {
+            driver.claim_name(&source_id).await?;
+        }
+        if driver.is_cleanup { sync.clean_up().await } else { sync.copy().await }
+    };
+    driver.run(work).await
 }
 
 /// Whether the flags ask for the removal of copies instead of a sync.
