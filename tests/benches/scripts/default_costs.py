@@ -1,19 +1,24 @@
 """Measures what undo and the gossip key cost: the processor time of three servers for a write and a read.
 
 The clusters run side by side and take turns. Requests go to a follower, so that each passes through RPC. With
-the path of another release, that is measured too.
+the path of another release, that is measured too. At last, client agents join the clusters with and without the key,
+which shows the memory for a connection.
 """
 
 import http.client
 import json
+import re
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from statistics import median
+from time import sleep
 
 from support import NETWORK, AgentProgram, Machine, call, eventually, processor_seconds
 
+AGENTS = 40
 CLIENTS = 16
 REQUESTS = 100
 ROUNDS = 7
@@ -25,7 +30,8 @@ class Cluster:
 
     def __init__(self, machine: Machine, number: int, flags: list[str], program: str) -> None:
         ips = [f"{NETWORK}.{10 * number + n}" for n in (1, 2, 3)]
-        flags = ["-server", "-bootstrap-expect=3", f"-retry-join={ips[0]}", *flags]
+        self.flags = [f"-retry-join={ips[0]}", *flags]
+        flags = ["-server", "-bootstrap-expect=3", *self.flags]
         self.servers = [AgentProgram(machine, f"s{ip.rpartition('.')[2]}", ip, flags, program) for ip in ips]
         eventually("a write", lambda: call(f"{ips[0]}:8500", "PUT", "/v1/kv/ready", 1))
         self.costs: dict[str, list[float]] = {"PUT": [], "GET": []}
@@ -36,6 +42,23 @@ class Cluster:
 
     def used_seconds(self) -> float:
         return sum(processor_seconds(server) for server in self.servers)
+
+    def heap_bytes(self) -> float:
+        pages = (call(f"{it.ip}:8500", "GET", "/v1/agent/metrics?format=prometheus") for it in self.servers)
+        return sum(float(re.findall(r"^muster_heap_bytes (.+)", page, re.MULTILINE)[0]) for page in pages)
+
+    def bytes_for_agent(self, machine: Machine, first: int) -> float:
+        """Returns by how much the heaps of all servers grow for each client agent."""
+        before = self.heap_bytes()
+        ips = [f"{NETWORK}.{first + number}" for number in range(AGENTS)]
+        for ip in ips:
+            AgentProgram(machine, f"c{ip.rpartition('.')[2]}", ip, self.flags)
+        for ip in ips:
+            eventually("a read", partial(call, f"{ip}:8500", "GET", "/v1/kv/ready"))
+
+        # The buffers of the joins are freed meanwhile.
+        sleep(10)
+        return (self.heap_bytes() - before) / AGENTS
 
     def measure(self, method: str) -> None:
         ip = self.follower()
@@ -70,3 +93,6 @@ if __name__ == "__main__":
                 ratios = [own / usual for own, usual in zip(costs, clusters["default"].costs[method], strict=True)]
                 spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
                 print(f"{name}, {method}: {median(costs) * 1e6:.0f} µs, {median(ratios):.2f} of default ({spread})")
+
+        for name, first in [("default", 100), ("gossip key", 150)]:
+            print(f"{name}: {clusters[name].bytes_for_agent(machine, first) / 1024:.0f} KiB for a client agent")

@@ -15,7 +15,7 @@ const KEY: &str = "/v1/kv/app-0/key";
 pub(super) async fn run(bench: &Bench<'_>, count: u64, table: &mut Table) -> Result<(), String> {
     let (label, shared) = (format!("agent, {count} tokens"), json!({"acl": acl_settings()}));
     let mut site = Site::start_with(bench, label, 1, &shared, &json!({}), table).await?;
-    let (mut manager, mut http) = (site.connect().await?, site.connect().await?);
+    let mut manager = site.connect().await?;
 
     let rule = |number| format!("key_prefix \"app-{number}/\" {{ policy = \"read\" }}\n");
     create_policy(&mut manager, "shared", &(0..1_000).map(rule).collect::<String>()).await?;
@@ -29,6 +29,8 @@ pub(super) async fn run(bench: &Bench<'_>, count: u64, table: &mut Table) -> Res
     asked(&mut manager, "PUT", KEY, b"value").await?;
     site.reads(&["acl/tokens", "acl/policies"]).await?;
 
+    // An agent closes a connection that has long sent no first request.
+    let mut http = site.connect().await?;
     let mut get = async |secret: &str| {
         http.use_token(secret);
         asked(&mut http, "GET", KEY, b"").await
