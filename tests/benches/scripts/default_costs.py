@@ -1,7 +1,7 @@
 """Measures what undo and the gossip key cost: the processor time of three servers for a write and a read.
 
 The clusters run side by side and take turns. Requests go to a follower, so that each passes through RPC. With
-the path of another release, that is measured too. At last, client agents join the clusters with and without the key,
+the path of another release, that is measured too. At last, client agents join new clusters with and without the key,
 which shows the memory for a connection.
 """
 
@@ -22,6 +22,8 @@ AGENTS = 40
 CLIENTS = 16
 REQUESTS = 100
 ROUNDS = 7
+# Time in which the buffers of a start or a join are freed.
+SETTLE_SECONDS = 10
 KEY = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 
 
@@ -49,6 +51,7 @@ class Cluster:
 
     def bytes_for_agent(self, machine: Machine, first: int) -> float:
         """Returns by how much the heaps of all servers grow for each client agent."""
+        sleep(SETTLE_SECONDS)
         before = self.heap_bytes()
         ips = [f"{NETWORK}.{first + number}" for number in range(AGENTS)]
         for ip in ips:
@@ -56,8 +59,7 @@ class Cluster:
         for ip in ips:
             eventually("a read", partial(call, f"{ip}:8500", "GET", "/v1/kv/ready"))
 
-        # The buffers of the joins are freed meanwhile.
-        sleep(10)
+        sleep(SETTLE_SECONDS)
         return (self.heap_bytes() - before) / AGENTS
 
     def measure(self, method: str) -> None:
@@ -94,5 +96,8 @@ if __name__ == "__main__":
                 spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
                 print(f"{name}, {method}: {median(costs) * 1e6:.0f} µs, {median(ratios):.2f} of default ({spread})")
 
-        for name, first in [("default", 100), ("gossip key", 150)]:
-            print(f"{name}: {clusters[name].bytes_for_agent(machine, first) / 1024:.0f} KiB for a client agent")
+        # The heaps of the other clusters still shrink after their load.
+        for number, (name, flags) in enumerate([("default", []), ("gossip key", [f"-encrypt={KEY}"])]):
+            cluster = Cluster(machine, len(settings) + number, flags, "")
+            growth = cluster.bytes_for_agent(machine, 100 + AGENTS * number)
+            print(f"{name}: {growth / 1024:.0f} KiB for a client agent")
