@@ -7,8 +7,9 @@ import tarfile
 
 from support import PATIENCE, Machine, Program, eventually
 
-# These paths and this address exist only in the namespaces.
-HOME, SOCKET, HOST = "/run/test", "unix:///run/test/podman.sock", "192.0.2.1"
+# These paths and this address exist only in the namespaces. The address is private, because the unprotected ports of a
+# container refuse a public one.
+HOME, SOCKET, HOST = "/run/test", "unix:///run/test/podman.sock", "10.200.0.1"
 SETUP = f"""
 for folder in /run /var/lib /dev/shm; do mount -t tmpfs none $folder; done
 ip link set lo up
