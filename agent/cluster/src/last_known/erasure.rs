@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::app_files::{file_rows, without_secrets};
 use super::read_key::scope_of;
+use super::share::AnswerBudget;
 use crate::record;
 
 /// Minimum time between two copies of the database.
@@ -41,9 +42,11 @@ impl ErasureSchedule {
 
     /// Records which files of a new answer are secret.
     pub(super) fn on_answer(&mut self, key: &[u8], body: &Body) {
-        for row in file_rows(body) {
-            let Some(scope) = scope_of(key) else { return };
-            let file = (scope, row.id.clone());
+        let mut rows = file_rows(body).peekable();
+        let Some(scope) = rows.peek().and_then(|_| scope_of(key)) else { return };
+
+        for row in rows {
+            let file = (scope.clone(), row.id.clone());
             if !row.secret {
                 self.erased.remove(&file);
                 self.pending.0.remove(&file);
@@ -79,6 +82,10 @@ impl ErasureSchedule {
 impl Erasure {
     /// Returns the record of a stored answer without secret contents; `None` if it has no files.
     pub(super) fn apply(&self, key: &[u8], record: &[u8]) -> Option<Vec<u8>> {
+        if AnswerBudget::of_key(key) != AnswerBudget::Configuration {
+            return None;
+        }
+
         let mut body: Body = record::decode(record).ok()?;
         let Body::AppConfig(reply) = &mut body else { return None };
 

@@ -153,7 +153,7 @@ fn a_queue_keeps_those_who_still_wait_and_obeys_the_delay() {
         machine.kv(AcquireOrWait(put("job", ""), sid(id)));
     }
     let snapshot = machine.clone();
-    // Session 3 leaves the queue, and session 2 gets the lock.
+    // A waiter leaves the queue. Then the holder releases the lock, which passes to the first waiter.
     assert!(machine.kv(Release(put("job", ""), sid(3))));
     assert!(machine.kv(Release(put("job", ""), sid(1))));
 

@@ -88,13 +88,17 @@ impl State {
         gone.map(|(_, name)| Name::clone(name)).collect()
     }
 
-    /// Returns the lower-case names of the services with events on the node that a read names.
+    /// Returns the lower-case names of the services with events on the node that a read names. `None`
+    /// unless it names only a node.
     fn services_of_read_node(
         &self,
         namespace: &str,
         read: &TimelineRead,
     ) -> Option<BTreeSet<Name>> {
-        read.node.as_ref()?;
+        if read.node.is_none() || read.service.is_some() {
+            return None;
+        }
+
         let recent = self.events(namespace).rev().take_while(|it| it.wall_ms >= read.since_ms);
         let on_node = recent.filter(|event| is_on_node(event, read));
         Some(on_node.filter_map(|it| it.instance.as_ref()).map(|(name, _)| fold(name)).collect())
