@@ -256,7 +256,17 @@ fn the_page_on_files_from_git_is_true() {
 
 #[test]
 fn the_page_on_locks_is_true() {
-    follow("docs/using/locks.md", 40);
+    follow("docs/using/locks.md", 30);
+}
+
+#[test]
+fn the_page_on_scheduled_jobs_is_true() {
+    follow("docs/using/scheduled-jobs.md", 4);
+}
+
+#[test]
+fn the_rules_for_locks_are_true() {
+    follow("docs/reference/locks.md", 6);
 }
 
 #[test]

@@ -237,6 +237,8 @@ class ShopOnServersScenarios(Shop):
     test_calls_reach_every_instance = ShopScenarios.test_calls_reach_every_instance
 
     def test_two_servers_are_killed(self) -> None:
+        # On a busy machine, polaris-java can hit the race that docs/protocols/polaris.md describes. `offers` then
+        # keeps calling the old instance of `prices` in the later scenarios.
         with self.customers.without_failures():
             # As if their machines were off, the last server cannot tell whether they still run.
             rules = SILENCE.format(ips=", ".join(server.ip for server in self.others))
