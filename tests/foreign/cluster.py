@@ -40,7 +40,9 @@ class Cluster(ForeignTest):
             run([*FOREIGN, "tls", *arguments], cls.home)
         cls.key = run([*FOREIGN, "keygen"], cls.home).strip()
         cls.http = targets.http(cls)
+        run([*NATIVE, "appconfig", "key", "create", "master.keys"], cls.home)
         server = {"server": True, "bootstrap_expect": 3, "raft_snapshot_threshold": 100, "raft_trailing_logs": 10}
+        server["appconfig"] = {"master_key_file": "master.keys"}
         template = {
             "contents": '{{ keyOrDefault "greeting" "none" }}',
             "destination": foreign_path(cls.home / "rendered" / "a file.txt"),
@@ -161,6 +163,22 @@ class Cluster(ForeignTest):
         self.assertFalse(self.peers[0].put(f"/v1/kv/job/.lock?acquire={session}"))
         holder.interrupt()
         self.assertIn("again", self.muster("lock", "-timeout=60s", "job", "echo again"))
+
+    def test_secret_file_is_erased_from_the_disk_of_a_client_agent(self):
+        client = self.start(FOREIGN, 5, "client", {})
+        self.addCleanup(client.interrupt)
+        client.wait_until_ready()
+        stored = (self.home / "n5/last-known.redb").read_bytes
+
+        for name in ("password", "greeting"):
+            self.muster("appconfig", "publish", f"erased/{name}", f"the {name} of the shop")
+            eventually("the agent has the file", lambda name=name: client.get(f"/v1/appconfig/file/erased/{name}"))
+            eventually("the file is on disk", lambda name=name: f"the {name} of".encode() in stored())
+
+        self.muster("appconfig", "secret", "erased/password")
+        client.get("/v1/appconfig/file/erased/password")
+        eventually("the secret file is erased", lambda: b"the password of" not in stored())
+        self.assertIn(b"the greeting of", stored())
 
     def test_stock_client_of_nacos(self):
         client = ROOT / "tests/protocols/clients/nacos/python3.py"
