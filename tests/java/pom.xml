@@ -10,12 +10,12 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-api</artifactId>
-      <version>2.0.16</version>
+      <version>2.0.20</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.16</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 
@@ -36,7 +36,7 @@
         <dependency>
           <groupId>com.alibaba.nacos</groupId>
           <artifactId>nacos-client</artifactId>
-          <version>2.5.1</version>
+          <version>2.5.2</version>
         </dependency>
       </dependencies>
     </profile>
@@ -66,7 +66,7 @@
         <dependency>
           <groupId>io.etcd</groupId>
           <artifactId>jetcd-core</artifactId>
-          <version>0.8.5</version>
+          <version>0.8.7</version>
         </dependency>
       </dependencies>
     </profile>
@@ -87,7 +87,7 @@
           <dependency>
             <groupId>org.springframework.boot</groupId>
             <artifactId>spring-boot-dependencies</artifactId>
-            <version>4.2.0</version>
+            <version>4.2.1</version>
             <type>pom</type>
             <scope>import</scope>
           </dependency>
@@ -97,7 +97,7 @@
         <dependency>
           <groupId>org.springframework.cloud</groupId>
           <artifactId>spring-cloud-starter-netflix-eureka-server</artifactId>
-          <version>5.1.0</version>
+          <version>5.1.1</version>
         </dependency>
       </dependencies>
     </profile>

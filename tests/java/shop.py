@@ -19,12 +19,14 @@ JSON = {"Content-Type": "application/json"}
 LEASE_TIME = 50
 # Seconds for which agents correct the answers of servers that have returned.
 RETURN_TIME = 90
-# Drops gossip and RPC to some servers. Clients still find the adapters' ports closed, and move on at once.
+# Drops gossip and RPC to some servers, and new connections of Polaris. Other clients find the adapters' ports closed,
+# and move on at once. Each such refusal could set off the race in polaris-java that docs/protocols/polaris.md describes.
 SILENCE = """\
 table ip silence {{
     chain input {{
         type filter hook input priority 0
         ip daddr {{ {ips} }} meta l4proto {{ tcp, udp }} th dport 8300-8302 drop
+        ip daddr {{ {ips} }} tcp dport 8091 tcp flags syn drop
     }}
 }}
 """
@@ -237,8 +239,6 @@ class ShopOnServersScenarios(Shop):
     test_calls_reach_every_instance = ShopScenarios.test_calls_reach_every_instance
 
     def test_two_servers_are_killed(self) -> None:
-        # On a busy machine, polaris-java can hit the race that docs/protocols/polaris.md describes. `offers` then
-        # keeps calling the old instance of `prices` in the later scenarios.
         with self.customers.without_failures():
             # As if their machines were off, the last server cannot tell whether they still run.
             rules = SILENCE.format(ips=", ".join(server.ip for server in self.others))

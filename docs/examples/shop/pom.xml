@@ -17,8 +17,8 @@
 
   <properties>
     <!-- The applications with Spring Cloud Alibaba, Tencent or Dubbo replace these with Spring Boot 3. -->
-    <boot.version>4.2.0</boot.version>
-    <cloud.version>2026.0.0</cloud.version>
+    <boot.version>4.2.1</boot.version>
+    <cloud.version>2026.0.1</cloud.version>
     <maven.compiler.release>25</maven.compiler.release>
     <maven.compiler.parameters>true</maven.compiler.parameters>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>

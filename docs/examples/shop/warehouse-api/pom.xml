@@ -16,7 +16,7 @@
     <dependency>
       <groupId>com.alibaba</groupId>
       <artifactId>fastjson</artifactId>
-      <version>2.0.66</version>
+      <version>2.0.67</version>
     </dependency>
     <dependency>
       <groupId>com.google.code.gson</groupId>
