@@ -2,7 +2,7 @@
 
 use model::row::AppFormatV1;
 
-use crate::source::DecodedText;
+use crate::source::{DecodedText, lacks_mark};
 use crate::{ComparedContent, PROBLEMS_MAX, check, compare, flat, properties};
 
 /// Checks the bytes in every format, and compares their halves. Each problem must name a line of
@@ -25,7 +25,8 @@ pub fn config_file(bytes: &[u8]) {
         if let Ok(documents) = flat::documents(format, bytes) {
             assert!(documents.iter().map(Vec::len).sum::<usize>() <= flat::PROPERTIES_MAX);
         }
-        if format == AppFormatV1::Properties {
+        // Only the check refuses UTF-16 without a mark, because stored releases must still be parsed.
+        if format == AppFormatV1::Properties && !lacks_mark(bytes) {
             assert_eq!(properties::parse(bytes).err().as_ref(), problems.first());
         }
     }

@@ -33,6 +33,7 @@ fn utf16_without_a_mark_is_refused_but_stored_contents_are_still_read() {
         assert_eq!(crate::text_of(content), "a=\u{e9}");
         let (_, properties) = crate::properties::list(content).expect("served");
         assert_eq!(properties[0].value, "\u{e9}");
+        crate::fuzz::config_file(content);
     }
 }
 
