@@ -137,6 +137,18 @@ fn check_newer(server: &Muster, release: &Path) {
             assert!(counts.contains(&(table.to_owned(), 1)), "{table}: {counts:?}");
         }
     }
+    if release.file_name() >= Some("0.6.0".as_ref()) {
+        check_drains(server);
+    }
+}
+
+/// Checks the drains of a node, of an agent's instance and of an instance of Nacos.
+fn check_drains(server: &Muster) {
+    let (code, list, error) = cli(&["maint", "-list", &format!("-http-addr={}", server.address())]);
+    assert_eq!(code, 0, "{error}");
+
+    let count = |reason: &str| list.lines().filter(|line| line.ends_with(reason)).count();
+    assert_eq!((count("new disk"), count("new version")), (1, 2), "{list}");
 }
 
 /// Checks the service of an agent, the lock and the prepared query in the namespace `dev`.
@@ -365,6 +377,29 @@ fn archives_of_former_releases_are_restored() {
         check_newer(&server, &release);
         assert_eq!(server.get("/v1/kv/last").status, 404);
     }
+}
+
+/// A server deletes its undo files after a week, so they are restored as an operator's files.
+#[test]
+fn undo_files_of_former_releases_are_read() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/0.6.0");
+    unpack(&release.join("data.tar.gz"), dir.path());
+    let server = Muster::dev(dir.path(), &Network::new().ip(1), &[]);
+    server.wait_for_leader();
+
+    for (kind, part) in [("namespace", "part-of=gone"), ("keys", "part-of=default&prefix=large/")] {
+        let mut files =
+            std::fs::read_dir(dir.path().join("data/undo").join(kind)).expect("a folder");
+        let file = files.next().expect("a file").expect("an entry").path();
+        let archive = std::fs::read(file).expect("it is there");
+
+        let path = format!("/v1/snapshot/part?{part}");
+        let answer = http(&server.address(), "PUT", &path, &archive).expect("a response");
+        assert_eq!(answer.status, 200, "{}", answer.text());
+    }
+    assert_eq!(server.get("/v1/kv/kept?ns=gone&raw").text(), "in the undo file");
+    assert_eq!(server.get("/v1/kv/large/3?raw").body, [0; 400_000]);
 }
 
 /// Three servers of release 0.3.0 wrote these directories, and were then killed together.

@@ -187,7 +187,7 @@ pub struct RestoreCommitV1 {
 }
 
 /// Highest version of the replicated state's format that this release supports.
-pub const STATE_VERSION: u32 = 13;
+pub const STATE_VERSION: u32 = 14;
 
 /// State version of the previous release. Every server supports it, and no cluster works below it.
 pub const STATE_VERSION_MIN: u32 = 12;
