@@ -37,10 +37,28 @@ use self::outputs::{LogOutputs, LogWriter};
 pub(crate) use self::syslog::SyslogFacility;
 use cli::escape;
 
-/// Our own crates, whose events are logged in more detail than those of libraries.
-const CRATES: [&str; 13] = [
-    "muster", "agent", "cluster", "listener", "gossip", "server", "state", "net", "model", "rt",
-    "tls", "proxy", "node",
+/// Our own crates that log. Their events are logged in more detail than those of libraries.
+/// `tests/tidy` compares this list with the manifests.
+const CRATES: [&str; 19] = [
+    "adapter",
+    "agent",
+    "apollo",
+    "cluster",
+    "eureka",
+    "gossip",
+    "listener",
+    "muster",
+    "nacos",
+    "net",
+    "node",
+    "peers",
+    "proxy",
+    "rt",
+    "server",
+    "spring",
+    "tls",
+    "xds",
+    "zookeeper",
 ];
 
 /// The log of the running process. Dropping it writes the lines that are still in the queues.

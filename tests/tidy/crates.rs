@@ -1,9 +1,9 @@
 //! Checks that each crate uses only certain other crates (docs/ARCHITECTURE.md). Dependencies that
 //! only tests need are not restricted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{manifests, read};
+use crate::{manifests, read, root};
 
 /// The crates of this repository that a protocol adapter may use.
 const OF_ADAPTERS: &[&str] = &["model", "formats", "rt", "cluster", "adapter"];
@@ -172,6 +172,23 @@ fn dependencies_point_one_way() {
             assert!(may_use, "{name} must not use {other}");
         }
     }
+}
+
+/// The log treats a crate that it does not know as a library, and hides its debug lines.
+#[test]
+fn the_log_knows_each_crate_that_logs() {
+    let mut paths = manifests();
+    paths.retain(|path| !path.starts_with(root().join("tests")));
+    let texts: Vec<String> = paths.iter().map(|path| read(path)).collect();
+    let logging = texts.iter().filter(|text| dependencies(text).contains(&"tracing"));
+    let logging: BTreeSet<&str> = logging.map(|text| package_name(text)).collect();
+
+    let source = read(&root().join("src/log/mod.rs"));
+    let (_, rest) = source.split_once("const CRATES").expect("the list exists");
+    let (list, _) = rest.split_once("];").expect("the list ends");
+    let listed: BTreeSet<&str> = list.split('"').skip(1).step_by(2).collect();
+
+    assert_eq!(listed, logging, "correct CRATES in src/log/mod.rs");
 }
 
 fn package_name(manifest: &str) -> &str {

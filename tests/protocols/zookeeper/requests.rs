@@ -22,6 +22,13 @@ fn a_connection_beyond_the_limit_is_closed_without_a_response() {
 }
 
 #[test]
+fn the_level_debug_logs_why_a_connection_has_closed() {
+    let agent = DevAgent::start(&format!("{PORT}\nlog_level = \"debug\""));
+    drop(ZookeeperClient::of(&agent));
+    agent.wait_for_log("connection of a ZooKeeper client closed");
+}
+
+#[test]
 fn a_session_reads_and_writes_znodes_in_the_order_of_its_requests() {
     let agent = DevAgent::start(PORT);
     let mut client = ZookeeperClient::of(&agent);
