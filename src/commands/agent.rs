@@ -3,9 +3,8 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use cli::console::flags::{ParsedArgs, parse_bool};
-use cli::console::out;
-use cli::{Command, CommandResult, Failure};
+use cmdline::flags::{ParsedArgs, parse_bool};
+use cmdline::{Command, CommandResult, Failure, out};
 use model::NodeId;
 use rt::os::SystemService;
 use rt::{Rng, disk};
@@ -73,7 +72,7 @@ fn no_arguments(given: &ParsedArgs) -> CommandResult {
         let advice = "Put quotes around a whole entry, as in -retry-join \"provider=aws \u{2026}\"";
         return Err(format!("Unexpected extra arguments. {advice}").into());
     }
-    cli::no_arguments(given)
+    cmdline::no_arguments(given)
 }
 
 /// Runs the agent. Sets `json` to true if the agent logs JSON, so that a fatal error is printed in
@@ -194,17 +193,4 @@ pub(super) fn logs_json(args: &[String]) -> bool {
         }
     };
     args.iter().rev().find_map(value).unwrap_or(false)
-}
-
-/// Prints the addresses of a started agent, and commands to try.
-pub(crate) fn banner(lines: &[(String, String)], hints: &[String]) {
-    let mut text = vec!["==> Muster agent running!".to_owned()];
-    let width = lines.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    text.extend(lines.iter().map(|(name, value)| format!("    {name:>width$}: {value}")));
-    if !hints.is_empty() {
-        text.extend(["", "==> Try:"].map(str::to_owned));
-        text.extend(hints.iter().map(|hint| format!("    {hint}")));
-    }
-    text.extend(["", "==> Log data will now stream in as it occurs:", ""].map(str::to_owned));
-    out::notice(text);
 }

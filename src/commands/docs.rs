@@ -1,8 +1,7 @@
 //! `docs`: lists, prints and searches the pages of the manual.
 
-use cli::console::flags::{Kind, ParsedArgs, flag};
-use cli::console::out;
-use cli::{Command, CommandResult};
+use cmdline::flags::{Kind, ParsedArgs, flag};
+use cmdline::{Command, CommandResult, out};
 use manual::Page;
 use model::text::suggest;
 

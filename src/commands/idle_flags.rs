@@ -1,7 +1,7 @@
 //! Refuses a flag that would have no effect next to the others, although it is meant to change what the
 //! command writes. Such a flag counts as given unless it is empty or `false`.
 
-use cli::console::flags::ParsedArgs;
+use cmdline::flags::ParsedArgs;
 
 /// The beginning of the names of commands, one of their flags, and other flags.
 type FlagRule = (&'static str, &'static str, &'static [&'static str]);

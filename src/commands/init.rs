@@ -1,8 +1,8 @@
 //! Gives `init` the list of the adapters, which only the binary has.
 
-use cli::console::flags::ParsedArgs;
 use cli::init::{self, AdapterPort};
-use cli::{Command, CommandResult};
+use cmdline::flags::ParsedArgs;
+use cmdline::{Command, CommandResult};
 
 use crate::protocols::ADAPTERS;
 

@@ -3,9 +3,8 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use cli::console::flags::{Flag, ParsedArgs};
-use cli::console::out;
-use cli::{Command, CommandResult};
+use cmdline::flags::{Flag, ParsedArgs};
+use cmdline::{Command, CommandResult, out};
 use model::MUSTER_VERSION;
 
 use crate::commands::{commands, first_line, flag_groups};

@@ -3,9 +3,9 @@
 use std::fs::File;
 use std::io::{self, Write as _};
 
-use cli::console::flags::ParsedArgs;
-use cli::console::{input, out};
-use cli::{Command, CommandResult, arguments, new_key};
+use cli::{arguments, new_key};
+use cmdline::flags::ParsedArgs;
+use cmdline::{Command, CommandResult, input, out};
 use rt::os;
 use server::MasterKeys;
 

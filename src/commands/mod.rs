@@ -18,10 +18,9 @@ mod validate;
 
 use std::process::ExitCode;
 
-use cli::console::flags::{Flag, FlagError, ParsedArgs};
-use cli::console::{flags, out};
 use cli::offline::version;
-use cli::{Command, CommandResult, Failure, client};
+use cmdline::flags::{self, Flag, FlagError, ParsedArgs};
+use cmdline::{Command, CommandResult, Failure, out};
 use model::text::suggest;
 
 use crate::log;

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::client::{self, ApiClient};
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
-use cli::console::signals;
-use cli::{Command, CommandResult, no_arguments};
+use client::ApiClient;
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag, invalid};
+use cmdline::{Command, CommandResult, no_arguments, signals};
 use model::backend::BoxFuture;
 use model::connect::DEFAULT_POLICY_HEADER;
 use proxy::{

@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
-use cli::console::out;
-use cli::{Command, CommandResult, no_arguments};
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::{Command, CommandResult, no_arguments, out};
 
 use crate::config::data_dir;
 

@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag, parse};
-use cli::console::out;
-use cli::{Command, CommandResult};
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag, parse};
+use cmdline::{Command, CommandResult, out};
 use model::NodeId;
 
 use crate::config::{self, MachineFacts, Settings, data_dir};

@@ -5,7 +5,7 @@ use std::env::VarError;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use cli::console::flags::ParsedArgs;
+use cmdline::flags::ParsedArgs;
 
 use super::interface::interfaces;
 

@@ -4,7 +4,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`keys`] | all settings that Consul knows, their types, and how this release handles them |
-//! | [`mod@definitions`] | service and check definitions in the blocks that [`cli::config_file`] reads |
+//! | [`mod@definitions`] | service and check definitions in the blocks that [`cmdline::config_file`] reads |
 //! | [`templates`] | `template` blocks, and the folders of confd |
 //! | [`tree`] | settings merged from several sources |
 //! | [`origins`] | where each setting was set; adds file and line to errors |
@@ -17,10 +17,9 @@
 //! | [`changes`] | differences between the running settings and those of a reload |
 //! | [`reloader`] | reads the files again while the agent runs |
 //! | [`stamps`] | changes of the files that the settings come from |
-//! | [`mod@build`] | checks, defaults, and the result: `agent::Config` and `server::Config` |
+//! | [`resolve`] | checks, defaults, and the result: `agent::Config` and `server::Config` |
 
 mod address;
-mod build;
 mod changes;
 pub(crate) mod data_dir;
 mod definitions;
@@ -29,6 +28,7 @@ mod interface;
 mod keys;
 mod origins;
 pub(super) mod reloader;
+mod resolve;
 mod sources;
 mod stamps;
 mod templates;
@@ -38,12 +38,13 @@ mod tree;
 mod unknown;
 mod value;
 
-pub(crate) use build::{MachineFacts, Settings, Tunables, build, host_name, listener_lifetimes};
+use cmdline::config_file::{LISTED_MAX, block, entry, error_list, text};
+
 pub(crate) use changes::{ChangeEffect, ReloadTrigger, SettingChange, compare};
-use cli::config_file::{LISTED_MAX, block, entry, error_list, text};
 pub(crate) use definitions::all as definitions;
 pub(crate) use image::ImageSources;
 pub(crate) use model::text::shortened;
+pub(crate) use resolve::{MachineFacts, Settings, Tunables, build, host_name, listener_lifetimes};
 pub(crate) use sources::{flags, load, load_with, services};
 pub(crate) use stamps::{FileStamps, certificates};
 pub(crate) use templates::{

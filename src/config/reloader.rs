@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use cli::console::flags::ParsedArgs;
-use cli::console::input;
+use cmdline::flags::ParsedArgs;
+use cmdline::input;
 use model::NodeId;
 use rt::Clock;
 use tokio::time::Instant;

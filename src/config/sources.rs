@@ -13,7 +13,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use serde_json::{Value, json};
 
 use self::FlagType::{Bool, Int, List, Pair, Text};
@@ -538,7 +538,7 @@ fn merge_text(
 
 #[cfg(test)]
 mod tests {
-    use cli::console::flags;
+    use cmdline::flags;
 
     use super::*;
     use crate::config::keys;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cli::console::flags::ParsedArgs;
+use cmdline::flags::ParsedArgs;
 use rt::os::FileStamp;
 
 use super::image::ImageSources;
@@ -88,7 +88,7 @@ pub(crate) fn certificates(tree: &SettingsTree) -> Vec<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use cli::console::flags;
+    use cmdline::flags;
     use serde_json::json;
 
     use super::*;

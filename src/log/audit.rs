@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use agent::problems::process as problems;
-use cli::escape;
+use cmdline::escape;
 use rt::Clock;
 use server::AuditSink;
 use tracing::Level;

@@ -16,6 +16,7 @@ mod syslog;
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
+use cmdline::escape;
 use rt::Clock;
 use serde_json::{Map, Value};
 use server::AuditSink;
@@ -35,7 +36,6 @@ pub(crate) use self::monitor::LogMonitor;
 pub(crate) use self::outputs::OutputSettings;
 use self::outputs::{LogOutputs, LogWriter};
 pub(crate) use self::syslog::SyslogFacility;
-use cli::escape;
 
 /// Our own crates that log. Their events are logged in more detail than those of libraries.
 /// `tests/tidy` compares this list with the manifests.

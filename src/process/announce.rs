@@ -2,9 +2,8 @@
 
 use adapter::EnabledAdapter;
 use agent::config::{Config, HttpListen};
+use cmdline::out;
 use model::{CONSUL_VERSION, MUSTER_VERSION};
-
-use crate::commands::agent::banner;
 
 /// Prints the agent's name and addresses, and in `-dev` mode also examples of requests.
 pub(super) fn announce(config: &Config, adapters: &[EnabledAdapter]) {
@@ -62,4 +61,17 @@ pub(super) fn announce(config: &Config, adapters: &[EnabledAdapter]) {
         }
     }
     banner(&lines, &hints);
+}
+
+/// Prints the addresses of a started agent, and commands to try.
+fn banner(lines: &[(String, String)], hints: &[String]) {
+    let mut text = vec!["==> Muster agent running!".to_owned()];
+    let width = lines.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+    text.extend(lines.iter().map(|(name, value)| format!("    {name:>width$}: {value}")));
+    if !hints.is_empty() {
+        text.extend(["", "==> Try:"].map(str::to_owned));
+        text.extend(hints.iter().map(|hint| format!("    {hint}")));
+    }
+    text.extend(["", "==> Log data will now stream in as it occurs:", ""].map(str::to_owned));
+    out::notice(text);
 }

@@ -31,7 +31,7 @@ use self::signals::{AgentSignal, AgentSignals};
 use crate::config::reloader::Reloader;
 use crate::config::{ReloadTrigger, Settings, listener_lifetimes};
 use crate::log::{LogHandle, LogMonitor};
-use crate::watch::runner::Watches;
+use crate::watch::Watches;
 
 /// Capacity of the queue of control requests. Each queued request belongs to an HTTP request that
 /// waits for the result.

@@ -45,11 +45,18 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["openraft", "foca"],
     ),
     ("manual", &[], &["tokio"]),
-    ("cli", &["archives", "formats", "model", "rt", "tls"], &["openraft", "foca"]),
+    ("cmdline", &["formats", "model", "rt"], &["openraft", "foca"]),
+    ("client", &["cmdline", "model", "rt", "tls"], &["openraft", "foca"]),
+    (
+        "cli",
+        &["archives", "client", "cmdline", "formats", "model", "rt", "tls"],
+        &["openraft", "foca"],
+    ),
     (
         "sync",
         &[
-            "cli",
+            "client",
+            "cmdline",
             "etcd",
             "eureka",
             "formats",
@@ -75,6 +82,8 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &[
             "node",
             "cli",
+            "client",
+            "cmdline",
             "manual",
             "sync",
             "model",

@@ -31,7 +31,7 @@ use std::process::Command;
 use regex::Regex;
 
 /// The folders at the top level that contain Rust code.
-const CODE_FOLDERS: [&str; 5] = ["src", "agent", "server", "lib", "tests"];
+const CODE_FOLDERS: [&str; 6] = ["src", "cli", "agent", "server", "lib", "tests"];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -79,7 +79,7 @@ fn walk(dir: &Path, found: &mut Vec<PathBuf>) {
 }
 
 #[test]
-fn the_top_level_has_eight_folders() {
+fn the_top_level_has_nine_folders() {
     let found: BTreeSet<String> = fs::read_dir(root())
         .expect("a folder")
         .map(|entry| entry.expect("an entry"))
@@ -93,7 +93,8 @@ fn the_top_level_has_eight_folders() {
 
 #[test]
 fn folders_named_in_the_architecture_exist() {
-    let crates = ["src", "agent", "agent/cluster", "server"].map(|it| format!("{it}/README.md"));
+    let crates =
+        ["src", "cli", "agent", "agent/cluster", "server"].map(|it| format!("{it}/README.md"));
     let pages = crates.iter().map(String::as_str).chain(["docs/ARCHITECTURE.md"]);
     let text: String = pages.map(|page| read(&root().join(page))).collect();
 

@@ -7,10 +7,10 @@ use super::{read, root, sources};
 /// Files and folders that retry without a report of their own, each with the reason.
 const EXEMPT: [(&str, &str); 19] = [
     ("tests", "not part of the program"),
-    ("src/cli", "a command prints its errors"),
+    ("cli/src", "a command prints its errors"),
     ("src/commands", "a command prints its errors"),
-    ("src/sync", "a process without an agent; `doctor` reads its check"),
-    ("agent/proxy", "a process without an agent, which reports only in its log"),
+    ("cli/sync", "a process without an agent; `doctor` reads its check"),
+    ("cli/proxy", "a process without an agent, which reports only in its log"),
     ("lib/net/src/client", "the caller of the request gets the error"),
     ("lib/net/src/retry_pause.rs", "the caller of the request gets the error"),
     ("server/src/endpoint", "the caller of the request gets the error"),

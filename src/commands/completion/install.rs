@@ -4,8 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use cli::CommandResult;
-use cli::console::{input, out};
+use cmdline::{CommandResult, input, out};
 use rt::os::HOME_VARIABLE;
 
 /// Files that bash reads at its start. Only the first one that exists is changed.

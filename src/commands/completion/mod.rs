@@ -7,9 +7,8 @@
 
 mod install;
 
-use cli::console::flags::{Kind, ParsedArgs};
-use cli::console::out;
-use cli::{Command, CommandResult};
+use cmdline::flags::{Kind, ParsedArgs};
+use cmdline::{Command, CommandResult, out};
 
 use crate::commands::{first_line, flag_groups};
 

@@ -3,9 +3,8 @@
 #[cfg(test)]
 mod reference;
 
-use cli::console::flags::{self, ParsedArgs};
-use cli::console::out;
-use cli::{Command, CommandResult, Failure};
+use cmdline::flags::{self, ParsedArgs};
+use cmdline::{Command, CommandResult, Failure, out};
 
 use crate::commands::{commands, first_line, flag_groups, in_group, unknown};
 

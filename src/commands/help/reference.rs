@@ -4,8 +4,8 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use cli::console::flags::Flag;
-use cli::{Command, client};
+use cmdline::Command;
+use cmdline::flags::Flag;
 
 use super::{by_topic, synopsis};
 use crate::commands::commands;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cli::console::flags::{ParsedArgs, invalid};
+use cmdline::flags::{ParsedArgs, invalid};
 use model::text::network::HostPort;
 use reqwest::Url;
 use serde_json::{Value, json};

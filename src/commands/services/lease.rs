@@ -4,11 +4,10 @@
 use std::time::Duration;
 
 use agent::definition::ServiceDefinition;
-use cli::CommandResult;
-use cli::client::{BlockingClient, parse};
-use cli::console::flags::ParsedArgs;
-use cli::console::out;
-use cli::console::signals::Signals;
+use client::{BlockingClient, parse};
+use cmdline::flags::ParsedArgs;
+use cmdline::signals::Signals;
+use cmdline::{CommandResult, out};
 use model::api::catalog;
 use model::api::json::Json;
 use model::text::duration::GoDuration;
@@ -190,7 +189,7 @@ async fn revoke(agent: &BlockingClient, lease: &Lease) -> CommandResult {
 #[cfg(test)]
 mod tests {
     use agent::definition::file_service;
-    use cli::console::flags::{self, Flag, Kind, flag};
+    use cmdline::flags::{self, Flag, Kind, flag};
     use serde_json::{Value, json};
 
     use super::*;

@@ -7,11 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use agent::definition::{self, DefinitionRemark, ServiceDefinition};
-use cli::client::identity::TargetAgent;
-use cli::client::{self, BlockingClient};
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
-use cli::console::{input, out};
-use cli::{Command, CommandResult};
+use client::BlockingClient;
+use client::identity::TargetAgent;
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::{Command, CommandResult, input, out};
 use model::text::network::HostPort;
 use serde_json::{Map, Value, json};
 
@@ -344,8 +343,7 @@ mod tests {
     fn flags_describe_a_service_as_a_file_does() {
         let args =
             ["-name=web", "-port=80", "-tag=a", "-meta=k=v", "-tagged-address=lan=10.0.0.1:1"];
-        let given =
-            cli::console::flags::parse(&[REGISTER], &args.map(str::to_owned)).expect("flags");
+        let given = cmdline::flags::parse(&[REGISTER], &args.map(str::to_owned)).expect("flags");
         let service =
             definition::file_service(&from_flags(&given).expect("flags"), &mut Vec::new());
         let body = service.expect("valid").to_api_body();

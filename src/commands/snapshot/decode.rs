@@ -1,8 +1,7 @@
 //! `snapshot decode`: prints the rows of a snapshot as lines of JSON.
 
-use cli::CommandResult;
-use cli::console::flags::ParsedArgs;
-use cli::console::out;
+use cmdline::flags::ParsedArgs;
+use cmdline::{CommandResult, out};
 use model::api::json::Json;
 use model::api::{catalog, kv, namespace};
 use model::row::NameMap;

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cli::CommandResult;
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
-use cli::console::out;
 use cli::offline::version::pretty_json;
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::{CommandResult, out};
 use serde::Serialize;
 use server::raft::archive::{ArchiveSummary, RowCounter};
 

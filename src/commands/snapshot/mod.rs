@@ -9,12 +9,11 @@ use std::fs::File;
 use std::io::{self, BufRead as _, Read, Write};
 use std::path::{Path, PathBuf};
 
-use cli::client::BlockingClient;
-use cli::client::identity::AgentIdentity;
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
-use cli::console::progress::Progress;
-use cli::console::{input, out};
-use cli::{Command, CommandResult, Failure};
+use client::BlockingClient;
+use client::identity::AgentIdentity;
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::progress::Progress;
+use cmdline::{Command, CommandResult, Failure, input, out};
 use rt::os;
 use server::raft::archive::{self, ArchiveError, ArchiveMeta, BlockConsumer, ChecksumsOnly};
 
@@ -47,7 +46,7 @@ pub(super) const COMMANDS: [Command; 5] = [
         summary: "Lists the scheduled snapshots of all servers, newest first.
 snapshot restore takes their names.",
         arguments: "",
-        flags: || vec![cli::FORMAT],
+        flags: || vec![cmdline::FORMAT],
         client: true,
         run: restore::list,
     },

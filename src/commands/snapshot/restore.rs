@@ -4,13 +4,12 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use cli::client::identity::AgentIdentity;
-use cli::client::{self, ApiResponse, BlockingClient};
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
-use cli::console::progress::Progress;
-use cli::console::{input, out};
 use cli::undo::{self, Overview, Report};
-use cli::{CommandResult, FORMAT, Failure};
+use client::identity::AgentIdentity;
+use client::{ApiResponse, BlockingClient};
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::progress::Progress;
+use cmdline::{CommandResult, FORMAT, Failure, input, out};
 use reqwest::Method;
 use rt::os;
 use serde::Deserialize;
@@ -47,9 +46,9 @@ struct ScheduledSnapshot {
 }
 
 pub(super) fn list(given: &ParsedArgs) -> CommandResult {
-    cli::no_arguments(given)?;
+    cmdline::no_arguments(given)?;
     let body = BlockingClient::new(given)?.ok(Method::GET, SCHEDULED, &[], None)?;
-    if cli::wants_json(given)? {
+    if cmdline::wants_json(given)? {
         out::value(&client::parse(&body)?);
         return Ok(());
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use agent::templates::VaultSession;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use cli::client::{self, ApiError, ApiResponse, ApiResult, BlockingClient};
+use client::{ApiError, ApiResponse, ApiResult, BlockingClient};
 use model::connect::LeafCertificate;
 use model::query::QueryOutcome;
 use model::row::{CheckV1, KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1};

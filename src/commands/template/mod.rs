@@ -3,10 +3,9 @@
 mod answers;
 mod render;
 
-use cli::client::identity::TargetAgent;
-use cli::console::flags::ParsedArgs;
-use cli::console::out;
-use cli::{Command, CommandResult, FORMAT, Failure, no_arguments, wants_json};
+use client::identity::TargetAgent;
+use cmdline::flags::ParsedArgs;
+use cmdline::{Command, CommandResult, FORMAT, Failure, no_arguments, out, wants_json};
 use serde_json::Value;
 
 pub(super) const COMMANDS: [Command; 2] = [

@@ -8,10 +8,9 @@ use agent::config::TemplateDefinition;
 use agent::templates::{
     self, CommandRun, FileInstallOptions, PASSES_MAX, RENDER_TIME_MAX, VaultSession,
 };
-use cli::client::{self, ApiResult, BlockingClient, Credential};
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag, parse};
-use cli::console::out;
-use cli::{Command, CommandResult};
+use client::{ApiResult, BlockingClient, Credential};
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag, parse};
+use cmdline::{Command, CommandResult, out};
 use model::catalog::protection::HealthyThreshold;
 use rt::{Clock, Tasks};
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use agent::config::{CommandEnvironment, ReloadCommand, TemplateWait};
 use agent::definition::{expected, whole_number};
-use cli::console::input;
+use cmdline::input;
 use model::row::SecretV1;
 use model::text::duration::GoDuration;
 use model::text::suggest::nearest_key;

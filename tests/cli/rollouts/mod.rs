@@ -1,4 +1,4 @@
-//! Tests `appconfig publish -rollout` and `-wait`. The tables in `src/cli/appconfig/rollout/` cover the
+//! Tests `appconfig publish -rollout` and `-wait`. The tables in `cli/src/appconfig/rollout/` cover the
 //! decisions. Each test waits 30 s for a complete list of subscribers, so it checks several things.
 
 mod machines;

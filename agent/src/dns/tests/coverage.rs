@@ -213,7 +213,7 @@ fn read(folder: &Path, text: &mut String) {
 fn every_test_in_the_list_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut text =
-        std::fs::read_to_string(root.join("../src/config/build/dns.rs")).expect("a file");
+        std::fs::read_to_string(root.join("../src/config/resolve/dns.rs")).expect("a file");
     read(&root.join("src/dns"), &mut text);
     read(&root.join("src/definition"), &mut text);
     for (test, rules) in COVERED {

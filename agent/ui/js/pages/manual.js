@@ -10,7 +10,7 @@ import { cached, h } from '../dom.js';
 import { say } from '../text/manual.js';
 import { say as common } from '../text/shell.js';
 
-/** A text, or a tag with its target and children; see `src/manual/src/node.rs`. @typedef {string | [string, string, unknown[]]} ManualNode */
+/** A text, or a tag with its target and children; see `cli/manual/src/node.rs`. @typedef {string | [string, string, unknown[]]} ManualNode */
 
 /** @typedef {{ Topic: string, Title: string, Excerpt: string }} ManualHit */
 

@@ -1,0 +1,103 @@
+//! `maint -list`: the drains of all nodes and instances.
+
+use std::collections::BTreeSet;
+
+use client::{ApiResponse, ApiResult, BlockingClient};
+use cmdline::{CommandResult, out};
+use model::catalog::maintenance::{drained_with, is_drain, request_ms};
+use model::row::CheckV1;
+use reqwest::Method;
+use serde::Serialize;
+use serde_json::json;
+
+use super::catalog::{self, ListedCheck};
+use crate::session::or_hyphen;
+
+/// A drained node or instance.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Drain {
+    namespace: String,
+    node: String,
+    /// Empty for a whole node.
+    #[serde(rename = "ServiceID")]
+    service_id: String,
+    service_name: String,
+    notes: String,
+    /// False while the node's agent has yet to confirm the drain.
+    confirmed: bool,
+    /// For a node that stands for an address: the drained node that has this address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) drained_with: Option<String>,
+}
+
+/// Returns the drains in all namespaces that the token sees. Warns once if some may be hidden.
+pub(super) fn all(agent: &BlockingClient) -> ApiResult<Vec<Drain>> {
+    let mut drains = Vec::new();
+    let mut drained_in_default = BTreeSet::new();
+    let mut most_hidden = None;
+    for namespace in catalog::namespaces(agent)? {
+        let mut query: Vec<(&str, &str)> = catalog::current_query(agent);
+        query.extend(namespace.as_deref().map(|name| ("ns", name)));
+        let response = agent.call(Method::GET, "/v1/health/state/critical", &query, None)?;
+        let response = response.accepted()?;
+        let critical: Vec<ListedCheck> = response.json()?;
+        most_hidden = most_hidden.filter(ApiResponse::is_filtered).or(Some(response));
+
+        let namespace = namespace.unwrap_or_else(|| agent.run(agent.shown_namespace()));
+
+        for check in critical.into_iter().map(CheckV1::from).filter(is_drain) {
+            // Other namespaces have copies of an agent's node.
+            if check.service_id.is_empty() && drained_with(&check).is_none() {
+                let drain = (check.node.clone(), check.kind.clone(), check.notes.clone());
+                if namespace == model::DEFAULT_NAMESPACE {
+                    drained_in_default.insert(drain);
+                } else if drained_in_default.contains(&drain) {
+                    continue;
+                }
+            }
+            drains.push(Drain::new(&namespace, &check));
+        }
+    }
+
+    if let Some(response) = most_hidden {
+        agent.warn_if_hidden(&[("node", ""), ("service", "")], &response);
+    }
+    Ok(drains)
+}
+
+pub(super) fn list(agent: &BlockingClient, json: bool) -> CommandResult {
+    let drains = all(agent)?;
+    if json {
+        out::value(&json!(drains));
+    } else if !drains.is_empty() {
+        let titles = ["Namespace", "Node", "Instance", "Service", "State", "Reason"];
+        out::print_table(&titles, drains.into_iter().map(Drain::into_row).collect());
+    }
+    Ok(())
+}
+
+impl Drain {
+    fn new(namespace: &str, check: &CheckV1) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            node: check.node.to_string(),
+            service_id: check.service_id.to_string(),
+            service_name: check.service_name.to_string(),
+            notes: check.notes.to_string(),
+            confirmed: request_ms(check).is_none(),
+            drained_with: drained_with(check).map(str::to_owned),
+        }
+    }
+
+    fn into_row(self) -> Vec<String> {
+        let state = match self.drained_with {
+            Some(node) => format!("with {node}"),
+            None if self.confirmed => "drained".to_owned(),
+            None => "unconfirmed".to_owned(),
+        };
+        let cells =
+            [self.namespace, self.node, self.service_id, self.service_name, state, self.notes];
+        cells.map(or_hyphen).into()
+    }
+}

@@ -1,0 +1,336 @@
+//! Begins and ends the maintenance of any node or instance, through the catalog.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use client::{ApiResult, BlockingClient};
+use cmdline::{CommandResult, Failure, out};
+use model::catalog::maintenance::{check_id, drained_with};
+use model::catalog::protection::is_maintenance_check;
+use model::instance::names::node_name;
+use model::row::{CheckV1, ClientKindV1, InstanceStatusV1, Status};
+use model::text::duration::quote;
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::catalog::{self, ListedCheck};
+use super::confirmation::{self, DrainTarget, RequestState, TargetChecks};
+use super::drains;
+
+/// Exit code if a change holds in the catalog, but an agent has not confirmed it.
+const UNCONFIRMED: u8 = 2;
+
+/// What the command shall do.
+pub(super) struct MaintenanceChange<'a> {
+    pub(super) enable: bool,
+    pub(super) reason: &'a str,
+}
+
+/// Chooses among the instances of a service.
+pub(super) struct InstanceChoice<'a> {
+    pub(super) node: Option<&'a str>,
+    pub(super) id: Option<&'a str>,
+}
+
+/// An instance as `/v1/catalog/instances` returns it.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ListedInstance {
+    node: String,
+    #[serde(rename = "ServiceID")]
+    service_id: String,
+    protocol: String,
+    #[serde(default)]
+    r#override: Value,
+}
+
+/// An instance as `/v1/health/service` returns it.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct InstanceHealth {
+    service: Value,
+    node: Value,
+    checks: Vec<ListedCheck>,
+}
+
+impl MaintenanceChange<'_> {
+    pub(super) fn of_node(&self, agent: &BlockingClient, name: &str) -> CommandResult {
+        let Some(found) = find_node(agent, name, None)? else {
+            return self.of_missing_node(agent, name);
+        };
+        let target = DrainTarget { node: text(&found["Node"]["Node"]), service_id: String::new() };
+        let read = || {
+            let checks = catalog::checks_of_node(agent, name, None)?;
+            Ok(TargetChecks::from([(target.clone(), checks)]))
+        };
+
+        let has_agent = target.has_agent(&catalog::checks_of_node(agent, name, None)?);
+        self.write_check(agent, &target, has_agent)?;
+
+        let awaited = Vec::from_iter(has_agent.then(|| target.clone()));
+        let states = confirmation::wait(agent, awaited, self.enable, read);
+        let result = self.report(std::slice::from_ref(&target), &states);
+        if self.enable && !matches!(result, Err(Failure::Code(1))) {
+            let address = text(&found["Node"]["Address"]);
+            match drained_instances(agent, &target.node, &address) {
+                Ok(instances) => out::lines(instances),
+                Err(error) => out::error(format!("Cannot list its instances: {error}")),
+            }
+        }
+        result
+    }
+
+    /// A node that has left for a reboot still keeps the instances at its address out.
+    fn of_missing_node(&self, agent: &BlockingClient, name: &str) -> CommandResult {
+        let drains = if self.enable { Vec::new() } else { drains::all(agent)? };
+        let mut nodes = drains.into_iter().filter_map(|drain| drain.drained_with);
+        let node =
+            nodes.find(|node| node.eq_ignore_ascii_case(name)).ok_or_else(|| no_node(name))?;
+
+        let target = DrainTarget { node, service_id: String::new() };
+        self.write_check(agent, &target, false)?;
+        self.report(&[target], &BTreeMap::new())
+    }
+
+    pub(super) fn of_instance(
+        &self,
+        agent: &BlockingClient,
+        node: &str,
+        id: &str,
+    ) -> CommandResult {
+        let found = find_node(agent, node, None)?.ok_or_else(|| no_node(node))?;
+        let mut services = found["Services"].as_object().into_iter().flatten();
+        let Some((_, service)) = services.find(|(other, _)| other.eq_ignore_ascii_case(id)) else {
+            let instance = format!("instance with the id {} on {}", quote(id), quote(node));
+            return Err(format!("the token sees no {instance}; -service-name takes a name").into());
+        };
+
+        let choice = InstanceChoice { node: Some(node), id: Some(id) };
+        self.of_service(agent, &text(&service["Service"]), &choice)
+    }
+
+    pub(super) fn of_service(
+        &self,
+        agent: &BlockingClient,
+        name: &str,
+        choice: &InstanceChoice<'_>,
+    ) -> CommandResult {
+        let instances = choice.instances(agent, name)?;
+        let read = || checks_of_instances(agent, name);
+        let checks = read()?;
+
+        let mut changed = Vec::new();
+        let mut awaited = Vec::new();
+        let mut has_failed = false;
+        for instance in instances {
+            let target = DrainTarget {
+                node: instance.node.clone(),
+                service_id: instance.service_id.clone(),
+            };
+            let has_agent = checks.get(&target).is_some_and(|checks| target.has_agent(checks));
+            if self.enable && instance.protocol == ClientKindV1::ZooKeeper.name() {
+                let reason = "the clients of ZooKeeper would still call it";
+                out::error(format!("Not changed: {}: {reason}", target.described()));
+                has_failed = true;
+                continue;
+            }
+            if let Err(error) = self.write_instance(agent, &instance, &target, has_agent) {
+                out::error(format!("Not changed: {}: {error}", target.described()));
+                has_failed = true;
+                if error.is_outage() {
+                    out::error("The remaining instances were not tried.");
+                    break;
+                }
+                continue;
+            }
+            awaited.extend(has_agent.then(|| target.clone()));
+            changed.push(target);
+        }
+
+        let states = confirmation::wait(agent, awaited, self.enable, read);
+        let result = self.report(&changed, &states);
+        if !self.enable {
+            mention_other_causes(&changed, &read().unwrap_or_default());
+        }
+        if has_failed { Err(Failure::Code(1)) } else { result }
+    }
+
+    fn write_instance(
+        &self,
+        agent: &BlockingClient,
+        instance: &ListedInstance,
+        target: &DrainTarget,
+        has_agent: bool,
+    ) -> ApiResult<()> {
+        if instance.protocol == "consul" {
+            return self.write_check(agent, target, has_agent);
+        }
+
+        // The check holds the reason. The override outlasts a restart of a client of Nacos, and
+        // removing it also removes the check.
+        let taken_out = if self.enable {
+            self.write_check(agent, target, false)?;
+            Some(true)
+        } else {
+            (instance.r#override["Status"] == InstanceStatusV1::Up.name()).then_some(false)
+        };
+        let body =
+            json!({"Node": target.node, "ServiceID": target.service_id, "TakenOut": taken_out});
+        put(agent, "/v1/catalog/override", &body)
+    }
+
+    /// Writes the maintenance check. An agent takes it as a request, and removes it if it is passing.
+    fn write_check(
+        &self,
+        agent: &BlockingClient,
+        target: &DrainTarget,
+        has_agent: bool,
+    ) -> ApiResult<()> {
+        let DrainTarget { node, service_id } = target;
+        let id = check_id(service_id);
+        if !self.enable && !has_agent {
+            return put(agent, "/v1/catalog/deregister", &json!({"Node": node, "CheckID": id}));
+        }
+
+        let status = if self.enable { Status::Critical } else { Status::Passing };
+        let check = json!({"CheckID": id, "Name": format!("{} Maintenance Mode", kind_of(target)),
+            "ServiceID": service_id, "Status": status.as_str(), "Notes": self.reason});
+        let body = json!({"Node": node, "SkipNodeUpdate": true, "Check": check});
+        put(agent, "/v1/catalog/register", &body)
+    }
+
+    /// Prints what has become of each target. `states` has those with an agent.
+    fn report(
+        &self,
+        targets: &[DrainTarget],
+        states: &BTreeMap<DrainTarget, RequestState>,
+    ) -> CommandResult {
+        let mode = if self.enable { "enabled" } else { "disabled" };
+        let mut codes = BTreeSet::new();
+        for target in targets {
+            let state = states.get(target).copied().unwrap_or(RequestState::Confirmed);
+            let name = target.described();
+            if !matches!(state, RequestState::Overruled | RequestState::Gone) {
+                out::line(format!("{} maintenance is now {mode} for {name}", kind_of(target)));
+            }
+
+            let (code, remark) = match state {
+                RequestState::Confirmed => continue,
+                RequestState::Pending => (
+                    Some(UNCONFIRMED),
+                    "its agent has not confirmed this; if it leaves now, the change is lost",
+                ),
+                RequestState::AgentDown => (
+                    Some(UNCONFIRMED),
+                    "its agent is down, and has not confirmed this; it follows when it returns",
+                ),
+                RequestState::Unannounced => (
+                    None,
+                    "its agent has not confirmed this, which takes minutes until the leader is upgraded",
+                ),
+                RequestState::Overruled => (Some(1), "a later command has replaced this one"),
+                RequestState::Gone => (Some(1), "it has left before its agent confirmed this"),
+            };
+            out::error(format!("{name}: {remark}"));
+            codes.extend(code);
+        }
+        codes.first().map_or(Ok(()), |code| Err(Failure::Code(*code)))
+    }
+}
+
+impl InstanceChoice<'_> {
+    /// Returns the chosen instances of a service. Fails if there is none.
+    fn instances(
+        &self,
+        agent: &BlockingClient,
+        service: &str,
+    ) -> Result<Vec<ListedInstance>, Failure> {
+        let mut query: Vec<(&str, &str)> = catalog::current_query(agent);
+        query.extend(self.node.map(|node| ("node", node)));
+        query.extend(self.id.map(|id| ("id", id)));
+        let path = client::path("/v1/catalog/instances", service);
+        let response = agent.call(Method::GET, &path, &query, None)?;
+
+        if response.is_filtered() && self.id.is_none() {
+            out::error("The token may not read all instances, and the others stay as they are.");
+        }
+        let instances: Vec<ListedInstance> = response.json()?;
+        if instances.is_empty() {
+            return Err(format!("the token sees no such instance of {}", quote(service)).into());
+        }
+        Ok(instances)
+    }
+}
+
+/// Returns a node with its services. The catalog also finds nodes by a prefix of their id, which is not meant.
+fn find_node(
+    agent: &BlockingClient,
+    name: &str,
+    namespace: Option<&str>,
+) -> ApiResult<Option<Value>> {
+    let found: Value = catalog::read(agent, &client::path("/v1/catalog/node", name), namespace)?;
+    Ok(text(&found["Node"]["Node"]).eq_ignore_ascii_case(name).then_some(found))
+}
+
+fn checks_of_instances(agent: &BlockingClient, service: &str) -> ApiResult<TargetChecks> {
+    let path = client::path("/v1/health/service", service);
+    let instances: Vec<InstanceHealth> = catalog::read(agent, &path, None)?;
+    let entry = |InstanceHealth { service, node, checks }| {
+        let target = DrainTarget { node: text(&node["Node"]), service_id: text(&service["ID"]) };
+        (target, checks.into_iter().map(CheckV1::from).collect())
+    };
+    Ok(instances.into_iter().map(entry).collect())
+}
+
+/// Returns a line for each instance that the drain of a node takes out, in all namespaces.
+fn drained_instances(agent: &BlockingClient, node: &str, address: &str) -> ApiResult<Vec<String>> {
+    let address_node = node_name(address);
+    let mut lines = Vec::new();
+    for namespace in catalog::namespaces(agent)? {
+        let namespace = namespace.as_deref();
+        let checks = catalog::checks_of_node(agent, &address_node, namespace)?;
+        let is_included = checks.iter().any(|check| drained_with(check) == Some(node));
+
+        let elsewhere = namespace.filter(|name| *name != model::DEFAULT_NAMESPACE);
+        let place = elsewhere.map(|name| format!(" in the namespace {name}")).unwrap_or_default();
+        for name in std::iter::once(node).chain(is_included.then_some(&*address_node)) {
+            let found = find_node(agent, name, namespace)?.unwrap_or_default();
+            // A team can have a node of its own with this name.
+            let services =
+                found["Services"].as_object().filter(|_| found["Node"]["Address"] == address);
+            let ids = services.into_iter().flat_map(|services| services.keys());
+            lines.extend(ids.map(|id| format!("  {id} on {name}{place}")));
+        }
+    }
+    Ok(lines)
+}
+
+/// Names the instances that are still taken out, although their own drain has ended.
+fn mention_other_causes(targets: &[DrainTarget], checks: &TargetChecks) {
+    for target in targets {
+        let mut checks = checks.get(target).into_iter().flatten();
+        let cause = checks.find(|it| is_maintenance_check(&it.id) && it.status != Status::Passing);
+        let cause = match cause {
+            Some(check) if check.service_id.is_empty() => "Its node is drained",
+            Some(check) => &check.notes,
+            None => continue,
+        };
+        out::error(format!("{} stays out of use: {cause}", target.described()));
+    }
+}
+
+fn put(agent: &BlockingClient, path: &str, body: &Value) -> ApiResult<()> {
+    agent.put(path, &[], Some(body.to_string().into_bytes())).map(drop)
+}
+
+fn kind_of(target: &DrainTarget) -> &'static str {
+    if target.service_id.is_empty() { "Node" } else { "Service" }
+}
+
+fn no_node(name: &str) -> String {
+    format!("the token sees no node {}; see `muster catalog nodes`", quote(name))
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}

@@ -1,0 +1,154 @@
+//! `init -finish`: creates the policies and the tokens of the agents in the running cluster. Objects
+//! that exist are not replaced, so the command can be repeated.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use client::{ApiClient, BlockingClient, Credential};
+use cmdline::{CommandResult, flags, out};
+use reqwest::{Method, StatusCode};
+use rt::Clock;
+use serde_json::Value;
+
+use super::acl_setup::AclSetup;
+use super::config::CA_FILE;
+use super::directory::ClusterDirectory;
+use super::folders::MANAGEMENT_FILE;
+use crate::doctor;
+
+/// Default of `-wait`.
+pub(super) const WAIT: Duration = Duration::from_secs(60);
+/// Time limit for one request. It is longer than a request waits for a leader by default.
+const REQUEST_MAX: Duration = Duration::from_secs(15);
+/// Pause after all servers have failed.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Tries all servers in turn, until one has created all objects or `wait` has passed.
+pub(super) fn run(directory: &ClusterDirectory<'_>, wait: Duration) -> CommandResult {
+    let setup = directory.acl_setup()?;
+    let agents = setup.servers.iter().map(|server| client_for(*server, directory));
+    let agents = agents.collect::<Result<Vec<BlockingClient>, String>>()?;
+    let clock = Clock::system();
+    let start = clock.now();
+    let mut is_first_round = true;
+    loop {
+        let mut errors = Vec::new();
+        for agent in &agents {
+            match create_all(agent, &setup) {
+                Ok(()) => {
+                    agents.iter().for_each(doctor::retry_refused_writes);
+                    out::line("All tokens of the agents exist.");
+                    return Ok(());
+                }
+                Err(error) => errors.push(error),
+            }
+        }
+        errors.dedup();
+        let errors = errors.join("; ");
+        if clock.now().duration_since(start) >= wait {
+            return Err(format!(
+                "cannot create the tokens; start all servers and repeat this command: {errors}"
+            )
+            .into());
+        }
+        if std::mem::take(&mut is_first_round) {
+            out::error(format!("Waiting for the servers: {errors}"));
+        }
+        std::thread::sleep(PAUSE);
+    }
+}
+
+/// Returns a client that uses HTTPS and the management token.
+pub(super) fn client_for(
+    server: SocketAddr,
+    directory: &ClusterDirectory<'_>,
+) -> Result<BlockingClient, String> {
+    let args = [
+        format!("-http-addr=https://{server}"),
+        format!("-ca-file={}", directory.in_admin(CA_FILE).display()),
+        format!("-token-file={}", directory.in_admin(MANAGEMENT_FILE).display()),
+    ];
+    BlockingClient::new(&flags::parse(&[client::FLAGS], &args)?)
+}
+
+fn create_all(agent: &BlockingClient, setup: &AclSetup) -> Result<(), String> {
+    let text = |object: &Value, field: &str| object[field].as_str().unwrap_or_default().to_owned();
+    for policy in &setup.policies {
+        let name = text(policy, "Name");
+        let path = client::path("/v1/acl/policy/name", &name);
+        if create(agent, "/v1/acl/policy", &path, policy)? {
+            out::line(format!("Created the policy \"{name}\""));
+        } else if protect_new_servers(agent, &path, &text(policy, "Rules"))? {
+            out::line(format!("Added the new servers to the policy \"{name}\""));
+        }
+    }
+    for token in &setup.tokens {
+        let path = client::path("/v1/acl/token", &text(token, "AccessorID"));
+        if create(agent, "/v1/acl/token", &path, token)? {
+            out::line(format!("Created the token \"{}\"", text(token, "Description")));
+        }
+    }
+    for accessor in &setup.retired_tokens {
+        let path = client::path("/v1/acl/token", accessor);
+        if agent.call(Method::GET, &path, &[], None)?.status == StatusCode::OK {
+            agent.ok(Method::DELETE, &path, &[], None)?;
+            out::line(format!("Deleted the token {accessor} of a removed server"));
+        }
+    }
+    setup.old_secrets.revoked.iter().try_for_each(|secret| delete_by_secret(agent, secret))
+}
+
+/// Deletes the token with this secret, if it exists.
+fn delete_by_secret(agent: &BlockingClient, secret: &str) -> Result<(), String> {
+    let mut holder = ApiClient::clone(agent);
+    holder.replace_token(Credential::fixed(secret));
+    let question = holder.request(Method::GET, "/v1/acl/token/self").query(&[("consistent", "")]);
+    let found = agent.run(question.within(REQUEST_MAX))?;
+    if found.status == StatusCode::FORBIDDEN {
+        return Ok(());
+    }
+
+    let token: Value = found.json()?;
+    let path = client::path("/v1/acl/token", token["AccessorID"].as_str().unwrap_or_default());
+    agent.ok(Method::DELETE, &path, &[], None)?;
+    out::line(format!("Deleted the old token {}", token["Description"]));
+    Ok(())
+}
+
+/// Adds the rules for single nodes that a policy lacks, and keeps what users have added. Returns whether
+/// any was missing.
+fn protect_new_servers(agent: &BlockingClient, path: &str, wanted: &str) -> Result<bool, String> {
+    let mut policy: Value = agent.get(path, &[])?;
+    let rules = policy["Rules"].as_str().unwrap_or_default();
+    let is_missing = |line: &&str| {
+        line.split_once(" {")
+            .is_some_and(|(node, _)| node.starts_with("node ") && !rules.contains(node))
+    };
+    let missing: Vec<&str> = wanted.lines().filter(is_missing).collect();
+    if missing.is_empty() {
+        return Ok(false);
+    }
+    policy["Rules"] = format!("{}\n{}\n", rules.trim_end(), missing.join("\n")).into();
+    let path = client::path("/v1/acl/policy", policy["ID"].as_str().unwrap_or_default());
+    agent.ok(Method::PUT, &path, &[], Some(policy.to_string().into_bytes()))?;
+    Ok(true)
+}
+
+/// Sends an object to `endpoint`, unless it can be read at `path`. Returns whether it was created.
+fn create(
+    agent: &BlockingClient,
+    endpoint: &str,
+    path: &str,
+    object: &Value,
+) -> Result<bool, String> {
+    let found = agent.run(agent.request(Method::GET, path).within(REQUEST_MAX))?;
+    match found.status {
+        StatusCode::OK => return Ok(false),
+        // As in Consul, a missing policy has the status 404, and a missing token 403.
+        StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => {}
+        _ => return Err(found.error().into()),
+    }
+    let body = Some(object.to_string().into_bytes());
+    let answer = agent.run(agent.request(Method::PUT, endpoint).body(body).within(REQUEST_MAX))?;
+    Ok(answer.accepted().map(|_| true)?)
+}

@@ -1,0 +1,66 @@
+//! `kv queue`: shows who holds a lock and who waits for it.
+
+use std::collections::BTreeMap;
+
+use client::{BlockingClient, parse};
+use cmdline::flags::ParsedArgs;
+use cmdline::{Command, CommandResult, FORMAT, out, wants_json};
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::super::session::{indented, only, or_hyphen};
+
+pub(crate) const COMMAND: Command = Command {
+    name: "kv queue",
+    summary: "Shows the session that holds the lock on a key, and those that wait for it.
+The key of muster lock is its prefix followed by /.lock.
+
+    muster kv queue deploy/web/.lock",
+    arguments: "<key>",
+    flags: || vec![FORMAT],
+    client: true,
+    run,
+};
+
+/// The sessions at a lock, as the agent lists them.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct LockQueue {
+    holder: Option<String>,
+    pub(crate) waiters: Vec<String>,
+}
+
+/// Returns the URL path of the queue of a key.
+pub(crate) fn path(key: &str) -> String {
+    client::path("/v1/lock/queue", key)
+}
+
+fn run(given: &ParsedArgs) -> CommandResult {
+    let (key, is_json) = (only(given, "key")?, wants_json(given)?);
+    let agent = BlockingClient::new(given)?;
+    let answer = agent.ok(Method::GET, &path(key.strip_prefix('/').unwrap_or(key)), &[], None)?;
+    if is_json {
+        return indented(&answer);
+    }
+    let queue: LockQueue = parse(&answer)?;
+    let sessions: Vec<Value> = agent.get("/v1/session/list", &[])?;
+    let sessions: BTreeMap<&str, &Value> =
+        sessions.iter().filter_map(|one| Some((one["ID"].as_str()?, one))).collect();
+    let holder = queue.holder.into_iter().map(|id| ("holder".to_owned(), id));
+    let waiters = queue.waiters.into_iter().zip(1_u32..).map(|(id, at)| (at.to_string(), id));
+    let mut rows = Vec::new();
+    for (place, id) in holder.chain(waiters) {
+        let [node, name] = ["Node", "Name"].map(|field| {
+            let text = sessions.get(id.as_str()).and_then(|session| session[field].as_str());
+            or_hyphen(text.unwrap_or_default().to_owned())
+        });
+        rows.push(vec![place, id, node, name]);
+    }
+    if rows.is_empty() && !key.ends_with("/.lock") {
+        let prefix = key.trim_end_matches('/');
+        out::error(format!("nobody holds this key; for muster lock, name {prefix}/.lock"));
+    }
+    out::print_table(&["Place", "Session", "Node", "Name"], rows);
+    Ok(())
+}

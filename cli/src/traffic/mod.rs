@@ -1,0 +1,252 @@
+//! `traffic list|read|write|delete|explain`: the traffic rules of services.
+
+mod preview;
+mod xds;
+
+use client::{BlockingClient, parse};
+use cmdline::config_file::ConfigBlock;
+use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::{Command, CommandResult, FORMAT, no_arguments, out, wants_json};
+use model::traffic::{document, polaris};
+use reqwest::Method;
+use serde_json::Value;
+
+use self::preview::RulesPreview;
+use super::acl::file_text;
+use super::session::{indented, only, or_hyphen};
+use crate::unmatched;
+
+const RULES: &str = "/v1/traffic/rules";
+
+static CAS: Flag = flag(
+    "modify-index",
+    Kind::Value,
+    "Do nothing unless the rules have this ModifyIndex; 0 stands for no rules.",
+);
+static DRY_RUN: Flag =
+    flag("dry-run", Kind::Bool, "Check the rules and print their shares, but write nothing.");
+static EXPLAIN: [Flag; 4] = [
+    flag("label", Kind::List, "Label of the caller, key=value."),
+    flag("tag", Kind::List, "Consider only the instances with this tag."),
+    flag("connect", Kind::Bool, "Explain the choice among the service's sidecar proxies."),
+    FORMAT,
+];
+
+pub(super) const COMMANDS: [Command; 5] = [
+    Command {
+        name: "traffic list",
+        summary: "Lists the services that have traffic rules.",
+        arguments: "",
+        flags: || vec![FORMAT],
+        client: true,
+        run: list,
+    },
+    Command {
+        name: "traffic read",
+        summary: "Prints the traffic rules of a service as JSON.",
+        arguments: "<service>",
+        flags: Vec::new,
+        client: true,
+        run: read,
+    },
+    Command {
+        name: "traffic write",
+        summary: "Creates or replaces the traffic rules of a service.
+The file has the rules as HCL or JSON. - stands for stdin. The command prints the share of each group
+to stderr, without regard to the caller's place and breakers, and warns of rules that match nothing.
+
+    Routes = [{ Name = \"canary\", To = [
+      { Meta = { version = \"1\" }, Weight = 95 },
+      { Meta = { version = \"2\" }, Weight = 5 },
+    ] }]
+    Nearby  = { Levels = [\"zone\", \"region\"] }
+    Limits  = [{ Name = \"all\", Rate = 100, Period = \"1s\" }]
+    Breaker = { Consecutive = 10, Pause = \"30s\" }",
+        arguments: "<service> <file>",
+        flags: || vec![CAS, DRY_RUN],
+        client: true,
+        run: write,
+    },
+    Command {
+        name: "traffic delete",
+        summary: "Deletes the traffic rules of a service.",
+        arguments: "<service>",
+        flags: || vec![CAS],
+        client: true,
+        run: delete,
+    },
+    Command {
+        name: "traffic explain",
+        summary: "Shows why each instance of a service does or does not get calls.
+The caller is on the agent's node, and has its metadata as labels.
+
+    muster traffic explain -label user=ann web",
+        arguments: "<service>",
+        flags: || EXPLAIN.to_vec(),
+        client: true,
+        run: explain,
+    },
+];
+
+fn list(given: &ParsedArgs) -> CommandResult {
+    no_arguments(given)?;
+    let json = wants_json(given)?;
+    let answer = BlockingClient::new(given)?.list(&[("service", "")], RULES, &[])?.body;
+    if json {
+        return indented(&answer);
+    }
+    let row = |rules: &Value| {
+        let names = |field: &str| joined(items(&rules[field]).iter().map(|it| text(&it["Name"])));
+        let levels = joined(items(&rules["Nearby"]["Levels"]).iter().map(text));
+        let breaker = if rules["Breaker"].is_null() { "no" } else { "yes" }.to_owned();
+        vec![text(&rules["Service"]), names("Routes"), levels, names("Limits"), breaker]
+    };
+    let all: Vec<Value> = parse(&answer)?;
+    let head = ["Service", "Routes", "Nearby", "Limits", "Breaker"];
+    out::print_table(&head, all.iter().map(row).collect());
+    Ok(())
+}
+
+fn read(given: &ParsedArgs) -> CommandResult {
+    let path = client::path(RULES, only(given, "service")?);
+    indented(&BlockingClient::new(given)?.ok(Method::GET, &path, &[], None)?)
+}
+
+fn write(given: &ParsedArgs) -> CommandResult {
+    let [service, file] = &given.rest[..] else {
+        return Err("expected two arguments: the name of a service, and a file or -".into());
+    };
+    let (block, warnings) =
+        ConfigBlock::of_file(if file == "-" { "stdin" } else { file }, &file_text(file)?)?;
+    out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
+    let rules = document::parse(service, block.value())
+        .map_err(|error| format!("{}: {error}", block.place_of(&error.field)))?;
+    let agent = BlockingClient::new(given)?;
+    let preview = if given.is("dry-run") {
+        let preview = RulesPreview::read(&agent, &rules)?;
+        out::line(format!("Traffic rules are valid, and were not written: {service}"));
+        out::lines(preview.shares());
+        Some(preview)
+    } else {
+        change(given, service, Some(block.value().to_string().into_bytes()))?;
+        out::line(format!("Traffic rules written: {service}"));
+        // The rules are written, so a failed read must not fail the command.
+        RulesPreview::read(&agent, &rules).ok().inspect(|preview| out::errors(preview.shares()))
+    };
+    let warnings = polaris::warnings(&rules);
+    if !warnings.is_empty() && uses_polaris(&agent, service) {
+        out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
+    }
+    let warnings = xds::warnings(&rules);
+    if !warnings.is_empty() && serves_xds(&agent) {
+        out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
+    }
+    if let Some(preview) = preview {
+        let placed = |(field, text): (String, String)| {
+            format!("{}: {field}: {text}", block.place_of(&field))
+        };
+        unmatched::warn(preview.warnings().into_iter().map(placed));
+        if !preview.has_instances() {
+            unmatched::services(&agent, &[service]);
+        }
+    }
+    Ok(())
+}
+
+/// Whether the token can see a sign of Polaris: its port at this agent, or one of its instances.
+fn uses_polaris(agent: &BlockingClient, service: &str) -> bool {
+    let get =
+        |path: &str, query: &[(&str, &str)]| agent.get::<Value>(path, query).unwrap_or_default();
+    let instances = || get(&client::path("/v1/catalog/instances", service), &[]);
+    items(&get("/v1/agent/self", &[])["DebugConfig"]["ProtocolAdapters"])
+        .contains(&"polaris".into())
+        || items(&instances()).iter().any(|instance| instance["Protocol"] == "polaris")
+        || !items(&get("/v1/client-leases", &[("protocol", "polaris"), ("limit", "1")])).is_empty()
+}
+
+/// Whether this agent has a port for xDS. Its clients leave no trace in the catalog.
+fn serves_xds(agent: &BlockingClient) -> bool {
+    matches!(crate::xds::agent_port(agent), Ok(Some(_)))
+}
+
+fn delete(given: &ParsedArgs) -> CommandResult {
+    let service = only(given, "service")?;
+    change(given, service, None)?;
+    out::line(format!("Traffic rules deleted: {service}"));
+    Ok(())
+}
+
+/// Stores a document, or deletes the rules if there is none.
+fn change(given: &ParsedArgs, service: &str, body: Option<Vec<u8>>) -> CommandResult {
+    let index = given.number("modify-index")?.map(|index| index.to_string());
+    let query = index.as_deref().map(|index| ("cas", index));
+    let method = if body.is_some() { Method::PUT } else { Method::DELETE };
+    let path = client::path(RULES, service);
+    match parse::<bool>(&BlockingClient::new(given)?.ok(method, &path, query.as_slice(), body)?)? {
+        true => Ok(()),
+        false => {
+            Err(format!("nothing was changed: the rules of {service} have another index").into())
+        }
+    }
+}
+
+/// Returns the values of `-label` in the form of the API.
+pub(crate) fn labels(given: &ParsedArgs) -> Result<Vec<String>, String> {
+    let label = |pair: &String| match pair.find(['=', ':']) {
+        Some(at) => Ok(format!("{}:{}", &pair[..at], &pair[at + 1..])),
+        None => Err(format!("-label {pair:?} must have the form key=value")),
+    };
+    given.list("label").iter().map(label).collect()
+}
+
+fn explain(given: &ParsedArgs) -> CommandResult {
+    let (service, json) = (only(given, "service")?, wants_json(given)?);
+    let labels = labels(given)?;
+    let mut query: Vec<(&str, &str)> = labels.iter().map(|it| ("label", it.as_str())).collect();
+    query.extend(given.list("tag").iter().map(|tag| ("tag", tag.as_str())));
+    query.extend(given.is("connect").then_some(("connect", "true")));
+    let path = client::path("/v1/traffic/explain", service);
+    let answer = BlockingClient::new(given)?.ok(Method::GET, &path, &query, None)?;
+    if json {
+        return indented(&answer);
+    }
+    let found: Value = parse(&answer)?;
+    if found["HasRules"] == true {
+        let labels = found["Labels"].as_object().into_iter().flatten();
+        let labels = joined(labels.map(|(key, value)| format!("{key}={}", text(value))));
+        out::line(format!("Labels: {labels}"));
+        out::line(format!("Route:  {}", or_hyphen(text(&found["Route"]))));
+        out::line(format!("Limits: {}", joined(items(&found["Limits"]).iter().map(text))));
+    } else {
+        out::line(format!("The service {service} has no traffic rules."));
+    }
+    out::line("");
+    let row = |it: &Value| {
+        let (share, why) = match it["Step"] == "included" {
+            true => (format!("{:.1}%", it["Share"].as_f64().unwrap_or(0.0) * 100.0), "Included"),
+            false => ("-".to_owned(), "Left out"),
+        };
+        let host = text(&it["Address"]);
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
+        let why = format!("{why}: {}", text(&it["Reason"]));
+        vec![text(&it["Node"]), text(&it["ID"]), format!("{host}:{}", it["Port"]), share, why]
+    };
+    let head = ["Node", "ID", "Address", "Share", "Reason"];
+    match items(&found["Instances"]) {
+        [] => out::line("There are no instances."),
+        all => out::print_table(&head, all.iter().map(row).collect()),
+    }
+    Ok(())
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+fn joined(texts: impl Iterator<Item = String>) -> String {
+    or_hyphen(texts.collect::<Vec<_>>().join(", "))
+}

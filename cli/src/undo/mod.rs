@@ -1,0 +1,218 @@
+//! `undo`: lists what can be taken back, takes it back, or erases it.
+
+mod report;
+
+use client::{ApiResponse, BlockingClient, parse};
+use cmdline::flags::{Kind, ParsedArgs, flag};
+use cmdline::{Command, CommandResult, FORMAT, input, out, wants_json};
+use model::DEFAULT_NAMESPACE;
+use reqwest::Method;
+use serde::Deserialize;
+
+use self::report::counted;
+pub use self::report::{DRY_RUN, Report, change};
+
+const PATH: &str = "/v1/undo";
+
+pub(super) const COMMAND: Command = Command {
+    name: "undo",
+    summary: "Takes back a deletion of keys or of a namespace, or the restore of a snapshot.
+Without an index, it lists what can be taken back. With one, it shows what will change, and asks on a
+terminal. Keys that were written since then stay, and so do those of locks.
+
+    muster undo
+    muster undo 48211",
+    arguments: "[<index>]",
+    flags: || {
+        let erase = flag("erase", Kind::Bool, "Erase all that is kept for undo, on all servers.");
+        vec![DRY_RUN, erase, FORMAT, input::YES]
+    },
+    client: true,
+    run,
+};
+
+/// What can be taken back, and what a restore would meet.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Overview {
+    enabled: bool,
+    events: Vec<Event>,
+    keys_since: Option<String>,
+    shorter_histories: Vec<ShorterHistory>,
+    files_since: Option<String>,
+    snapshots_since: Option<String>,
+    unreachable: Vec<String>,
+    /// Whether the cluster has data of its users.
+    pub has_data: bool,
+    /// Whether the leader could not save the undo file of a restore.
+    pub lacks_room: bool,
+    /// The ids of the servers.
+    pub servers: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Event {
+    index: u64,
+    time: String,
+    kind: String,
+    namespace: String,
+    prefix: String,
+    deleted_keys: u64,
+    written_keys: u64,
+    available: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ShorterHistory {
+    namespace: String,
+    since: String,
+}
+
+impl Overview {
+    /// Asks for the event with this index alone. Returns `None` if the agent or the servers know no undo.
+    pub fn of(agent: &BlockingClient, index: u64) -> Option<Self> {
+        agent.get(PATH, &[("of", &index.to_string())]).ok()
+    }
+}
+
+impl Event {
+    /// Describes the event as a sentence without its full stop.
+    fn summary(&self) -> String {
+        let deleted = counted(self.deleted_keys, "key");
+        match &*self.kind {
+            "restore" => format!("Replaced all data, with {deleted}"),
+            "namespace" => format!("Deleted the namespace {} with {deleted}", self.namespace),
+            _ if self.written_keys == 0 => format!("Deleted {deleted}"),
+            _ if self.deleted_keys == 0 => format!("Wrote {}", counted(self.written_keys, "key")),
+            _ => format!("Deleted {deleted}, and wrote {}", counted(self.written_keys, "key")),
+        }
+    }
+
+    /// Like [`Event::summary`], and says which keys.
+    fn description(&self) -> String {
+        let mut text = self.summary();
+        if !self.prefix.is_empty() {
+            text += &format!(" with the prefix {}", self.prefix);
+        }
+        if self.kind == "keys" && self.namespace != DEFAULT_NAMESPACE {
+            text += &format!(" in {}", self.namespace);
+        }
+        if !self.available {
+            text += " (no server has its undo file)";
+        }
+        text
+    }
+}
+
+/// Says on stderr how to take back the write with this response, if that is possible.
+pub fn hint(agent: &BlockingClient, response: &ApiResponse) {
+    if let Some(index) = response.header("x-muster-write-index").and_then(|it| it.parse().ok()) {
+        hint_at(agent, index);
+    }
+}
+
+fn hint_at(agent: &BlockingClient, index: u64) {
+    let events = Overview::of(agent, index).map(|overview| overview.events).unwrap_or_default();
+    if let Some(event) = events.iter().find(|event| event.available) {
+        let datacenter = agent.named_datacenter().map(|name| format!("-datacenter={name} "));
+        let datacenter = datacenter.unwrap_or_default();
+        out::error(format!(
+            "{}. To take this back: muster undo {datacenter}{index}",
+            event.summary()
+        ));
+    }
+}
+
+/// Warns of the servers whose files are missing in a list.
+pub fn warn_of_unreachable(servers: &[String]) {
+    if !servers.is_empty() {
+        let names = servers.join(", ");
+        out::error(format!("warning: these servers did not answer, and may have more: {names}"));
+    }
+}
+
+fn run(given: &ParsedArgs) -> CommandResult {
+    let agent = BlockingClient::new(given)?;
+
+    match (&given.rest[..], given.is("erase")) {
+        ([], false) => list(given, &agent),
+        ([], true) => erase(given, &agent),
+        ([index], false) => {
+            let index = index
+                .parse()
+                .map_err(|_| format!("{index} is not an index; muster undo lists them"))?;
+            take_back(given, &agent, index)
+        }
+        (_, true) => Err("-erase erases everything, so it takes no index".into()),
+        (_, false) => Err("name one index".into()),
+    }
+}
+
+fn list(given: &ParsedArgs, agent: &BlockingClient) -> CommandResult {
+    let body = agent.ok(Method::GET, PATH, &[], None)?;
+    if wants_json(given)? {
+        out::value(&parse(&body)?);
+        return Ok(());
+    }
+
+    let overview: Overview = parse(&body)?;
+    if !overview.enabled {
+        return Err(
+            "undo is off: the setting undo.enabled is false, or a server is older than 0.6.0"
+                .into(),
+        );
+    }
+    let rows = overview
+        .events
+        .iter()
+        .map(|it| vec![it.index.to_string(), it.time.clone(), it.description()]);
+    match overview.events.is_empty() {
+        true => out::line("There is no deletion or restore to take back."),
+        false => out::print_table(&["Index", "Time", "Change"], rows.collect()),
+    }
+
+    out::line("");
+    out::lines(out::table(&reach(&overview)));
+    warn_of_unreachable(&overview.unreachable);
+    Ok(())
+}
+
+/// Returns the rows that say how far back each kind reaches.
+fn reach(overview: &Overview) -> Vec<Vec<String>> {
+    let row = |what: String, time: &String| vec![what, format!("since {time}")];
+
+    let keys = overview.keys_since.iter().map(|time| row("Keys and small trees".into(), time));
+    let shorter = overview.shorter_histories.iter();
+    let shorter = shorter
+        .map(|it| row(format!("  but in {}, which is at the limit", it.namespace), &it.since));
+    let files = overview.files_since.iter();
+    let files = files.map(|time| row("Large trees, namespaces and restores".into(), time));
+    let snapshots =
+        overview.snapshots_since.iter().map(|time| row("Periodic snapshots".into(), time));
+    keys.chain(shorter).chain(files).chain(snapshots).collect()
+}
+
+fn take_back(given: &ParsedArgs, agent: &BlockingClient, index: u64) -> CommandResult {
+    let events = Overview::of(agent, index).map(|overview| overview.events).unwrap_or_default();
+    if let Some(event) = events.first().filter(|_| given.get("format") != Some("json")) {
+        out::line(format!("At {}: {}", event.time, event.description()));
+    }
+
+    change(given, agent, &format!("{PATH}/{index}"), &[], "Take this back?")
+}
+
+fn erase(given: &ParsedArgs, agent: &BlockingClient) -> CommandResult {
+    if given.is("dry-run") {
+        return Err("-erase has no dry run; muster undo lists what is kept".into());
+    }
+    let question = "Erase the history of all keys, all undo files and the default snapshots?";
+    if !given.is("yes") && input::user_declines(question) {
+        return Err("nothing was erased".into());
+    }
+
+    agent.ok(Method::DELETE, PATH, &[], None)?;
+    out::line("Erased all that was kept for undo. Each server deletes its files within seconds.");
+    Ok(())
+}
