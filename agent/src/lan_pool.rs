@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use gossip::{GossipConfig, PoolKind, TOMBSTONE_TIMEOUT, reconnect_tag};
 use model::Name;
-use model::problem_report::REPORTS_TAG;
 
 use crate::config::Config;
 
@@ -44,7 +43,6 @@ fn lan_tags(config: &Config, build: &str) -> BTreeMap<Name, Name> {
     set("vsn_min", "2");
     set("vsn_max", "3");
     set("build", build);
-    set(REPORTS_TAG.0, REPORTS_TAG.1);
     if config.use_peers {
         set(peers::TAG.0, peers::TAG.1);
     }

@@ -489,8 +489,8 @@ interface Finding {
   Code: string;
   Message: string;
   Advice: string;
-  /** A topic of the manual. Behind a load balancer, the answer can be from an agent of 0.5.0, which names none. */
-  Manual?: string;
+  /** A topic of the manual. */
+  Manual: string;
   Arguments: Record<string, string>;
 }
 

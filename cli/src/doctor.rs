@@ -58,8 +58,7 @@ pub(crate) struct Finding {
     pub(crate) code: String,
     pub(crate) message: String,
     pub(crate) advice: String,
-    /// A topic of the manual. Agents of 0.5.0 name none.
-    #[serde(default)]
+    /// A topic of the manual.
     manual: String,
     arguments: BTreeMap<String, String>,
 }

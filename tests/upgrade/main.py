@@ -21,13 +21,11 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import threading
 import time
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -557,34 +555,14 @@ def servers_first(cluster):
 
 
 def agents_first(cluster):
-    """Upgrades the agents, then the servers in another order. The last upgrade closes plain RPC."""
+    """Upgrades the agents, then the servers in another order."""
     agents_only(cluster)
     first, last, upgraded = cluster.servers
     with Load(cluster, cluster.clients):
         cluster.upgrade(upgraded)
         cluster.upgrade(first)
-        eventually("doctor names the old server", lambda: last.name in plain_members(upgraded))
-        assert accepts_plain_rpc(upgraded, last)
-
         cluster.upgrade(last)
-        eventually("plain RPC is refused", lambda: not any(accepts_plain_rpc(it, last) for it in cluster.servers))
-        eventually("doctor names no member", lambda: not plain_members(upgraded))
         cluster.check(cluster.servers)
-
-
-def plain_members(agent: Agent) -> str:
-    """Returns what the doctor says about members that cannot prove the gossip key."""
-    messages = (finding["Message"] for finding in get(agent.ip, "/v1/doctor/cluster")["Findings"])
-    return " ".join(message for message in messages if "cannot prove" in message)
-
-
-def accepts_plain_rpc(server: Agent, member: Agent) -> bool:
-    """Introduces itself as a member of the old release, without the gossip key."""
-    node_id = uuid.UUID(get(member.ip, "/v1/agent/self")["Config"]["NodeID"]).bytes
-    hello = b"\x08\x01" + node_id + b"\x00\x00\x03dc1\x0c\x00"
-    with socket.create_connection((server.ip, 8300), REQUEST_MAX) as connection:
-        connection.sendall(b"MSTR\x02\x02" + len(hello).to_bytes(2, "big") + hello)
-        return connection.recv(5)[2:] == b"\x08\x01\x00"
 
 
 def agents_only(cluster):

@@ -129,7 +129,7 @@ impl Node {
         let agent_facts =
             facts::source(&config, &gossip, rpc_tls, listener_lifetimes, clock.clone());
 
-        let peer_policy = peer_policy(&config, &gossip, &settings.rpc_tls, server_tasks);
+        let peer_policy = peer_policy(&config, &gossip, server_tasks);
         let boot_id = NodeId::from_random(rng.bytes16());
         let mut certificate_pool = None;
         let (backend, backend_control) = match server {
@@ -281,12 +281,7 @@ async fn start_wan(
 }
 
 /// Returns the rules for the peers of RPC, which follow those of gossip.
-fn peer_policy(
-    config: &Config,
-    gossip: &Arc<Gossip>,
-    tls: &RpcTlsSource,
-    tasks: &Tasks,
-) -> PeerPolicy {
+fn peer_policy(config: &Config, gossip: &Arc<Gossip>, tasks: &Tasks) -> PeerPolicy {
     let security = &config.gossip_security;
     let key = KeySettings {
         keys: gossip.rpc_keys(),
@@ -296,7 +291,7 @@ fn peer_policy(
 
     let role = if config.server { NodeRole::Server } else { NodeRole::Client };
     let members = Arc::clone(gossip) as Arc<dyn Membership>;
-    PeerPolicy::follow(&members, role, key, security.sources.clone(), tls, tasks)
+    PeerPolicy::follow(&members, role, key, security.sources.clone(), tasks)
 }
 
 /// Reads the tokens of the agent. Blocks the thread.

@@ -89,13 +89,10 @@ impl RemovedInstance {
     pub(crate) const SILENT_MS: u64 = 0;
     /// The time of [`RemovedInstance::unconfirmed`].
     pub(crate) const UNCONFIRMED_MS: u64 = 1;
-    /// The last time that stands for no removal. Agents of release 0.5.0 send it along with
-    /// [`RemovedInstance::unconfirmed`].
-    pub(crate) const AWAY_MS: u64 = 2;
 
     /// Whether a client has removed the instance. Otherwise, this only says how well it is heard.
     pub(crate) fn is_removal(&self) -> bool {
-        self.removed_ms > Self::AWAY_MS
+        self.removed_ms > Self::UNCONFIRMED_MS
     }
 
     /// Says of an offered instance that this agent expects no heartbeats just now, so that it may have

@@ -50,7 +50,6 @@ static KINDS: &[&ProblemKind] = &[
     &listener::OPEN_FILES,
     &net::HANDSHAKE,
     &net::OLD_MEMBERS,
-    &net::PLAIN_MEMBERS,
     &net::REPLACED_HISTORY,
     &rt::problems::ACCEPT,
 ];

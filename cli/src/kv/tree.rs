@@ -1,6 +1,6 @@
 //! Reads the keys below a prefix as they were at one moment, without holding them all in memory.
 //!
-//! It takes one request. Consul and earlier releases ignore its parameter `streamed`, and send the same list.
+//! It takes one request. Consul ignores its parameter `streamed`, and sends the same list.
 
 use std::io::{Seek as _, Write as _};
 

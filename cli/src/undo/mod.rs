@@ -159,10 +159,7 @@ fn list(given: &ParsedArgs, agent: &BlockingClient) -> CommandResult {
 
     let overview: Overview = parse(&body)?;
     if !overview.enabled {
-        return Err(
-            "undo is off: the setting undo.enabled is false, or a server is older than 0.6.0"
-                .into(),
-        );
+        return Err("undo is off: the setting undo.enabled is false".into());
     }
     let rows = overview
         .events

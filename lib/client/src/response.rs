@@ -8,15 +8,9 @@ use serde::de::DeserializeOwned;
 
 use super::{ApiError, ApiResult};
 
-/// Parts of the texts with which Consul and agents of release 0.5.0 report a broken connection to a server.
+/// Parts of the texts with which Consul reports a broken connection to a server.
 /// Their common beginning, `rpc error making call`, is no sign: Consul puts it before refusals too.
-const BROKEN_TEXTS: [&str; 15] = [
-    "rpc error making call: cannot connect to ",
-    " broke before the answer arrived",
-    " did not answer in time",
-    " no longer leads",
-    " is no longer alive",
-    "rpc error making call: the stream was closed",
+const BROKEN_TEXTS: [&str; 9] = [
     "leadership lost while committing log",
     "rpc error getting client",
     "rpc error making call: EOF",
@@ -139,8 +133,8 @@ impl ApiResponse {
     }
 }
 
-/// Returns the failure that the body of a response with status 500 reports. Consul and agents of release 0.5.0
-/// send this status for outages and for invalid requests, and no header that tells them apart.
+/// Returns the failure that the body of a response with status 500 reports. Consul
+/// sends this status for outages and for invalid requests, and no header that tells them apart.
 fn failure_in(text: &str) -> FailureKind {
     let outages = [
         RpcError::NoLeader,
@@ -213,12 +207,6 @@ mod tests {
         for (status, body, is_outage) in [
             (500, "No cluster leader", true),
             (500, "rpc error making call: No known Consul servers", true),
-            (
-                500,
-                "rpc error making call: the connection to 10.0.0.1:8300 broke before the answer arrived",
-                true,
-            ),
-            (500, "rpc error making call: 10.0.0.1:8300 did not answer in time", true),
             (500, "rpc error making call: EOF", true),
             (500, "Remote DC has no server currently reachable", true),
             (500, "rpc error making call: Missing node registration", false),

@@ -190,7 +190,7 @@ pub struct RestoreCommitV1 {
 pub const STATE_VERSION: u32 = 14;
 
 /// State version of the previous release. Every server supports it, and no cluster works below it.
-pub const STATE_VERSION_MIN: u32 = 12;
+pub const STATE_VERSION_MIN: u32 = 13;
 
 /// Body of [`Command::AutopilotV1`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -352,9 +352,6 @@ impl AclCommandV1 {
     /// keeps the index of the earlier one. If a token already has this secret, the command changes
     /// nothing. So each new leader can propose it.
     pub const INITIAL_MANAGEMENT: LogIndex = LogIndex(u64::MAX);
-
-    /// State version from which the log may contain [`AclCommandV1::RecordSecret`].
-    pub const RECORDS_SECRETS_FROM: u32 = 13;
 }
 
 /// Condition of [`AclCommandV1::Put`].

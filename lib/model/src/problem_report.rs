@@ -10,8 +10,6 @@ use serde::{Deserialize, Serialize};
 use crate::gossip::members::Members;
 use crate::id::{Name, NodeId};
 
-/// A gossip tag of all nodes. Agents of release 0.5.0 report only while all servers have it.
-pub const REPORTS_TAG: (&str, &str) = ("ft_pr", "1");
 /// Name of the gossip tag of an agent that cannot send its report. The value is [`TOKEN_REFUSED`] or
 /// [`SERVERS_UNREACHABLE`].
 pub const UNREPORTED_TAG: &str = "cannot";

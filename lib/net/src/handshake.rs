@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use crate::{Channel, HISTORY_STATE_VERSION, HandshakeRefusal, Identity, LineageV1, NodeRole};
+use crate::{Channel, HandshakeRefusal, Identity, LineageV1, NodeRole};
 
 /// First byte of an unencrypted connection.
 pub(crate) const PROTOCOL_PLAIN: u8 = b'M';
@@ -63,7 +63,7 @@ pub(crate) enum HelloResponse {
         state_version: u32,
     },
     Refused(HandshakeRefusal),
-    /// Takes the place of `Accepted` if the server has a history id, and the peer can read it.
+    /// Takes the place of `Accepted` if the server has a history id.
     AcceptedWithHistory {
         node_id: NodeId,
         state_version: u32,
@@ -175,7 +175,7 @@ pub(crate) async fn respond(
 
     let Identity { node_id, role, state_version, .. } = *us;
     let verdict = match (&judged, lineage) {
-        (Ok(hello), Some(lineage)) if hello.state_version >= HISTORY_STATE_VERSION => {
+        (Ok(_), Some(lineage)) => {
             HelloResponse::AcceptedWithHistory { node_id, state_version, lineage }
         }
         (Ok(_), _) => HelloResponse::Accepted { version: VERSION, node_id, role, state_version },

@@ -10,7 +10,7 @@
 //! | `frame` | encodes and decodes frames (no I/O) |
 //! | `handshake` | the first bytes of a connection; decides who may connect |
 //! | [`PeerPolicy`] (`policy`) | what peers must prove, and for how long that counts |
-//! | `old_members`, `plain_members`, `releases` | find the members whose release is too old, or cannot prove the gossip key |
+//! | `old_members`, `releases` | find the members whose release is too old |
 //! | [`ReplacedHistories`] (`history`) | the histories of a cluster that a recovery has replaced |
 //! | `secure` | starts a connection as either side, with a certificate or the gossip key |
 //! | `connection` | an open connection, with or without TLS |
@@ -51,7 +51,6 @@ mod message;
 mod old_members;
 mod outbound;
 mod outbox;
-mod plain_members;
 mod policy;
 mod pool;
 mod problems;
@@ -85,8 +84,7 @@ pub use message::{
 };
 pub use policy::{KeySettings, PeerPolicy};
 pub use pool::Pool;
-pub use problems::{HANDSHAKE, OLD_MEMBERS, PLAIN_MEMBERS, REPLACED_HISTORY, node_problems};
-pub use releases::servers_have_release;
+pub use problems::{HANDSHAKE, OLD_MEMBERS, REPLACED_HISTORY, node_problems};
 pub use retry_pause::retry_pause;
 pub use socket::listen;
 

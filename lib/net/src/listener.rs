@@ -194,7 +194,7 @@ async fn serve_connection(
     _open: OpenConnection,
 ) {
     let ListenerState { handler, limits, policy, .. } = shared;
-    let revoked = policy.until_revoked(peer.node_id, peer.state_version, &proof);
+    let revoked = policy.until_revoked(&proof);
     let end = tokio::select! {
         biased;
         end = inbound::run(connection, peer.clone(), channel, handler, limits, stop) => end,

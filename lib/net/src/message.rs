@@ -16,8 +16,7 @@ use model::wire::{self, WireError, WireKind};
 
 use crate::Limits;
 
-/// Second byte of a message that has a head. Messages without a head have
-/// [`wire::VERSION`] there.
+/// Second byte of a message that has a head. It differs from [`wire::VERSION`].
 const WITH_HEAD: u8 = 2;
 /// Memory that is allocated for a message before it is encoded. Most messages are smaller, so their
 /// memory need not grow.
@@ -94,7 +93,7 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
 
 /// Returns whether the head of an encoded request marks it as a blocking read.
 pub(crate) fn waits_for_change(bytes: &[u8]) -> bool {
-    matches!(split(WireKind::Request, bytes), Ok((Some([flags, ..]), _)) if flags & WAITS != 0)
+    matches!(split(WireKind::Request, bytes), Ok(([flags, ..], _)) if flags & WAITS != 0)
 }
 
 /// Decodes a request.
@@ -102,7 +101,6 @@ pub fn decode_request(bytes: &[u8]) -> Result<ReceivedRequest, RpcError> {
     let limit = Limits::default().frame_bytes_max;
     let decoded = split(WireKind::Request, bytes).and_then(|(head, body)| {
         let request: Request = wire::decode(WireKind::Request, body, limit)?;
-        let head = head.ok_or(WireError::Malformed("the head is missing"))?;
         let (flags, rest) = head.split_first().unwrap_or((&0, &[]));
         // The protocol follows the address, which begins with its length.
         let after = rest.first().and_then(|length| rest.get(1 + usize::from(*length)..));
@@ -169,13 +167,13 @@ fn answer_flags(reply: &Reply) -> u8 {
     filtered | if protected { PROTECTED } else { 0 }
 }
 
-/// Decodes an answer. It may lack the head: release 0.5.0 answers so if it cannot decode the request.
+/// Decodes an answer.
 pub fn decode_answer(bytes: &[u8]) -> RpcResult {
     let limit = Limits::default().answer_bytes_max;
     let decoded = split(WireKind::Answer, bytes).and_then(|(head, body)| {
         let mut answer: RpcResult = wire::decode(WireKind::Answer, body, limit)?;
         if let Ok(reply) = &mut answer {
-            let flags = head.and_then(|head| head.first()).copied().unwrap_or(0);
+            let flags = head.first().copied().unwrap_or(0);
             reply.meta.filtered = flags & FILTERED != 0;
             if let Body::PreparedQueryOutcome(outcome) = &mut reply.body {
                 outcome.protected = flags & PROTECTED != 0;
@@ -203,15 +201,14 @@ fn prefixed(kind: WireKind, head: &[u8]) -> Vec<u8> {
     message
 }
 
-/// Splits a message into its head and the rest. The head is `None` if the message has none.
-fn split(kind: WireKind, bytes: &[u8]) -> Result<(Option<&[u8]>, &[u8]), WireError> {
+/// Splits a message into its head and the rest.
+fn split(kind: WireKind, bytes: &[u8]) -> Result<(&[u8], &[u8]), WireError> {
     match bytes {
         [found, WITH_HEAD, length, rest @ ..] if *found == kind as u8 => {
             let parts = rest.split_at_checked(usize::from(*length));
-            let (head, body) = parts.ok_or(WireError::Malformed("cut short"))?;
-            Ok((Some(head), body))
+            parts.ok_or(WireError::Malformed("cut short"))
         }
-        _ => Ok((None, bytes)),
+        _ => Err(WireError::Malformed("the head is missing")),
     }
 }
 
@@ -298,7 +295,7 @@ mod tests {
             assert_eq!(decode_answer(&bytes), answer(filtered));
         }
         let without_head = wire::encode(WireKind::Answer, &answer(true));
-        assert_eq!(decode_answer(&without_head), answer(false));
+        assert!(matches!(decode_answer(&without_head), Err(RpcError::Protocol(_))));
     }
 
     #[test]

@@ -7,61 +7,25 @@ use std::sync::Arc;
 use model::NodeId;
 use model::command::STATE_VERSION_MIN;
 use model::gossip::members::{Member, MemberState, Membership};
-use rt::Tasks;
-use tokio::sync::watch;
 
 use crate::releases::{GossipPools, release_of, summary};
 use crate::{NodeRole, problems};
 
 /// Major and minor version of the oldest release that works together with this one.
-const OLDEST_RELEASE: (u64, u64) = (0, 5);
+const OLDEST_RELEASE: (u64, u64) = (0, 6);
 
 /// The name and the release of each old member, as one text.
 type Descriptions = BTreeMap<NodeId, String>;
 
-/// The live members whose gossip tag `build` names a release that is too old. A member whose release
-/// is unknown is not among them. The default value is always empty.
-#[derive(Debug, Clone)]
-pub(crate) struct OldMembers(watch::Receiver<Descriptions>);
-
-impl Default for OldMembers {
-    fn default() -> Self {
-        Self(watch::channel(Descriptions::new()).1)
-    }
+/// Whether a peer is too old. `state_version` is the one in its handshake.
+pub(crate) fn is_too_old(state_version: u32) -> bool {
+    state_version < STATE_VERSION_MIN
 }
 
-impl OldMembers {
-    /// Starts a task that follows gossip, and reports the old members with which a node of this role has
-    /// connections.
-    pub(crate) fn follow(gossip: Arc<dyn Membership>, role: NodeRole, tasks: &Tasks) -> Self {
-        let (publish, current) = watch::channel(Descriptions::new());
-        tasks.spawn_until_stop("old members", run(gossip, role, publish));
-        Self(current)
-    }
-
-    /// Whether a peer is too old. `state_version` is the one in its handshake.
-    pub(crate) fn contains(&self, node: NodeId, role: NodeRole, state_version: u32) -> bool {
-        let is_old_server = role == NodeRole::Server && state_version < STATE_VERSION_MIN;
-        is_old_server || may_be_old(state_version) && self.0.borrow().contains_key(&node)
-    }
-
-    /// Waits until gossip reveals that a connected peer is too old.
-    pub(crate) async fn until_listed(&self, node: NodeId, state_version: u32) {
-        let mut members = self.0.clone();
-        if !may_be_old(state_version)
-            || members.wait_for(|members| members.contains_key(&node)).await.is_err()
-        {
-            std::future::pending().await
-        }
-    }
-}
-
-/// A newer handshake overrules gossip, which may still have the tags of the run before an upgrade.
-fn may_be_old(state_version: u32) -> bool {
-    state_version <= STATE_VERSION_MIN
-}
-
-async fn run(gossip: Arc<dyn Membership>, role: NodeRole, publish: watch::Sender<Descriptions>) {
+/// Follows gossip, and reports the old members with which a node of this role would have connections. A
+/// member whose release is unknown is not among them.
+pub(crate) async fn report(gossip: Arc<dyn Membership>, role: NodeRole) {
+    let mut reported = Descriptions::new();
     let mut problem = problems::OLD_MEMBERS.handle();
     loop {
         let pools = GossipPools::of(&*gossip);
@@ -69,13 +33,13 @@ async fn run(gossip: Arc<dyn Membership>, role: NodeRole, publish: watch::Sender
         let found: Descriptions =
             alive.filter_map(|member| Some((member.id, describe_if_old(member)?))).collect();
 
-        if found != *publish.borrow() {
-            for (_, member) in found.iter().filter(|(id, _)| !publish.borrow().contains_key(id)) {
+        if found != reported {
+            for (_, member) in found.iter().filter(|(id, _)| !reported.contains_key(id)) {
                 tracing::error!(%member,
                     "refusing RPC with a member whose release is too old; {}", problems::OLD_MEMBERS.remedy);
             }
             problem.set(summary(found.values().map(String::as_str)));
-            publish.send_replace(found);
+            reported = found;
         }
         pools.changed(&*gossip).await;
     }

@@ -1,18 +1,14 @@
 //! Decides what a peer must prove, and for how long its proof counts.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use model::NodeId;
 use model::gossip::members::Membership;
 use rt::Tasks;
 use rt::net::SourceFilter;
-use tls::{KeyTls, KeyTlsSource, PublicKey, RpcTlsSource};
+use tls::{KeyTls, KeyTlsSource, PublicKey};
 use tokio::sync::watch;
 
-use crate::NodeRole;
-use crate::old_members::OldMembers;
-use crate::plain_members::PlainMembers;
+use crate::{NodeRole, old_members};
 
 /// How RPC uses the gossip keys. The default value has no keys.
 #[derive(Debug, Clone)]
@@ -42,8 +38,6 @@ pub struct PeerPolicy {
     key: KeySettings,
     /// The addresses from which peers may connect without any proof.
     pub(crate) sources: SourceFilter,
-    pub(crate) old_members: OldMembers,
-    pub(crate) plain_members: PlainMembers,
 }
 
 /// The reason for which a connection is allowed.
@@ -53,28 +47,19 @@ pub(crate) enum PeerProof {
     Lasting,
     /// Both sides have shown a gossip key.
     Key { ours: PublicKey, theirs: PublicKey },
-    /// The peer is this one of the [`PlainMembers`].
-    PlainMember(NodeId),
 }
 
 impl PeerPolicy {
-    /// Creates the rules for a node of this role, and starts the tasks that follow gossip for them.
+    /// Creates the rules for a node of this role, and starts the task that reports old members.
     pub fn follow(
         gossip: &Arc<dyn Membership>,
         role: NodeRole,
         key: KeySettings,
         sources: SourceFilter,
-        tls: &RpcTlsSource,
         tasks: &Tasks,
     ) -> Self {
-        let old_members = OldMembers::follow(Arc::clone(gossip), role, tasks);
-        let mut policy = Self { key, sources, old_members, plain_members: PlainMembers::default() };
-
-        if policy.keys().primary().is_some() {
-            let port = (role == NodeRole::Server && policy.requires_key()).then(|| tls.clone());
-            policy.plain_members = PlainMembers::follow(Arc::clone(gossip), role, port, tasks);
-        }
-        policy
+        tasks.spawn_until_stop("old members", old_members::report(Arc::clone(gossip), role));
+        Self { key, sources }
     }
 
     /// Whether a peer without a certificate must prove a gossip key.
@@ -92,28 +77,16 @@ impl PeerPolicy {
         Arc::clone(&self.key.keys.borrow())
     }
 
-    /// Returns what stands in for the certificate of the server at this address. `None` if that server
-    /// must prove a gossip key.
-    pub(crate) fn exemption(&self, server: SocketAddr) -> Option<PeerProof> {
-        if !self.key.verify_outgoing || self.keys().primary().is_none() {
-            return Some(PeerProof::Lasting);
-        }
-        self.plain_members.server_at(server).map(PeerProof::PlainMember)
+    /// Whether a server without a certificate must prove a gossip key.
+    pub(crate) fn requires_key_of_servers(&self) -> bool {
+        self.key.verify_outgoing && self.keys().primary().is_some()
     }
 
-    /// Waits until a connection must be closed. `node` and `state_version` are from its handshake.
-    pub(crate) async fn until_revoked(&self, node: NodeId, state_version: u32, proof: &PeerProof) {
-        let outdated = async {
-            match proof {
-                PeerProof::Lasting => std::future::pending().await,
-                PeerProof::Key { theirs, .. } => self.until(|keys| !keys.accepts(theirs)).await,
-                PeerProof::PlainMember(member) => self.plain_members.until_gone(*member).await,
-            }
-        };
-        tokio::select! {
-            biased;
-            () = self.old_members.until_listed(node, state_version) => {}
-            () = outdated => {}
+    /// Waits until a connection must be closed, because the key that its peer has shown was removed.
+    pub(crate) async fn until_revoked(&self, proof: &PeerProof) {
+        match proof {
+            PeerProof::Key { theirs, .. } => self.until(|keys| !keys.accepts(theirs)).await,
+            PeerProof::Lasting => std::future::pending().await,
         }
     }
 
@@ -121,7 +94,7 @@ impl PeerPolicy {
     pub(crate) async fn until_rotated(&self, proof: &PeerProof) {
         match proof {
             PeerProof::Key { ours, .. } => self.until(|keys| keys.primary() != Some(ours)).await,
-            PeerProof::Lasting | PeerProof::PlainMember(_) => std::future::pending().await,
+            PeerProof::Lasting => std::future::pending().await,
         }
     }
 

@@ -363,7 +363,7 @@ impl PoolInner {
             Err(NetError::Connect { address, cause: Arc::new(io::Error::new(kind, text)) })
         };
 
-        if self.policy().old_members.contains(node_id, NodeRole::Server, state_version) {
+        if crate::old_members::is_too_old(state_version) {
             let text = "the release of that server is too old; see `muster doctor`";
             return refuse(io::ErrorKind::Unsupported, text.to_owned());
         }
@@ -579,7 +579,7 @@ impl PoolInner {
         let history = outbound.lineage.as_ref().map(|lineage| lineage.id);
         tokio::select! {
             biased;
-            () = self.policy().until_revoked(outbound.node_id, outbound.state_version, &outbound.proof) => {}
+            () = self.policy().until_revoked(&outbound.proof) => {}
             () = self.replaced_histories.until_doubtful(history), if outbound.channel.is_for_requests() => {}
         }
     }

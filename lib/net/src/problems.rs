@@ -17,17 +17,9 @@ pub static HANDSHAKE: ProblemKind = ProblemKind::new(
 pub static OLD_MEMBERS: ProblemKind = ProblemKind::new(
     "old-members",
     "work with members that are older than the previous release",
-    "Upgrade them to 0.5.0 or later, or stop them.",
+    "Upgrade them to 0.6.0 or later, or stop them.",
 )
 .severe()
-.at_once();
-
-/// The error names the members.
-pub static PLAIN_MEMBERS: ProblemKind = ProblemKind::new(
-    "plain-members",
-    "require the gossip key from all nodes, because members of release 0.5.0 cannot prove it",
-    "Upgrade these members, or stop them. Until then, their RPC is not protected by the key.",
-)
 .at_once();
 
 /// The error names the history.

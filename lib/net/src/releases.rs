@@ -47,12 +47,6 @@ pub(crate) fn release_of(member: &Member) -> Option<(u64, u64)> {
     parse(&member.tag("build"))
 }
 
-/// Whether all live servers have this major and minor version, or a later one.
-pub fn servers_have_release(members: &Members, release: (u64, u64)) -> bool {
-    let servers = members.alive().filter(|member| member.is_server());
-    servers.map(|server| release_of(server)).min().flatten() >= Some(release)
-}
-
 /// Parses a tag such as `1.21.4:0.6.0`.
 fn parse(build: &str) -> Option<(u64, u64)> {
     let (_, version) = build.split_once(':')?;

@@ -15,8 +15,8 @@ use model::Name;
 use model::acl::{Access, Resource};
 use model::appconfig::limits::{LATEST_RELEASES, LISTED_REVIEWS_MAX, NEW_RELEASES_MAX};
 use model::appconfig::{
-    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, DeliveryReport, FileEditV1,
-    FileSummary, PlainText, PresenceReport, ReviewChangeV1, SHARED_APP, file_name_hash,
+    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, FileEditV1, FileSummary,
+    PlainText, PresenceReport, ReviewChangeV1, SHARED_APP, file_name_hash,
 };
 use model::row::{AppFileIdV1, AppTagV1};
 use model::rpc::{Body, RpcError};
@@ -38,14 +38,12 @@ impl AppPermissions<'_> {
             AppOp::Read { read, .. } => self.check_read(read),
             AppOp::Write(write) => write.changes.iter().try_for_each(|it| self.check_change(it)),
             AppOp::RotateDataKey | AppOp::RewrapDataKeys => self.operator(Access::Write),
-            AppOp::Subscribers(file) | AppOp::Deliveries(file) | AppOp::Presence(file) => {
-                self.file(Access::Read, file)
-            }
+            AppOp::Subscribers(file) | AppOp::Presence(file) => self.file(Access::Read, file),
             AppOp::Search(_) => Ok(()),
-            AppOp::RetiredReport(never) => match *never {},
-            AppOp::ReportDeliveries(DeliveryReport { node, .. })
-            | AppOp::ReportPresence(PresenceReport { node, .. })
-            | AppOp::WithdrawReport(node) => {
+            AppOp::RetiredReport(never)
+            | AppOp::RetiredDeliveries(never)
+            | AppOp::RetiredReportDeliveries(never) => match *never {},
+            AppOp::ReportPresence(PresenceReport { node, .. }) | AppOp::WithdrawReport(node) => {
                 self.subject.require(Resource::Node, Access::Write, node.as_bytes())
             }
         };

@@ -1,8 +1,8 @@
 //! Names the operations and objects of the configuration centre.
 
 use model::appconfig::{
-    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, ContentBody, ContentView, DeliveryReport,
-    FileEditV1, FileView, PlainText, PresenceReport, ReviewChangeV1,
+    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, ContentBody, ContentView, FileEditV1,
+    FileView, PlainText, PresenceReport, ReviewChangeV1,
 };
 use model::row::AppFileIdV1;
 
@@ -14,9 +14,9 @@ pub(super) fn is_audited_write(op: &AppOp) -> bool {
         AppOp::RotateDataKey | AppOp::RewrapDataKeys => true,
         AppOp::Read { .. }
         | AppOp::Subscribers(_)
-        | AppOp::Deliveries(_)
+        | AppOp::RetiredDeliveries(_)
         | AppOp::RetiredReport(_)
-        | AppOp::ReportDeliveries(_)
+        | AppOp::RetiredReportDeliveries(_)
         | AppOp::Presence(_)
         | AppOp::ReportPresence(_)
         | AppOp::WithdrawReport(_)
@@ -38,13 +38,13 @@ pub(super) fn describe(op: &AppOp) -> AuditedOperation {
         AppOp::RewrapDataKeys => ("appconfig.key.rewrap", Vec::new()),
         // The text is left out, because people search for passwords.
         AppOp::Search(_) => ("search", Vec::new()),
-        AppOp::Subscribers(id) | AppOp::Deliveries(id) | AppOp::Presence(id) => {
+        AppOp::Subscribers(id) | AppOp::Presence(id) => {
             ("appconfig.subscribers.read", vec![file(id)])
         }
-        AppOp::RetiredReport(never) => match *never {},
-        AppOp::ReportDeliveries(DeliveryReport { node, .. })
-        | AppOp::ReportPresence(PresenceReport { node, .. })
-        | AppOp::WithdrawReport(node) => {
+        AppOp::RetiredReport(never)
+        | AppOp::RetiredDeliveries(never)
+        | AppOp::RetiredReportDeliveries(never) => match *never {},
+        AppOp::ReportPresence(PresenceReport { node, .. }) | AppOp::WithdrawReport(node) => {
             ("appconfig.subscribers.report", vec![object("node", &**node)])
         }
     }

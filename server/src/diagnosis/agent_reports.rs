@@ -176,7 +176,7 @@ fn tagged_problem(member: &Member) -> Option<ReportedProblem> {
 mod tests {
     use std::sync::Arc;
 
-    use model::problem_report::{REPORTS_TAG, TOKEN_REFUSED};
+    use model::problem_report::TOKEN_REFUSED;
 
     use super::*;
 
@@ -192,7 +192,7 @@ mod tests {
     }
 
     fn pool(count: usize) -> Members {
-        let list = (0..count).map(|number| Arc::new(member(number, &[REPORTS_TAG]))).collect();
+        let list = (0..count).map(|number| Arc::new(member(number, &[]))).collect();
         Members { sequence: 1, list }
     }
 
@@ -287,8 +287,8 @@ mod tests {
         let (reports, now) = leader();
         let list = [
             member(0, &[]),
-            member(1, &[REPORTS_TAG, (UNREPORTED_TAG, TOKEN_REFUSED)]),
-            member(2, &[REPORTS_TAG, (UNREPORTED_TAG, "free text")]),
+            member(1, &[(UNREPORTED_TAG, TOKEN_REFUSED)]),
+            member(2, &[(UNREPORTED_TAG, "free text")]),
         ];
         let members = Members { sequence: 1, list: list.map(Arc::new).into() };
 

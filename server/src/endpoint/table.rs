@@ -231,11 +231,11 @@ pub(crate) fn rule(op: &Op) -> OpRule {
             AppOp::Write(_) | AppOp::RotateDataKey => OpRule::write(),
             AppOp::RewrapDataKeys
             | AppOp::RetiredReport(_)
-            | AppOp::ReportDeliveries(_)
+            | AppOp::RetiredReportDeliveries(_)
             | AppOp::ReportPresence(_)
             | AppOp::WithdrawReport(_) => OpRule::write().harmless(),
             // Only the leader has the subscribers, which it keeps in memory.
-            AppOp::Subscribers(_) | AppOp::Deliveries(_) | AppOp::Presence(_) => {
+            AppOp::Subscribers(_) | AppOp::RetiredDeliveries(_) | AppOp::Presence(_) => {
                 OpRule { target: OpLocation::Leader, ..OpRule::read() }
             }
         },

@@ -17,8 +17,6 @@ use crate::problems;
 
 /// Time for which further nodes are collected after an event.
 const GATHER: Duration = Duration::from_millis(100);
-/// Up to this many nodes get an event each, which agents of the previous release understand too.
-const SINGLE_MAX: usize = 4;
 /// Bytes that an event needs for the length of a name.
 const LENGTH_BYTES: usize = 2;
 
@@ -45,10 +43,7 @@ pub(super) async fn run(context: LeaderContext) {
         notices.added.notified().await;
         let nodes = std::mem::take(&mut *rt::lock(&notices.nodes));
         for group in groups(nodes) {
-            let event = match group.as_slice() {
-                [node] => GossipEvent::CompareServices(Name::clone(node)),
-                nodes => GossipEvent::CompareServicesOfNodes(nodes.to_vec()),
-            };
+            let event = GossipEvent::CompareServicesOfNodes(group.clone());
             problem.set(context.gossip.fire_event(event).await.err());
             if problem.is_failing() {
                 notices.add(group);
@@ -62,14 +57,13 @@ pub(super) async fn run(context: LeaderContext) {
 fn groups(mut nodes: BTreeSet<Name>) -> Vec<Vec<Name>> {
     // No member has so long a name, but a client can register anything in the catalog.
     nodes.retain(|node| node.len() + LENGTH_BYTES <= CONTENT_BYTES_MAX);
-    let room = if nodes.len() <= SINGLE_MAX { 0 } else { CONTENT_BYTES_MAX };
 
     let mut groups: Vec<Vec<Name>> = Vec::new();
     let mut bytes = 0;
     for node in nodes {
         let needed = node.len() + LENGTH_BYTES;
         bytes += needed;
-        match groups.last_mut().filter(|_| bytes <= room) {
+        match groups.last_mut().filter(|_| bytes <= CONTENT_BYTES_MAX) {
             Some(group) => group.push(node),
             None => {
                 groups.push(vec![node]);
@@ -85,13 +79,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn few_nodes_get_an_event_each_and_many_share_one() {
+    fn nodes_share_as_few_events_as_possible() {
         let sizes = |count: usize| -> Vec<usize> {
             let nodes = (0..count).map(|n| format!("node-{n:03}").into()).collect();
             groups(nodes).iter().map(Vec::len).collect()
         };
 
-        assert_eq!(sizes(4), [1, 1, 1, 1]);
         assert_eq!(sizes(5), [5]);
         assert_eq!(sizes(100), [44, 44, 12]);
         assert!(groups(["n".repeat(CONTENT_BYTES_MAX).into()].into()).is_empty());

@@ -26,7 +26,7 @@ fn can_connect(server: &Muster, identity: Identity, channel: Channel, seeds: &[[
         let gossip = fake_gossip::FakeMembership::alone() as _;
         let tls = RpcTls::off();
         let policy =
-            PeerPolicy::follow(&gossip, identity.role, key, SourceFilter::default(), &tls, &tasks);
+            PeerPolicy::follow(&gossip, identity.role, key, SourceFilter::default(), &tasks);
 
         let limits = Limits { connect_timeout: PATIENCE, ..Limits::default() };
         let pool = Pool::new(identity, limits, tls, Clock::system(), Rng::from_seed(1), &tasks);

@@ -38,11 +38,7 @@ impl IdentityReader {
         } else {
             let listed = known.iter().map(|(listed, _)| *listed).collect();
             let op = Op::AclRead(AclRead::IdentityWithout(listed));
-            match self.send(Request { op, ..request.clone() }).await {
-                // The server has the previous release.
-                Err(RpcError::Protocol(_)) => self.send(request).await?,
-                answer => answer?,
-            }
+            self.send(Request { op, ..request }).await?
         };
 
         let used = complete(&mut identity, &known)?;
@@ -84,20 +80,14 @@ mod tests {
     use crate::fake::{FakeServers, identity};
 
     /// Reads one policy with each of these rules in turn. Returns the bytes of rules in each reply.
-    async fn received_bytes(versions: &[&str], is_old_server: bool) -> Vec<usize> {
+    async fn received_bytes(versions: &[&str]) -> Vec<usize> {
         let sizes = Arc::new(Mutex::new(Vec::new()));
         let sent = Arc::clone(&sizes);
         // The token's secret stands for the current rules.
         let servers = FakeServers::new(move |request| {
             let mut found = identity(AclId([1; 16]), &request.token[1..]);
-            match &request.op {
-                Op::AclRead(AclRead::IdentityWithout(_)) if is_old_server => {
-                    return Err(RpcError::Protocol("not a value of this kind".into()));
-                }
-                Op::AclRead(AclRead::IdentityWithout(known)) => {
-                    KnownRules::leave_out(known, &mut found)
-                }
-                _ => {}
+            if let Op::AclRead(AclRead::IdentityWithout(known)) = &request.op {
+                KnownRules::leave_out(known, &mut found);
             }
             rt::lock(&sent).push(found.policies[0].rules.len());
             let meta = Meta::new(LogIndex(1), request.consistency);
@@ -117,7 +107,6 @@ mod tests {
     async fn large_rules_are_received_once_and_changes_are_seen() {
         let [old, new] = ["a", "b"].map(|letter| letter.repeat(5_000));
         let versions = [&*old, &old, &old, &new, &new, "", &old];
-        assert_eq!(received_bytes(&versions, false).await, [5_000, 1, 1, 5_000, 1, 0, 5_000]);
-        assert_eq!(received_bytes(&versions[..2], true).await, [5_000, 5_000]);
+        assert_eq!(received_bytes(&versions).await, [5_000, 1, 1, 5_000, 1, 0, 5_000]);
     }
 }

@@ -72,33 +72,40 @@ fn largest_files(
 
 #[cfg(test)]
 mod tests {
+    use model::LogIndex;
     use model::appconfig::{
-        AppClient, DeliveryReport, FileSubscriber, ReportedClient, SubscribedFile,
+        AppClient, ClientStay, PresentClient, ReportedFile, StayState, SubscribedFile,
     };
 
     use super::*;
 
-    fn client(namespace: &str, files: usize) -> ReportedClient {
-        let file = |number: usize| SubscribedFile {
-            file: AppFileIdV1::new("shop", number.to_string()),
-            release: 1,
-            rule: "".into(),
-            since_ms: 0,
+    fn client(namespace: &str, files: usize) -> PresentClient {
+        let file = |number: usize| ReportedFile {
+            held: SubscribedFile {
+                file: AppFileIdV1::new("shop", number.to_string()),
+                release: 1,
+                rule: "".into(),
+                since_ms: 0,
+            },
+            read_age_ms: None,
+            notified: LogIndex::ZERO,
+            stays: vec![ClientStay { age_ms: 1, end_age_ms: 0, state: StayState::Waiting }],
         };
-        let subscriber = FileSubscriber {
+        PresentClient {
             client: AppClient::default(),
+            loopback: None,
+            read_label: None,
             protocol: "http".into(),
             namespace: namespace.into(),
+            error: "".into(),
             files: (0..files).map(file).collect(),
-        };
-        ReportedClient { subscriber, loopback: None, error: "".into() }
+        }
     }
 
     #[test]
     fn only_files_of_the_busiest_namespace_are_left_out() {
         let clients = [vec![client("busy", 250); 81], vec![client("quiet", 1); 500]].concat();
-        let mut report =
-            PresenceReport::from(DeliveryReport { node: "".into(), clients, truncated: false });
+        let mut report = PresenceReport { clients, ..PresenceReport::default() };
         report.clients[0].files[0].stays.clear();
 
         let left_out = fit_into_limit(&mut report);

@@ -319,7 +319,7 @@ fn row_bytes(file: &AppFileIdV1) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use model::appconfig::DeliveryReport;
+    use model::appconfig::StayState;
 
     use super::*;
 
@@ -340,9 +340,12 @@ mod tests {
     /// Returns the release of each listed client, with the time since which it has it.
     fn listed(table: &mut SubscriberTable, now: Instant) -> Vec<(u64, u64)> {
         table.expire(now);
-        let clients = DeliveryReport::from(table.report(now)).clients;
-        let files = clients.into_iter().flat_map(|client| client.subscriber.files);
-        files.map(|file| (file.release, file.since_ms)).collect()
+        let mut listed = Vec::new();
+        for file in table.report(now).clients.iter().flat_map(|client| &client.files) {
+            let programs = file.stays.iter().filter(|stay| stay.state != StayState::HungUp);
+            listed.extend(programs.map(|_| (file.held.release, file.held.since_ms)));
+        }
+        listed
     }
 
     #[tokio::test(start_paused = true)]

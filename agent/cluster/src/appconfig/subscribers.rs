@@ -192,13 +192,7 @@ impl FileSubscribers {
                 continue;
             }
 
-            let sent = match send(AppOp::ReportPresence(report)).await {
-                // A leader of the previous release would list none of these clients.
-                Err(RpcError::Protocol(_)) => {
-                    send(AppOp::ReportDeliveries(self.current().into())).await
-                }
-                sent => sent,
-            };
+            let sent = send(AppOp::ReportPresence(report)).await;
             self.is_refused.store(sent.as_ref().is_err_and(RpcError::is_denied), Ordering::Relaxed);
             problems::SUBSCRIBERS.note("", &sent);
             if let Err(error) = sent {

@@ -59,7 +59,6 @@ impl fmt::Display for PeerReport {
                 match *removed_ms {
                     RemovedInstance::SILENT_MS => write!(f, ":silent")?,
                     RemovedInstance::UNCONFIRMED_MS => write!(f, ":unconfirmed")?,
-                    RemovedInstance::AWAY_MS => write!(f, ":away")?,
                     time => write!(f, ":removed:{time}")?,
                 }
             }

@@ -1,6 +1,6 @@
 //! Reads of whole tables with `?filter=`. The servers evaluate the expression, so that the table does not
-//! cross the network. Handlers still evaluate it too: they get all rows from servers of the previous release
-//! and from some stored answers, and further rows from peers.
+//! cross the network. Handlers still evaluate it too: they get all rows from some stored answers,
+//! and further rows from peers.
 
 use model::LogIndex;
 use model::catalog::filtered::FilteredRead;
@@ -54,7 +54,6 @@ impl Call {
             |error: &RpcError| error.kind().is_unanswered() && options.min_index == LogIndex::ZERO;
         Box::pin(async move {
             match self.discover(options, filtered).await {
-                Err(ApiError::Rpc(RpcError::Protocol(_))) => self.discover(options, whole).await,
                 Err(ApiError::Rpc(error))
                     if may_repeat(&error) && self.is_stored(options, &whole) =>
                 {

@@ -51,8 +51,10 @@ fn script(request: &Request) -> RpcResult {
         Op::Connect(_) => {
             reply(ConnectReply::Intentions([].into(), DefaultIntentionPolicy::Open).into())
         }
-        // As a server of release 0.5.0 does. The agent then filters the whole table itself.
-        Op::Filtered(_) => Err(RpcError::Protocol("unknown operation".into())),
+        Op::Filtered(read) => {
+            let rows = script(&Request::new(Op::FullNodes { node: None }))?.body;
+            reply(read.apply(rows).expect("a valid filter"))
+        }
         op => panic!("{op:?}"),
     }
 }

@@ -9,9 +9,6 @@ use model::rpc::{Body, Op, RpcError};
 use super::diff::BATCH_OPS_MAX;
 use super::{CatalogSyncer, stops_all_pushes};
 
-/// The first release whose servers know [`Op::AgentAction`].
-const FIRST_RELEASE: (u64, u64) = (0, 6);
-
 impl CatalogSyncer {
     /// Sends writes in one request, and returns their results.
     pub(super) async fn write_with_actions(
@@ -42,12 +39,7 @@ impl CatalogSyncer {
     }
 
     fn take_actions(&self, is_wanted: impl Fn(&AgentAction) -> bool) -> Vec<Op> {
-        let mut actions = self.local.state().activity.take_unreported(BATCH_OPS_MAX, is_wanted);
-        if !actions.is_empty() && !net::servers_have_release(&self.gossip.members(), FIRST_RELEASE)
-        {
-            actions.clear();
-        }
-        actions
+        self.local.state().activity.take_unreported(BATCH_OPS_MAX, is_wanted)
     }
 
     async fn send_batch(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{ApiResult, BlockingClient};
-use model::catalog::maintenance::{check_id, is_request, request_ms};
+use model::catalog::maintenance::{check_id, is_request};
 use model::row::{CheckV1, SERF_HEALTH, Status};
 use model::text::duration::quote;
 use tokio::time::{Instant, sleep};
@@ -34,8 +34,6 @@ pub(super) enum RequestState {
     Pending,
     /// The agent has failed. It follows the request when it returns.
     AgentDown,
-    /// The leader has the previous release, and leaves it to the agent to find the request.
-    Unannounced,
     /// A later command has replaced it.
     Overruled,
     /// The node or instance has left the catalog, and the request with it.
@@ -66,7 +64,6 @@ impl DrainTarget {
         }
         match check.filter(|check| is_request(check)) {
             None => RequestState::Confirmed,
-            Some(request) if request_ms(request).is_none() => RequestState::Unannounced,
             Some(_) if agent.status == Status::Critical => RequestState::AgentDown,
             Some(_) => RequestState::Pending,
         }
@@ -104,7 +101,7 @@ mod tests {
 
     #[test]
     fn state_of_a_request_follows_from_the_checks() {
-        use RequestState::{AgentDown, Confirmed, Gone, Overruled, Pending, Unannounced};
+        use RequestState::{AgentDown, Confirmed, Gone, Overruled, Pending};
         use Status::{Critical, Passing};
         let stamp = &*request_output(1);
         // Columns: whether the command enables, status of the agent, and the maintenance check.
@@ -114,7 +111,6 @@ mod tests {
             (true, Some(Passing), Some((Critical, "", stamp)), Pending),
             (false, Some(Passing), Some((Passing, "", stamp)), Pending),
             (true, Some(Critical), Some((Critical, "", stamp)), AgentDown),
-            (true, Some(Passing), Some((Critical, "", "")), Unannounced),
             (true, Some(Passing), Some((Passing, "", stamp)), Overruled),
             (true, Some(Passing), None, Overruled),
             (false, Some(Passing), Some((Critical, "maintenance", "")), Overruled),

@@ -217,22 +217,18 @@ impl MaintenanceChange<'_> {
             let (code, remark) = match state {
                 RequestState::Confirmed => continue,
                 RequestState::Pending => (
-                    Some(UNCONFIRMED),
+                    UNCONFIRMED,
                     "its agent has not confirmed this; if it leaves now, the change is lost",
                 ),
                 RequestState::AgentDown => (
-                    Some(UNCONFIRMED),
+                    UNCONFIRMED,
                     "its agent is down, and has not confirmed this; it follows when it returns",
                 ),
-                RequestState::Unannounced => (
-                    None,
-                    "its agent has not confirmed this, which takes minutes until the leader is upgraded",
-                ),
-                RequestState::Overruled => (Some(1), "a later command has replaced this one"),
-                RequestState::Gone => (Some(1), "it has left before its agent confirmed this"),
+                RequestState::Overruled => (1, "a later command has replaced this one"),
+                RequestState::Gone => (1, "it has left before its agent confirmed this"),
             };
             out::error(format!("{name}: {remark}"));
-            codes.extend(code);
+            codes.insert(code);
         }
         codes.first().map_or(Ok(()), |code| Err(Failure::Code(*code)))
     }

@@ -27,7 +27,7 @@ pub struct AppClient {
     /// Node of the agent that the client asks.
     pub node: Name,
     /// The loopback address in whose place `address` stands. Rules for it still match the client.
-    /// The released encoding has no room for it, so [`ReportedClient`](super::ReportedClient) repeats it.
+    /// The released encoding has no room for it, so [`PresentClient`](super::PresentClient) repeats it.
     #[serde(skip)]
     pub loopback: Option<IpAddr>,
 }

@@ -46,7 +46,7 @@ pub use command::{
     AppAttributesV1, AppChangeV1, AppCommandV1, AppEditV1, EncryptedCopyV1, FileEditV1,
     OldReleasesV1, PolicyUpdateV1, RuleUpdateV1, WrappedKeyV1,
 };
-pub use delivery::{DeliveryList, DeliveryReport, DeliveryState, ListedClient, ReportedClient};
+pub use delivery::{DeliveryState, ListedClient};
 pub use grey::AppClient;
 pub use names::{
     SHARED_APP, check_file_name, check_short_name, check_tag_name, file_name_hash,

@@ -7,9 +7,10 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::delivery::{DeliveryList, DeliveryReport, ListedClient, ReportedClient};
+use super::delivery::ListedClient;
 use super::grey::AppClient;
 use super::limits::{REPORT_FILES_MAX, REPORT_LIFETIME};
+use super::reply::SubscriberList;
 use super::request::{FileSubscriber, SubscribedFile};
 use crate::hash::short_hash;
 use crate::id::{LogIndex, Name};
@@ -55,7 +56,7 @@ pub struct PresentClient {
     pub protocol: Name,
     /// Namespace of the files.
     pub namespace: Name,
-    /// See [`ReportedClient::error`].
+    /// Why a template has not installed its file; empty if it has, and for other clients.
     pub error: Name,
     /// The files that it follows or has read.
     pub files: Vec<ReportedFile>,
@@ -226,64 +227,9 @@ impl fmt::Display for ListGap {
     }
 }
 
-/// A report without times says that each client has always been there.
-impl From<DeliveryReport> for PresenceReport {
-    fn from(DeliveryReport { node, clients, truncated }: DeliveryReport) -> Self {
-        let file = |held| ReportedFile {
-            held,
-            read_age_ms: None,
-            notified: LogIndex::ZERO,
-            stays: vec![ClientStay { age_ms: u64::MAX, end_age_ms: 0, state: StayState::Waiting }],
-        };
-        let client = |ReportedClient { subscriber, loopback, error }| PresentClient {
-            client: subscriber.client,
-            loopback,
-            read_label: None,
-            protocol: subscriber.protocol,
-            namespace: subscriber.namespace,
-            error,
-            files: subscriber.files.into_iter().map(file).collect(),
-        };
-
-        let left_out = if truncated { LeftOutFiles::Any } else { LeftOutFiles::default() };
-        Self {
-            node,
-            clients: clients.into_iter().map(client).collect(),
-            left_out,
-            ..Self::default()
-        }
-    }
-}
-
-impl From<PresenceReport> for DeliveryReport {
-    fn from(report: PresenceReport) -> Self {
-        let programs = |file: &ReportedFile| {
-            file.stays.iter().filter(|stay| stay.state != StayState::HungUp).count()
-        };
-
-        let mut clients = Vec::new();
-        for client in &report.clients {
-            for program in 0..client.files.iter().map(programs).max().unwrap_or(0) {
-                let own = client.files.iter().filter(|file| programs(file) > program);
-                let subscriber = client.subscriber(own.map(|file| file.held.clone()).collect());
-                let error = Name::clone(&client.error);
-                clients.push(ReportedClient { subscriber, loopback: client.loopback, error });
-            }
-        }
-        Self { node: report.node, clients, truncated: !report.left_out.is_empty() }
-    }
-}
-
-impl From<PresenceList> for DeliveryList {
+impl From<PresenceList> for SubscriberList {
     fn from(PresenceList { clients, gaps }: PresenceList) -> Self {
-        let clients = clients.into_iter().map(|(client, _)| client).collect();
-        Self { clients, complete: gaps.is_empty() }
-    }
-}
-
-impl From<DeliveryList> for PresenceList {
-    fn from(DeliveryList { clients, complete }: DeliveryList) -> Self {
-        let clients = clients.into_iter().map(|client| (client, None)).collect();
-        Self { clients, gaps: Vec::from_iter((!complete).then_some(ListGap::NewLeader)) }
+        let subscribers = clients.into_iter().map(|(client, _)| client.subscriber).collect();
+        Self { subscribers, complete: gaps.is_empty() }
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::delivery::DeliveryList;
 use super::grey::AppClient;
 use super::outcome::{AppOutcomeV1, FormatProblemV1};
 use super::presence::PresenceList;
@@ -70,9 +69,9 @@ pub enum AppReply {
     Search(SearchResults),
     /// Releases in the order of their creation.
     NewReleases(Vec<NewRelease>),
-    /// The clients of a file, and whether they have their releases.
-    Deliveries(DeliveryList),
-    /// The same, with what is uncertain.
+    /// See [`Retired`](crate::rpc::Retired).
+    RetiredDeliveries(crate::rpc::Retired),
+    /// The clients of a file, whether they have their releases, and what is uncertain.
     Presence(PresenceList),
 }
 
@@ -128,7 +127,7 @@ impl AppReply {
             | Self::DataKeys(_)
             | Self::Written { .. }
             | Self::Subscribers(_)
-            | Self::Deliveries(_)
+            | Self::RetiredDeliveries(_)
             | Self::Presence(_)
             | Self::Search(_)
             | Self::NewReleases(_)

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::command::AppChangeV1;
-use super::delivery::DeliveryReport;
 use super::grey::AppClient;
 use super::presence::PresenceReport;
 use super::search::SearchQuery;
@@ -38,14 +37,15 @@ pub enum AppOp {
     RetiredReport(Retired),
     /// Searches services and files. Never blocks. Reply: `Search`.
     Search(SearchQuery),
-    /// Like `Subscribers`, and says which clients lack their release. Reply: `Deliveries`.
-    Deliveries(AppFileIdV1),
-    /// Tells the leader about an agent's clients. Writes no log entry. Reply:
-    /// [`Body::Done`](crate::rpc::Body::Done).
-    ReportDeliveries(DeliveryReport),
-    /// Like `Deliveries`, with what is uncertain about the list. Reply: `Presence`.
+    /// See [`Retired`].
+    RetiredDeliveries(Retired),
+    /// See [`Retired`].
+    RetiredReportDeliveries(Retired),
+    /// Like `Subscribers`, and says which clients lack their release, and what is uncertain about the list.
+    /// Reply: `Presence`.
     Presence(AppFileIdV1),
-    /// Like `ReportDeliveries`, with the times at which the clients were seen.
+    /// Tells the leader about an agent's clients, and replaces the agent's previous report. Writes no log
+    /// entry. Reply: [`Body::Done`](crate::rpc::Body::Done).
     ReportPresence(PresenceReport),
     /// Ends the last report of the agent on this node, which is stopping. Reply as for a report.
     WithdrawReport(Name),
@@ -58,13 +58,13 @@ impl AppOp {
             Self::Read { .. }
             | Self::Subscribers(_)
             | Self::Search(_)
-            | Self::Deliveries(_)
+            | Self::RetiredDeliveries(_)
             | Self::Presence(_) => false,
             Self::Write(_)
             | Self::RotateDataKey
             | Self::RewrapDataKeys
             | Self::RetiredReport(_)
-            | Self::ReportDeliveries(_)
+            | Self::RetiredReportDeliveries(_)
             | Self::ReportPresence(_)
             | Self::WithdrawReport(_) => true,
         }

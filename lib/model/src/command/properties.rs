@@ -3,9 +3,8 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{
-    AclCommandV1, AclPutModeV1, AclRowV1, CatalogWriteV1, Command, ConfigEntryCommandV1,
-    KvCommandV1, LeaseCommandV1, NodeWriteV1, PreparedQueryCommandV1, RegisterV1,
-    STATE_VERSION_MIN,
+    CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1, NodeWriteV1,
+    PreparedQueryCommandV1, RegisterV1, STATE_VERSION_MIN,
 };
 use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
@@ -94,16 +93,7 @@ impl Command {
                 let is_deletion = matches!(write, PreparedQueryCommandV1::Delete(_));
                 ("prepared query", RELEASED, (0, if is_deletion { Negligible } else { ClientData }))
             }
-            Command::AclV1(AclCommandV1::RecordSecret { .. }) => {
-                ("record of a configured secret", AclCommandV1::RECORDS_SECRETS_FROM, NO_PAYLOAD)
-            }
-            Command::AclV1(AclCommandV1::Put(rows, AclPutModeV1::Create)) if matches!(&rows[..], [AclRowV1::Token(row)] if row.signed_in_user().is_some()) => {
-                ("sign-in", 13, NO_PAYLOAD)
-            }
-            Command::IfIndexV1(_, command) => {
-                let inner = command.properties();
-                return CommandProperties { state_version: inner.state_version.max(13), ..inner };
-            }
+            Command::IfIndexV1(_, command) => return command.properties(),
             Command::AclV1(_) => ("access control", RELEASED, NO_PAYLOAD),
             Command::ConfigEntryV1(write) => ("config entry", RELEASED, write.payload()),
             Command::LeaseV1(write) => {
@@ -139,7 +129,7 @@ impl Command {
                 ("statements about instances", RELEASED, payload)
             }
             Command::ZnodeV1(write) => ("znodes", RELEASED, write.payload()),
-            Command::UndoV1(command) => ("undo", 13, command.payload()),
+            Command::UndoV1(command) => ("undo", RELEASED, command.payload()),
             Command::NamespaceV1(_) => ("namespace", RELEASED, NO_PAYLOAD),
             Command::AppConfigV1(write) => ("application configuration", RELEASED, write.payload()),
         };

@@ -14,8 +14,8 @@ use super::{
 };
 use crate::acl::{AclIdentity, AclReply, GrantReply, RecheckReply};
 use crate::appconfig::{
-    AppReply, AppSummary, DataKeySummary, DeliveryList, FileSummary, NewRelease, ProposedChange,
-    SearchResults, SubscriberList, TagSummary,
+    AppReply, AppSummary, DataKeySummary, FileSummary, NewRelease, ProposedChange, SearchResults,
+    SubscriberList, TagSummary,
 };
 use crate::catalog::node_copy::NodeCopies;
 use crate::catalog::overview::{CatalogHealth, FullNode};
@@ -131,7 +131,6 @@ contents!(AclReply {
 contents!(AppReply {
     Apps(Vec<AppSummary>),
     DataKeys(Vec<DataKeySummary>),
-    Deliveries(DeliveryList),
     List(Vec<FileSummary>),
     NewReleases(Vec<NewRelease>),
     Policy(Arc<AppPolicyV1>),

@@ -104,15 +104,29 @@ fn subscribers() -> Vec<FileSubscriber> {
     vec![FileSubscriber { client, protocol: "http".into(), namespace: "dev".into(), files }]
 }
 
-fn delivery_report() -> DeliveryReport {
-    let loopback = Some([127, 0, 0, 1].into());
-    let client = |subscriber| ReportedClient { subscriber, loopback, error: "e".into() };
+fn report_of_too_many() -> PresenceReport {
+    let file = |held| ReportedFile {
+        held,
+        read_age_ms: None,
+        notified: LogIndex::ZERO,
+        stays: vec![ClientStay { age_ms: u64::MAX, end_age_ms: 0, state: StayState::Waiting }],
+    };
+    let client = |subscriber: FileSubscriber| PresentClient {
+        client: subscriber.client,
+        loopback: Some([127, 0, 0, 1].into()),
+        read_label: None,
+        protocol: subscriber.protocol,
+        namespace: subscriber.namespace,
+        error: "e".into(),
+        files: subscriber.files.into_iter().map(file).collect(),
+    };
     let clients = subscribers().into_iter().map(client).collect();
-    DeliveryReport { node: "n1".into(), clients, truncated: true }
+    let left_out = LeftOutFiles::Any;
+    PresenceReport { node: "n1".into(), clients, left_out, ..PresenceReport::default() }
 }
 
 fn presence_report() -> PresenceReport {
-    let mut report = PresenceReport { run: 7, lacks_reads: true, ..delivery_report().into() };
+    let mut report = PresenceReport { run: 7, lacks_reads: true, ..report_of_too_many() };
     report.left_out = LeftOutFiles::new(vec![LeftOutFiles::hash("dev", &id())]);
 
     let client = &mut report.clients[0];
@@ -130,16 +144,16 @@ fn presence() -> PresenceList {
     let named = [ListGap::LeftOut, ListGap::LeaderFull, ListGap::CannotReport, ListGap::Stopped];
     let gaps = [ListGap::NewLeader, ListGap::TooLong].into_iter();
     PresenceList {
-        clients: deliveries().clients.into_iter().zip(doubts).collect(),
+        clients: listed_clients().into_iter().zip(doubts).collect(),
         gaps: gaps.chain(named.map(|gap| gap("n1".into()))).collect(),
     }
 }
 
-fn deliveries() -> DeliveryList {
+fn listed_clients() -> [ListedClient; 2] {
     let states = [DeliveryState::Current, DeliveryState::Behind];
     let client =
         |state| ListedClient { subscriber: subscribers().remove(0), state, error: "e".into() };
-    DeliveryList { clients: states.map(client).into(), complete: true }
+    states.map(client)
 }
 
 /// One change of each kind.
@@ -289,13 +303,11 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("appconfig rotate", AppOp::RotateDataKey.into()),
         ("appconfig rewrap", AppOp::RewrapDataKeys.into()),
         ("appconfig subscribers", AppOp::Subscribers(id()).into()),
-        ("appconfig deliveries", AppOp::Deliveries(id()).into()),
-        ("appconfig report deliveries", AppOp::ReportDeliveries(delivery_report()).into()),
         ("appconfig presence", AppOp::Presence(id()).into()),
         ("appconfig report presence", AppOp::ReportPresence(presence_report()).into()),
         (
             "appconfig report presence of too many",
-            AppOp::ReportPresence(delivery_report().into()).into(),
+            AppOp::ReportPresence(report_of_too_many()).into(),
         ),
         ("appconfig withdraw report", AppOp::WithdrawReport("n1".into()).into()),
         ("appconfig search", AppOp::Search(search_query()).into()),
@@ -471,7 +483,6 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
             AppReply::Written { outcome: outcome(), problems: problems() }.into(),
         ),
         ("appconfig subscribers", AppReply::Subscribers(subscribers).into()),
-        ("appconfig deliveries of both states", AppReply::Deliveries(deliveries()).into()),
         ("appconfig presence", AppReply::Presence(presence()).into()),
         ("appconfig search", AppReply::Search(search_results()).into()),
         (

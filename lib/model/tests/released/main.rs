@@ -577,7 +577,14 @@ fn unknown_and_retired_operations_are_not_decoded() {
     assert!(decode::<Request>(WireKind::Request, &bytes, LIMIT).is_err());
 
     let text = include_str!("messages.txt");
-    for name in ["batch", "instance delta", "instances write for", "appconfig report"] {
+    for name in [
+        "batch",
+        "instance delta",
+        "instances write for",
+        "appconfig report",
+        "appconfig deliveries",
+        "appconfig report deliveries",
+    ] {
         let prefix = format!("request {name}: ");
         let hex =
             text.lines().find_map(|line| line.strip_prefix(&prefix)).expect("it was released");

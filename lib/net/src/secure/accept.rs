@@ -1,6 +1,5 @@
 //! Starts a connection as the accepting side, and decides whether the peer may connect.
 
-use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -17,7 +16,7 @@ use crate::handshake::{
     self, HandshakeError, Hello, HelloResponse, PROTOCOL_CERTIFICATE, PROTOCOL_KEY, PROTOCOL_PLAIN,
     PROTOCOL_TLS, WRONG_VERSION,
 };
-use crate::plain_members::PlainMembers;
+use crate::old_members::is_too_old;
 use crate::policy::PeerProof;
 use crate::{Channel, HandshakeRefusal, Identity, LineageV1, NodeRole, PeerPolicy};
 
@@ -27,8 +26,6 @@ const ACCESS_DENIED: [u8; 7] = [21, 3, 3, 0, 2, 2, 49];
 
 const NO_CERTIFICATE: &str =
     "it uses TLS, but this server has no certificate; set cert_file and key_file";
-
-const UNLISTED: &str = "it proves no gossip key, and is no live member of the previous release";
 
 /// What decides about one connection.
 pub(crate) struct AcceptRules<'a> {
@@ -82,7 +79,7 @@ pub(crate) async fn accept(
         let mut proof = PeerProof::Lasting;
         let admitted = async {
             let hello = handshake::read_hello(&mut stream).await?;
-            proof = rules.admit(&hello, &evidence).await?;
+            proof = rules.admit(&hello, &evidence)?;
             Ok(hello)
         };
         match admitted.await {
@@ -101,14 +98,10 @@ pub(crate) async fn accept(
 }
 
 impl AcceptRules<'_> {
-    async fn admit(
-        &self,
-        hello: &Hello,
-        evidence: &PeerEvidence,
-    ) -> Result<PeerProof, HandshakeError> {
+    fn admit(&self, hello: &Hello, evidence: &PeerEvidence) -> Result<PeerProof, HandshakeError> {
         let Self { policy, source, .. } = *self;
         self.check_certificate(hello, evidence)?;
-        if policy.old_members.contains(hello.node_id, hello.role, hello.state_version) {
+        if is_too_old(hello.state_version) {
             return Err(WRONG_VERSION.into());
         }
 
@@ -119,22 +112,14 @@ impl AcceptRules<'_> {
             return Ok(PeerProof::Lasting);
         }
 
-        if !policy.requires_key() {
-            if !policy.sources.admits(source) {
-                let text = policy.sources.refusal(source, PortKind::Cluster);
-                return Err(HandshakeRefusal::PublicSource(text).into());
-            }
-            return Ok(PeerProof::Lasting);
-        }
-
-        if !PlainMembers::is_claimed_by(hello) {
+        if policy.requires_key() {
             return Err(HandshakeRefusal::KeyRequired.into());
         }
-        if !policy.plain_members.contains(hello.node_id).await {
-            // After a refusal, the peer would pause for seconds, although gossip may list it sooner.
-            return Err(io::Error::other(UNLISTED).into());
+        if !policy.sources.admits(source) {
+            let text = policy.sources.refusal(source, PortKind::Cluster);
+            return Err(HandshakeRefusal::PublicSource(text).into());
         }
-        Ok(PeerProof::PlainMember(hello.node_id))
+        Ok(PeerProof::Lasting)
     }
 
     /// Checks whether the peer's certificate, or the lack of one, allows its role and its channel. A

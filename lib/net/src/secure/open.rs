@@ -63,19 +63,20 @@ pub(crate) async fn open(
     };
 
     let socket = Transport::Socket(Some(socket));
-    let (mut stream, proof) = match (connector, policy.exemption(target.address)) {
-        (Some(connector), _) => {
-            (start_tls(socket, protocol, connector).await.map_err(explained)?, PeerProof::Lasting)
+    let mut stream = match connector {
+        Some(connector) => start_tls(socket, protocol, connector).await.map_err(explained)?,
+        None if policy.requires_key_of_servers() => {
+            return open_with_key(socket, us, target.channel, policy).await;
         }
-        (None, Some(exemption)) => (socket, exemption),
-        (None, None) => return open_with_key(socket, us, target.channel, policy).await,
+        None => socket,
     };
 
     // In TLS 1.3, the server checks our certificate only after our side has completed the TLS
     // handshake. So an alert may arrive instead of the response to our introduction.
     match handshake::open(&mut stream, us, target.channel).await {
         Ok(accepted) => {
-            Ok(OpenedConnection { accepted, proof, connection: stream.into_connection()? })
+            let connection = stream.into_connection()?;
+            Ok(OpenedConnection { accepted, proof: PeerProof::Lasting, connection })
         }
         Err(HandshakeError::Refused(HandshakeRefusal::KeyRequired)) => {
             open_with_key(stream, us, target.channel, policy).await

@@ -1,11 +1,9 @@
 //! Connections that are protected by the gossip key: who is accepted, and when they end.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use fake_gossip::{FakeMembership, member};
-use model::command::STATE_VERSION_MIN;
-use model::gossip::members::{Member, MemberState, Membership};
+use fake_gossip::FakeMembership;
+use model::gossip::members::Membership;
 use net::{Channel, Identity, KeySettings, Limits, NodeRole, PeerPolicy, Pool};
 use rt::Tasks;
 use rt::net::SourceFilter;
@@ -24,7 +22,6 @@ struct Node {
     keys: watch::Sender<Arc<KeyTls>>,
     verifies: (bool, bool),
     tls: Settings,
-    gossip: Arc<FakeMembership>,
     tasks: Tasks,
 }
 
@@ -38,7 +35,6 @@ impl Node {
             keys: watch::Sender::new(ring(keys)),
             verifies: (true, true),
             tls: Settings::default(),
-            gossip: FakeMembership::new(Vec::new()),
             tasks: Tasks::new(),
         }
     }
@@ -55,8 +51,8 @@ impl Node {
         let tls = watch::channel(Arc::new(RpcTls::load(&self.tls, "consul").expect("valid"))).1;
         let (verify_incoming, verify_outgoing) = self.verifies;
         let key = KeySettings { keys: self.keys.subscribe(), verify_incoming, verify_outgoing };
-        let gossip = Arc::clone(&self.gossip) as Arc<dyn Membership>;
-        (PeerPolicy::follow(&gossip, role, key, SourceFilter::default(), &tls, &self.tasks), tls)
+        let gossip: Arc<dyn Membership> = FakeMembership::new(Vec::new());
+        (PeerPolicy::follow(&gossip, role, key, SourceFilter::default(), &self.tasks), tls)
     }
 
     async fn serve(&self) -> Server {
@@ -89,16 +85,6 @@ async fn ask(pool: &Pool, server: &Server, channel: Channel) -> String {
 async fn check(case: usize, server: &Node, client: &Node, channel: Channel, wanted: &str) {
     let found = ask(&client.pool(), &server.serve().await, channel).await;
     assert!(found.contains(wanted) && found.is_empty() == wanted.is_empty(), "{case}: {found}");
-}
-
-fn server_at(id: u8, address: SocketAddr, release: &str) -> Arc<Member> {
-    let mut server = Arc::unwrap_or_clone(member(&format!("n{id}"), id, MemberState::Alive));
-    let build = format!("1.21.4:{release}");
-    server.address = address;
-    server.tags = [("role", "consul"), ("build", &build), ("port", &address.port().to_string())]
-        .map(|(name, value)| (name.into(), value.into()))
-        .into();
-    Arc::new(server)
 }
 
 #[tokio::test]
@@ -192,39 +178,4 @@ async fn connections_move_to_the_new_primary_key_before_the_old_one_is_removed()
         assert_eq!(ask(&pool, &server, Channel::Rpc).await, "");
     }
     assert!(broken.try_recv().is_err(), "no connection in use has ended");
-}
-
-#[tokio::test]
-async fn a_member_of_the_previous_release_needs_no_key_until_it_is_upgraded() {
-    let upgraded = Node::new(&[1]);
-    let server = upgraded.serve().await;
-    let address = SocketAddr::from(([127, 0, 0, 9], 8300));
-    upgraded.gossip.add_member(server_at(5, address, "0.5.0"));
-
-    let previous = Node::new(&[]);
-    let pool = |id| {
-        let identity = identity(id, NodeRole::Server);
-        previous.pool_as(Identity { state_version: STATE_VERSION_MIN, ..identity })
-    };
-    let member = pool(5);
-    assert_eq!(ask(&member, &server, Channel::RaftLog).await, "");
-    assert_ne!(ask(&pool(6), &server, Channel::RaftLog).await, "", "gossip does not list it");
-
-    upgraded.gossip.set(vec![server_at(5, address, "0.6.0")]);
-    until("the connection ends", || !member.connected(server.address, Channel::RaftLog)).await;
-    assert_ne!(ask(&member, &server, Channel::RaftLog).await, "");
-}
-
-#[tokio::test]
-async fn a_server_of_the_previous_release_needs_no_key_until_it_is_upgraded() {
-    let previous = Node::new(&[]);
-    let server = previous.serve().await;
-    let upgraded = Node::new(&[1]);
-    upgraded.gossip.add_member(server_at(1, server.address, "0.5.0"));
-    let pool = upgraded.pool();
-    assert_eq!(ask(&pool, &server, Channel::Rpc).await, "");
-
-    upgraded.gossip.set(vec![server_at(1, server.address, "0.6.0")]);
-    until("the connection ends", || !pool.connected(server.address, Channel::Rpc)).await;
-    assert!(ask(&pool, &server, Channel::Rpc).await.contains(WRONG_KEY));
 }

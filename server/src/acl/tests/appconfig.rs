@@ -2,8 +2,8 @@
 
 use model::appconfig::{
     AppChangeV1, AppClient, AppEditV1, AppOp, AppOutcomeV1, AppRead, AppRejectionV1, AppReply,
-    AppWrite, DeliveryReport, FileEditV1, FileSubscriber, FileView, PlainText, PolicyUpdateV1,
-    ReportedClient, SubscribedFile,
+    AppWrite, ClientStay, FileEditV1, FileView, PlainText, PolicyUpdateV1, PresenceReport,
+    PresentClient, ReportedFile, StayState, SubscribedFile,
 };
 use model::command::Rejection;
 use model::row::AppFileIdV1;
@@ -84,15 +84,26 @@ pub(super) async fn rejection(stage: &TestEndpoint, write: AppWrite) -> AppRejec
 }
 
 fn report(node: &str) -> AppOp {
-    let watched = SubscribedFile { file: file("shop/a"), release: 1, rule: "".into(), since_ms: 0 };
-    let subscriber = FileSubscriber {
+    let file = ReportedFile {
+        held: SubscribedFile { file: file("shop/a"), release: 1, rule: "".into(), since_ms: 0 },
+        read_age_ms: None,
+        notified: model::LogIndex::ZERO,
+        stays: vec![ClientStay { age_ms: u64::MAX, end_age_ms: 0, state: StayState::Waiting }],
+    };
+    let client = PresentClient {
         client: AppClient::default(),
+        loopback: None,
+        read_label: None,
         protocol: "http".into(),
         namespace: "default".into(),
-        files: vec![watched],
+        error: "".into(),
+        files: vec![file],
     };
-    let clients = vec![ReportedClient { subscriber, loopback: None, error: "".into() }];
-    AppOp::ReportDeliveries(DeliveryReport { node: node.into(), clients, truncated: false })
+    AppOp::ReportPresence(PresenceReport {
+        node: node.into(),
+        clients: vec![client],
+        ..PresenceReport::default()
+    })
 }
 
 #[tokio::test(start_paused = true)]
@@ -133,7 +144,7 @@ async fn each_operation_needs_its_permission() {
         (AppRead::Binding { key: "k/a".into() }.into(), "binder"),
         (AppRead::DataKeys.into(), "operator binder"),
         (AppOp::Subscribers(file("shop/b")).into(), "viewer releaser binder"),
-        (AppOp::Deliveries(file("shop/b")).into(), "viewer releaser binder"),
+        (AppOp::Presence(file("shop/b")).into(), "viewer releaser binder"),
         (report("n1").into(), "operator"),
         (save("shop/a", "1", false).into(), "editor releaser partial binder"),
         (publish_draft("shop/a", 1).into(), writers),

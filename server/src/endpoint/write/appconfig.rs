@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use model::appconfig::{
     AppChangeV1, AppCommandV1, AppEditV1, AppOp, AppRead, AppRejectionV1, AppReply, AppWrite,
-    DeliveryList, FileEditV1, FormatProblemV1,
+    FileEditV1, FormatProblemV1,
 };
 use model::command::{Command, EnvelopeV1, Outcome, Rejection};
 use model::row::AppAuthorV1;
@@ -56,22 +56,17 @@ impl Endpoint {
             }
             AppOp::RotateDataKey => return self.rotate_data_key(frame).await,
             AppOp::RewrapDataKeys => return self.rewrap_data_keys(frame, request).await,
-            AppOp::Subscribers(file) => {
-                AppReply::Subscribers(DeliveryList::from(clients_of(file)).into()).into()
-            }
-            AppOp::Deliveries(file) => AppReply::Deliveries(clients_of(file).into()).into(),
+            AppOp::Subscribers(file) => AppReply::Subscribers(clients_of(file).into()).into(),
             AppOp::Presence(file) => AppReply::Presence(clients_of(file)).into(),
             // The permission for a node of another namespace is none for an agent.
-            AppOp::ReportDeliveries(_) | AppOp::ReportPresence(_) | AppOp::WithdrawReport(_)
+            AppOp::ReportPresence(_) | AppOp::WithdrawReport(_)
                 if namespace != DEFAULT_NAMESPACE =>
             {
                 return Err(rejected("agents belong to the namespace default"));
             }
-            AppOp::RetiredReport(never) => match *never {},
-            AppOp::ReportDeliveries(report) => {
-                reports.put(report.clone().into(), &members(), self.now());
-                Body::Done
-            }
+            AppOp::RetiredReport(never)
+            | AppOp::RetiredDeliveries(never)
+            | AppOp::RetiredReportDeliveries(never) => match *never {},
             AppOp::ReportPresence(report) => {
                 reports.put(report.clone(), &members(), self.now());
                 Body::Done

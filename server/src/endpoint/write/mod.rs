@@ -332,7 +332,7 @@ impl Endpoint {
 
     pub(super) async fn propose(&self, frame: &WriteScope<'_>, command: Command) -> WriteResult {
         let command = match frame.if_index {
-            Some(seen) => self.with_condition(seen, command)?,
+            Some(seen) => Self::with_condition(seen, command)?,
             None => command,
         };
         let (actor, reason) = match frame.action {
@@ -349,9 +349,7 @@ impl Endpoint {
     }
 
     /// Adds the condition to a command that stores what an operator has edited.
-    ///
-    /// Servers of the previous release ignore the condition, and so does a cluster that still has one.
-    fn with_condition(&self, seen: LogIndex, command: Command) -> Result<Command, RpcError> {
+    fn with_condition(seen: LogIndex, command: Command) -> Result<Command, RpcError> {
         let is_edit = match &command {
             Command::NamespaceV1(write) => !matches!(**write, NamespaceCommandV1::Delete(_)),
             other => matches!(
@@ -368,10 +366,7 @@ impl Endpoint {
             return Err(rejected("Bad request: this write cannot have the condition if-index"));
         }
 
-        let conditional = Command::IfIndexV1(seen, Box::new(command.clone()));
-        let is_known =
-            self.parts.consensus.state().version() >= conditional.properties().state_version;
-        Ok(if is_known { conditional } else { command })
+        Ok(Command::IfIndexV1(seen, Box::new(command)))
     }
 
     /// Queues the network coordinate of a node, to be written later in a batch. Returns whether the

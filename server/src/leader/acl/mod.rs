@@ -44,8 +44,7 @@ pub(super) async fn run(context: LeaderContext) {
     tokio::join!(record_secret(&context, epoch), delete_expired(&context, true));
 }
 
-/// Records the secret of `initial_management`, whose token has existed in this epoch. During an upgrade,
-/// that has to wait for the other servers.
+/// Records the secret of `initial_management`, whose token has existed in this epoch.
 async fn record_secret(context: &LeaderContext, epoch: u64) {
     let secret = &context.config.acl.initial_management.0;
     if secret.is_empty() || context.consensus.state().acl().has_had_secret(secret) {
@@ -53,9 +52,7 @@ async fn record_secret(context: &LeaderContext, epoch: u64) {
     }
 
     let command = Command::AclV1(AclCommandV1::RecordSecret { hash: secret_hash(secret), epoch });
-    while context.consensus.state().version() < AclCommandV1::RECORDS_SECRETS_FROM
-        || context.propose("acl", command.clone()).await.is_err()
-    {
+    while context.propose("acl", command.clone()).await.is_err() {
         sleep(RETRY_PAUSE).await;
     }
     tracing::info!("initial_management recorded; if its token is deleted, it stays deleted");

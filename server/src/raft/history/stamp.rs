@@ -1,6 +1,6 @@
 //! Puts this server's history in front of Raft's messages, and takes it off again.
 //!
-//! A server without an id sends the bare message. That is the only form which release 0.5.0 reads.
+//! A server without an id sends the bare message.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -22,7 +22,6 @@ use std::time::Duration;
 use model::command::Rejection;
 use model::rpc::{RaftServer, RpcError};
 use model::{Name, NodeId};
-use net::HISTORY_STATE_VERSION;
 use openraft::ChangeMembers;
 
 use super::history::require_same_history;
@@ -206,10 +205,7 @@ impl Node {
             )));
         }
 
-        if knows >= HISTORY_STATE_VERSION {
-            require_same_history(&*self.transport, &self.log, *address).await?;
-        }
-        Ok(())
+        require_same_history(&*self.transport, &self.log, *address).await
     }
 
     /// Returns whether a server that is not in the Raft configuration belongs to another cluster.

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use model::command::STATE_VERSION;
-use net::HistoryId;
+use net::{HISTORY_STATE_VERSION, HistoryId};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
 use super::cluster::{everywhere, join, set_anyhow};
 use super::hub::{Hub, Server, address, cluster, leader, node_id, until};
 use super::recovery::{entry, order};
-use super::versions::{mixed_cluster, until_version};
+use super::versions::{cluster_at, until_version};
 use crate::consensus::Consensus as _;
 use crate::raft::history::HistoryStanding;
 
@@ -71,6 +71,15 @@ async fn lost_with_one_behind(hub: &Hub) -> [TempDir; 3] {
     write(&servers, 30, "lost").await;
     let directories = crash_all(servers).await.into_iter().chain(behind);
     Vec::from_iter(directories).try_into().expect("three")
+}
+
+/// Starts three servers whose logs are like those of a release without ids.
+async fn cluster_without_id(hub: &Hub) -> Vec<Server> {
+    let servers = cluster_at(hub, HISTORY_STATE_VERSION - 1).await;
+    for server in &servers {
+        until_version(server, HISTORY_STATE_VERSION - 1).await;
+    }
+    servers
 }
 
 async fn refusal(leading: &Server, other: &Server) -> String {
@@ -214,17 +223,14 @@ async fn a_server_of_another_cluster_gets_no_entries_even_with_the_id_of_a_voter
 #[tokio::test(start_paused = true)]
 async fn a_server_without_an_id_is_admitted_only_if_its_log_matches() {
     let other_hub = Hub::default();
-    let others = mixed_cluster(&other_hub).await;
-    write(&others, 5, "other").await;
+    let others = cluster_without_id(&other_hub).await;
     let of_other_cluster = crash_all(others).await.remove(2);
 
     // The third server misses the end of the upgrade, because it was removed.
     let hub = Hub::default();
-    let mut servers = mixed_cluster(&hub).await;
-    write(&servers, 30, "mixed").await;
+    let mut servers = cluster_without_id(&hub).await;
     assert_eq!(history(&servers[0]), None);
     let removed = crash_all(vec![servers.remove(2)]).await.remove(0);
-    write(&servers, 1, "without the third").await;
     let leading = &servers[leader(&servers).await];
     leading.raft.remove_server(node_id(3)).await.expect("removed");
     until_version(leading, STATE_VERSION).await;
@@ -244,10 +250,9 @@ async fn a_server_without_an_id_is_admitted_only_if_its_log_matches() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_id_arrives_during_writes_without_a_failed_one_or_an_election() {
+async fn the_id_arrives_without_a_failed_write_or_an_election() {
     let hub = Hub::default();
-    let servers = mixed_cluster(&hub).await;
-    write(&servers, 5, "mixed").await;
+    let servers = cluster_without_id(&hub).await;
     let leading = &servers[leader(&servers).await];
     let term = leading.raft.leadership().get().term;
 
@@ -255,6 +260,7 @@ async fn the_id_arrives_during_writes_without_a_failed_one_or_an_election() {
     let slow = servers.iter().find(|server| server.id != leading.id).expect("a follower");
     hub.delay(slow.address, Duration::from_millis(300));
     hub.announce(address(3), STATE_VERSION);
+    until_version(leading, STATE_VERSION).await;
     for number in 0..100 {
         leading.set("k", &number.to_string()).await.expect("written");
         sleep(Duration::from_millis(50)).await;

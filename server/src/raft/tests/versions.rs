@@ -10,12 +10,17 @@ use crate::consensus::{Consensus as _, Proposal};
 use crate::raft::fault::StartError;
 
 /// Starts three servers of which the third runs the previous release.
-pub(super) async fn mixed_cluster(hub: &Hub) -> Vec<Server> {
+async fn mixed_cluster(hub: &Hub) -> Vec<Server> {
+    cluster_at(hub, STATE_VERSION_MIN).await
+}
+
+/// Starts three servers of which the third supports only this state version.
+pub(super) async fn cluster_at(hub: &Hub, version: u32) -> Vec<Server> {
     let mut servers = Vec::new();
     for number in 1..=3 {
         servers.push(Server::start(hub, number).await);
     }
-    hub.announce(address(3), STATE_VERSION_MIN);
+    hub.announce(address(3), version);
 
     let voters = (1..=3).map(|n| (node_id(n), format!("node{n}").into(), address(n))).collect();
     servers[0].raft.initialize(voters).await.expect("initialised");

@@ -36,7 +36,7 @@ impl<'a> UndoReader<'a> {
         self.records.is_on()
     }
 
-    /// Returns the replicated settings. `None` until all servers support undo.
+    /// Returns the replicated settings. `None` until the first leader has set the state version.
     pub fn settings(self) -> Option<UndoSettingsV1> {
         let head = &self.records.head;
         (head.keys_begin.index > LogIndex::ZERO).then_some(head.settings)

@@ -123,7 +123,7 @@ impl OwnerFixture {
             self.table.on_time(self.now.instant);
         }
         if let Some((_, offer)) = self.table.take_offers().pop() {
-            let doubts = offer.removed.iter().filter(|it| matches!(it.removed_ms, 1 | 2)).count();
+            let doubts = offer.removed.iter().filter(|it| it.removed_ms == 1).count();
             self.offered = (offer.instances.len(), offer.removed.len() - doubts);
             self.is_unconfirmed = doubts > 0;
         }

@@ -8,7 +8,6 @@ use model::appconfig::{
     AppOp, AppRead, AppRejectionV1, AppReply, AppSummary, DataKeySummary, FileSummary, TagSummary,
 };
 use model::row::{AppFileIdV1, AppPolicyV1};
-use model::rpc::RpcError;
 use model::text::duration::quote;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -173,17 +172,8 @@ pub(super) async fn tag(call: Call) -> Result<ApiResponse, ApiError> {
 pub(super) async fn subscribers(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let file = request::file(&call)?;
-    let ask = |op: AppOp| call.ask_for::<AppReply>(&options, op.into());
-    let reply = match ask(AppOp::Presence(file.clone())).await {
-        // A leader of the previous release has the list without doubts and reasons.
-        Err(ApiError::Rpc(RpcError::Protocol(_))) => ask(AppOp::Deliveries(file)).await,
-        reply => reply,
-    };
-    let list = match reply?.body {
-        AppReply::Presence(list) => list,
-        AppReply::Deliveries(list) => list.into(),
-        _ => return Err(unexpected_reply()),
-    };
+    let reply = call.ask_for::<AppReply>(&options, AppOp::Presence(file).into()).await?;
+    let AppReply::Presence(list) = reply.body else { return Err(unexpected_reply()) };
 
     let is_complete = HeaderValue::from_static(if list.gaps.is_empty() { "true" } else { "false" });
     let response = ApiResponse::json(encode::list(&list.clients, encode::subscriber));

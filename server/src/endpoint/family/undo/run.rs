@@ -33,10 +33,6 @@ pub(super) struct UndoRun<'a> {
 impl UndoRun<'_> {
     /// `body` is that of the request.
     pub(super) async fn action(&self, action: &UndoAction, body: ByteStream) -> RunResult {
-        if self.state().undo().settings().is_none() {
-            return Err(rejected("this needs release 0.6.0 or a later one on all servers"));
-        }
-
         match action {
             UndoAction::TakeBack(index) => self.take_back(*index).await,
             UndoAction::RollBack(rollback) => {
