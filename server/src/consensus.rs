@@ -10,7 +10,7 @@ use model::command::{Command, Outcome, RetryV1};
 use model::rpc::{RaftServer, RpcError};
 use model::undo::RecoveryV1;
 use model::{LogIndex, Name, NodeId};
-use net::HistoryId;
+use net::LineageId;
 use state::{State, WatchRegistry};
 
 use crate::delays::RecentDelays;
@@ -92,8 +92,8 @@ pub trait Consensus: Send + Sync + 'static {
     fn ready(&self) -> bool;
 
     /// Returns whether this server's state must answer no read, because the cluster around it has another
-    /// history.
-    fn has_other_history(&self) -> bool {
+    /// lineage.
+    fn has_other_lineage(&self) -> bool {
         false
     }
 
@@ -179,8 +179,8 @@ pub trait Consensus: Send + Sync + 'static {
         None
     }
 
-    /// Returns the id of the cluster's history, once it has one.
-    fn history_id(&self) -> Option<HistoryId> {
+    /// Returns the id of the cluster's lineage, once it has one.
+    fn lineage_id(&self) -> Option<LineageId> {
         None
     }
 

@@ -180,8 +180,8 @@ impl Reminder {
 /// warning.
 #[derive(Debug, PartialEq, Eq)]
 enum Cause {
-    /// See [`Consensus::has_other_history`].
-    OtherHistory,
+    /// See [`Consensus::has_other_lineage`].
+    OtherLineage,
     /// This server has no Raft configuration yet. `others` is the number of other servers that it
     /// knows.
     NoCluster { bootstrap: BootstrapMode, others: usize },
@@ -210,7 +210,7 @@ impl Cause {
     /// Whether enough servers answer to elect a leader.
     fn has_quorum(&self) -> bool {
         match self {
-            Self::OtherHistory | Self::NoCluster { .. } | Self::LostData { .. } => false,
+            Self::OtherLineage | Self::NoCluster { .. } | Self::LostData { .. } => false,
             Self::NotHeard { .. } | Self::SlowDisk => true,
             Self::NoMajority { voters, silent, without_log } => {
                 voters - silent.len() - without_log.len() > voters / 2
@@ -223,8 +223,8 @@ impl LeaderlessContext {
     /// Also returns the names and addresses of the servers that may be out of reach.
     async fn cause(&self) -> (Cause, Vec<(Name, SocketAddr)>) {
         let Config { node_id, rpc_advertise, .. } = *self.config;
-        if self.consensus.has_other_history() {
-            return (Cause::OtherHistory, Vec::new());
+        if self.consensus.has_other_lineage() {
+            return (Cause::OtherLineage, Vec::new());
         }
 
         let others = self.other_servers();
@@ -361,7 +361,7 @@ impl fmt::Display for Cause {
                 "no leader: this server should start a new cluster but has not been able to; \
                  an earlier error says why",
             ),
-            Self::OtherHistory => f.write_str(
+            Self::OtherLineage => f.write_str(
                 "no leader: the other servers have another history than this one; see `muster doctor`",
             ),
             Self::LostData { .. } => {

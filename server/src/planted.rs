@@ -67,8 +67,8 @@ pub enum Bug {
     SequenceFromChildren,
     /// A follower keeps its waiters as long as it hears the leader, however far its log is behind.
     LagIgnored,
-    /// A server accepts Raft's messages from a server with another history.
-    HistoryIgnored,
+    /// A server accepts Raft's messages from a server with another lineage.
+    LineageIgnored,
 }
 
 rt::bug_switch!(Bug);

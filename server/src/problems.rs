@@ -84,7 +84,7 @@ pub(crate) static MERGED_CLUSTERS: ProblemKind = ProblemKind::new(
 .if_repeated()
 .lapsing(25);
 
-pub(crate) static OTHER_HISTORY: ProblemKind = ProblemKind::new(
+pub(crate) static OTHER_LINEAGE: ProblemKind = ProblemKind::new(
     "other-history",
     "form one cluster with all servers",
     "Keep the data of both sides, because either may have the only copy of a write. To let a server join \

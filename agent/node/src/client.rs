@@ -11,7 +11,7 @@ use model::gossip::members::Membership;
 use rt::{Clock, Rng, Tasks};
 
 use crate::auto_encrypt::{self, CertificateNames, CertificateRequester};
-use crate::{detours, histories};
+use crate::{detours, lineages};
 
 /// Starts the connection to the servers. If the agent requests a certificate from them,
 /// `certificate` has the names for this certificate, and the agent's tokens. Also returns the
@@ -38,9 +38,9 @@ pub(crate) async fn start(
         .as_ref()
         .and_then(|_| rt::block_in_place(|| auto_encrypt::restore(data_dir.as_deref(), &tls)));
     let pool = net::Pool::new(identity, limits, rpc_tls, clock.clone(), rng.clone(), tasks);
-    pool.replaced_histories().add(&histories::load(data_dir.as_deref()).await);
+    pool.replaced_lineages().add(&lineages::load(data_dir.as_deref()).await);
     if let Some(folder) = &data_dir {
-        histories::keep_saved(pool.replaced_histories(), folder, tasks);
+        lineages::keep_saved(pool.replaced_lineages(), folder, tasks);
     }
     pool.set_policy(peer_policy);
     pool.connect_from(config.serf_lan_bind.ip());

@@ -16,7 +16,7 @@ mod auto_encrypt;
 mod client;
 mod detours;
 mod facts;
-mod histories;
+mod lineages;
 mod node;
 mod tasks;
 

@@ -50,7 +50,7 @@ static KINDS: &[&ProblemKind] = &[
     &listener::OPEN_FILES,
     &net::HANDSHAKE,
     &net::OLD_MEMBERS,
-    &net::REPLACED_HISTORY,
+    &net::REPLACED_LINEAGE,
     &rt::problems::ACCEPT,
 ];
 

@@ -63,8 +63,8 @@ pub(crate) enum HelloResponse {
         state_version: u32,
     },
     Refused(HandshakeRefusal),
-    /// Takes the place of `Accepted` if the server has a history id.
-    AcceptedWithHistory {
+    /// Takes the place of `Accepted` if the server has a lineage id.
+    AcceptedWithLineage {
         node_id: NodeId,
         state_version: u32,
         lineage: LineageV1,
@@ -119,7 +119,7 @@ pub(crate) async fn open(
         Some(HelloResponse::Accepted { version: VERSION, node_id, state_version, .. }) => {
             Ok(AcceptedHandshake { node_id, state_version, lineage: None })
         }
-        Some(HelloResponse::AcceptedWithHistory { node_id, state_version, lineage }) => {
+        Some(HelloResponse::AcceptedWithLineage { node_id, state_version, lineage }) => {
             Ok(AcceptedHandshake { node_id, state_version, lineage: Some(lineage) })
         }
         Some(HelloResponse::Refused(refusal)) => Err(HandshakeError::Refused(refusal)),
@@ -176,7 +176,7 @@ pub(crate) async fn respond(
     let Identity { node_id, role, state_version, .. } = *us;
     let verdict = match (&judged, lineage) {
         (Ok(_), Some(lineage)) => {
-            HelloResponse::AcceptedWithHistory { node_id, state_version, lineage }
+            HelloResponse::AcceptedWithLineage { node_id, state_version, lineage }
         }
         (Ok(_), _) => HelloResponse::Accepted { version: VERSION, node_id, role, state_version },
         (Err(refusal), _) => HelloResponse::Refused(refusal.clone()),

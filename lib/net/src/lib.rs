@@ -11,7 +11,7 @@
 //! | `handshake` | the first bytes of a connection; decides who may connect |
 //! | [`PeerPolicy`] (`policy`) | what peers must prove, and for how long that counts |
 //! | `old_members`, `releases` | find the members whose release is too old |
-//! | [`ReplacedHistories`] (`history`) | the histories of a cluster that a recovery has replaced |
+//! | [`ReplacedLineages`] (`lineage`) | the lineages of a cluster that a recovery has replaced |
 //! | `secure` | starts a connection as either side, with a certificate or the gossip key |
 //! | `connection` | an open connection, with or without TLS |
 //! | `socket` | opens the port; socket options that detect an unresponsive host |
@@ -42,10 +42,10 @@ mod frame;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod handshake;
-mod history;
 mod inbound;
 mod ledger;
 mod limits;
+mod lineage;
 mod listener;
 mod message;
 mod old_members;
@@ -74,9 +74,9 @@ pub use answer::exchange;
 pub use client::Client;
 pub use detour::Detour;
 pub use error::{HandshakeRefusal, NetError};
-pub use history::{HISTORY_STATE_VERSION, HistoryId, LineageV1, ReplacedHistories};
 pub use ledger::{OpenWriteGuard, RetryLedger};
 pub use limits::Limits;
+pub use lineage::{LINEAGE_STATE_VERSION, LineageId, LineageV1, ReplacedLineages};
 pub use listener::serve;
 pub use message::{
     ReceivedRequest, decode_answer, decode_any_answer, decode_request, encode_answer,
@@ -84,7 +84,7 @@ pub use message::{
 };
 pub use policy::{KeySettings, PeerPolicy};
 pub use pool::Pool;
-pub use problems::{HANDSHAKE, OLD_MEMBERS, REPLACED_HISTORY, node_problems};
+pub use problems::{HANDSHAKE, OLD_MEMBERS, REPLACED_LINEAGE, node_problems};
 pub use retry_pause::retry_pause;
 pub use socket::listen;
 
@@ -187,7 +187,7 @@ pub trait Handler: Send + Sync + 'static {
         None
     }
 
-    /// Returns the history of this server's log, which it names in each handshake.
+    /// Returns the lineage of this server's log, which it names in each handshake.
     fn lineage(&self) -> Option<LineageV1> {
         None
     }

@@ -43,7 +43,7 @@ pub(crate) struct OutboundConnection {
     pub(crate) node_id: NodeId,
     /// Highest state version that the server supports.
     pub(crate) state_version: u32,
-    /// The history of the server when the connection was opened.
+    /// The lineage of the server when the connection was opened.
     pub(crate) lineage: Option<LineageV1>,
     pub(crate) proof: PeerProof,
     /// Set if the connection leads through another agent.

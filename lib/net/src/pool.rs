@@ -23,7 +23,7 @@ use crate::outbound::{CleanClose, OutboundConnection, connect};
 use crate::problems;
 use crate::secure::ServerTarget;
 use crate::{
-    Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, PeerPolicy, ReplacedHistories,
+    Channel, HandshakeRefusal, Identity, Limits, NetError, NodeRole, PeerPolicy, ReplacedLineages,
 };
 
 /// Pause after the first failed attempt to connect. The pause doubles with each further failed
@@ -91,7 +91,7 @@ struct PoolInner {
     is_known_server: OnceLock<Box<IsKnownServer>>,
     /// Set by [`Pool::set_policy`].
     policy: OnceLock<PeerPolicy>,
-    replaced_histories: ReplacedHistories,
+    replaced_lineages: ReplacedLineages,
     /// A permit for each connection that is passed on.
     carried: Semaphore,
     silence: SilenceSignals,
@@ -159,7 +159,7 @@ impl Pool {
             source: OnceLock::new(),
             is_known_server: OnceLock::new(),
             policy: OnceLock::new(),
-            replaced_histories: ReplacedHistories::default(),
+            replaced_lineages: ReplacedLineages::default(),
             carried: Semaphore::new(CARRIED_MAX),
             silence: SilenceSignals::default(),
             new_detour: Notify::new(),
@@ -205,9 +205,9 @@ impl Pool {
         let _ = self.0.policy.set(policy);
     }
 
-    /// Returns the histories whose servers get no requests. The pool learns them from handshakes.
-    pub fn replaced_histories(&self) -> &ReplacedHistories {
-        &self.0.replaced_histories
+    /// Returns the lineages whose servers get no requests. The pool learns them from handshakes.
+    pub fn replaced_lineages(&self) -> &ReplacedLineages {
+        &self.0.replaced_lineages
     }
 
     /// Returns the servers whose connections lead through another agent.
@@ -356,7 +356,7 @@ impl PoolInner {
 
     /// Returns an error if a connection has reached a server whose release is too old. One for requests
     /// must not reach an unknown node either, or a server that a recovery has left out. Raft's messages
-    /// name their receiver and their history, so its channels need no such check.
+    /// name their receiver and their lineage, so its channels need no such check.
     fn check_identity(&self, outbound: &OutboundConnection) -> Result<(), NetError> {
         let OutboundConnection { address, node_id, channel, state_version, .. } = *outbound;
         let refuse = |kind: io::ErrorKind, text: String| {
@@ -369,7 +369,7 @@ impl PoolInner {
         }
 
         let lineage = outbound.lineage.as_ref();
-        self.replaced_histories.add(lineage.map_or(&[], |it| &it.predecessors));
+        self.replaced_lineages.add(lineage.map_or(&[], |it| &it.predecessors));
         if !channel.is_for_requests() {
             return Ok(());
         }
@@ -379,10 +379,10 @@ impl PoolInner {
             let text = format!("the unknown node {node_id} has this address now");
             return refuse(io::ErrorKind::ConnectionRefused, text);
         }
-        if let Some(old) = lineage.filter(|it| self.replaced_histories.contains(it.id)) {
+        if let Some(old) = lineage.filter(|it| self.replaced_lineages.contains(it.id)) {
             let text = format!("a recovery with peers.json has replaced its history {}", old.id);
             tracing::warn!(%address, "not using a server, because {text}");
-            problems::REPLACED_HISTORY.fail(address, format!("{address}: {text}"));
+            problems::REPLACED_LINEAGE.fail(address, format!("{address}: {text}"));
             return refuse(io::ErrorKind::ConnectionRefused, text);
         }
         Ok(())
@@ -538,7 +538,7 @@ impl PoolInner {
             Ok((outbound, connection)) => {
                 problems::HANDSHAKE.succeed(address);
                 if channel.is_for_requests() {
-                    problems::REPLACED_HISTORY.succeed(address);
+                    problems::REPLACED_LINEAGE.succeed(address);
                 }
                 tracing::debug!(%address, %channel, node = %outbound.node_id,
                     "connected to a server");
@@ -576,11 +576,11 @@ impl PoolInner {
 
     /// Returns when [`Self::check_identity`] may no longer accept the server of a connection.
     async fn until_refused(&self, outbound: &OutboundConnection) {
-        let history = outbound.lineage.as_ref().map(|lineage| lineage.id);
+        let lineage = outbound.lineage.as_ref().map(|lineage| lineage.id);
         tokio::select! {
             biased;
             () = self.policy().until_revoked(&outbound.proof) => {}
-            () = self.replaced_histories.until_doubtful(history), if outbound.channel.is_for_requests() => {}
+            () = self.replaced_lineages.until_doubtful(lineage), if outbound.channel.is_for_requests() => {}
         }
     }
 

@@ -22,8 +22,8 @@ pub static OLD_MEMBERS: ProblemKind = ProblemKind::new(
 .severe()
 .at_once();
 
-/// The error names the history.
-pub static REPLACED_HISTORY: ProblemKind = ProblemKind::new(
+/// The error names the lineage.
+pub static REPLACED_LINEAGE: ProblemKind = ProblemKind::new(
     "replaced-history",
     "use a server that a recovery has left out",
     "Start the recovered servers, or recover again from this one if you prefer its data. The manual has \

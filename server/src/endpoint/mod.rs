@@ -583,7 +583,7 @@ impl Endpoint {
             leadership,
             ready: consensus.ready(),
             has_data: consensus.state().applied() > LogIndex::ZERO
-                && !consensus.has_other_history(),
+                && !consensus.has_other_lineage(),
             is_last_resort: self.parts.search.result().is_last_resort,
         }
     }

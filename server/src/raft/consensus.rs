@@ -9,11 +9,11 @@ use model::backend::{BoxFuture, ByteStream};
 use model::command::{DataGrowth, Outcome};
 use model::rpc::{RaftServer, RpcError};
 use model::{LogIndex, Name, NodeId};
-use net::HistoryId;
+use net::LineageId;
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
 use state::{State, WatchRegistry};
 
-use super::history::HistoryStanding;
+use super::lineage::LineageStanding;
 use super::membership::leadership;
 use super::storage::machine::PublishedState;
 use super::timing::RaftTiming;
@@ -185,15 +185,15 @@ impl Consensus for Raft {
     fn ready(&self) -> bool {
         let applied = self.0.published.applied();
         let has_caught_up = self.0.core.is_leader() || self.0.inbound.catch_up.is_done(applied);
-        has_caught_up && applied >= self.0.ready_at && !self.has_other_history()
+        has_caught_up && applied >= self.0.ready_at && !self.has_other_lineage()
     }
 
-    fn has_other_history(&self) -> bool {
-        match self.0.inbound.history.standing() {
-            HistoryStanding::Member => false,
+    fn has_other_lineage(&self) -> bool {
+        match self.0.inbound.lineage.standing() {
+            LineageStanding::Member => false,
             // The survey notices a leader only in its next round.
-            HistoryStanding::Stranger => self.0.leadership.get().leader.is_none(),
-            HistoryStanding::Replaced | HistoryStanding::Diverged => true,
+            LineageStanding::Stranger => self.0.leadership.get().leader.is_none(),
+            LineageStanding::Replaced | LineageStanding::Diverged => true,
         }
     }
 
@@ -279,8 +279,8 @@ impl Consensus for Raft {
         Some(&self.0.published.unsaved)
     }
 
-    fn history_id(&self) -> Option<HistoryId> {
-        self.0.inbound.history.id()
+    fn lineage_id(&self) -> Option<LineageId> {
+        self.0.inbound.lineage.id()
     }
 
     fn refuses_registrations(&self) -> bool {

@@ -9,7 +9,7 @@
 //! | `types`, `encoding` | openraft's type parameters; our versions of them for disk and wire |
 //! | `start` | starts Raft, step by step |
 //! | `consensus` | implements the interface to the rest of the server |
-//! | `history/` | keeps servers with the logs of different clusters or recoveries apart |
+//! | `lineage/` | keeps servers with the logs of different clusters or recoveries apart |
 //! | `metrics` | reads openraft's metrics without holding their lock |
 //! | `runtime` | the thread reserved for Raft, and a second one during long work |
 //! | `sim/` | the runtime and the threads in a simulation (feature `sim`) |
@@ -71,7 +71,7 @@ mod consensus;
 mod encoding;
 mod errors;
 mod fault;
-mod history;
+mod lineage;
 mod membership;
 mod metrics;
 mod repair;
@@ -125,7 +125,7 @@ pub struct RaftConfig {
     /// Whether the node id was generated at this start. If so, no other server can have relied on
     /// this server's votes yet.
     pub id_is_new: bool,
-    /// Random id of this run of the process. It makes the history id of a new cluster unique.
+    /// Random id of this run of the process. It makes the lineage id of a new cluster unique.
     pub boot_id: NodeId,
     /// Name of this server's node.
     pub node_name: Name,
@@ -209,7 +209,7 @@ impl Raft {
     /// Sets the addresses at which gossip sees live servers.
     pub(crate) fn see_servers(&self, servers: impl Iterator<Item = (NodeId, SocketAddr)>) {
         if self.0.addresses.see(servers.map(|(id, address)| (RaftId(id), address)).collect()) {
-            self.0.inbound.history.survey_soon();
+            self.0.inbound.lineage.survey_soon();
         }
     }
 

@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::encoding::VotePermissionV1;
 use super::fault::{StartError, StorageFaultHandler};
-use super::history::{HistoryGuard, HistorySurvey, StampingTransport};
+use super::lineage::{LineageGuard, LineageSurvey, StampingTransport};
 use super::membership::lease::{AnnouncedCommit, LastHandoverTerm};
 use super::membership::peer_stats::{PeerStatsCollector, VersionGate};
 use super::membership::readmission::VotePermissionTask;
@@ -251,7 +251,7 @@ impl StartContext {
         let inbound = RaftRequestHandler {
             us: config.node_id,
             name: config.node_name.clone(),
-            history: HistoryGuard::new(config.node_id, log.clone(), self.clock.clone()),
+            lineage: LineageGuard::new(config.node_id, log.clone(), self.clock.clone()),
             raft: core,
             log,
             snapshots,
@@ -330,7 +330,7 @@ impl StartContext {
         let check = ReplicaCheck { inbound: inbound.clone(), transport: Arc::clone(transport) };
         tasks.spawn_until_stop("raft replica check", check.run());
         let survey =
-            HistorySurvey { inbound: inbound.clone(), transport: Arc::clone(transport), addresses };
+            LineageSurvey { inbound: inbound.clone(), transport: Arc::clone(transport), addresses };
         tasks.spawn_until_stop("raft history survey", survey.run());
         leadership
     }

@@ -1,7 +1,7 @@
 //! The names and places of the files for undo. All functions block the thread.
 //!
 //! `undo/` in the data directory has a folder for each kind of undo file. Its folder `snapshots` has one
-//! for each cluster that has used the directory, named by the id of the cluster's history.
+//! for each cluster that has used the directory, named by the id of the cluster's lineage.
 
 use std::fs;
 use std::io;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use model::LogIndex;
 use model::undo::{SavedFile, SavedSnapshot, ServerFiles, SnapshotOrigin, UndoKindV1};
-use net::HistoryId;
+use net::LineageId;
 
 use super::retention::{FileKind, KeptFile};
 use crate::backups::ArchiveName;
@@ -24,14 +24,14 @@ pub(crate) struct UndoFolder {
     data_dir: Option<PathBuf>,
     /// The folder of `snapshot_schedule`.
     configured: Option<PathBuf>,
-    cluster: Option<HistoryId>,
+    cluster: Option<LineageId>,
     /// 0 if undo is off.
     pub(super) bytes_max: u64,
     reserve_bytes: u64,
 }
 
 impl UndoFolder {
-    pub(crate) fn new(config: &Config, cluster: Option<HistoryId>) -> Self {
+    pub(crate) fn new(config: &Config, cluster: Option<LineageId>) -> Self {
         let undo = &config.undo;
         Self {
             data_dir: config.data_dir.clone(),

@@ -62,7 +62,7 @@ pub(crate) async fn run(config: Arc<Config>, consensus: Arc<dyn Consensus>, cloc
 
 impl FileKeeper {
     fn folder(&self) -> UndoFolder {
-        UndoFolder::new(&self.config, self.consensus.history_id())
+        UndoFolder::new(&self.config, self.consensus.lineage_id())
     }
 
     fn is_wanted(&self, event: &UndoEventV1) -> bool {
@@ -127,7 +127,7 @@ impl FileKeeper {
         let is_due = self.folder().bytes_max > 0
             && self.clock.now() >= self.retry_at
             && !files.iter().any(is_recent)
-            && !self.consensus.has_other_history()
+            && !self.consensus.has_other_lineage()
             && !backups::is_empty(&state);
         if !is_due {
             return Ok(());

@@ -384,7 +384,7 @@ impl Scenario {
         Self { voters: 3, spares: 0, faults, ..Self::new(seed) }
     }
 
-    /// Creates a scenario in which servers return with the data of another history, among faults that
+    /// Creates a scenario in which servers return with the data of another lineage, among faults that
     /// make the cluster depend on their votes.
     pub fn strangers(seed: u64) -> Self {
         let faults = Faults {

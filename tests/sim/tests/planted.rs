@@ -115,8 +115,8 @@ fn a_server_with_an_empty_log_that_takes_part() {
 }
 
 #[test]
-fn history_ignored() {
-    find(Bug::HistoryIgnored, Scenario::strangers);
+fn lineage_ignored() {
+    find(Bug::LineageIgnored, Scenario::strangers);
 }
 
 /// Like [`find`], and requires that the invariant with this text has found the bug.

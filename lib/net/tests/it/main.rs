@@ -7,7 +7,7 @@ mod echo;
 mod fake;
 mod gossip_key;
 mod handshake;
-mod histories;
+mod lineages;
 mod old_members;
 mod streams;
 mod tls;

@@ -35,7 +35,7 @@ pub(in crate::raft) fn start(
     let catch_up = inbound.catch_up.clone();
     let delays = inbound.log.delays();
     let mut is_full = inbound.log.watch_full();
-    let mut standing = inbound.history.watch_standing();
+    let mut standing = inbound.lineage.watch_standing();
     let mut metrics = RoleMetrics::of(&inbound.raft);
     let mut states = StateCounters::new();
 

@@ -3,7 +3,7 @@
 //!
 //! Two clusters never merge, because one of them would lose its data. Gossip may still connect two
 //! clusters, for example if `-bootstrap` was given to one server too many. A server is therefore
-//! not added if it already has a leader, or if its log has another history.
+//! not added if it already has a leader, or if its log has another lineage.
 
 pub(super) mod leadership;
 pub(super) mod leadership_transfer;
@@ -24,7 +24,7 @@ use model::rpc::{RaftServer, RpcError};
 use model::{Name, NodeId};
 use openraft::ChangeMembers;
 
-use super::history::require_same_history;
+use super::lineage::require_same_lineage;
 use super::metrics::{self, RaftMetrics};
 use super::types::{RaftId, RaftNode, StoredMembership};
 use super::{Node, errors};
@@ -107,7 +107,7 @@ impl Node {
 
     /// Whether this server leads, and no recovery has left it out.
     pub(super) fn leads(&self) -> bool {
-        self.core.is_leader() && self.inbound.history.standing().takes_part()
+        self.core.is_leader() && self.inbound.lineage.standing().takes_part()
     }
 
     pub(super) fn must_lead(&self) -> Result<(), RpcError> {
@@ -169,7 +169,7 @@ impl Node {
     }
 
     /// Checks that the server at this address has this id, that it supports all commands that the log may
-    /// contain, and that its log has no other history.
+    /// contain, and that its log has no other lineage.
     ///
     /// Without this check, a different server at this address could become a voter in place of the
     /// intended one. Its acknowledgements would then count for entries that the intended server has
@@ -178,7 +178,7 @@ impl Node {
         if id == self.config.node_id {
             return Ok(());
         }
-        if self.log.history().own.is_none() {
+        if self.log.lineage().own.is_none() {
             // The cluster gets its id in the first round, if all voters support that.
             let mut peer_stats = self.peer_stats.clone();
             let asked = tokio::time::timeout(CHANGE_TIMEOUT, peer_stats.until(|it| it.round > 0));
@@ -205,7 +205,7 @@ impl Node {
             )));
         }
 
-        require_same_history(&*self.transport, &self.log, *address).await
+        require_same_lineage(&*self.transport, &self.log, *address).await
     }
 
     /// Returns whether a server that is not in the Raft configuration belongs to another cluster.

@@ -176,7 +176,7 @@ impl PeerStatsCollector {
             namespace: "default".into(),
             retry: None,
             actor: "state version".into(),
-            // The history id is derived from this entry.
+            // The lineage id is derived from this entry.
             reason: self.boot_id.to_string().into(),
             command: Command::StateVersionV1(common),
         };

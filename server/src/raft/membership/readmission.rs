@@ -51,7 +51,7 @@ use crate::planted::{Bug, planted};
 use crate::problems;
 use crate::raft::consensus::{linearize, wait_applied};
 use crate::raft::encoding::{AddressedRequestV1, VotePermissionV1, VoteRequestV1, message, unid};
-use crate::raft::history::StoredHistoryV1;
+use crate::raft::lineage::StoredLineageV1;
 use crate::raft::metrics;
 use crate::raft::replication::inbound::{RaftRequestHandler, broken};
 use crate::raft::replication::transport::{RaftTransport, method};
@@ -170,9 +170,9 @@ impl Node {
         if !self.is_uninitialized() {
             return Err(rejected("this server belongs to a cluster already"));
         }
-        if self.log.history().own.is_some() {
+        if self.log.lineage().own.is_some() {
             // Another cluster has begun to add this server, but has sent it no entry.
-            self.log.store_history(StoredHistoryV1::default()).await.map_err(broken)?;
+            self.log.store_lineage(StoredLineageV1::default()).await.map_err(broken)?;
         }
 
         let others = voters.iter().filter(|(id, ..)| *id != self.config.node_id);

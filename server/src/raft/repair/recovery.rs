@@ -6,7 +6,7 @@
 //! snapshot with the new configuration is written, the log is purged up to it, and the file is
 //! renamed. If the process crashes in between, the next start repeats these steps.
 //!
-//! The cluster gets a new history id and a much higher term (see module `history`), so that the servers
+//! The cluster gets a new lineage id and a much higher term (see module `lineage`), so that the servers
 //! which the file leaves out cannot return with their data.
 //!
 //! The log is empty afterwards. If another listed server lags behind, it therefore receives the
@@ -29,7 +29,7 @@ use openraft::storage::{
 use crate::raft::RaftConfig;
 use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::StartError;
-use crate::raft::history::{RECOVERY_TERM_GAP, StoredHistoryV1};
+use crate::raft::lineage::{RECOVERY_TERM_GAP, StoredLineageV1};
 use crate::raft::storage::log::{ThreadMode, raft_directory};
 use crate::raft::storage::machine::off_runtime;
 use crate::raft::storage::open::OpenedStorage;
@@ -134,8 +134,8 @@ pub(in crate::raft) async fn apply(
     // The new id comes first, so that the new configuration is never used with the old one. If this is
     // repeated after a crash, the other listed servers adopt the id that results then.
     let listed = membership.nodes().map(|(id, _)| id.0).collect();
-    let history = log.history().recovered(listed, now_ms);
-    log.store_history(StoredHistoryV1::of(history)).await.map_err(failed)?;
+    let lineage = log.lineage().recovered(listed, now_ms);
+    log.store_lineage(StoredLineageV1::of(lineage)).await.map_err(failed)?;
     let term = vote.leader_id.term.saturating_add(RECOVERY_TERM_GAP);
     let vote = Vote::new(term, RaftId(config.node_id));
 

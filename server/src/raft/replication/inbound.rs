@@ -2,7 +2,7 @@
 //!
 //! Each request contains the id of the server that it is meant for. A server with another id
 //! rejects the request. Otherwise a server that reuses the address of a lost server would vote and
-//! acknowledge entries in place of the lost one. Module `history` rejects the requests of other clusters.
+//! acknowledge entries in place of the lost one. Module `lineage` rejects the requests of other clusters.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -31,7 +31,7 @@ use crate::raft::encoding::{
     VoteRequestV1, VoteResponseV1, message, read_message,
 };
 use crate::raft::fault::StorageFaultHandler;
-use crate::raft::history::HistoryGuard;
+use crate::raft::lineage::LineageGuard;
 use crate::raft::membership::leadership::LeaderStatus;
 use crate::raft::repair::replica_check;
 use crate::raft::runtime::RaftRuntime;
@@ -80,7 +80,7 @@ impl LeaderContact {
 pub(crate) struct RaftRequestHandler {
     pub(crate) us: NodeId,
     pub(in crate::raft) name: Name,
-    pub(in crate::raft) history: HistoryGuard,
+    pub(in crate::raft) lineage: LineageGuard,
     pub(crate) raft: Raft<TypeConfig, StateMachine>,
     pub(crate) log: LogHandle,
     pub(crate) snapshots: SnapshotStore,
@@ -114,7 +114,7 @@ impl RaftRequestHandler {
     /// Handles one request of another server.
     pub(crate) async fn call(self, method: u16, body: Bytes) -> Result<Bytes, NetError> {
         let body =
-            if method::is_addressed(method) { self.history.admit(&body).await? } else { body };
+            if method::is_addressed(method) { self.lineage.admit(&body).await? } else { body };
 
         match method {
             method::VOTE | method::PRE_VOTE => self.vote(method, &body).await,
@@ -125,7 +125,7 @@ impl RaftRequestHandler {
                 Ok(message(&TransferResponseV1::from(&answer.map_err(refused)?)))
             }
             method::STATS => Ok(message(&self.stats())),
-            method::HISTORY => Ok(message(&self.report_history(read(&body)?).await?)),
+            method::LINEAGE => Ok(message(&self.report_lineage(read(&body)?).await?)),
             method::PERMIT_VOTE => {
                 let leader: Option<VoteRequestV1> = self.addressed(&body)?;
                 self.permit_vote(leader).await?;
@@ -206,7 +206,7 @@ impl RaftRequestHandler {
     fn check_entries(&self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), RpcError> {
         let entries = request.entries.iter().map(|entry| entry.log_id);
         let entries = request.prev_log_id.into_iter().chain(entries);
-        self.history.check_entries(request.vote, entries, self.published.applied())
+        self.lineage.check_entries(request.vote, entries, self.published.applied())
     }
 
     /// See [`crate::consensus::ServerStats::contact_ms`].
@@ -255,7 +255,7 @@ impl RaftRequestHandler {
                     Ok(request) => Some((request, (incoming, this, strayed, false))),
                     Err(refused) => {
                         // The leader opens a broken stream again at once. That is right after it has got
-                        // the cluster's first history id, with older requests still on their way.
+                        // the cluster's first lineage id, with older requests still on their way.
                         _ = strayed.set(if is_first { refused } else { broken(refused) });
                         None
                     }
@@ -278,7 +278,7 @@ impl RaftRequestHandler {
         &self,
         stamped: &Bytes,
     ) -> Result<AppendEntriesRequest<TypeConfig>, RpcError> {
-        let request: AppendV1 = self.read(&self.history.admit(stamped).await?)?;
+        let request: AppendV1 = self.read(&self.lineage.admit(stamped).await?)?;
         let request = convert(request)?;
         self.check_entries(&request)?;
         Ok(request)
@@ -361,7 +361,7 @@ impl net::Handler for RaftRequestHandler {
     }
 
     fn lineage(&self) -> Option<LineageV1> {
-        self.log.history().own.as_ref().map(|history| history.lineage.clone())
+        self.log.lineage().own.as_ref().map(|lineage| lineage.lineage.clone())
     }
 
     fn call(

@@ -64,7 +64,7 @@ impl RaftRequestHandler {
     /// Accepts the snapshot, unless this server has voted for a newer leader. In that case, returns
     /// the vote for the newer leader.
     async fn open(&self, first: Bytes) -> Result<Result<Box<AcceptedSnapshot>, Vote>, RpcError> {
-        let first = self.history.admit(&first).await?;
+        let first = self.lineage.admit(&first).await?;
         let open: SnapshotOpenV1 = self.read(&first).map_err(RpcError::from)?;
         let vote = Vote::from(open.vote);
         let meta: SnapshotMeta = convert(open.meta).map_err(RpcError::from)?;
@@ -76,7 +76,7 @@ impl RaftRequestHandler {
             let text = "the snapshot is empty or newer than its sender's term".to_owned();
             return Err(RpcError::Protocol(text));
         }
-        self.history.check_entries(vote, meta.last_log_id, self.published.applied())?;
+        self.lineage.check_entries(vote, meta.last_log_id, self.published.applied())?;
         let number = self.snapshots_received.fetch_add(1, Ordering::Relaxed);
         let snapshots = self.snapshots.clone();
         let (bytes, outline) = (open.bytes, open.outline);

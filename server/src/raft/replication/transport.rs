@@ -42,14 +42,14 @@ pub(crate) mod method {
     /// Asks a follower whether its probes reach a quorum without the leader. The request is the
     /// leader's id, and the response a `bool`.
     pub(crate) const CHECK_LINKS: u16 = RAFT + 11;
-    /// Asks a server for the history of its log. Request `Option<LogSampleV1>`, response
-    /// `HistoryReportV1`.
-    pub(crate) const HISTORY: u16 = RAFT + 12;
+    /// Asks a server for the lineage of its log. Request `Option<LogSampleV1>`, response
+    /// `LineageReportV1`.
+    pub(crate) const LINEAGE: u16 = RAFT + 12;
 
-    /// Whether the requests of a method name their receiver and the sender's history. The others are
+    /// Whether the requests of a method name their receiver and the sender's lineage. The others are
     /// questions that any server may ask any other.
     pub(crate) fn is_addressed(method: u16) -> bool {
-        !matches!(method, STATS | PROBE | HISTORY)
+        !matches!(method, STATS | PROBE | LINEAGE)
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use arc_swap::ArcSwap;
 use futures_util::{FutureExt as _, Stream, TryStreamExt as _};
-use net::HISTORY_STATE_VERSION;
+use net::LINEAGE_STATE_VERSION;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
 use state::{State, WatchRegistry};
@@ -18,7 +18,7 @@ use super::snapshot::{SnapshotStore, StoredSnapshot};
 use super::wakes::WakeQueue;
 use super::{batch, long_commands};
 use crate::planted::{Bug, planted};
-use crate::raft::history::{HistoryV1, StoredHistoryV1};
+use crate::raft::lineage::{LineageRecordV1, StoredLineageV1};
 use crate::raft::types::{
     Entry, LogId, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, entry_bytes,
     raised_version,
@@ -193,21 +193,21 @@ impl StateMachine {
         state::apply(&mut self.state, &[(LogIndex(self.applied.map_or(0, |id| id.index)), stray)]);
     }
 
-    /// Returns the cluster's first history, if this entry raises the state version to one that has ids,
+    /// Returns the cluster's first lineage, if this entry raises the state version to one that has ids,
     /// and this server has none yet.
-    fn history_beginning_at(&self, entry: &Entry) -> Option<HistoryV1> {
+    fn lineage_beginning_at(&self, entry: &Entry) -> Option<LineageRecordV1> {
         let EntryPayload::Normal(command) = &entry.payload else { return None };
-        let is_first = self.state.version() < HISTORY_STATE_VERSION
-            && raised_version(entry) >= Some(HISTORY_STATE_VERSION)
-            && self.log.history().own.is_none();
-        is_first.then(|| HistoryV1::first(entry.log_id.index, &command.0))
+        let is_first = self.state.version() < LINEAGE_STATE_VERSION
+            && raised_version(entry) >= Some(LINEAGE_STATE_VERSION)
+            && self.log.lineage().own.is_none();
+        is_first.then(|| LineageRecordV1::first(entry.log_id.index, &command.0))
     }
 
     /// Applies entries. If that takes long, another thread does the work.
     async fn apply_entries(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
-        let first = entries.iter().find_map(|(entry, _)| self.history_beginning_at(entry));
+        let first = entries.iter().find_map(|(entry, _)| self.lineage_beginning_at(entry));
         if first.is_some() {
-            self.log.store_history(StoredHistoryV1::of(first)).await?;
+            self.log.store_lineage(StoredLineageV1::of(first)).await?;
         }
 
         let mut bytes = 0;

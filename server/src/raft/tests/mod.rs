@@ -4,11 +4,11 @@
 mod catch_up;
 mod cluster;
 mod equal;
-mod history;
 mod hub;
 mod identity;
 mod idle;
 mod lease;
+mod lineage;
 mod pacing;
 mod purge;
 mod readmission;

@@ -98,6 +98,6 @@ impl Endpoint {
     }
 
     fn undo_folder(&self) -> UndoFolder {
-        UndoFolder::new(&self.parts.config, self.parts.consensus.history_id())
+        UndoFolder::new(&self.parts.config, self.parts.consensus.lineage_id())
     }
 }

@@ -41,7 +41,7 @@ impl LogChangesV1 {
                 LogWork::Truncate { from } => changes.cut_off(*from),
                 LogWork::Vote { vote, .. } => changes.vote = Some(VoteV1::from(vote)),
                 LogWork::PermitVote { .. }
-                | LogWork::StoreHistory { .. }
+                | LogWork::StoreLineage { .. }
                 | LogWork::Sync { .. }
                 | LogWork::Compact { .. }
                 | LogWork::Close { .. } => {}

@@ -56,7 +56,7 @@ use crate::delays::RecentDelays;
 use crate::planted::{Bug, planted};
 use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::{StartError, StorageFaultHandler};
-use crate::raft::history::StoredHistoryV1;
+use crate::raft::lineage::StoredLineageV1;
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
 use crate::watched::{ValueReceiver, ValueSender};
 
@@ -126,7 +126,7 @@ struct Shared {
     stepping: ThreadMode,
     /// Commits that took long.
     delays: RecentDelays,
-    history: ArcSwap<StoredHistoryV1>,
+    lineage: ArcSwap<StoredLineageV1>,
     /// Index of the entry that was last appended. It may not be on disk yet.
     appended: ValueSender<u64>,
     /// Index of the last entry that was committed since the log was opened.
@@ -169,7 +169,7 @@ impl LogStore {
             LogLocation::Simulated { pace, .. } => pace.clone(),
             LogLocation::Directory(_) | LogLocation::Memory => CommitDelay::default(),
         };
-        let OpenedLog { db, place, witness, journal, sequence, found, history, files } =
+        let OpenedLog { db, place, witness, journal, sequence, found, lineage, files } =
             file::open(disk, owner)?;
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
         let shared = Arc::new(Shared {
@@ -180,7 +180,7 @@ impl LogStore {
             place,
             stepping,
             delays: RecentDelays::default(),
-            history: ArcSwap::from_pointee(history),
+            lineage: ArcSwap::from_pointee(lineage),
             appended: ValueSender::default(),
             committed: Arc::default(),
         });
@@ -296,18 +296,18 @@ impl LogHandle {
         Ok(())
     }
 
-    /// Returns the history to which the log belongs.
-    pub(crate) fn history(&self) -> Arc<StoredHistoryV1> {
-        self.shared.history.load_full()
+    /// Returns the lineage to which the log belongs.
+    pub(crate) fn lineage(&self) -> Arc<StoredLineageV1> {
+        self.shared.lineage.load_full()
     }
 
-    /// Replaces the history at once. The result waits until it is on disk.
-    pub(crate) fn store_history(
+    /// Replaces the lineage at once. The result waits until it is on disk.
+    pub(crate) fn store_lineage(
         &self,
-        history: StoredHistoryV1,
+        lineage: StoredLineageV1,
     ) -> impl Future<Output = io::Result<()>> {
-        self.shared.history.store(Arc::new(history));
-        self.ask(|done| LogWork::StoreHistory { done })
+        self.shared.lineage.store(Arc::new(lineage));
+        self.ask(|done| LogWork::StoreLineage { done })
     }
 
     /// Returns the approximate size in bytes of the log after this index.

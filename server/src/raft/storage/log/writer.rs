@@ -49,8 +49,8 @@ pub(super) enum LogWork {
     /// Stores the reason why this server may take part in Raft. Responds once the reason is on
     /// disk.
     PermitVote { permission: VotePermissionV1, done: oneshot::Sender<io::Result<()>> },
-    /// Stores the current history of the log. Responds once it is on disk.
-    StoreHistory { done: oneshot::Sender<io::Result<()>> },
+    /// Stores the current lineage of the log. Responds once it is on disk.
+    StoreLineage { done: oneshot::Sender<io::Result<()>> },
     /// Responds once all jobs queued before this one are on disk.
     Sync { done: oneshot::Sender<io::Result<()>> },
     /// Shrinks the file of redb to the entries that are not purged, and responds.
@@ -157,8 +157,8 @@ impl LogWriter {
                     LogWork::PermitVote { permission, .. } => {
                         store_row(&shared.db(), meta::VOTE_PERMISSION, permission)?;
                     }
-                    LogWork::StoreHistory { .. } => {
-                        store_row(&shared.db(), meta::HISTORY, &**shared.history.load())?;
+                    LogWork::StoreLineage { .. } => {
+                        store_row(&shared.db(), meta::LINEAGE, &**shared.lineage.load())?;
                     }
                     _ => {}
                 }
@@ -187,7 +187,7 @@ impl LogWriter {
                 LogWork::Append { done, .. } => done.io_completed(answer()),
                 LogWork::Vote { done, .. }
                 | LogWork::PermitVote { done, .. }
-                | LogWork::StoreHistory { done }
+                | LogWork::StoreLineage { done }
                 | LogWork::Sync { done }
                 | LogWork::Compact { done }
                 | LogWork::Close { done } => {

@@ -1,9 +1,9 @@
-//! Tests that a server whose log is not a part of a cluster's history never becomes its member.
+//! Tests that a server whose log is not a part of a cluster's lineage never becomes its member.
 
 use std::time::Duration;
 
 use model::command::STATE_VERSION;
-use net::{HISTORY_STATE_VERSION, HistoryId};
+use net::{LINEAGE_STATE_VERSION, LineageId};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
@@ -12,17 +12,17 @@ use super::hub::{Hub, Server, address, cluster, leader, node_id, until};
 use super::recovery::{entry, order};
 use super::versions::{cluster_at, until_version};
 use crate::consensus::Consensus as _;
-use crate::raft::history::HistoryStanding;
+use crate::raft::lineage::LineageStanding;
 
 /// Longer than several elections and rounds of the survey.
 const A_WHILE: Duration = Duration::from_secs(20);
 
-fn history(server: &Server) -> Option<HistoryId> {
-    server.raft.0.log.history().id()
+fn lineage(server: &Server) -> Option<LineageId> {
+    server.raft.0.log.lineage().id()
 }
 
-fn standing(server: &Server) -> HistoryStanding {
-    server.raft.0.inbound.history.standing()
+fn standing(server: &Server) -> LineageStanding {
+    server.raft.0.inbound.lineage.standing()
 }
 
 /// Lets gossip show each of these servers all others.
@@ -75,9 +75,9 @@ async fn lost_with_one_behind(hub: &Hub) -> [TempDir; 3] {
 
 /// Starts three servers whose logs are like those of a release without ids.
 async fn cluster_without_id(hub: &Hub) -> Vec<Server> {
-    let servers = cluster_at(hub, HISTORY_STATE_VERSION - 1).await;
+    let servers = cluster_at(hub, LINEAGE_STATE_VERSION - 1).await;
     for server in &servers {
-        until_version(server, HISTORY_STATE_VERSION - 1).await;
+        until_version(server, LINEAGE_STATE_VERSION - 1).await;
     }
     servers
 }
@@ -92,12 +92,12 @@ async fn all_servers_of_a_cluster_get_one_id_and_keep_it_through_restarts_and_re
     let hub = Hub::default();
     let mut servers = cluster(&hub, 3).await;
     write(&servers, 1, "one").await;
-    let id = history(&servers[0]).expect("an id");
+    let id = lineage(&servers[0]).expect("an id");
 
     let other_hub = Hub::default();
     let others = cluster(&other_hub, 3).await;
     write(&others, 1, "other").await;
-    assert_ne!(history(&others[0]), Some(id), "the same servers have formed another cluster");
+    assert_ne!(lineage(&others[0]), Some(id), "the same servers have formed another cluster");
 
     let (_, archive) = others[0].raft.archive("dc1").expect("an archive");
     servers[leader(&servers).await].raft.restore(archive, "".into()).await.expect("restored");
@@ -106,7 +106,7 @@ async fn all_servers_of_a_cluster_get_one_id_and_keep_it_through_restarts_and_re
     everywhere(&servers, "db", "other").await;
 
     for (number, directory) in (1..).zip(crash_all(servers).await) {
-        assert_eq!(history(&restart(&hub, number, directory).await), Some(id));
+        assert_eq!(lineage(&restart(&hub, number, directory).await), Some(id));
     }
 }
 
@@ -117,7 +117,7 @@ async fn servers_that_a_recovery_has_left_out_keep_their_data_and_stay_out() {
     let recovered = [recover(&hub, 3, behind, &[3]).await];
     write(&recovered, 60, "recovered").await;
 
-    // Until they see the recovered server, these two are a majority of the old history.
+    // Until they see the recovered server, these two are a majority of the old lineage.
     hub.cut(address(3));
     let left_out = [restart(&hub, 1, first).await, restart(&hub, 2, second).await];
     leader(&left_out).await;
@@ -132,7 +132,7 @@ async fn servers_that_a_recovery_has_left_out_keep_their_data_and_stay_out() {
     }
     sleep(A_WHILE).await;
     for server in &left_out {
-        assert_eq!(standing(server), HistoryStanding::Replaced);
+        assert_eq!(standing(server), LineageStanding::Replaced);
         assert_eq!(server.get("db").as_deref(), Some("lost"));
         assert!(server.raft.leadership().get().leader.is_none() && !server.raft.ready());
         assert!(server.set("db", "again").await.is_err());
@@ -143,15 +143,15 @@ async fn servers_that_a_recovery_has_left_out_keep_their_data_and_stay_out() {
     // They remember it. A recovery of their own then replaces the first one.
     hub.cut(address(3));
     let [first, second] = crash_all(left_out.into()).await.try_into().expect("two");
-    assert_eq!(standing(&restart(&hub, 2, second).await), HistoryStanding::Replaced);
+    assert_eq!(standing(&restart(&hub, 2, second).await), LineageStanding::Replaced);
     let later = [recover(&hub, 1, first, &[1]).await];
     write(&later, 1, "later").await;
 
     hub.heal(address(3));
     introduce(&[&later[0], &recovered[0]]);
     sleep(A_WHILE).await;
-    assert_eq!(standing(&later[0]), HistoryStanding::Member);
-    assert_eq!(standing(&recovered[0]), HistoryStanding::Replaced);
+    assert_eq!(standing(&later[0]), LineageStanding::Member);
+    assert_eq!(standing(&recovered[0]), LineageStanding::Replaced);
 }
 
 #[tokio::test(start_paused = true)]
@@ -161,16 +161,16 @@ async fn listed_servers_share_the_new_id_with_or_without_the_file() {
     let listed = [1, 2, 3];
     let mut servers =
         vec![recover(&hub, 1, first, &listed).await, recover(&hub, 2, second, &listed).await];
-    let id = history(&servers[0]);
-    assert_eq!(history(&servers[1]), id);
+    let id = lineage(&servers[0]);
+    assert_eq!(lineage(&servers[1]), id);
 
     servers.push(restart(&hub, 3, behind).await);
     write(&servers, 1, "recovered").await;
-    assert_eq!(history(&servers[2]), id);
+    assert_eq!(lineage(&servers[2]), id);
     assert_eq!(servers[2].get("lost/29").as_deref(), Some("v"));
 
     let [first, ..]: [TempDir; 3] = crash_all(servers).await.try_into().expect("three");
-    assert_ne!(history(&recover(&hub, 1, first, &listed).await), id, "the same file again");
+    assert_ne!(lineage(&recover(&hub, 1, first, &listed).await), id, "the same file again");
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,7 +189,7 @@ async fn a_listed_server_with_entries_that_the_recovery_lacks_stays_out() {
     let ahead = restart(&hub, 3, ahead).await;
     sleep(A_WHILE).await;
 
-    assert_eq!(standing(&ahead), HistoryStanding::Diverged);
+    assert_eq!(standing(&ahead), LineageStanding::Diverged);
     assert_eq!(ahead.get("db").as_deref(), Some("lost"));
     assert!(!ahead.raft.ready());
     write(&recovered, 1, "goes on").await;
@@ -213,7 +213,7 @@ async fn a_server_of_another_cluster_gets_no_entries_even_with_the_id_of_a_voter
     sleep(A_WHILE).await;
     assert_eq!(stranger.raft.last_position(), last);
     assert_eq!(stranger.get("db").as_deref(), Some("old"));
-    assert_eq!(standing(&stranger), HistoryStanding::Stranger);
+    assert_eq!(standing(&stranger), LineageStanding::Stranger);
 
     let leading = &servers[leader(&servers).await];
     leading.raft.remove_server(node_id(3)).await.expect("removed");
@@ -229,7 +229,7 @@ async fn a_server_without_an_id_is_admitted_only_if_its_log_matches() {
     // The third server misses the end of the upgrade, because it was removed.
     let hub = Hub::default();
     let mut servers = cluster_without_id(&hub).await;
-    assert_eq!(history(&servers[0]), None);
+    assert_eq!(lineage(&servers[0]), None);
     let removed = crash_all(vec![servers.remove(2)]).await.remove(0);
     let leading = &servers[leader(&servers).await];
     leading.raft.remove_server(node_id(3)).await.expect("removed");
@@ -239,14 +239,14 @@ async fn a_server_without_an_id_is_admitted_only_if_its_log_matches() {
     let stranger = restart(&hub, 3, of_other_cluster).await;
     introduce(&[&servers[0], &servers[1], &stranger]);
     assert!(refusal(leading, &stranger).await.contains("without a history id"));
-    assert_eq!(history(&stranger), None);
+    assert_eq!(lineage(&stranger), None);
     crash_all(vec![stranger]).await;
 
     let returned = restart(&hub, 3, removed).await;
     introduce(&[&servers[0], &servers[1], &returned]);
     join(leading, 3, address(3)).await;
     until("it catches up", || returned.get("db").filter(|db| db == "upgraded")).await;
-    assert_eq!(history(&returned), history(leading));
+    assert_eq!(lineage(&returned), lineage(leading));
 }
 
 #[tokio::test(start_paused = true)]
@@ -267,8 +267,8 @@ async fn the_id_arrives_without_a_failed_write_or_an_election() {
     }
 
     everywhere(&servers, "k", "99").await;
-    assert!(history(leading).is_some());
-    assert!(servers.iter().all(|server| history(server) == history(leading)));
+    assert!(lineage(leading).is_some());
+    assert!(servers.iter().all(|server| lineage(server) == lineage(leading)));
     assert_eq!(leading.raft.leadership().get().term, term);
 }
 

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::command::STATE_VERSION;
-use net::{Channel, HistoryId, Identity, Limits, LineageV1, NodeRole, Pool};
+use net::{Channel, Identity, Limits, LineageId, LineageV1, NodeRole, Pool};
 use rt::Tasks;
 
 use crate::echo::Echo;
 use crate::fake::{LONG, Server, identity, pool_as};
 
 async fn server(id: u64, predecessors: &[u64]) -> Server {
-    let predecessors = predecessors.iter().copied().map(HistoryId).collect();
-    let lineage = Some(LineageV1 { id: HistoryId(id), predecessors });
+    let predecessors = predecessors.iter().copied().map(LineageId).collect();
+    let lineage = Some(LineageV1 { id: LineageId(id), predecessors });
     Server::start(Arc::new(Echo { lineage, ..Echo::default() })).await
 }
 
@@ -21,7 +21,7 @@ async fn answers(pool: &Pool, server: &Server, channel: Channel) -> bool {
 }
 
 #[tokio::test]
-async fn open_connection_to_a_replaced_history_ends_and_later_recoveries_are_followed() {
+async fn open_connection_to_a_replaced_lineage_ends_and_later_recoveries_are_followed() {
     let tasks = Tasks::new();
     let us = Identity { state_version: STATE_VERSION, ..identity(3, NodeRole::Server) };
     let pool = pool_as(us, Limits::default(), &tasks);

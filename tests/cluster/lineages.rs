@@ -1,4 +1,4 @@
-//! Servers that return with the data of another history, or with none, and what operators are told.
+//! Servers that return with the data of another lineage, or with none, and what operators are told.
 
 use std::fs;
 use std::path::PathBuf;

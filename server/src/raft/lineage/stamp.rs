@@ -1,4 +1,4 @@
-//! Puts this server's history in front of Raft's messages, and takes it off again.
+//! Puts this server's lineage in front of Raft's messages, and takes it off again.
 //!
 //! A server without an id sends the bare message.
 
@@ -14,7 +14,7 @@ use model::wire::{self, WireKind};
 use net::{Channel, NetError};
 use tokio::runtime::Handle;
 
-use super::HistoryV1;
+use super::LineageRecordV1;
 use crate::raft::replication::transport::{RaftTransport, method};
 use crate::raft::storage::log::LogHandle;
 
@@ -54,7 +54,7 @@ impl RaftTransport for StampingTransport {
             return self.inner.stream(to, channel, number, first, outgoing, timeout);
         }
 
-        // Either side can get another history while the stream is open.
+        // Either side can get another lineage while the stream is open.
         let log = self.log.clone();
         let outgoing = Box::pin(outgoing.map_ok(move |append| stamped(&log, append)));
         self.inner.stream(to, channel, number, first, outgoing, timeout)
@@ -78,23 +78,23 @@ impl RaftTransport for StampingTransport {
     }
 }
 
-/// Returns the message with the history of this log in front.
+/// Returns the message with the lineage of this log in front.
 fn stamped(log: &LogHandle, message: Bytes) -> Bytes {
-    match &log.history().own {
-        Some(history) => [&wire::encode(STAMP_KIND, history)[..], &message].concat().into(),
+    match &log.lineage().own {
+        Some(lineage) => [&wire::encode(STAMP_KIND, lineage)[..], &message].concat().into(),
         None => message,
     }
 }
 
-/// Returns the sender's history, and the message without it.
-pub(super) fn split(bytes: &Bytes) -> Result<(Option<HistoryV1>, Bytes), RpcError> {
+/// Returns the sender's lineage, and the message without it.
+pub(super) fn split(bytes: &Bytes) -> Result<(Option<LineageRecordV1>, Bytes), RpcError> {
     if bytes.first() != Some(&(STAMP_KIND as u8)) {
         return Ok((None, bytes.clone()));
     }
 
-    let decoded = wire::decode_start::<HistoryV1>(STAMP_KIND, bytes).ok();
-    let (history, message) = decoded
-        .filter(|(history, _)| history.is_within_limits())
+    let decoded = wire::decode_start::<LineageRecordV1>(STAMP_KIND, bytes).ok();
+    let (lineage, message) = decoded
+        .filter(|(lineage, _)| lineage.is_within_limits())
         .ok_or_else(|| RpcError::Protocol("the history in the message is invalid".to_owned()))?;
-    Ok((Some(history), bytes.slice_ref(message)))
+    Ok((Some(lineage), bytes.slice_ref(message)))
 }

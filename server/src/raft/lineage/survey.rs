@@ -1,4 +1,4 @@
-//! Asks the other servers for their histories. This server then adopts one, finds that a recovery has
+//! Asks the other servers for their lineages. This server then adopts one, finds that a recovery has
 //! left it out, or reports the difference to the log and to `muster doctor`.
 
 use std::io;
@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{sleep, timeout};
 
-use super::{HistoryStanding, HistoryV1};
-use crate::problems::OTHER_HISTORY;
+use super::{LineageRecordV1, LineageStanding};
+use crate::problems::OTHER_LINEAGE;
 use crate::raft::encoding::{EntryV1, message, read_message};
 use crate::raft::membership::rejected;
 use crate::raft::replication::inbound::{RaftRequestHandler, broken};
@@ -38,7 +38,7 @@ const ROUNDS_BEFORE_REPORT: u32 = 3;
 const SAMPLE_ENTRIES: u64 = 16;
 
 /// A digest of the last entries of a log. Commands contain times and random numbers, so another log has
-/// the same entries only if it has the same history.
+/// the same entries only if it has the same lineage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogSampleV1 {
     first: u64,
@@ -46,12 +46,12 @@ pub(crate) struct LogSampleV1 {
     sha256: [u8; 32],
 }
 
-/// The response to [`method::HISTORY`].
+/// The response to [`method::LINEAGE`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct HistoryReportV1 {
+pub(crate) struct LineageReportV1 {
     node: NodeId,
     name: Name,
-    history: Option<HistoryV1>,
+    lineage: Option<LineageRecordV1>,
     has_entries: bool,
     has_leader: bool,
     /// Whether the log has the entries of the sample in the request.
@@ -59,11 +59,11 @@ pub(crate) struct HistoryReportV1 {
 }
 
 impl RaftRequestHandler {
-    /// Handles a request for this server's history.
-    pub(in crate::raft) async fn report_history(
+    /// Handles a request for this server's lineage.
+    pub(in crate::raft) async fn report_lineage(
         &self,
         sample: Option<LogSampleV1>,
-    ) -> Result<HistoryReportV1, RpcError> {
+    ) -> Result<LineageReportV1, RpcError> {
         let has_sample = match sample {
             Some(theirs) => {
                 let own = sample_of(&self.log, theirs.first..=theirs.last).await.map_err(broken)?;
@@ -72,11 +72,11 @@ impl RaftRequestHandler {
             None => false,
         };
 
-        Ok(HistoryReportV1 {
+        Ok(LineageReportV1 {
             node: self.us,
             name: self.name.clone(),
-            history: self.log.history().own.clone(),
-            has_entries: !self.history.is_empty(),
+            lineage: self.log.lineage().own.clone(),
+            has_entries: !self.lineage.is_empty(),
             has_leader: self.contact_ms().is_some_and(|ms| ms < rt::millis(ANSWER_MAX)),
             has_sample,
         })
@@ -102,18 +102,18 @@ async fn ask(
     transport: &dyn RaftTransport,
     at: SocketAddr,
     sample: Option<&LogSampleV1>,
-) -> Result<HistoryReportV1, RpcError> {
+) -> Result<LineageReportV1, RpcError> {
     let call =
-        transport.call(at, Channel::RaftControl, method::HISTORY, message(&sample), ANSWER_MAX);
-    let report: HistoryReportV1 =
+        transport.call(at, Channel::RaftControl, method::LINEAGE, message(&sample), ANSWER_MAX);
+    let report: LineageReportV1 =
         read_message(&call.await?).map_err(|cause| RpcError::Protocol(cause.to_string()))?;
 
-    let is_valid = report.history.as_ref().is_none_or(HistoryV1::is_within_limits);
+    let is_valid = report.lineage.as_ref().is_none_or(LineageRecordV1::is_within_limits);
     is_valid.then_some(report).ok_or_else(RpcError::unexpected_reply)
 }
 
-/// Fails unless the server at this address has an empty log, or one with the history of `log`.
-pub(in crate::raft) async fn require_same_history(
+/// Fails unless the server at this address has an empty log, or one with the lineage of `log`.
+pub(in crate::raft) async fn require_same_lineage(
     transport: &dyn RaftTransport,
     log: &LogHandle,
     at: SocketAddr,
@@ -121,11 +121,11 @@ pub(in crate::raft) async fn require_same_history(
     let mut rounds = 0;
     loop {
         let report = ask(transport, at, None).await?;
-        let Some(reason) = difference(log.history().own.as_ref(), &report) else { return Ok(()) };
+        let Some(reason) = difference(log.lineage().own.as_ref(), &report) else { return Ok(()) };
 
         // A server without an id gets one in its own survey, which began at about the same time.
         rounds += 1;
-        if report.history.is_some() || rounds > ROUNDS_BEFORE_REPORT {
+        if report.lineage.is_some() || rounds > ROUNDS_BEFORE_REPORT {
             return Err(rejected(format!("{reason}; see `muster doctor`")));
         }
         sleep(ROUND_PAUSE).await;
@@ -133,9 +133,9 @@ pub(in crate::raft) async fn require_same_history(
 }
 
 /// Describes why another server cannot be in one cluster with this one, if that is so.
-fn difference(own: Option<&HistoryV1>, other: &HistoryReportV1) -> Option<String> {
+fn difference(own: Option<&LineageRecordV1>, other: &LineageReportV1) -> Option<String> {
     let name = &other.name;
-    Some(match (own, &other.history) {
+    Some(match (own, &other.lineage) {
         _ if !other.has_entries => return None,
         (None, None) => return None,
         (Some(own), Some(theirs)) if own.id() == theirs.id() => return None,
@@ -163,22 +163,22 @@ fn difference(own: Option<&HistoryV1>, other: &HistoryReportV1) -> Option<String
     })
 }
 
-/// The task that compares this server's history with those of the servers in gossip and in Raft.
-pub(in crate::raft) struct HistorySurvey {
+/// The task that compares this server's lineage with those of the servers in gossip and in Raft.
+pub(in crate::raft) struct LineageSurvey {
     pub(in crate::raft) inbound: RaftRequestHandler,
     pub(in crate::raft) transport: Arc<dyn RaftTransport>,
     pub(in crate::raft) addresses: ServerAddresses,
 }
 
-impl HistorySurvey {
+impl LineageSurvey {
     pub(in crate::raft) async fn run(self) {
-        let guard = &self.inbound.history;
-        let mut problem = OTHER_HISTORY.handle();
+        let guard = &self.inbound.lineage;
+        let mut problem = OTHER_LINEAGE.handle();
         let mut logged = None;
         let mut rounds_with_difference = 0_u32;
         loop {
             let reports = if guard.is_empty() { Vec::new() } else { self.ask_all(None).await };
-            // The log's writer ends the process if it cannot store a history.
+            // The log's writer ends the process if it cannot store a lineage.
             _ = self.follow(&reports).await;
 
             let found = self.describe(&reports);
@@ -187,7 +187,7 @@ impl HistorySurvey {
             let is_lasting = rounds_with_difference >= ROUNDS_BEFORE_REPORT;
             let lasting = found.filter(|_| is_lasting);
             if let Some(text) = lasting.as_ref().filter(|_| lasting != logged) {
-                tracing::error!("{text}. {}", OTHER_HISTORY.remedy);
+                tracing::error!("{text}. {}", OTHER_LINEAGE.remedy);
             }
             problem.set(lasting.as_ref());
             logged = lasting;
@@ -199,7 +199,7 @@ impl HistorySurvey {
         }
     }
 
-    async fn ask_all(&self, sample: Option<&LogSampleV1>) -> Vec<HistoryReportV1> {
+    async fn ask_all(&self, sample: Option<&LogSampleV1>) -> Vec<LineageReportV1> {
         let others = self.addresses.all().into_iter().filter(|(id, _)| id.0 != self.inbound.us);
         let asking = others.map(|(id, at)| async move {
             let report = ask(&*self.transport, at, sample).await.ok();
@@ -209,29 +209,29 @@ impl HistorySurvey {
     }
 
     /// Draws the conclusions for this server.
-    async fn follow(&self, reports: &[HistoryReportV1]) -> io::Result<()> {
-        let RaftRequestHandler { history: guard, log, .. } = &self.inbound;
-        let histories = || reports.iter().filter_map(|report| report.history.as_ref());
-        for theirs in histories() {
+    async fn follow(&self, reports: &[LineageReportV1]) -> io::Result<()> {
+        let RaftRequestHandler { lineage: guard, log, .. } = &self.inbound;
+        let lineages = || reports.iter().filter_map(|report| report.lineage.as_ref());
+        for theirs in lineages() {
             guard.adopt_if_entitled(theirs).await?;
         }
-        if log.history().own.is_none() && histories().next().is_some() {
+        if log.lineage().own.is_none() && lineages().next().is_some() {
             self.adopt_by_sample().await?;
         }
 
-        let stored = log.history();
+        let stored = log.lineage();
         let own = stored.own.as_ref();
-        for theirs in histories().filter(|theirs| own.is_some_and(|own| theirs.replaces(own))) {
+        for theirs in lineages().filter(|theirs| own.is_some_and(|own| theirs.replaces(own))) {
             guard.on_replaced(theirs).await?;
         }
 
-        let is_other_leader = |it: &HistoryReportV1| it.has_leader && difference(own, it).is_some();
+        let is_other_leader = |it: &LineageReportV1| it.has_leader && difference(own, it).is_some();
         let has_had_leader = self.inbound.contact_ms().is_some();
         guard.set_stranger(!has_had_leader && reports.iter().any(is_other_leader));
         Ok(())
     }
 
-    /// Adopts the history of a server whose log has the last entries of this one.
+    /// Adopts the lineage of a server whose log has the last entries of this one.
     async fn adopt_by_sample(&self) -> io::Result<()> {
         let log = &self.inbound.log;
         let bounds = log.bounds();
@@ -241,16 +241,16 @@ impl HistorySurvey {
         let Some(sample) = sample_of(log, first..=last.index).await? else { return Ok(()) };
 
         let reports = self.ask_all(Some(&sample)).await;
-        let proven = reports.into_iter().filter(|it| it.has_sample).find_map(|it| it.history);
+        let proven = reports.into_iter().filter(|it| it.has_sample).find_map(|it| it.lineage);
         match proven.filter(|_| log.bounds().last_log_id == Some(last)) {
-            Some(history) => self.inbound.history.adopt_first(history).await,
+            Some(lineage) => self.inbound.lineage.adopt_first(lineage).await,
             None => Ok(()),
         }
     }
 
     /// Returns the text of the problem, if there is one.
-    fn describe(&self, reports: &[HistoryReportV1]) -> Option<String> {
-        let stored = self.inbound.log.history();
+    fn describe(&self, reports: &[LineageReportV1]) -> Option<String> {
+        let stored = self.inbound.log.lineage();
         if let Some((own, recovered)) = stored.own.as_ref().zip(stored.replaced_by.as_ref()) {
             return Some(format!(
                 "this server was left out of a recovery with peers.json: it has the old history {}, and \
@@ -259,7 +259,7 @@ impl HistorySurvey {
                 recovered.id()
             ));
         }
-        if self.inbound.history.standing() == HistoryStanding::Diverged {
+        if self.inbound.lineage.standing() == LineageStanding::Diverged {
             let text = "this server has applied log entries that the servers recovered with peers.json \
                         lack. It keeps its data, but does not use it";
             return Some(text.to_owned());
