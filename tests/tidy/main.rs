@@ -9,6 +9,7 @@
 //! | `features` | which builds get the features for tests |
 //! | `imports` | finds the imports between the modules of a crate |
 //! | `links` | the links in Markdown files lead to files and headings that exist |
+//! | `routes` | literal paths of the HTTP API in the commands and the web UI are routes |
 //! | `systems` | only `rt::os` calls the interface of one operating system |
 //! | `topics` | links to the manual lead to sections that exist |
 //! | `translations` | the Chinese pages have the commands of the English ones |
@@ -19,6 +20,7 @@ mod features;
 mod imports;
 mod links;
 mod problems;
+mod routes;
 mod systems;
 mod topics;
 mod translations;
