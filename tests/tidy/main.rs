@@ -158,6 +158,7 @@ fn only_the_contact_decides_about_an_outage() {
         // These only choose when or what to send, and answer no client.
         "agent/cluster/src/acl/identity_reader.rs",
         "agent/gossip/src/coordinate/upload.rs",
+        "agent/node/src/auto_encrypt.rs",
         "agent/src/local/sync/mod.rs",
     ];
     for path in sources().iter().filter(|path| path.starts_with(root().join("agent"))) {
