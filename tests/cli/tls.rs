@@ -157,6 +157,31 @@ fn ask(address: &str, variables: &[(&str, &str)], flags: &[&str]) -> (i32, Strin
 }
 
 #[test]
+fn boolean_variables_are_read_strictly() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let dev = Muster::dev(dir.path(), &Network::new().ip(1), &["-node=n"]);
+    dev.wait_for_leader();
+    let ask = |variables: &[(&str, &str)]| ask(&dev.address(), variables, &[]);
+
+    for prefix in ["MUSTER", "CONSUL"] {
+        for name in ["HTTP_SSL", "HTTP_SSL_VERIFY"] {
+            let variable = format!("{prefix}_{name}");
+            let (code, said) = ask(&[(&variable, "yes")]);
+            let wanted = format!("invalid {variable} \"yes\": expected true or false");
+            assert!(code == 1 && said.contains(&wanted), "{variable}: {code} {said}");
+
+            for value in ["", "f", "0", "False"] {
+                assert_eq!(ask(&[(&variable, value)]), (0, String::new()), "{variable}={value}");
+            }
+        }
+    }
+
+    let (_, said) = ask(&[("MUSTER_HTTP_SSL", ""), ("CONSUL_HTTP_SSL", "ture")]);
+    assert!(said.contains("CONSUL_HTTP_SSL \"ture\""), "{said}");
+    assert_eq!(ask(&[("MUSTER_HTTP_SSL", "0"), ("CONSUL_HTTP_SSL", "ture")]), (0, String::new()));
+}
+
+#[test]
 fn command_line_uses_https_and_explains_errors() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();

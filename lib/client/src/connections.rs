@@ -34,9 +34,10 @@ impl AgentConnections {
         given: &ParsedArgs,
         environment: VariableLookup,
     ) -> Result<Self, String> {
+        let wants_tls = https::is_wanted(environment)?;
         let bases = match given_address(given, environment) {
             address if address.starts_with("unix://") => vec!["http://localhost".to_owned()],
-            address => address::bases(&address, https::is_wanted(environment))?,
+            address => address::bases(&address, wants_tls)?,
         };
         let pool = Mutex::new(new_pool(given, environment, &bases).await?);
         Ok(Self { bases, current: AtomicUsize::new(0), pool, given: given.clone(), environment })

@@ -4,16 +4,23 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cmdline::flags::{ParsedArgs, parse_bool};
+use cmdline::flags::ParsedArgs;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, InvalidMessage};
 use tls::{ClientTls, Credentials, Settings};
 
-use super::VariableLookup;
+use super::{VariableLookup, variables};
 
-/// Whether the environment asks for HTTPS.
-pub fn is_wanted(environment: VariableLookup) -> bool {
-    environment("HTTP_SSL").is_some_and(|on| parse_bool(&on) == Some(true))
+/// Whether the environment asks for HTTPS. Fails if either boolean variable of TLS is invalid, so that a
+/// mistake shows with any address.
+pub fn is_wanted(environment: VariableLookup) -> Result<bool, String> {
+    verifies(environment)?;
+    Ok(variables::boolean(environment, "HTTP_SSL")?.unwrap_or(false))
+}
+
+/// Whether the agent's certificate is checked.
+fn verifies(environment: VariableLookup) -> Result<bool, String> {
+    Ok(variables::boolean(environment, "HTTP_SSL_VERIFY")?.unwrap_or(true))
 }
 
 /// Returns the files that the flags and the environment name.
@@ -51,7 +58,7 @@ pub async fn settings(
         ServerName::try_from(name.clone())
             .map_err(|_| format!("-tls-server-name \"{name}\" is not a host name"))
     });
-    let verify = environment("HTTP_SSL_VERIFY").and_then(|on| parse_bool(&on)).unwrap_or(true);
+    let verify = verifies(environment)?;
     let trust = ClientTls::new(credentials, name.transpose()?);
     trust.settings(!verify).await.map_err(|_| {
         "this machine trusts no certificate authority; name the one of the agent with -ca-file"

@@ -6,6 +6,7 @@
 //! | `request`, `response`, `stream`, `error` | one request, and what can come of it |
 //! | `session`, `transaction` | the parts of the API that several commands share |
 //! | `address`, `connections`, `https`, `credential` | where requests go, and what proves who sends them |
+//! | `variables` | reads the environment variables |
 //! | `namespace_id`, `token_namespace` | the namespace that a user means, and the one that a token chooses |
 //! | `blocking` | the same client for commands that send one request after the other |
 //! | [`batch`], [`fields`] | batches of writes; fields of JSON that has no type |
@@ -27,6 +28,7 @@ mod session;
 mod stream;
 mod token_namespace;
 mod transaction;
+mod variables;
 pub mod watch;
 
 use std::sync::Arc;
@@ -45,6 +47,7 @@ pub use self::response::{ApiResponse, parse};
 pub use self::session::{Session, SessionEndBehavior, SessionSettings};
 pub use self::stream::ResponseStream;
 pub use self::transaction::OperationError;
+pub use self::variables::environment;
 
 /// Flags of every command that talks to an agent.
 pub static FLAGS: &[Flag] = &[
@@ -255,16 +258,6 @@ pub fn path(folder: &str, name: &str) -> String {
 /// Percent-encodes a query parameter or a path segment.
 pub fn escape(text: &str) -> String {
     utf8_percent_encode(text, model::text::percent::RESERVED).to_string()
-}
-
-/// Returns the variable `MUSTER_<name>`, or `CONSUL_<name>` if the first one is not set. An empty
-/// variable counts as not set.
-#[expect(clippy::disallowed_methods, reason = "the environment of the command line is read here")]
-pub fn environment(name: &str) -> Option<String> {
-    ["MUSTER_", "CONSUL_"]
-        .iter()
-        .filter_map(|prefix| std::env::var(format!("{prefix}{name}")).ok())
-        .find(|value| !value.is_empty())
 }
 
 #[cfg(test)]
