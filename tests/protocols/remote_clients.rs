@@ -5,28 +5,28 @@
 use std::process::Command;
 
 use serde_json::json;
-use support::http::{Answer, http};
+use support::http::{Answer, http, request};
 use support::namespaces::Namespaces;
 use support::zookeeper::{ZookeeperClient, create};
-use support::{Muster, eventually};
+use support::{Muster, PATIENCE, eventually};
 use zookeeper_core::codec::{AclEntry, CreateRequest, Request};
 
-use crate::harness::{PortClient, ServerAndClient};
+use crate::harness::{ACL, PortClient, ROOT, ServerAndClient, admin};
 
 /// A connection to this address also comes from it.
 const REMOTE: &str = "10.9.8.7";
 
 /// Starts a server with the adapters' ports, and a client agent that also listens at [`REMOTE`].
-fn start(namespaces: &Namespaces) -> (ServerAndClient, Muster) {
+/// All agents also get `settings`.
+fn start(namespaces: &Namespaces, settings: &str) -> (ServerAndClient, Muster) {
     namespaces.enter();
     let added = Command::new("ip").args(["addr", "add", REMOTE, "dev", "lo"]).status();
     assert!(added.expect("ip runs").success());
 
-    let agents = ServerAndClient::start(
-        r#"ports { etcd = 2379, zookeeper = 2181 }, zookeeper { namespace = "apps" }"#,
-    );
+    let adapters = r#"ports { etcd = 2379, zookeeper = 2181 }, zookeeper { namespace = "apps" }"#;
+    let agents = ServerAndClient::start(&format!("{adapters}{settings}"));
     let addresses = format!(r#"addresses {{ http = "{} {REMOTE}" }}"#, agents.network.ip(3));
-    let agent = agents.another_client(3, &addresses);
+    let agent = agents.another_client(3, &format!("{addresses}{settings}"));
     (agents, agent)
 }
 
@@ -46,23 +46,23 @@ fn assert_status(ip: &str, status: u16, requests: &[&str]) {
     }
 }
 
-fn enable_logins(server: &Muster) {
+fn enable_logins(etcd: &PortClient) {
     for (method, body) in [
         ("user/add", json!({"name": "root", "password": "root"})),
         ("role/add", json!({"name": "root"})),
         ("user/grant", json!({"user": "root", "role": "root"})),
         ("enable", json!({})),
     ] {
-        PortClient::of(server, 2379).ok("POST", &format!("/v3/auth/{method}"), body.to_string());
+        etcd.ok("POST", &format!("/v3/auth/{method}"), body.to_string());
     }
 }
 
 #[test]
 fn keys_behind_etcds_logins_are_only_for_loopback() {
     let Some(namespaces) = Namespaces::new(0) else { return };
-    let (mut agents, agent) = start(&namespaces);
+    let (mut agents, agent) = start(&namespaces, "");
     assert_status(REMOTE, 200, &["PUT /v1/kv/config/a 1", "PUT /v1/namespace/other {}"]);
-    enable_logins(&agents.server);
+    enable_logins(&PortClient::of(&agents.server, 2379));
 
     let index = agent.get("/v1/kv/config/a").index();
     let reads = [
@@ -109,9 +109,33 @@ fn keys_behind_etcds_logins_are_only_for_loopback() {
 }
 
 #[test]
+fn lost_locks_are_hidden_from_other_machines_only_without_acls() {
+    for (settings, is_shown_remotely) in [("", false), (ACL, true)] {
+        let Some(namespaces) = Namespaces::new(0) else { return };
+        let (agents, agent) = start(&namespaces, settings);
+        let root = admin(&agents.server);
+        let session = root.put("/v1/session/create", r#"{"NodeChecks": []}"#);
+        let session = session["ID"].as_str().expect("an id");
+        assert_eq!(root.put(&format!("/v1/kv/jobs/leader?acquire={session}"), ""), true);
+        root.put(&format!("/v1/session/destroy/{session}"), "");
+
+        let etcd = PortClient::of(&agents.server, 2379);
+        enable_logins(&if settings.is_empty() { etcd } else { etcd.with("Authorization", ROOT) });
+
+        let shows_lock = |ip: &str| {
+            let (address, token) = (format!("{ip}:8500"), [("X-Consul-Token", ROOT)]);
+            let answer = request(&address, "GET", "/v1/catalog/history", &token, b"", PATIENCE);
+            answer.expect("a response").json().to_string().contains("jobs/leader")
+        };
+        eventually("the lost lock", || shows_lock(&agent.ip).then_some(()).ok_or_else(String::new));
+        assert_eq!(shows_lock(REMOTE), is_shown_remotely, "{settings}");
+    }
+}
+
+#[test]
 fn znodes_with_an_acl_are_only_for_loopback() {
     let Some(namespaces) = Namespaces::new(0) else { return };
-    let (agents, agent) = start(&namespaces);
+    let (agents, agent) = start(&namespaces, "");
     assert_status(REMOTE, 200, &["PUT /v1/namespace/apps {}"]);
     let mut client = ZookeeperClient::of(&agents.server);
     client.ok(&[create("/open", 0)]);

@@ -14,7 +14,8 @@ use model::api;
 use model::api::input::{self, BodyValue, InputError};
 use model::backend::{BoxFuture, ByteStream};
 use model::rpc::{
-    Body, Consistency, Op, Reply, Request, RpcError, RpcResult, datacenter_name, is_remote_client,
+    Body, Consistency, Op, Reply, Request, RpcError, RpcResult, datacenter_name,
+    is_restricted_client,
 };
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use serde_json::Value;
@@ -141,7 +142,7 @@ impl Call {
     /// Whether the servers may refuse keys and files to this client because it is beyond loopback. The
     /// reads that the agent shares for it must then say so.
     pub(crate) fn is_remote(&self) -> bool {
-        !self.context.config.acl.enabled && is_remote_client(self.client)
+        is_restricted_client(self.client, self.context.config.acl.enabled)
     }
 
     /// Returns the secret that the client sent; empty if it sent none.

@@ -190,6 +190,13 @@ pub fn is_remote_client(client: Option<IpAddr>) -> bool {
     client.is_some_and(|address| !address.to_canonical().is_loopback())
 }
 
+/// Whether etcd's logins and the ACLs of znodes restrict a client of Consul's API. They do so only for
+/// clients beyond loopback, and only without ACLs. With ACLs, the token alone decides.
+#[inline]
+pub fn is_restricted_client(client: Option<IpAddr>, has_acls: bool) -> bool {
+    !has_acls && is_remote_client(client)
+}
+
 /// Returns the name of a datacenter in lower case. Settings and gossip only have names in lower
 /// case, but clients may also write them with upper-case letters.
 pub fn datacenter_name(text: &str) -> Name {

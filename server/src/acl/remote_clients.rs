@@ -8,7 +8,7 @@ use model::acl::Resource;
 use model::appconfig::{AppChangeV1, AppEditV1, AppOp};
 use model::command::NamespaceCommandV1;
 use model::history::{HistoryCommandV1, HistoryOp, TopicV1};
-use model::rpc::{ClientProtocol, Op, Request, RpcError, TxnOp, is_remote_client};
+use model::rpc::{ClientProtocol, Op, Request, RpcError, TxnOp, is_restricted_client};
 use model::txn::TxnOpV1;
 use model::znode::{ZnodeCallerV1, ZnodeOp, ZnodeRead, permission};
 use state::State;
@@ -33,12 +33,21 @@ pub(crate) enum RemoteAccess<'a> {
 }
 
 impl<'a> RemoteAccess<'a> {
-    /// Returns `None` unless the request is from a client of Consul's API beyond loopback, and may reach
-    /// protected data. `need` is the permission that its operation needs with ACLs.
-    pub(crate) fn of(request: &'a Request, need: RequiredPermission<'_>) -> Option<Self> {
+    /// Whether the restrictions apply to a request: it is from a restricted client of Consul's API.
+    pub(crate) fn applies(request: &Request, has_acls: bool) -> bool {
         // The reads of an agent's cache name no protocol.
         let is_of_api = matches!(request.protocol, ClientProtocol::HTTP | ClientProtocol::RPC);
-        (is_of_api && is_remote_client(request.client)).then(|| reach(&request.op, need))?
+        is_of_api && is_restricted_client(request.client, has_acls)
+    }
+
+    /// Returns `None` unless the restrictions [apply](Self::applies) to the request, and it may reach
+    /// protected data. `need` is the permission that its operation needs with ACLs.
+    pub(crate) fn of(
+        request: &'a Request,
+        need: RequiredPermission<'_>,
+        has_acls: bool,
+    ) -> Option<Self> {
+        Self::applies(request, has_acls).then(|| reach(&request.op, need))?
     }
 
     /// Fails if the data is protected. `namespace` is that of the request.

@@ -56,7 +56,7 @@ use model::connect::ConnectReply;
 use model::gossip::members::{Members, Membership};
 use model::row::SecretV1;
 use model::rpc::{
-    Body, Consistency, FailureKind, Meta, Op, Reply, RpcError, RpcResult, is_remote_client,
+    Body, Consistency, FailureKind, Meta, Op, Reply, RpcError, RpcResult, is_restricted_client,
 };
 use model::{LogIndex, Name};
 use peers::TAG;
@@ -246,7 +246,7 @@ impl LastKnown {
             op,
             Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. } | Op::AppConfig(_)
         );
-        if !self.acl && has_keys && is_remote_client(client) { &REMOTE_READER } else { token }
+        if has_keys && is_restricted_client(client, self.acl) { &REMOTE_READER } else { token }
     }
 
     /// Like [`LastKnown::accepted`], once it is clear that no rows of a replaced cluster are missing.

@@ -40,9 +40,10 @@ impl Endpoint {
 
     /// Whether ACLs are enabled, or etcd's users and roles or the ACLs of znodes may apply to the request.
     pub(in crate::endpoint) fn has_rules_for(&self, request: &Request) -> bool {
-        self.parts.config.acl.enabled
+        let has_acls = self.parts.config.acl.enabled;
+        has_acls
             || EtcdCaller::decode(&request.token).is_some()
-            || RemoteAccess::of(request, need(&request.op)).is_some()
+            || RemoteAccess::of(request, need(&request.op), has_acls).is_some()
     }
 
     async fn authorize_once(&self, request: &Request) -> Result<AclSubject, RpcError> {
@@ -50,9 +51,7 @@ impl Endpoint {
         let secret = if matches!(need, RequiredPermission::Nothing) { "" } else { &*request.token };
         let subject = self.resolver.resolve(secret).await?.in_namespace(&request.namespace);
         let state = self.parts.consensus.state();
-        if !self.parts.config.acl.enabled
-            && let Some(access) = RemoteAccess::of(request, need)
-        {
+        if let Some(access) = RemoteAccess::of(request, need, self.parts.config.acl.enabled) {
             access.check(&state, &request.namespace)?;
         }
 

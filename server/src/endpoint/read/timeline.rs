@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::Name;
 use model::acl::{Access, Resource};
-use model::rpc::{Body, Request, RpcError, is_remote_client};
+use model::rpc::{Body, Request, RpcError};
 use model::timeline::TimelineRead;
 use state::{QueryResult, State};
 
@@ -19,7 +19,8 @@ pub(super) fn look(
     read: &TimelineRead,
 ) -> Result<QueryResult, RpcError> {
     namespace::require(state, &request.namespace)?;
-    let hides_keys = is_remote_client(request.client)
+    let has_acls = subject.identity().is_some();
+    let hides_keys = RemoteAccess::applies(request, has_acls)
         && RemoteAccess::Keys.check(state, &request.namespace).is_err();
     let reads = |resource, name: &[u8]| {
         subject.allows(resource, Access::Read, name) && !(hides_keys && resource == Resource::Key)
