@@ -22,6 +22,7 @@ mod leases;
 mod limits;
 mod metrics;
 mod namespaces;
+mod parameters;
 mod permissions;
 mod ports;
 mod query;

@@ -118,7 +118,7 @@ fn a_canary_gets_five_percent_of_the_dns_answers() {
     }
     for (method, path, body, said) in [
         ("GET", "/v1/health/service/web?routed&label=ann", "", "key:value"),
-        ("GET", "/v1/health/service/web?routed=maybe", "", "?routed"),
+        ("GET", "/v1/health/service/web?routed=maybe", "", "routed \"maybe\""),
         ("PUT", RULES, r#"{"Routes": [{"Name": "a"}]}"#, "Routes[0].To: must have"),
         ("PUT", "/v1/traffic/report/web", r#"[{"Address": "a", "Port": 1}]"#, "OK is missing"),
         ("PUT", "/v1/traffic/quota/web?count=-1", "", "-1"),

@@ -430,13 +430,7 @@ impl Call {
 
     /// Returns the condition of a write, from `?if-index`.
     fn if_index(&self) -> Result<Option<LogIndex>, ApiError> {
-        if !self.params.has("if-index") {
-            return Ok(None);
-        }
-        let wrong = || ApiError::BadRequest("if-index must be a number".to_owned());
-        options::parse_u64(&self.params.text("if-index"))
-            .map(|it| Some(LogIndex(it)))
-            .ok_or_else(wrong)
+        Ok(self.params.number("if-index")?.map(LogIndex))
     }
 
     /// Returns the token to store with a registration; see `Authorizer::lasting_secret`.

@@ -323,7 +323,14 @@ impl HttpDispatcher {
                 return Err(refused(web_pages::REFUSAL));
             }
         }
-        let params = if writes { params.without_false_flags() } else { params };
+        let params = if self.table.route(route).route.is_own {
+            let strict = params.with_strict_options();
+            strict.map_err(|error| finish::response(Err(error), BodyFormat::default()))?
+        } else if writes {
+            params.without_false_flags()
+        } else {
+            params
+        };
         let rest = Bytes::copy_from_slice(decoded.get(rest_at..).unwrap_or(&[]));
         Ok(Target { route, rest, params })
     }

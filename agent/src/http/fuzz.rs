@@ -82,7 +82,7 @@ pub fn request(bytes: &[u8]) {
     let _ = namespace::named(&params, &HeaderMap::new());
     let _ = namespace::refuse_partition(&params, &HeaderMap::new());
     let _ = options::token(&params, &HeaderMap::new());
-    let _ = options::parse_u64(&params.text("flags"));
+    let _ = (params.consul_number("flags"), params.boolean("recurse"));
 }
 
 #[cfg(test)]

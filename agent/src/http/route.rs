@@ -19,6 +19,48 @@ use super::response::ApiResponse;
 /// registration is far smaller.
 pub(crate) const JSON_BODY_MAX: usize = 2 << 20;
 
+/// The beginnings of the patterns of routes that Consul does not have.
+const OWN_PATTERNS: &[&str] = &[
+    "/v1/acl/login/password",
+    "/v1/acl/members/",
+    "/v1/acl/password",
+    "/v1/acl/user",
+    "/v1/agent/containers",
+    "/v1/agent/gossip",
+    "/v1/agent/profile",
+    "/v1/agent/templates",
+    "/v1/appconfig/",
+    "/v1/catalog/history",
+    "/v1/catalog/instances/",
+    "/v1/catalog/lease/",
+    "/v1/catalog/metadata/",
+    "/v1/catalog/override",
+    "/v1/catalog/threshold/",
+    "/v1/client-leases",
+    "/v1/doctor/",
+    "/v1/internal/acl/check",
+    "/v1/internal/acl/explain",
+    "/v1/internal/acl/namespace",
+    "/v1/internal/acl/preview",
+    "/v1/internal/nacos/",
+    "/v1/internal/ui/health-summary",
+    "/v1/internal/ui/ldap-auth-methods",
+    "/v1/internal/ui/locks",
+    "/v1/internal/ui/ports",
+    "/v1/kv-history/",
+    "/v1/lock/",
+    "/v1/openapi.json",
+    "/v1/operator/history",
+    "/v1/operator/keys",
+    "/v1/operator/znodes",
+    "/v1/search",
+    "/v1/snapshot/",
+    "/v1/stream",
+    "/v1/traffic/",
+    "/v1/undo",
+    "/v1/znodes/",
+];
+
 /// The future that a handler returns.
 pub trait RouteFuture: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static {}
 impl<F: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static> RouteFuture for F {}
@@ -35,6 +77,8 @@ pub(crate) type RouteHandler =
 pub struct Route {
     pub(crate) method: Method,
     pub(crate) pattern: &'static str,
+    /// Whether Consul lacks the route, so that it also reads the shared parameters strictly.
+    pub(crate) is_own: bool,
     pub(crate) permission: RoutePermission,
     pub(crate) namespace_use: NamespaceUse,
     pub(crate) body_max: usize,
@@ -69,6 +113,7 @@ impl Route {
             only_reads: method == Method::GET,
             method,
             pattern,
+            is_own: OWN_PATTERNS.iter().any(|start| pattern.starts_with(start)),
             permission: RoutePermission::ByServer,
             namespace_use: NamespaceUse::Refused,
             body_max: 0,

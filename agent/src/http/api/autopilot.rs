@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::request::options;
+use crate::http::request::params::parse_u64;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -60,7 +60,7 @@ async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
     let text = call.params.text("cas");
     let cas = match &*text {
         "" => None,
-        text => Some(options::parse_u64(text).map(LogIndex).ok_or_else(|| {
+        text => Some(parse_u64(text).map(LogIndex).ok_or_else(|| {
             let text = model::text::duration::quote(text);
             let why = format!("strconv.ParseUint: parsing {text}: invalid syntax");
             ApiError::BadRequest(format!("Error parsing cas value: {why}"))

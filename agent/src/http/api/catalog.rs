@@ -81,7 +81,7 @@ async fn deregister(mut call: Call) -> Result<ApiResponse, ApiError> {
     let (dc, node, service_id, check_id) =
         registration::deregister(&parsed(&call.bytes()?, &mut call)?)?;
     let options = options_with_dc(&call, &dc)?;
-    let op = match (call.params.has("everywhere"), service_id, check_id) {
+    let op = match (call.params.is_on("everywhere")?, service_id, check_id) {
         (false, service_id, check_id) => Op::Deregister { node, service_id, check_id },
         (true, Some(service_id), None) => Op::DeregisterEverywhere { node, service_id },
         (true, ..) => {

@@ -42,29 +42,16 @@ async fn leases(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let kind_named = |name: &str| ClientKindV1::ALL.into_iter().find(|kind| kind.name() == name);
     let kind =
-        parameter(&call, "protocol", "etcd, nacos, eureka, polaris or zookeeper", &kind_named)?;
-    let after = parameter(&call, "after", "the ID of a lease", &|text| {
+        call.params.parsed("protocol", "etcd, nacos, eureka, polaris or zookeeper", kind_named)?;
+    let after = call.params.parsed("after", "the ID of a lease", |text| {
         let (kind, id) = text.split_once('/')?;
         Some(LeaseKeyV1 { kind: kind_named(kind)?, id: u64::from_str_radix(id, 16).ok()? })
     })?;
-    let limit = parameter(&call, "limit", "a number from 1 to 10000", &|text| {
-        text.parse::<u32>().ok().filter(|limit| (1..=PAGE_LEASES_MAX).contains(limit))
-    })?;
+    let limit = call.params.number_in("limit", 1..=PAGE_LEASES_MAX)?;
     let op = LeaseOp::List { kind, after, limit: limit.unwrap_or(LEASES_DEFAULT) };
     let reply = call.send(&options, op.into()).await?;
     let LeaseReply::Leases(rows) = reply.body.try_into()? else { return Err(unexpected_reply()) };
     Ok(ApiResponse::json(Json::build(|json| json.array(&rows, lease))))
-}
-
-/// Parses a parameter of the query, if it is present. `wanted` describes the valid texts.
-pub(super) fn parameter<T>(
-    call: &Call,
-    name: &str,
-    wanted: &str,
-    parse: &dyn Fn(&str) -> Option<T>,
-) -> Result<Option<T>, ApiError> {
-    let invalid = || ApiError::BadRequest(format!("Invalid {name}: not {wanted}"));
-    call.params.has(name).then(|| parse(&call.params.text(name)).ok_or_else(invalid)).transpose()
 }
 
 async fn instances(call: Call) -> Result<ApiResponse, ApiError> {

@@ -14,7 +14,6 @@ use model::text::filter::{Filter, SERVICE_DEFAULTS, ServiceDefaultsRecord};
 use model::{LogIndex, Name};
 
 use super::discovery;
-use super::kv::number;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -104,7 +103,7 @@ fn kind_and_name(call: &Call) -> (Name, Name) {
 fn cas(call: &Call) -> Result<Option<LogIndex>, ApiError> {
     match &*call.params.text("cas") {
         "" => Ok(None),
-        _ => Ok(number(call, "cas")?.map(LogIndex)),
+        _ => Ok(call.params.consul_number("cas")?.map(LogIndex)),
     }
 }
 

@@ -40,16 +40,6 @@ pub(crate) fn tags(call: &Call) -> Vec<Name> {
     call.params.all("tag").map(|tag| tag.as_ref().into()).collect()
 }
 
-/// Parses a parameter such as `passing`, which is true if it has no value. `None` if it is absent.
-pub(crate) fn flag(call: &Call, name: &str) -> Result<Option<bool>, ApiError> {
-    let Some(value) = call.params.bytes(name) else { return Ok(None) };
-    match value {
-        b"" | b"1" | b"t" | b"T" | b"true" | b"TRUE" | b"True" => Ok(Some(true)),
-        b"0" | b"f" | b"F" | b"false" | b"FALSE" | b"False" => Ok(Some(false)),
-        _ => Err(ApiError::BadRequest(format!("Invalid value for ?{name}"))),
-    }
-}
-
 /// Compiles the expression of `filter=` for records of this schema; `None` without one.
 pub(crate) fn filter(
     call: &Call,

@@ -16,7 +16,7 @@ use model::text::filter::{CHECK, CheckRecord, HEALTH, HealthRecord};
 use model::{LogIndex, Name, api};
 
 use self::popular_answers::{EncodedAnswer, HealthQuery, PopularAnswers};
-use super::discovery::{elsewhere, filter, flag, instances, near, node_meta, shown_dc, tags};
+use super::discovery::{elsewhere, filter, instances, near, node_meta, shown_dc, tags};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
@@ -39,12 +39,10 @@ fn service_route(pattern: &'static str, connect: bool, answers: &Arc<PopularAnsw
     let answers = Arc::clone(answers);
     Route::watch(pattern, move |call| {
         let answers = Arc::clone(&answers);
-        match flag(&call, "routed") {
+        match call.params.is_on("routed") {
             // Box this future, so that other requests need no memory for it while they wait.
-            Ok(Some(true)) | Err(_) => {
-                Either::Left(Box::pin(routed::service(call, connect, answers)))
-            }
-            Ok(_) => Either::Right(service(call, connect, answers)),
+            Ok(true) | Err(_) => Either::Left(Box::pin(routed::service(call, connect, answers))),
+            Ok(false) => Either::Right(service(call, connect, answers)),
         }
     })
 }
@@ -103,7 +101,8 @@ async fn service(
 ) -> Result<ApiResponse, ApiError> {
     let mut options = call.discovery_options()?;
     let name = call.named("Missing service name")?;
-    let passing = flag(&call, "passing")?.unwrap_or(false);
+    let like_consul = |_| ApiError::BadRequest("Invalid value for ?passing".into());
+    let passing = call.params.is_on("passing").map_err(like_consul)?;
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &HEALTH)?;
     let (tags, meta) = (tags(&call), node_meta(&call));

@@ -37,6 +37,7 @@ struct ListEncoder {
 pub(super) async fn export(
     call: &Call,
     options: &Options,
+    exact_keys: bool,
 ) -> Result<Option<ApiResponse>, ApiError> {
     let request = call.request(options, Op::KvExport { prefix: call.rest.clone() }, Duration::ZERO);
     let (reply, parts) = match call.context.backend.stream(request, Box::pin(stream::empty())).await
@@ -49,7 +50,7 @@ pub(super) async fn export(
     let encoder = ListEncoder {
         parts,
         namespace: Name::clone(&call.namespace),
-        exact_keys: call.params.has("exact-keys"),
+        exact_keys,
         missing: count,
         is_open: false,
     };

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use http::header::{self, HeaderName, HeaderValue};
 use model::row::KvV1;
 use model::rpc::{Body, KvWrite, Op};
-use model::text::duration::quote;
 use model::{LogIndex, Name, api};
 
 use super::undo::with_write_index;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::request::options::{Options, name, parse_u64};
+use crate::http::request::options::{Options, name};
+use crate::http::request::params::parse_u64;
 use crate::http::response::ApiResponse;
 use crate::http::response::parts::PART_BYTES;
 use crate::http::route::Route;
@@ -31,7 +31,8 @@ fn loads_configuration(call: &Call) -> bool {
     let is_default = |options: Options| !options.mode_named && options.min_index == LogIndex::ZERO;
 
     call.params.has("recurse")
-        && !["keys", "at-index", "streamed"].iter().any(|name| call.params.has(name))
+        && !["keys", "at-index"].iter().any(|name| call.params.has(name))
+        && call.params.is_on("streamed") == Ok(false)
         && call.has_cached_prefix()
         && call.options().is_ok_and(is_default)
 }
@@ -69,13 +70,8 @@ async fn get(call: Call) -> Result<ApiResponse, ApiError> {
 
 /// Parses the index at which a read wants the keys.
 fn at_index(call: &Call) -> Result<Option<LogIndex>, ApiError> {
-    if !call.params.has("at-index") {
-        return Ok(None);
-    }
-    match parse_u64(&call.params.text("at-index")) {
-        Some(index @ 1..) => Ok(Some(LogIndex(index))),
-        _ => Err(ApiError::BadRequest("Invalid at-index: it must be a number above 0".into())),
-    }
+    let parse = |text: &str| parse_u64(text).filter(|index| *index > 0).map(LogIndex);
+    call.params.parsed("at-index", "a number above 0", parse)
 }
 
 fn read_at(past: Option<LogIndex>, op: Op) -> Op {
@@ -99,11 +95,13 @@ async fn list(
     options: &Options,
     past: Option<LogIndex>,
 ) -> Result<ApiResponse, ApiError> {
-    if call.params.has("streamed")
+    let exact_keys = call.params.is_on("exact-keys")?;
+    if call.params.is_on("streamed")?
         && past.is_none()
         && options.min_index == LogIndex::ZERO
         && !call.needs_outage_answer(options).await
-        && let Some(response) = Box::pin(super::key_export::export(call, options)).await?
+        && let Some(response) =
+            Box::pin(super::key_export::export(call, options, exact_keys)).await?
     {
         return Ok(response);
     }
@@ -115,7 +113,7 @@ async fn list(
             if rows.is_empty() {
                 return Ok(ApiResponse::missing());
             }
-            Ok(entries(rows, Name::clone(&call.namespace), call.params.has("exact-keys")))
+            Ok(entries(rows, Name::clone(&call.namespace), exact_keys))
         })
         .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
@@ -188,8 +186,8 @@ async fn put(call: Call) -> Result<ApiResponse, ApiError> {
         return missing_key();
     }
     refuse_conflict(&call, &["cas", "acquire", "release"])?;
-    let flags = number(&call, "flags")?.unwrap_or(0);
-    let cas = number(&call, "cas")?;
+    let flags = call.params.consul_number("flags")?.unwrap_or(0);
+    let cas = call.params.consul_number("cas")?;
     let key = call.rest.clone();
     let value = call.bytes()?;
     let write = if let Some(index) = cas {
@@ -212,7 +210,7 @@ async fn delete(call: Call) -> Result<ApiResponse, ApiError> {
         KvWrite::DeleteTree { prefix: key }
     } else if key.is_empty() {
         return missing_key();
-    } else if let Some(index) = number(&call, "cas")? {
+    } else if let Some(index) = call.params.consul_number("cas")? {
         KvWrite::DeleteCas { key, index: LogIndex(index) }
     } else {
         KvWrite::Delete { key }
@@ -240,18 +238,4 @@ fn refuse_conflict(call: &Call, names: &[&str]) -> Result<(), ApiError> {
         return Ok(());
     }
     Err(ApiError::BadRequest(format!("Conflicting flags: {}\n", call.params.sorted_query())))
-}
-
-/// Parses a numeric parameter. Errors have the texts of Go's `strconv`.
-pub(super) fn number(call: &Call, param: &str) -> Result<Option<u64>, ApiError> {
-    if !call.params.has(param) {
-        return Ok(None);
-    }
-    let text = call.params.text(param);
-    if let Some(number) = parse_u64(&text) {
-        return Ok(Some(number));
-    }
-    let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    let why = if digits { "value out of range" } else { "invalid syntax" };
-    Err(ApiError::Internal(format!("strconv.ParseUint: parsing {}: {why}", quote(&text))))
 }

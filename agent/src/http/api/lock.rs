@@ -52,7 +52,7 @@ pub(super) async fn acquire(
     flags: u64,
 ) -> Result<ApiResponse, ApiError> {
     let (key, session) = (call.rest.clone(), call.params.text("acquire").as_ref().into());
-    let write = match call.params.has("queue") {
+    let write = match call.params.is_on("queue")? {
         true => KvWrite::AcquireOrWait { key, value, flags, session },
         false => KvWrite::Acquire { key, value, flags, session },
     };

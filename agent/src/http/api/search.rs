@@ -3,9 +3,10 @@
 use model::api::json::{Json, ObjectWriter};
 use model::appconfig::{AppOp, FileMatch, SearchQuery, SearchResults, ServiceMatch};
 
-use super::appconfig::{encode, request};
+use super::appconfig::encode;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::request::params::invalid;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -25,14 +26,14 @@ async fn search(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 fn query(call: &Call) -> Result<SearchQuery, ApiError> {
-    let (label, only_public) = (call.params.text("label"), request::flag(call, "public"));
+    let (label, only_public) = (call.params.text("label"), call.params.is_on("public")?);
     let (services, files) = match &*call.params.text("kind") {
         "" => (label.is_empty() && !only_public, true),
         "services" => (true, false),
         "files" => (false, true),
-        other => return Err(request::invalid("kind", other, "services or files")),
+        other => return Err(invalid("kind", other, "services or files")),
     };
-    let limit = request::number(call, "limit")?.unwrap_or(LIMIT_DEFAULT);
+    let limit = call.params.number("limit")?.unwrap_or(LIMIT_DEFAULT);
     let query = SearchQuery {
         text: call.params.text("q").trim().into(),
         services,

@@ -53,6 +53,7 @@ async fn open(call: Call) -> Result<ApiResponse, ApiError> {
         .ok_or_else(|| ApiError::BadRequest("The parameter topic must be kv or catalog".into()))?;
     let prefix = Bytes::copy_from_slice(call.params.bytes("prefix").unwrap_or_default());
     let after = Some(options::min_index(&call.params)?).filter(|index| *index > LogIndex::ZERO);
+    let has_values = !call.params.is_on("keys")?;
     let scope = FeedScope {
         dc: Name::clone(&options.dc),
         namespace: Name::clone(&options.namespace),
@@ -64,7 +65,7 @@ async fn open(call: Call) -> Result<ApiResponse, ApiError> {
     };
     let mut client = FeedClient::new(&call.context.feed, scope);
     (client.consistency, client.hold_ms) = (options.consistency, rt::millis(options.hold));
-    client.needs_past = !call.params.has("recent");
+    client.needs_past = !call.params.is_on("recent")?;
     let range = (topic == TopicV1::Kv).then(|| KeyRangeV1::prefix(prefix.clone()));
     let subscription = client.subscribe(range.as_ref(), after).await.map_err(stream_error)?;
     if subscription.after() > subscription.applied() {
@@ -85,7 +86,7 @@ async fn open(call: Call) -> Result<ApiResponse, ApiError> {
             },
             namespace: options.namespace,
             service_prefix: prefix,
-            has_values: !call.params.has("keys"),
+            has_values,
         },
         contact: call.context.view.contact().clone(),
         leaderless_ms_max: needs_leader.then_some(client.hold_ms),

@@ -9,7 +9,7 @@ use model::{LogIndex, Name};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::request::options::{Options, parse_u64};
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -24,12 +24,13 @@ async fn history(call: Call) -> Result<ApiResponse, ApiError> {
     let now_ms = call.context.clock.wall_ms();
     let name =
         |key| Some(call.params.text(key)).filter(|it| !it.is_empty()).map(|it| Name::from(&*it));
+    let limit = call.params.number_in("limit", 1..=TimelineRead::LIMIT_MAX)?;
     let read = TimelineRead {
         service: name("service"),
         node: name("node"),
         since_ms: time(&call, "since", now_ms)?.unwrap_or(0),
         until_ms: time(&call, "until", now_ms)?,
-        limit: limit(&call)?,
+        limit: limit.unwrap_or(LIMIT_DEFAULT),
     };
 
     let options = Options { min_index: LogIndex::ZERO, ..call.options()? };
@@ -55,17 +56,4 @@ fn time(call: &Call, name: &str, now_ms: u64) -> Result<Option<u64>, ApiError> {
             "Invalid {name}: give a duration such as 8h, or a time such as 2026-01-02T03:10:00Z"
         ))),
     }
-}
-
-fn limit(call: &Call) -> Result<u32, ApiError> {
-    if !call.params.has("limit") {
-        return Ok(LIMIT_DEFAULT);
-    }
-
-    let max = TimelineRead::LIMIT_MAX;
-    let given = parse_u64(&call.params.text("limit")).and_then(|it| u32::try_from(it).ok());
-    let valid = given.filter(|limit| (1..=max).contains(limit));
-    valid.ok_or_else(|| {
-        ApiError::BadRequest(format!("Invalid limit: it must be between 1 and {max}"))
-    })
 }

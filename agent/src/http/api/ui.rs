@@ -266,7 +266,7 @@ async fn catalog_overview(call: Call) -> Result<ApiResponse, ApiError> {
 async fn locks(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let holders = lock_holders(&call)?;
-    let limit = locks_limit(&call)?;
+    let limit = call.params.number_in("limit", 1..=LOCKS_MAX)?.unwrap_or(LOCKS_MAX);
     // Ask for one key more than the response may contain, to find out whether there are more keys.
     let op = Op::LockedKeys { holders, limit: limit + 1 };
     let (reply, source) = ask(&call, &options, op).await?;
@@ -293,17 +293,6 @@ fn lock_holders(call: &Call) -> Result<LockHolders, ApiError> {
         }
         _ => Err(ApiError::BadRequest("Cannot specify ?session with ?node".into())),
     }
-}
-
-/// Parses `limit`, the maximum number of locks in the response.
-fn locks_limit(call: &Call) -> Result<u32, ApiError> {
-    let text = call.params.text("limit");
-    if text.is_empty() {
-        return Ok(LOCKS_MAX);
-    }
-    let limit = text.parse::<u32>().ok().filter(|limit| (1..=LOCKS_MAX).contains(limit));
-    let wrong = || ApiError::BadRequest(format!("Invalid limit: not from 1 to {LOCKS_MAX}"));
-    limit.ok_or_else(wrong)
 }
 
 /// Answers with an empty list, because services can only be exported to cluster peers, and there

@@ -17,10 +17,9 @@ use model::undo::{
 };
 use model::{LogIndex, Name};
 
-use super::appconfig::request::flag;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::request::options::parse_u64;
+use crate::http::request::params::parse_u64;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -45,29 +44,25 @@ pub(super) fn with_write_index(response: ApiResponse, index: LogIndex) -> ApiRes
     response.header(HeaderName::from_static("x-muster-write-index"), HeaderValue::from(index.0))
 }
 
-fn number(call: &Call, name: &str) -> Result<Option<u64>, ApiError> {
-    let invalid = || ApiError::BadRequest(format!("Invalid {name}: it must be a number"));
-    call.params
-        .has(name)
-        .then(|| parse_u64(&call.params.text(name)).ok_or_else(invalid))
-        .transpose()
-}
-
 fn key(call: &Call) -> Result<Bytes, ApiError> {
     let missing = || ApiError::BadRequest("Missing key name".into());
     Some(call.rest.clone()).filter(|key| !key.is_empty()).ok_or_else(missing)
 }
 
 async fn list(call: Call) -> Result<ApiResponse, ApiError> {
-    let op = UndoOp::List(number(&call, "of")?.map(LogIndex));
+    let op = UndoOp::List(call.params.number("of")?.map(LogIndex));
     let reply: Reply<UndoOverview> = call.ask_for(&call.write_options()?, op.into()).await?;
     Ok(ApiResponse::json(encode::overview(&reply.body)))
 }
 
 async fn versions(call: Call) -> Result<ApiResponse, ApiError> {
-    let limit = number(&call, "limit")?.unwrap_or(VERSIONS_DEFAULT).try_into().unwrap_or(u32::MAX);
-    let op =
-        UndoOp::Versions { key: key(&call)?, up_to: number(&call, "up-to")?.map(LogIndex), limit };
+    let limit =
+        call.params.number("limit")?.unwrap_or(VERSIONS_DEFAULT).try_into().unwrap_or(u32::MAX);
+    let op = UndoOp::Versions {
+        key: key(&call)?,
+        up_to: call.params.number("up-to")?.map(LogIndex),
+        limit,
+    };
 
     let reply: Reply<KeyVersions> = call.ask_for(&call.write_options()?, op.into()).await?;
     let response = ApiResponse::json(encode::versions(&reply.body));
@@ -92,7 +87,7 @@ async fn take_back(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn roll_back(call: Call) -> Result<ApiResponse, ApiError> {
     let time_ms = || u64::try_from(parse_rfc3339(&call.params.text("at"))?).ok();
-    let to = match (number(&call, "to")?, call.params.has("at")) {
+    let to = match (call.params.number("to")?, call.params.has("at")) {
         (Some(index), false) => Some(PastPointV1::Index(LogIndex(index))),
         (None, true) => time_ms().map(PastPointV1::Time),
         _ => None,
@@ -103,8 +98,8 @@ async fn roll_back(call: Call) -> Result<ApiResponse, ApiError> {
         )
     })?;
 
-    let is_prefix = flag(&call, "recurse");
-    let cas = number(&call, "cas")?.map(LogIndex);
+    let is_prefix = call.params.is_on("recurse")?;
+    let cas = call.params.number("cas")?.map(LogIndex);
     if is_prefix && cas.is_some() {
         return Err(ApiError::BadRequest("Conflicting flags: cas and recurse".into()));
     }
@@ -116,7 +111,7 @@ async fn roll_back(call: Call) -> Result<ApiResponse, ApiError> {
 /// Parses which part of a snapshot a request wants. `None` stands for all of it.
 fn part(call: &Call) -> Result<Option<SnapshotPart>, ApiError> {
     let prefix = call.params.bytes("prefix").map(Bytes::copy_from_slice);
-    let overwrites = flag(call, "overwrite");
+    let overwrites = call.params.is_on("overwrite")?;
     if !call.params.has("part-of") {
         return match prefix.is_some() || overwrites {
             true => Err(missing_namespace()),
@@ -150,7 +145,7 @@ async fn restore_part(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 async fn run(call: &Call, action: UndoAction, body: ByteStream) -> Result<ApiResponse, ApiError> {
-    let is_preview = flag(call, "dry-run");
+    let is_preview = call.params.is_on("dry-run")?;
     let op = UndoOp::Run { action, is_preview };
     let request = call.request(&call.write_options()?, op.into(), Duration::ZERO);
 

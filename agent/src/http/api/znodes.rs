@@ -12,7 +12,6 @@ use model::znode::{
 };
 use serde_json::{Value, json};
 
-use super::clients::parameter;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
@@ -89,9 +88,7 @@ async fn read_one(
 }
 
 async fn browse(call: Call) -> Result<ApiResponse, ApiError> {
-    let limit = parameter(&call, "limit", "a number from 1 to 1000", &|text| {
-        text.parse::<u32>().ok().filter(|limit| (1..=PAGE_CHILDREN_MAX).contains(limit))
-    })?;
+    let limit = call.params.number_in("limit", 1..=PAGE_CHILDREN_MAX)?;
     let read = ZnodeRead::Browse {
         path: format!("/{}", call.rest_text().trim_matches('/')).into(),
         after: call.params.text("after").as_ref().into(),

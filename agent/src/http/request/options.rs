@@ -7,7 +7,7 @@ use model::rpc::{ClientProtocol, Consistency, Op, Request};
 use model::text::duration::{GoDuration, quote};
 use model::{LogIndex, Name};
 
-use super::params::QueryParams;
+use super::params::{QueryParams, parse_u64};
 use crate::http::error::ApiError;
 
 /// A blocking read waits up to a sixteenth longer than the client asked for. So reads that began
@@ -105,11 +105,6 @@ pub(crate) fn min_index(params: &QueryParams) -> Result<LogIndex, ApiError> {
         return Ok(LogIndex::ZERO);
     }
     parse_u64(&text).map(LogIndex).ok_or_else(|| ApiError::BadRequest("Invalid index".into()))
-}
-
-/// Parses a number as Go's `ParseUint` does: digits only, no sign.
-pub(crate) fn parse_u64(text: &str) -> Option<u64> {
-    if text.bytes().all(|b| b.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
 /// Parses `wait`, at most `max`. Returns `default` if the parameter is absent or not positive.

@@ -1,30 +1,29 @@
 //! Parameters of the query string.
+//!
+//! Muster's own parameters are read with [`QueryParams::boolean`], [`QueryParams::number`] and their
+//! variants, which refuse a value that they do not understand. Consul's parameters keep Consul's rules.
 
 use std::borrow::Cow;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
 
+use model::text::duration::quote;
 use model::text::percent::escape_query;
+use model::text::shortened;
+use model::text::strconv::parse_bool;
 
 use super::path::unescape_into;
+use crate::http::error::ApiError;
 
 /// Maximum number of parameters in a query string. A query string with more parameters is rejected,
 /// like one that cannot be decoded.
 const PARAMS_MAX: usize = 1_024;
 
-/// The flags that act by their mere presence in requests that change something. Flags for which `false` has
-/// a meaning of its own, such as `secret`, do not belong here.
-const PRESENCE_FLAGS: [&[u8]; 11] = [
-    b"recurse",
-    b"queue",
-    b"prune",
-    b"wan",
-    b"everywhere",
-    b"rotate",
-    b"stale",
-    b"consistent",
-    b"leader",
-    b"cached",
-    b"pretty",
-];
+/// Consul's flags that many routes share. They act by their mere presence.
+const SHARED_FLAGS: [&str; 5] = ["stale", "consistent", "leader", "cached", "pretty"];
+
+/// Consul's other flags that act by their mere presence in requests that change something.
+const WRITE_FLAGS: [&str; 3] = ["recurse", "prune", "wan"];
 
 /// Decoded query parameters, in the order of the query string. Values are bytes, because the
 /// `separator` of a key listing need not be UTF-8.
@@ -69,19 +68,39 @@ impl QueryParams {
         })
     }
 
-    /// Removes the [`PRESENCE_FLAGS`] that are `false` or `0`. Some clients write all their booleans into
-    /// the URL, and `recurse=false` must not delete a tree.
+    /// Prepares a request that changes something on a route of Consul: removes the flags that are `false`
+    /// or `0`. Some clients write all their booleans into the URL, and `recurse=false` must not delete a tree.
     pub(crate) fn without_false_flags(self) -> Self {
-        let is_false_flag = |(name, value): &(&[u8], &[u8])| {
-            (*value == b"0" || value.eq_ignore_ascii_case(b"false"))
-                && PRESENCE_FLAGS.contains(name)
-        };
-        if !self.pairs().any(|pair| is_false_flag(&pair)) {
+        self.without(|name, value| {
+            (value == b"0" || value.eq_ignore_ascii_case(b"false"))
+                && SHARED_FLAGS.iter().chain(&WRITE_FLAGS).any(|flag| flag.as_bytes() == name)
+        })
+    }
+
+    /// Prepares a request on a route of Muster's own: checks the parameters that it shares with Consul's
+    /// routes, and removes those flags that are false. Shared code can then read them by their presence.
+    pub(crate) fn with_strict_options(mut self) -> Result<Self, ApiError> {
+        // Clients leave the index empty until they have received one.
+        if !self.text("index").is_empty() {
+            self.number("index")?;
+        }
+
+        for flag in SHARED_FLAGS {
+            if self.boolean(flag)? == Some(false) {
+                self = self.without(|name, _| name == flag.as_bytes());
+            }
+        }
+        Ok(self)
+    }
+
+    /// Removes the parameters whose name and value `is_unwanted` selects.
+    fn without(self, is_unwanted: impl Fn(&[u8], &[u8]) -> bool) -> Self {
+        if !self.pairs().any(|(name, value)| is_unwanted(name, value)) {
             return self;
         }
 
         let mut kept = Self::default();
-        for (name, value) in self.pairs().filter(|pair| !is_false_flag(pair)) {
+        for (name, value) in self.pairs().filter(|(name, value)| !is_unwanted(name, value)) {
             kept.bytes.extend(name.iter().chain(value));
             kept.lengths.push((name.len(), value.len()));
         }
@@ -102,6 +121,55 @@ impl QueryParams {
     /// Returns the first value as text; empty if the parameter is absent.
     pub fn text(&self, name: &str) -> Cow<'_, str> {
         self.bytes(name).map_or(Cow::Borrowed(""), String::from_utf8_lossy)
+    }
+
+    /// Parses a boolean in the spellings of Go's `ParseBool`. A parameter without a value is true.
+    pub(crate) fn boolean(&self, name: &str) -> Result<Option<bool>, ApiError> {
+        let parse = |text: &str| if text.is_empty() { Some(true) } else { parse_bool(text).ok() };
+        self.parsed(name, "true or false", parse)
+    }
+
+    /// Like [`QueryParams::boolean`], for a parameter that is false if it is absent.
+    pub(crate) fn is_on(&self, name: &str) -> Result<bool, ApiError> {
+        Ok(self.boolean(name)?.unwrap_or(false))
+    }
+
+    /// Parses a decimal number without a sign.
+    pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
+        self.parsed(name, "a number", parse_u64)
+    }
+
+    /// Like [`QueryParams::number`], for a number that must be in `range`.
+    pub(crate) fn number_in(
+        &self,
+        name: &str,
+        range: RangeInclusive<u32>,
+    ) -> Result<Option<u32>, ApiError> {
+        let expected = format_args!("a number from {} to {}", range.start(), range.end());
+        self.parsed(name, expected, |text| {
+            u32::try_from(parse_u64(text)?).ok().filter(|number| range.contains(number))
+        })
+    }
+
+    /// Parses the first value, if the parameter is present. `expected` describes the valid values.
+    pub(crate) fn parsed<T>(
+        &self,
+        name: &str,
+        expected: impl Display,
+        parse: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<Option<T>, ApiError> {
+        let Some(text) = self.bytes(name).map(String::from_utf8_lossy) else { return Ok(None) };
+        parse(&text).map(Some).ok_or_else(|| invalid(name, &text, expected))
+    }
+
+    /// Parses a number of a route of Consul, which fails with status 500 and the texts of Go's `strconv`.
+    pub(crate) fn consul_number(&self, name: &str) -> Result<Option<u64>, ApiError> {
+        self.number(name).map_err(|_| {
+            let text = self.text(name);
+            let has_only_digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+            let why = if has_only_digits { "value out of range" } else { "invalid syntax" };
+            ApiError::Internal(format!("strconv.ParseUint: parsing {}: {why}", quote(&text)))
+        })
     }
 
     /// Returns all values as text.
@@ -166,6 +234,17 @@ impl QueryParams {
     }
 }
 
+/// Parses a number as Go's `ParseUint` does: digits only, no sign.
+pub(crate) fn parse_u64(text: &str) -> Option<u64> {
+    if text.bytes().all(|b| b.is_ascii_digit()) { text.parse().ok() } else { None }
+}
+
+/// Returns the error for a parameter or a field whose value is not understood.
+pub(crate) fn invalid(name: &str, value: &str, expected: impl Display) -> ApiError {
+    let value = quote(&shortened(value));
+    ApiError::BadRequest(format!("invalid {name} {value}: expected {expected}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -183,9 +262,9 @@ mod tests {
 
     #[test]
     fn only_flags_that_act_by_presence_are_dropped_when_false() {
-        let query = "recurse=False&cas=0&prune=0&secret=false&wan=no&queue&rotate=false&rotate=1";
+        let query = "recurse=False&cas=0&prune=0&secret=false&wan=no&queue&stale=false&stale=1";
         let params = QueryParams::parse(Some(query)).expect("decodable").without_false_flags();
-        assert_eq!(params.sorted_query(), "cas=0&queue=&rotate=1&secret=false&wan=no");
+        assert_eq!(params.sorted_query(), "cas=0&queue=&secret=false&stale=1&wan=no");
     }
 
     #[test]

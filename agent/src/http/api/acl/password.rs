@@ -43,11 +43,11 @@ async fn log_in(call: Call) -> Result<ApiResponse, ApiError> {
     }
 }
 
-/// With `?sign-in`, exchanges a user's own token for a sign-in. If no leader writes one in time, the user
+/// Exchanges a user's own token for a sign-in. If no leader writes one in time, the user
 /// keeps the own token, which has no `AuthMethod`.
 async fn signed_in(call: &Call, options: &Options, own: AclReply) -> Result<AclReply, ApiError> {
     let AclReply::Tokens(tokens, _) = &own else { return Ok(own) };
-    let Some(token) = tokens.first().filter(|_| call.params.has("sign-in")) else { return Ok(own) };
+    let Some(token) = tokens.first() else { return Ok(own) };
     let options = Options {
         token: Name::clone(&token.secret.0),
         consistency: Consistency::Default,
@@ -114,6 +114,7 @@ async fn ask_for_token(
     op: Op,
     login: &PasswordLogin,
 ) -> Result<ApiResponse, ApiError> {
+    let signs_in = call.params.is_on("sign-in")?;
     let reply = call.send(options, op).await.map_err(|error| match error {
         ApiError::Rpc(error) => ApiError::Rpc(error.for_login()),
         other => other,
@@ -124,5 +125,5 @@ async fn ask_for_token(
     {
         call.context.authorizer.note_login(login, tokens.first().map(|token| &token.secret.0));
     }
-    only_object(&signed_in(call, options, reply).await?)
+    only_object(&if signs_in { signed_in(call, options, reply).await? } else { reply })
 }

@@ -6,7 +6,6 @@ use model::api::acl::decode;
 use model::rpc::{Body, Op};
 
 use super::{body, delete, found, listing, only_object, written};
-use crate::http::api::clients::parameter;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -49,7 +48,7 @@ async fn update(call: Call) -> Result<ApiResponse, ApiError> {
     let ids = |text: &str| -> Option<Vec<_>> {
         text.split_terminator(',').map(|id| id.parse().ok()).collect()
     };
-    if let Some(roles) = parameter(&call, "if-roles", "ids with commas between them", &ids)? {
+    if let Some(roles) = call.params.parsed("if-roles", "ids with commas between them", ids)? {
         let write = Op::AclWrite(Box::new(AclWrite::UserUpdateIf { input: user.clone(), roles }));
         return match call.send(&call.write_options()?, write).await?.body {
             Body::Acl(reply) => only_object(&reply),

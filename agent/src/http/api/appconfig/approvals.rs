@@ -34,7 +34,7 @@ pub(super) async fn list(call: Call) -> Result<ApiResponse, ApiError> {
 
 pub(super) async fn vote(call: Call, approves: bool) -> Result<ApiResponse, ApiError> {
     let file = request::file(&call)?;
-    let revision = request::number(&call, "draft")?.ok_or_else(|| request::missing("draft"))?;
+    let revision = call.params.number("draft")?.ok_or_else(|| request::missing("draft"))?;
     let vote = ReviewChangeV1::Vote { file, revision, approves };
     writes::change_file(&call, vote.into(), |_| Ok(ApiResponse::bool(true))).await
 }

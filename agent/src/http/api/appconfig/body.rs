@@ -25,6 +25,7 @@ use serde::{Deserialize, Deserializer};
 use super::request;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::request::params::invalid;
 
 /// Maximum length of a list of objects. Each takes far more memory than its shortest text.
 const LIST_MAX: usize = STREAM_FILES_MAX;
@@ -267,7 +268,7 @@ impl PolicyBody {
     pub(super) fn into_update(self) -> Result<PolicyUpdateV1, ApiError> {
         let age_ms = |text: String| match GoDuration::parse(&text) {
             Ok(age) if !text.starts_with('-') => Ok(rt::millis(age.to_std())),
-            _ => Err(request::invalid("KeepFor", &text, "a duration such as 720h")),
+            _ => Err(invalid("KeepFor", &text, "a duration such as 720h")),
         };
         Ok(PolicyUpdateV1 {
             releases_min: self.keep_releases,
@@ -305,8 +306,7 @@ impl WatchBody {
             let file = AppFileIdV1 { app, name, variant: Name::clone(&stream.variant) };
             file.validate().map_err(ApiError::BadRequest)?;
             let parse = |text: Name| {
-                parse_hash(&text)
-                    .ok_or_else(|| request::invalid("Hash", &text, "64 hexadecimal digits"))
+                parse_hash(&text).ok_or_else(|| invalid("Hash", &text, "64 hexadecimal digits"))
             };
             let hash = hash.filter(|text| !text.is_empty()).map(parse).transpose()?;
             stream.files.push((file, KnownFile { release: release.unwrap_or(0), hash }));

@@ -11,7 +11,8 @@ use model::row::{AppFileIdV1, AppFormatV1};
 use super::{content, encode, request};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::request::options::{Options, parse_u64};
+use crate::http::request::options::Options;
+use crate::http::request::params::{invalid, parse_u64};
 use crate::http::response::ApiResponse;
 
 /// One side of a comparison.
@@ -24,6 +25,7 @@ struct ComparedSide {
 
 pub(super) async fn diff(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, file) = (call.options()?, request::file(&call)?);
+    let wants_json = call.params.is_on("json")?;
     let from = side(&call, &options, &file, "from", "current").await?;
     let to = if call.method == Method::POST {
         ComparedSide { label: format!("{file} (new)"), content: call.bytes()?, format: None }
@@ -35,7 +37,7 @@ pub(super) async fn diff(call: Call) -> Result<ApiResponse, ApiError> {
     let is_changed = from.content != to.content;
     let difference = call.computed(move || formats::compare(format, from.version(), to.version()));
     let difference = difference.await?;
-    let response = match request::flag(&call, "json") {
+    let response = match wants_json {
         true => ApiResponse::json(as_json(&difference, is_changed)),
         false => {
             let notes = difference.notes.iter().flat_map(|note| ["# ", note, "\n"]);
@@ -100,11 +102,7 @@ fn read_of(file: AppFileIdV1, param: &str, version: &str) -> Result<AppRead, Api
         Some(("tag", tag)) => ReleaseSelector::Tag(request::tag_name(tag)?),
         Some(("rule", id)) => ReleaseSelector::Rule(request::short_name("rule id", id)?),
         _ => ReleaseSelector::Number(parse_u64(version).ok_or_else(|| {
-            request::invalid(
-                param,
-                version,
-                "a release number, current, draft, tag:NAME or rule:ID",
-            )
+            invalid(param, version, "a release number, current, draft, tag:NAME or rule:ID")
         })?),
     };
     Ok(AppRead::Release(file, selector))

@@ -29,7 +29,7 @@ const FORMAT: HeaderName = HeaderName::from_static("x-muster-format");
 pub(super) async fn get(call: Call) -> Result<ApiResponse, ApiError> {
     let mut options = call.options()?;
     let file = request::file(&call)?;
-    if request::flag(&call, "meta") {
+    if call.params.is_on("meta")? {
         return Box::pin(reads::description(&call, file)).await;
     }
     let identity = client::identity(&call)?;
@@ -51,7 +51,7 @@ pub(super) async fn get(call: Call) -> Result<ApiResponse, ApiError> {
 
 /// Returns the release that the request names in place of the one for its client.
 fn selector(call: &Call) -> Result<Option<ReleaseSelector>, ApiError> {
-    match (request::number(call, "release")?, request::text(call, "tag")) {
+    match (call.params.number("release")?, request::text(call, "tag")) {
         (Some(_), Some(_)) => Err(request::bad("a request cannot name both a release and a tag")),
         (Some(number), None) => Ok(Some(ReleaseSelector::Number(number))),
         (None, Some(tag)) => Ok(Some(ReleaseSelector::Tag(request::tag_name(&tag)?))),

@@ -26,7 +26,7 @@ pub(super) mod encode;
 mod properties;
 mod reads;
 mod releases;
-pub(super) mod request;
+mod request;
 mod transfer;
 mod watch;
 mod writes;

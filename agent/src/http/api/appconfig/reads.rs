@@ -24,7 +24,7 @@ const VARIANT_MARK: &str = "//";
 
 /// Returns one more than the requested length of a list. The further entry shows that it continues.
 fn limit(call: &Call) -> Result<u32, ApiError> {
-    let asked = request::number(call, "limit")?.and_then(|limit| u32::try_from(limit).ok());
+    let asked = call.params.number("limit")?.and_then(|limit| u32::try_from(limit).ok());
     Ok(asked.filter(|limit| (1..=PAGE_MAX).contains(limit)).unwrap_or(PAGE_MAX) + 1)
 }
 
@@ -61,8 +61,7 @@ pub(super) async fn files(call: Call) -> Result<ApiResponse, ApiError> {
         let (name, variant) = after.split_once(VARIANT_MARK).unwrap_or((&*after, ""));
         AppFileIdV1 { app: Name::clone(&app), name: name.into(), variant: variant.into() }
     });
-    let read =
-        AppRead::List { app, variant, deleted: request::flag(&call, "deleted"), after, limit };
+    let read = AppRead::List { app, variant, deleted: call.params.is_on("deleted")?, after, limit };
     let (mut files, meta) = request::read::<Vec<FileSummary>>(&call, read).await?;
     let next = cut(&mut files, limit).map(|last| match &*last.id.variant {
         "" => last.id.name.to_string(),
@@ -99,10 +98,11 @@ fn row_read(file: &AppFileIdV1) -> AppRead {
 
 pub(super) async fn draft(call: Call) -> Result<ApiResponse, ApiError> {
     let file = request::file(&call)?;
+    let wants_meta = call.params.is_on("meta")?;
     let (reply, meta) = request::read(&call, AppRead::Draft(file.clone())).await?;
     let response = match reply {
         AppReply::Draft(None) => ApiResponse::not_found(AppRejectionV1::NoDraft(file).to_string()),
-        AppReply::Draft(Some(draft)) if request::flag(&call, "meta") => {
+        AppReply::Draft(Some(draft)) if wants_meta => {
             ApiResponse::json(encode::one(&draft, encode::draft))
         }
         AppReply::Draft(Some(draft)) => {
@@ -119,7 +119,7 @@ pub(super) async fn draft(call: Call) -> Result<ApiResponse, ApiError> {
 
 pub(super) async fn history(call: Call) -> Result<ApiResponse, ApiError> {
     let (file, limit) = (request::file(&call)?, limit(&call)?);
-    let before = request::number(&call, "before")?;
+    let before = call.params.number("before")?;
     let read = AppRead::History { file: file.clone(), before, limit };
     let (reply, meta) = request::read(&call, read).await?;
     let response = match reply {

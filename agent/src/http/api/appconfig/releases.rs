@@ -22,7 +22,7 @@ type Difference = Result<String, &'static str>;
 
 pub(super) async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let [app, name] = ["app", "name"].map(|param| request::text(&call, param));
-    let after = request::number(&call, "after")?.map(LogIndex);
+    let after = call.params.number("after")?.map(LogIndex);
     let (releases, meta) =
         request::read::<Vec<NewRelease>>(&call, AppRead::NewReleases { app, name, after }).await?;
     let (mut entries, mut compared) = (Vec::new(), 0);

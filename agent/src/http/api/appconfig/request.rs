@@ -4,12 +4,10 @@ use model::Name;
 use model::appconfig::{AppRead, AppRejectionV1, check_short_name, check_tag_name};
 use model::row::{AppFileIdV1, AppFormatV1};
 use model::rpc::{Body, Meta, RpcError};
-use model::text::duration::quote;
-use model::text::shortened;
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::request::options::parse_u64;
+use crate::http::request::params::invalid;
 
 /// Returns the rest of the path. Replacing bytes that are not UTF-8 would name another file.
 pub(super) fn path(call: &Call) -> Result<&str, ApiError> {
@@ -63,20 +61,6 @@ pub(super) fn text(call: &Call, param: &str) -> Option<Name> {
     call.params.bytes(param).map(|bytes| Name::from(&*String::from_utf8_lossy(bytes)))
 }
 
-pub(in crate::http::api) fn number(call: &Call, param: &str) -> Result<Option<u64>, ApiError> {
-    let parse = |text: Name| parse_u64(&text).ok_or_else(|| invalid(param, &text, "a number"));
-    text(call, param).map(parse).transpose()
-}
-
-/// Returns a flag, if the request has it. Unlike in Consul's endpoints, `force=false` is false.
-pub(super) fn switch(call: &Call, param: &str) -> Option<bool> {
-    call.params.bytes(param).map(|value| value != b"0" && !value.eq_ignore_ascii_case(b"false"))
-}
-
-pub(in crate::http::api) fn flag(call: &Call, param: &str) -> bool {
-    switch(call, param) == Some(true)
-}
-
 /// Parses the name of a format. An empty name is the same as none.
 pub(super) fn format(name: &str) -> Result<Option<AppFormatV1>, ApiError> {
     if name.is_empty() {
@@ -92,13 +76,6 @@ pub(super) fn bad(text: &str) -> ApiError {
 
 pub(super) fn missing(param: &str) -> ApiError {
     ApiError::BadRequest(format!("the parameter {param} is missing"))
-}
-
-pub(in crate::http::api) fn invalid(what: &str, found: &str, expected: &str) -> ApiError {
-    ApiError::BadRequest(format!(
-        "invalid {what} {}: expected {expected}",
-        quote(&shortened(found))
-    ))
 }
 
 /// Returns the error for a reason that the servers also give.

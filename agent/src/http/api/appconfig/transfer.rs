@@ -14,6 +14,7 @@ use super::body::{self, ExportBody};
 use super::{content, encode, request};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
+use crate::http::request::params::invalid;
 use crate::http::response::ApiResponse;
 
 /// Maximum size of an archive in bytes, both packed and unpacked.
@@ -67,7 +68,7 @@ pub(super) async fn unpack(call: Call) -> Result<ApiResponse, ApiError> {
 
     let name = request::text(&call, "name").unwrap_or_else(|| "archive".into());
     if name.is_empty() || name.len() > FILE_NAME_BYTES_MAX {
-        return Err(request::invalid("name", &name, "the name of a file"));
+        return Err(invalid("name", &name, "the name of a file"));
     }
     let app =
         request::text(&call, "app").map(|app| request::short_name("app", &app)).transpose()?;

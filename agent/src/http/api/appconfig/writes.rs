@@ -19,6 +19,7 @@ use super::body::{self, BatchBody, PolicyBody, RuleBody};
 use super::{approvals, encode, request};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
+use crate::http::request::params::invalid;
 use crate::http::response::ApiResponse;
 
 /// The result of a write.
@@ -59,16 +60,16 @@ impl WriteResult {
 
 /// Returns a write with the options of the request. Every write honours `?dry-run`, because
 /// ignoring it would do what the client wants to avoid.
-fn write_of(call: &Call, mut changes: Vec<AppChangeV1<PlainText>>) -> AppWrite {
+fn write_of(call: &Call, mut changes: Vec<AppChangeV1<PlainText>>) -> Result<AppWrite, ApiError> {
     if let Some(reason) = request::text(call, "override") {
         changes.insert(0, ReviewChangeV1::Override { reason }.into());
     }
-    AppWrite {
+    Ok(AppWrite {
         changes,
         comment: request::text(call, "comment").unwrap_or_default(),
-        ignore_problems: request::flag(call, "force"),
-        dry_run: request::flag(call, "dry-run"),
-    }
+        ignore_problems: call.params.is_on("force")?,
+        dry_run: call.params.is_on("dry-run")?,
+    })
 }
 
 async fn send(call: &Call, write: AppWrite) -> Result<WriteResult, ApiError> {
@@ -127,12 +128,12 @@ pub(super) async fn change_file(
     change: AppChangeV1<PlainText>,
     render: Render,
 ) -> Result<ApiResponse, ApiError> {
-    let write = write_of(call, vec![change]);
+    let write = write_of(call, vec![change])?;
     send(call, write).await.map_or_else(|error| explained(error, false), |result| render(&result))
 }
 
 async fn edit_app(call: &Call, app: Name, edit: AppEditV1) -> Result<WriteResult, ApiError> {
-    send(call, write_of(call, vec![AppChangeV1::App(app, edit)])).await
+    send(call, write_of(call, vec![AppChangeV1::App(app, edit)])?).await
 }
 
 fn released(result: &WriteResult) -> Result<ApiResponse, ApiError> {
@@ -177,13 +178,13 @@ pub(super) async fn publish(call: Call) -> Result<ApiResponse, ApiError> {
     let attributes = AppAttributesV1 {
         format: request::format(&call.params.text("format"))?,
         description: request::text(&call, "description"),
-        public: request::switch(&call, "public"),
-        secret: request::switch(&call, "secret"),
+        public: call.params.boolean("public")?,
+        secret: call.params.boolean("secret")?,
         adapter_data: labels.transpose().map_err(ApiError::BadRequest)?,
     };
-    let (force, cas) = (request::flag(&call, "force"), request::number(&call, "cas")?);
+    let (force, cas) = (call.params.is_on("force")?, call.params.number("cas")?);
     let content = PlainText(call.bytes()?);
-    let edit = match request::number(&call, "draft")? {
+    let edit = match call.params.number("draft")? {
         None => FileEditV1::Publish { content, attributes, import: false, force, cas },
         Some(revision) if content.0.is_empty() => {
             FileEditV1::PublishDraft { revision, content: None, attributes, force, cas }
@@ -196,16 +197,16 @@ pub(super) async fn publish(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 pub(super) async fn delete(call: Call) -> Result<ApiResponse, ApiError> {
-    edit_file(&call, FileEditV1::Delete { cas: request::number(&call, "cas")? }, released).await
+    edit_file(&call, FileEditV1::Delete { cas: call.params.number("cas")? }, released).await
 }
 
 pub(super) async fn save_draft(call: Call) -> Result<ApiResponse, ApiError> {
     let edit = FileEditV1::SaveDraft {
         content: PlainText(call.bytes()?),
         format: request::format(&call.params.text("format"))?,
-        secret: request::flag(&call, "secret"),
-        base: request::number(&call, "base")?,
-        cas: request::number(&call, "cas")?,
+        secret: call.params.is_on("secret")?,
+        base: call.params.number("base")?,
+        cas: call.params.number("cas")?,
     };
     let render: Render = |result| {
         let file = result.file()?;
@@ -215,23 +216,23 @@ pub(super) async fn save_draft(call: Call) -> Result<ApiResponse, ApiError> {
             encode::objects(fields.name("Problems"), &result.problems, encode::problem);
         })))
     };
-    if !request::flag(&call, "delete") {
+    if !call.params.is_on("delete")? {
         return edit_file(&call, edit, render).await;
     }
     if edit.content().is_some_and(|content| !content.0.is_empty()) {
         return Err(request::bad("a request that proposes a deletion cannot have a body"));
     }
-    let (file, cas) = (request::file(&call)?, request::number(&call, "cas")?);
+    let (file, cas) = (request::file(&call)?, call.params.number("cas")?);
     change_file(&call, ReviewChangeV1::ProposeDeletion { file, cas }.into(), render).await
 }
 
 pub(super) async fn drop_draft(call: Call) -> Result<ApiResponse, ApiError> {
-    let edit = FileEditV1::DropDraft { cas: request::number(&call, "cas")? };
+    let edit = FileEditV1::DropDraft { cas: call.params.number("cas")? };
     edit_file(&call, edit, |result| Ok(ApiResponse::bool(result.outcome.changed))).await
 }
 
 pub(super) async fn remove_releases(call: Call) -> Result<ApiResponse, ApiError> {
-    let old = match (request::number(&call, "before")?, request::flag(&call, "unencrypted")) {
+    let old = match (call.params.number("before")?, call.params.is_on("unencrypted")?) {
         (before, false) => OldReleasesV1::Before(before.unwrap_or(u64::MAX)),
         (None, true) => OldReleasesV1::Unencrypted,
         (Some(_), true) => return Err(request::bad("use either before or unencrypted")),
@@ -245,8 +246,8 @@ pub(super) async fn remove_releases(call: Call) -> Result<ApiResponse, ApiError>
 
 pub(super) async fn rollback(call: Call) -> Result<ApiResponse, ApiError> {
     if request::path(&call)?.trim_end_matches('/').contains('/') {
-        let to = request::number(&call, "to")?.ok_or_else(|| request::missing("to"))?;
-        let edit = FileEditV1::Rollback { to, cas: request::number(&call, "cas")? };
+        let to = call.params.number("to")?.ok_or_else(|| request::missing("to"))?;
+        let edit = FileEditV1::Rollback { to, cas: call.params.number("cas")? };
         return edit_file(&call, edit, released).await;
     }
     let at = request::text(&call, "at").ok_or_else(|| request::missing("at"))?;
@@ -254,7 +255,7 @@ pub(super) async fn rollback(call: Call) -> Result<ApiResponse, ApiError> {
     let time_ms = parse_rfc3339(&at.replace(' ', "+")).and_then(|ms| u64::try_from(ms).ok());
     let edit = AppEditV1::Rollback {
         time_ms: time_ms
-            .ok_or_else(|| request::invalid("at", &at, "a time such as 2030-01-31T12:00:00Z"))?,
+            .ok_or_else(|| invalid("at", &at, "a time such as 2030-01-31T12:00:00Z"))?,
         name_prefix: request::text(&call, "prefix").unwrap_or_default(),
         variant: request::variant(&call)?,
     };
@@ -266,7 +267,7 @@ pub(super) async fn set_rule(call: Call) -> Result<ApiResponse, ApiError> {
     let mut body: RuleBody = body::decode(&call).await?;
     let comment = body.comment.take();
     let edit = FileEditV1::SetRule(body.into_update(request::text(&call, "rule"))?);
-    let mut write = write_of(&call, vec![AppChangeV1::File(file, edit)]);
+    let mut write = write_of(&call, vec![AppChangeV1::File(file, edit)])?;
     write.comment = comment.unwrap_or(write.comment);
     let result = match send(&call, write).await {
         Ok(result) => result,
@@ -284,7 +285,7 @@ pub(super) async fn end_rule(call: Call) -> Result<ApiResponse, ApiError> {
     let file = request::file(&call)?;
     let id = request::text(&call, "rule").ok_or_else(|| request::missing("rule"))?;
     let edit = FileEditV1::EndRule { id: Some(Name::clone(&id)) };
-    let result = send(&call, write_of(&call, vec![AppChangeV1::File(file.clone(), edit)])).await?;
+    let result = send(&call, write_of(&call, vec![AppChangeV1::File(file.clone(), edit)])?).await?;
     match result.outcome.changed {
         true => Ok(ApiResponse::bool(true)),
         false => Err(request::rejected(AppRejectionV1::NoRule(file, id))),
@@ -293,13 +294,12 @@ pub(super) async fn end_rule(call: Call) -> Result<ApiResponse, ApiError> {
 
 pub(super) async fn promote(call: Call) -> Result<ApiResponse, ApiError> {
     let id = request::text(&call, "rule").ok_or_else(|| request::missing("rule"))?;
-    edit_file(&call, FileEditV1::Promote { id, cas: request::number(&call, "cas")? }, released)
-        .await
+    edit_file(&call, FileEditV1::Promote { id, cas: call.params.number("cas")? }, released).await
 }
 
 pub(super) async fn set_tag(call: Call) -> Result<ApiResponse, ApiError> {
     let (app, tag) = request::tag(&call)?;
-    if request::flag(&call, "apply") {
+    if call.params.is_on("apply")? {
         return Ok(released_many(&edit_app(&call, app, AppEditV1::ApplyTag(tag)).await?));
     }
     edit_app(&call, app, AppEditV1::SetTag(tag)).await?;
@@ -313,9 +313,9 @@ pub(super) async fn delete_tag(call: Call) -> Result<ApiResponse, ApiError> {
 
 pub(super) async fn batch(call: Call) -> Result<ApiResponse, ApiError> {
     let variant = request::variant(&call)?.unwrap_or_default();
-    let (force, import) = (request::flag(&call, "force"), request::flag(&call, "import"));
+    let (force, import) = (call.params.is_on("force")?, call.params.is_on("import")?);
     let changes = body::decode::<BatchBody>(&call).await?.into_changes(&variant, force, import)?;
-    match send(&call, write_of(&call, changes)).await {
+    match send(&call, write_of(&call, changes)?).await {
         Ok(result) => Ok(released_many(&result)),
         Err(error) => explained(error, true),
     }
@@ -351,7 +351,7 @@ pub(super) async fn set_policy(call: Call) -> Result<ApiResponse, ApiError> {
             changes
         }
     };
-    let result = send(&call, write_of(&call, changes)).await?;
+    let result = send(&call, write_of(&call, changes)?).await?;
     let required = approvals::required(&call, call.write_options()?, Name::clone(&app)).await?;
     let read = AppRead::Policy { app };
     let policy: Arc<AppPolicyV1> = call.ask_for(&call.write_options()?, read.into()).await?.body;
@@ -367,7 +367,8 @@ pub(super) async fn delete_policy(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 pub(super) async fn change_data_keys(call: Call) -> Result<ApiResponse, ApiError> {
-    let op = match ["rotate", "rewrap", "dry-run"].map(|name| request::flag(&call, name)) {
+    let is_on = |name| call.params.is_on(name);
+    let op = match [is_on("rotate")?, is_on("rewrap")?, is_on("dry-run")?] {
         [true, false, false] => AppOp::RotateDataKey,
         [false, true, false] => AppOp::RewrapDataKeys,
         _ => return Err(request::bad("use either rotate or rewrap, without dry-run")),

@@ -127,7 +127,7 @@ async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
     }
     let config = CaConfig::parse(&config)
         .map_err(|cause| ApiError::Internal(format!("error configuring provider: {cause}")))?;
-    let op = ConnectOp::Configure { config, rotates: call.params.has("rotate"), is_forced };
+    let op = ConnectOp::Configure { config, rotates: call.params.is_on("rotate")?, is_forced };
     call.send(&options, op.into()).await?;
     Ok(ApiResponse::empty())
 }

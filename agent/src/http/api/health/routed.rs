@@ -8,7 +8,7 @@ use model::rpc::Instance;
 use model::{Name, api};
 
 use super::popular_answers::{EncodedAnswer, HealthQuery, PopularAnswers};
-use crate::http::api::discovery::{flag, shown_dc};
+use crate::http::api::discovery::shown_dc;
 use crate::http::api::traffic::selection::InstanceSelection;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -22,7 +22,7 @@ pub(super) async fn service(
     const ROUTED: HeaderName = HeaderName::from_static("x-muster-routed");
     const ROUTE: HeaderName = HeaderName::from_static("x-muster-route");
     let mut options = call.discovery_options()?;
-    flag(&call, "routed")?;
+    call.params.is_on("routed")?;
     let selection = InstanceSelection::parse(&call, connect)?;
     call.await_round(&mut options, &selection.service).await;
     let read = selection.read(&call, &options).await?;

@@ -10,14 +10,14 @@ use serde_json::{Map, Value, json};
 
 use super::json_response;
 use super::selection::{InstanceSelection, scope};
-use crate::http::api::discovery::{flag, shown_dc};
+use crate::http::api::discovery::shown_dc;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 
 pub(super) async fn explain(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.discovery_options()?;
-    let selection = InstanceSelection::parse(&call, flag(&call, "connect")?.unwrap_or(false))?;
+    let selection = InstanceSelection::parse(&call, call.params.is_on("connect")?)?;
     call.caller().await?.require(Resource::Service, Access::Read, Some(&selection.service))?;
     let read = selection.read(&call, &options).await?;
     let (stored, node) = call.context.traffic.rules(&scope(&options), &selection.service).await;

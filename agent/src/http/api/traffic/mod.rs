@@ -18,7 +18,6 @@ use model::traffic::{CallReport, TrafficCommandV1, TrafficOp, document};
 use serde_json::{Value, json};
 
 use self::selection::{labels, scope};
-use super::kv::number;
 use crate::http::call::{Call, decode_failed};
 use crate::http::context::RoutePermission;
 use crate::http::error::ApiError;
@@ -60,7 +59,7 @@ async fn read(call: Call) -> Result<ApiResponse, ApiError> {
 /// Stores or deletes the rules of a service.
 async fn write(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, service) = (call.write_options()?, call.named(NO_SERVICE)?);
-    let cas = number(&call, "cas").map_err(bad_request)?.map(LogIndex);
+    let cas = call.params.number("cas")?.map(LogIndex);
     let command = if call.method == Method::DELETE {
         TrafficCommandV1::Delete(service, cas)
     } else {
@@ -119,8 +118,7 @@ async fn breakers(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn quota(call: Call) -> Result<ApiResponse, ApiError> {
     let (scope, service) = (scope(&call.write_options()?), call.named(NO_SERVICE)?);
-    let count = u32::try_from(number(&call, "count").map_err(bad_request)?.unwrap_or(1))
-        .map_err(|_| ApiError::BadRequest("The count is too large".to_owned()))?;
+    let count = call.params.number_in("count", 0..=u32::MAX)?.unwrap_or(1);
     let traffic = &call.context.traffic;
     if call.context.config.acl.strict_service_permissions {
         let caller = call.caller().await?;
@@ -154,10 +152,6 @@ async fn quota(call: Call) -> Result<ApiResponse, ApiError> {
     let QuotaDecision::Refused(_, wait) = decision else { return Ok(answer) };
     let seconds = HeaderValue::from(rt::millis(wait).div_ceil(1_000).max(1));
     Ok(answer.status(StatusCode::TOO_MANY_REQUESTS).header(RETRY_AFTER, seconds))
-}
-
-fn bad_request(error: ApiError) -> ApiError {
-    ApiError::BadRequest(error.to_string())
 }
 
 fn json_response(value: &Value) -> ApiResponse {

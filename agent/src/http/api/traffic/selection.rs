@@ -12,7 +12,7 @@ use model::text::filter::{Filter, HEALTH, HealthRecord};
 use model::{LogIndex, Name};
 
 use crate::exact_weights::ExactWeights;
-use crate::http::api::discovery::{elsewhere, filter, flag, instances, near, node_meta, tags};
+use crate::http::api::discovery::{elsewhere, filter, instances, near, node_meta, tags};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
@@ -64,7 +64,7 @@ impl InstanceSelection {
         Ok(Self {
             service: call.named(super::NO_SERVICE)?,
             labels: labels(call)?,
-            passing: flag(call, "passing")?.unwrap_or(true),
+            passing: call.params.boolean("passing")?.unwrap_or(true),
             connect,
             tags: tags(call),
             node_meta: node_meta(call),
