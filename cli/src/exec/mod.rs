@@ -15,6 +15,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::identity::AgentIdentity;
+use client::kv::path;
 use client::{BlockingClient, Session, SessionEndBehavior, SessionSettings};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use cmdline::{Command, CommandResult, Failure, out, signals};
@@ -24,7 +25,6 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::control::event;
-use super::kv::path;
 use super::verbatim;
 
 static FLAGS: &[Flag] = &[

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::ApiClient;
+use client::kv::path;
 use cmdline::{CommandResult, Failure, out};
 use reqwest::Method;
 use tokio::time::Instant;
 
-use super::super::kv::path;
 use super::{Options, REQUEST_MAX, silence, verbatim};
 
 /// Meaning of a key that an agent has written.
@@ -121,9 +121,9 @@ async fn keys(
     index: u64,
     wait: Duration,
 ) -> Result<(Vec<String>, u64), String> {
-    let request = agent.request(Method::GET, &path(&format!("{folder}/"))).query(&[("keys", "")]);
-    let answer = request.after(index, wait).within(REQUEST_MAX).await?;
-    Ok((answer.list()?, answer.index))
+    let read = agent.key_names(&format!("{folder}/"));
+    let keys = read.after(index, wait).within(REQUEST_MAX).await?;
+    Ok((keys.value, keys.response.index))
 }
 
 async fn report(

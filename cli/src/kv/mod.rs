@@ -9,11 +9,11 @@ mod tree;
 
 use std::borrow::Cow;
 
+use client::kv::{KvEntry, path};
 use client::{ApiResponse, BlockingClient, parse};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, Failure, escape, input, out, wants_json};
 use reqwest::Method;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use self::tree::KeyTree;
@@ -82,58 +82,33 @@ With -recurse and no prefix, it deletes all keys. On a terminal, it asks first."
     },
 ];
 
-#[derive(Deserialize, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct KvEntry {
-    pub(super) key: String,
-    /// The bytes of a key that is not text.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) key_base64: Option<String>,
-    pub(super) value: Option<String>,
-    pub(super) flags: u64,
-    pub(super) lock_index: u64,
-    pub(super) create_index: u64,
-    pub(super) modify_index: u64,
-    pub(super) session: Option<String>,
-}
-
-impl KvEntry {
-    fn value(&self, base64: bool) -> Result<Vec<u8>, String> {
-        let text = self.value.as_deref().unwrap_or("");
-        if base64 { Ok(text.as_bytes().to_vec()) } else { decode_base64(text) }
+fn print(entry: &KvEntry, base64: bool, detailed: bool, prefix: &[u8]) -> CommandResult {
+    let text = entry.value.as_deref().unwrap_or("");
+    let value = if base64 { text.as_bytes().to_vec() } else { decode_base64(text)? };
+    if !detailed {
+        out::raw(&[prefix, &value, b"\n"].concat());
+        return Ok(());
     }
-
-    fn print(&self, base64: bool, detailed: bool, prefix: &[u8]) -> CommandResult {
-        let value = self.value(base64)?;
-        if !detailed {
-            out::raw(&[prefix, &value, b"\n"].concat());
-            return Ok(());
-        }
-        let session = self.session.as_deref().unwrap_or("-");
-        for (name, text) in [
-            ("CreateIndex", self.create_index.to_string()),
-            ("Flags", self.flags.to_string()),
-            ("Key", self.key.clone()),
-            ("LockIndex", self.lock_index.to_string()),
-            ("ModifyIndex", self.modify_index.to_string()),
-            ("Session", session.to_owned()),
-        ] {
-            out::line(format!("{name:<17}{text}"));
-        }
-        // Like Consul, print no spaces after the label if the value is empty.
-        let name: &[u8] = if value.is_empty() { b"Value" } else { b"Value            " };
-        out::raw(&[name, &value, b"\n"].concat());
-        Ok(())
+    let session = entry.session.as_deref().unwrap_or("-");
+    for (name, text) in [
+        ("CreateIndex", entry.create_index.to_string()),
+        ("Flags", entry.flags.to_string()),
+        ("Key", entry.key.clone()),
+        ("LockIndex", entry.lock_index.to_string()),
+        ("ModifyIndex", entry.modify_index.to_string()),
+        ("Session", session.to_owned()),
+    ] {
+        out::line(format!("{name:<17}{text}"));
     }
+    // Like Consul, print no spaces after the label if the value is empty.
+    let name: &[u8] = if value.is_empty() { b"Value" } else { b"Value            " };
+    out::raw(&[name, &value, b"\n"].concat());
+    Ok(())
 }
 
 pub(super) fn key(given: &ParsedArgs) -> &str {
     let key = given.rest.first().map_or("", String::as_str);
     key.strip_prefix('/').unwrap_or(key)
-}
-
-pub(super) fn path(key: &str) -> String {
-    client::path("/v1/kv", key)
 }
 
 /// Returns an error that begins with `Error!`, in Consul's wording, which scripts match.
@@ -181,7 +156,7 @@ fn get(given: &ParsedArgs) -> CommandResult {
                 out::line("");
             }
             let prefix = format!("{}:", escape::except_tabs(&entry.key));
-            entry.print(base64, detailed, prefix.as_bytes())?;
+            print(&entry, base64, detailed, prefix.as_bytes())?;
             out::written()
         });
     }
@@ -194,7 +169,7 @@ fn get(given: &ParsedArgs) -> CommandResult {
         out::value(&json!(entries.first()));
         return Ok(());
     }
-    entries.iter().try_for_each(|entry| entry.print(base64, detailed, b""))
+    entries.iter().try_for_each(|entry| print(entry, base64, detailed, b""))
 }
 
 /// Prints the entries as a JSON array, one per line.
@@ -224,13 +199,11 @@ fn list_keys(
     json: bool,
 ) -> CommandResult {
     let separator = given.get("separator").unwrap_or("/");
-    let mut query = vec![("keys", "")];
+    let mut read = agent.key_names(prefix);
     if !given.is("recurse") && !separator.is_empty() {
-        query.push(("separator", separator));
+        read = read.query(&[("separator", separator)]);
     }
-    let response = agent.call(Method::GET, &path(prefix), &query, None).map_err(not_answered)?;
-    let keys: Vec<String> = response.list().map_err(not_answered)?;
-    agent.warn_if_hidden(&[("key", prefix)], &response);
+    let keys = agent.read_list(&[("key", prefix)], read).map_err(not_answered)?.value;
 
     match json {
         true => out::value(&json!(keys)),

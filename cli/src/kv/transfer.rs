@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek as _, SeekFrom, Write};
 
 use client::BlockingClient;
+use client::kv::KvEntry;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::progress::Progress;
 use cmdline::{Command, CommandResult, Failure, escape, input, out};
@@ -18,7 +19,7 @@ use serde_json::Value;
 use super::import::{ImportTrial, KeyWrite, key_name};
 use super::json_list::{self, PORTION_BYTES};
 use super::tree::KeyTree;
-use super::{KvEntry, at_most_one, consul_error, decode_base64, key, verbatim};
+use super::{at_most_one, consul_error, decode_base64, key, verbatim};
 
 /// In JSON, this character replaces the bytes of a key that are not UTF-8.
 const NOT_TEXT: char = '\u{fffd}';

@@ -4,12 +4,12 @@
 
 use std::io::{Seek as _, Write as _};
 
+use client::kv::KvEntry;
 use client::{ApiResponse, BlockingClient};
 use cmdline::{CommandResult, Failure};
-use reqwest::Method;
 use tempfile::SpooledTempFile;
 
-use super::{KvEntry, json_list, not_answered, path};
+use super::{json_list, not_answered};
 
 /// Size in bytes above which the response is kept in a temporary file.
 const IN_MEMORY_BYTES_MAX: usize = 32 << 20;
@@ -30,8 +30,8 @@ impl KeyTree {
         prefix: &str,
         query: &[(&str, &str)],
     ) -> Result<Self, Failure> {
-        let flags = [("recurse", ""), ("exact-keys", ""), ("streamed", "")];
-        let request = agent.request(Method::GET, &path(prefix)).query(&flags).query(query);
+        let flags = [("exact-keys", ""), ("streamed", "")];
+        let request = agent.keys(prefix).query(&flags).query(query).into_request();
         let (head, body) = agent.run(request.open()).map_err(not_answered)?;
         let Some(mut body) = body else {
             head.found().map_err(not_answered)?;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use client::kv::KvEntry;
 use tokio::time::{Instant, sleep};
 
-use super::super::kv::KvEntry;
 use super::kv_client::{KvClient, ReadOptions};
 use super::{HeldLock, LEFT_ALONE, WAIT, remaining};
 

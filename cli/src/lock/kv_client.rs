@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use client::kv::{KvEntry, path};
 use client::{ApiClient, ApiRequest, ApiResponse};
 use reqwest::{Method, StatusCode};
 use tokio::time::sleep;
 
 use super::super::kv::queue::{self, LockQueue};
-use super::super::kv::{KvEntry, path};
 use super::REQUEST_MAX;
 
 /// Pause before a failed request is retried.

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::kv::KvEntry;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::super::kv::{KvEntry, decode_base64};
+use super::super::kv::decode_base64;
 use super::kv_client::{KvClient, ReadOptions, join};
 use super::{HeldLock, LEFT_ALONE, WAIT, remaining};
 

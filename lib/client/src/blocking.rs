@@ -1,6 +1,6 @@
 //! Runs the asynchronous client for commands that send one request after the other.
 
-use std::io::{self, Read};
+use std::io;
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 
-use super::{ApiClient, ApiResponse, ApiResult, ResponseStream};
+use super::{ApiClient, ApiResponse, ApiResult, Read, ReadOutcome, ResponseStream};
 
 /// Maximum number of requests that a command has under way at once. Each may need a connection, of which
 /// an agent allows each client 200 by default.
@@ -55,6 +55,20 @@ impl BlockingClient {
     pub fn run_all<T>(&self, requests: impl IntoIterator<Item: IntoFuture<Output = T>>) -> Vec<T> {
         let requests = stream::iter(requests).map(IntoFuture::into_future);
         self.run(requests.buffered(CONCURRENT_MAX).collect::<Vec<T>>())
+    }
+
+    /// Sends a read, and returns its value.
+    pub fn read<T>(&self, read: Read<'_, T>) -> ApiResult<T> {
+        self.run(read.value())
+    }
+
+    /// Sends a read of a list for the user, and warns if the list may be incomplete.
+    pub fn read_list<T>(
+        &self,
+        needs: ReadPermissions<'_>,
+        read: Read<'_, T>,
+    ) -> ApiResult<ReadOutcome<T>> {
+        self.run(read).inspect(|outcome| self.warn_if_hidden(needs, &outcome.response))
     }
 
     /// Sends a request, and returns a response of any status.
@@ -195,7 +209,7 @@ pub struct BodyReader<'a> {
     part: Bytes,
 }
 
-impl Read for BodyReader<'_> {
+impl io::Read for BodyReader<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.part.is_empty() {
             let part = self.runtime.block_on(self.stream.part());

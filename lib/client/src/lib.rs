@@ -4,7 +4,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `request`, `response`, `stream`, `error` | one request, and what can come of it |
-//! | `session`, `transaction` | the parts of the API that several commands share |
+//! | `read` | a request whose response has a type |
+//! | [`kv`], `session`, `transaction` | the parts of the API that several commands share |
 //! | `address`, `connections`, `https`, `credential` | where requests go, and what proves who sends them |
 //! | `variables` | reads the environment variables |
 //! | `namespace_id`, `token_namespace` | the namespace that a user means, and the one that a token chooses |
@@ -21,13 +22,17 @@ mod error;
 pub mod fields;
 pub mod https;
 pub mod identity;
+pub mod kv;
 mod namespace_id;
+mod read;
 mod request;
 mod response;
 mod session;
 mod stream;
 mod token_namespace;
 mod transaction;
+#[cfg(test)]
+mod type_tests;
 mod variables;
 pub mod watch;
 
@@ -41,6 +46,7 @@ pub use self::blocking::{BlockingClient, BodyReader, CONCURRENT_MAX, run};
 use self::connections::AgentConnections;
 pub use self::credential::Credential;
 pub use self::error::{ApiError, ApiResult, per_object};
+pub use self::read::{Read, ReadOutcome};
 pub use self::request::ApiRequest;
 pub use self::response::created_id;
 pub use self::response::{ApiResponse, parse};

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use client::{ApiClient, ApiResult, Session, SessionEndBehavior, SessionSettings};
 use reqwest::Method;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::team_lease::{LockKey, TeamLease};
@@ -160,14 +159,9 @@ impl SyncLock {
 
 /// Returns the session that has the lock of the sync with this title.
 pub(super) async fn holder(home: &ApiClient, title: &str) -> ApiResult<Option<String>> {
-    #[derive(Deserialize)]
-    struct KeyRow {
-        #[serde(rename = "Session")]
-        session: Option<String>,
-    }
     if home.pinned_namespace().is_some() {
         return Ok(LockKey::read(home, title).await?.holder);
     }
-    let keys: Vec<KeyRow> = request(home, Method::GET, &key_path(title, "lock")).await?.list()?;
-    Ok(keys.into_iter().find_map(|key| key.session))
+    let key = home.key(&key_name(title, "lock")).within(REQUEST_MAX).value().await?;
+    Ok(key.and_then(|key| key.session))
 }

@@ -453,7 +453,7 @@ fn key_name(title: &str, key: &str) -> String {
 }
 
 fn key_path(title: &str, key: &str) -> String {
-    format!("/v1/kv/{}", key_name(title, key))
+    client::kv::path(&key_name(title, key))
 }
 
 /// Begins a short request to Muster.

@@ -2,13 +2,14 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use client::kv::{self, KvEntry};
 use client::{ApiClient, ApiResult};
 use model::diagnosis::SYNC_RECORD_PREFIX;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::request;
+use super::{REQUEST_MAX, request};
 
 /// How a sync is doing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,35 +86,24 @@ pub(super) struct StatusRecord {
 impl StatusRecord {
     /// Returns the record of the sync with this title.
     pub(super) async fn read(home: &ApiClient, title: &str) -> ApiResult<Option<Self>> {
-        Ok(Self::read_keys(home, title, &[]).await?.pop())
+        let key = home.key(&key_name(title)).within(REQUEST_MAX).value().await?;
+        Ok(key.as_ref().and_then(Self::of_key))
     }
 
     /// Returns the records that the token may read.
     pub(super) async fn read_all(home: &ApiClient) -> ApiResult<Vec<Self>> {
-        Self::read_keys(home, "", &[("recurse", "")]).await
+        let keys = home.keys(SYNC_RECORD_PREFIX).within(REQUEST_MAX).value().await?;
+        Ok(keys.iter().filter_map(Self::of_key).collect())
     }
 
-    /// Leaves out a key that a user has overwritten. A sync that runs writes it again.
-    async fn read_keys(
-        home: &ApiClient,
-        title: &str,
-        query: &[(&str, &str)],
-    ) -> ApiResult<Vec<Self>> {
-        #[derive(Deserialize)]
-        struct RecordKey {
-            #[serde(rename = "Value")]
-            value: Option<String>,
-        }
-        let keys: Vec<RecordKey> =
-            request(home, Method::GET, &path(title)).query(query).await?.list()?;
-        let parse =
-            |key: RecordKey| serde_json::from_slice(&STANDARD.decode(key.value?).ok()?).ok();
-        Ok(keys.into_iter().filter_map(parse).collect())
+    /// Returns `None` for a key that a user has overwritten. A sync that runs writes it again.
+    fn of_key(key: &KvEntry) -> Option<Self> {
+        serde_json::from_slice(&key.bytes()?).ok()
     }
 
     /// Stores the record in one transaction with `condition`.
     pub(super) async fn write(&self, home: &ApiClient, condition: Value) -> ApiResult<()> {
-        let key = format!("{SYNC_RECORD_PREFIX}{}", self.status.name);
+        let key = key_name(&self.status.name);
         let value = STANDARD.encode(json!(self).to_string());
         let set = json!({"KV": {"Verb": "set", "Key": key, "Value": value}});
         let write = request(home, Method::PUT, "/v1/txn").json(&json!([condition, set]));
@@ -121,10 +111,10 @@ impl StatusRecord {
     }
 
     pub(super) async fn remove(home: &ApiClient, title: &str) -> ApiResult<()> {
-        request(home, Method::DELETE, &path(title)).await?.accepted().map(drop)
+        request(home, Method::DELETE, &kv::path(&key_name(title))).await?.accepted().map(drop)
     }
 }
 
-fn path(title: &str) -> String {
-    client::path("/v1/kv", &format!("{SYNC_RECORD_PREFIX}{title}"))
+fn key_name(title: &str) -> String {
+    format!("{SYNC_RECORD_PREFIX}{title}")
 }

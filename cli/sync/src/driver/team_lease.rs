@@ -4,8 +4,6 @@
 
 use std::cell::Cell;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use client::{ApiClient, ApiResult};
 use model::diagnosis::SYNC_SERVICE;
 use reqwest::Method;
@@ -15,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::lock::TTL;
-use super::{key_name, key_path, request};
+use super::{REQUEST_MAX, key_name, key_path, request};
 
 /// The lock as a team's namespace has it.
 pub(super) struct LockKey {
@@ -29,23 +27,15 @@ pub(super) struct LockKey {
 impl LockKey {
     pub(super) async fn read(home: &ApiClient, title: &str) -> ApiResult<Self> {
         #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct KeyRow {
-            value: Option<String>,
-            modify_index: u64,
-        }
-        #[derive(Deserialize)]
         struct InstanceRow {
             #[serde(rename = "ServiceID")]
             id: String,
         }
-        let keys: Vec<KeyRow> =
-            request(home, Method::GET, &key_path(title, "lock")).await?.list()?;
-        let Some(key) = keys.into_iter().next() else {
+        let read = home.key(&key_name(title, "lock")).within(REQUEST_MAX);
+        let Some(key) = read.value().await? else {
             return Ok(Self { holder: None, index: 0, value: String::new() });
         };
-        let value = STANDARD.decode(key.value.unwrap_or_default()).unwrap_or_default();
-        let value = String::from_utf8_lossy(&value).into_owned();
+        let value = String::from_utf8_lossy(&key.bytes().unwrap_or_default()).into_owned();
         let path = format!("/v1/catalog/service/{SYNC_SERVICE}");
         let instances: Vec<InstanceRow> = request(home, Method::GET, &path).await?.json()?;
         let holder = instances.into_iter().map(|instance| instance.id).find(|id| *id == value);

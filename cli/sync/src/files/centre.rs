@@ -18,7 +18,7 @@ use super::record::{
 };
 
 /// Time limit of a request, which can carry 8 MiB between regions.
-const REQUEST_MAX: Duration = Duration::from_secs(30);
+pub(super) const REQUEST_MAX: Duration = Duration::from_secs(30);
 /// Files that are read at the same time.
 const READS_MAX: usize = 8;
 /// Times that a list is begun again because it has changed between two pages.

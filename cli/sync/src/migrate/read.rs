@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use client::ApiError;
+use client::kv::KvEntry;
 use model::config_entry::ConfigKind;
 use model::connect::precedence;
 use model::row::SERF_HEALTH;
@@ -27,15 +26,6 @@ const NODES_PATH: &str = "/v1/internal/ui/nodes";
 const BUILT_IN: &str = "00000000-0000-0000-0000-";
 /// Node metadata that every agent sets.
 const AGENT_META: &str = "consul-network-segment";
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct ListedKey {
-    key: String,
-    flags: u64,
-    value: Option<String>,
-    session: Option<String>,
-}
 
 /// A node with the fields that must not be missing, or else its mirrors would be removed.
 #[derive(Deserialize)]
@@ -72,11 +62,10 @@ pub(super) async fn keys(cluster: &ClusterClient) -> Result<KeyInventory, ApiErr
 
 fn keys_of(body: &[u8]) -> Result<KeyInventory, String> {
     let mut keys = KeyInventory::new();
-    for ListedKey { key, flags, value, session } in
-        client::parse::<Option<Vec<_>>>(body)?.unwrap_or_default()
-    {
-        let value = STANDARD.decode(value.unwrap_or_default());
-        let value = value.map_err(|_| format!("the value of \"{key}\" is not base64"))?;
+    for entry in client::parse::<Option<Vec<KvEntry>>>(body)?.unwrap_or_default() {
+        let value = entry.bytes();
+        let KvEntry { key, flags, session, .. } = entry;
+        let value = value.ok_or_else(|| format!("the value of \"{key}\" is not base64"))?;
         let locked = session.is_some_and(|session| !session.is_empty());
         keys.insert(key, KeyContent { flags, value, locked });
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::batch::batches;
+use client::kv::{self, KvEntry};
 use client::{ApiClient, ApiError, ApiResult, per_object};
 use cmdline::out;
 use reqwest::{Method, StatusCode};
@@ -12,9 +13,9 @@ use serde_json::{Value, json};
 
 use super::of_source;
 use crate::driver::{KEY_PREFIX, SyncDriver};
-use crate::files::centre::request;
+use crate::files::centre::{REQUEST_MAX, request};
 use crate::files::plan::FilePlanner;
-use crate::files::plan::keys::{KeyMark, KeyPlan, KeyRow, KeyTree};
+use crate::files::plan::keys::{KeyMark, KeyPlan, KeyTree};
 
 /// Maximum number of keys in a transaction. Each has two of its 128 operations.
 const TRANSACTION_KEYS_MAX: usize = 60;
@@ -33,7 +34,7 @@ fn mark_key(key: &str) -> String {
 struct KeyChange<'a> {
     key: &'a str,
     /// `None` deletes the key.
-    original: Option<&'a KeyRow>,
+    original: Option<&'a KvEntry>,
     /// The index that the key must have; `None` allows any.
     index: Option<u64>,
 }
@@ -173,8 +174,8 @@ impl<'a> KeyCopier<'a> {
 
     /// Asks the source for one key, because its lists also lack those that the token may not read.
     async fn is_gone(&self, key: &str) -> ApiResult<bool> {
-        let response = request(self.source, Method::GET, &client::path("/v1/kv", key)).await;
-        response.and_then(|response| Ok(response.found()?.is_none())).map_err(of_source)
+        let found = self.source.key(key).within(REQUEST_MAX).value().await;
+        Ok(found.map_err(of_source)?.is_none())
     }
 
     /// Makes the changes in their order, and returns the problems of those that were refused.
@@ -212,10 +213,9 @@ impl<'a> KeyCopier<'a> {
         };
         // The value fits only without base64. Until it is written, its mark matches no original.
         self.send_transaction(vec![self.mark(&row.key, 0)]).await?;
-        let value = STANDARD.decode(row.value.as_deref().unwrap_or_default()).unwrap_or_default();
+        let value = row.bytes().unwrap_or_default();
         let [flags, cas] = [row.flags, change.index.unwrap_or(0)].map(|number| number.to_string());
-        let (path, query) =
-            (client::path("/v1/kv", &row.key), [("flags", &*flags), ("cas", &*cas)]);
+        let (path, query) = (kv::path(&row.key), [("flags", &*flags), ("cas", &*cas)]);
         match request(&self.driver.muster, Method::PUT, &path)
             .query(&query)
             .body(value)
@@ -229,7 +229,7 @@ impl<'a> KeyCopier<'a> {
 
     async fn transact(&self, changes: &[KeyChange<'_>]) -> ApiResult<()> {
         let operations = changes.iter().flat_map(|KeyChange { key, original, index }| match original {
-            Some(KeyRow { value, flags, modify_index, .. }) => [
+            Some(KvEntry { value, flags, modify_index, .. }) => [
                 json!({"KV": {"Verb": "cas", "Key": key, "Value": value, "Flags": flags, "Index": index}}),
                 self.mark(key, *modify_index),
             ],
@@ -260,39 +260,28 @@ impl<'a> KeyCopier<'a> {
 
 /// Returns an index that changes with each key below the prefix.
 async fn index_of(agent: &ApiClient, prefix: &str) -> ApiResult<u64> {
-    let query = [("keys", ""), ("separator", "/")];
-    let response =
-        request(agent, Method::GET, &client::path("/v1/kv", prefix)).query(&query).await?;
-    response.found()?;
-    Ok(response.index)
+    let read = agent.key_names(prefix).query(&[("separator", "/")]);
+    Ok(read.within(REQUEST_MAX).await?.response.index)
 }
 
 async fn read_tree(agent: &ApiClient, prefix: &str) -> ApiResult<KeyTree> {
     // A copy that is made or deleted between two reads must not look like an original.
     let mut marks = read_marks(agent, prefix).await?;
-    let (rows, _) = read_rows(agent, prefix).await?;
+    let rows = agent.keys(prefix).within(REQUEST_MAX).value().await?;
     marks.extend(read_marks(agent, prefix).await?);
     Ok(KeyTree { rows: rows.into_iter().map(|row| (row.key.clone(), row)).collect(), marks })
 }
 
 async fn read_marks(agent: &ApiClient, prefix: &str) -> ApiResult<BTreeMap<String, KeyMark>> {
-    let (rows, is_filtered) = read_rows(agent, &mark_key(prefix)).await?;
-    if is_filtered {
+    let rows = agent.keys(&mark_key(prefix)).within(REQUEST_MAX).await?;
+    if rows.response.is_filtered() {
         let why = format!("the token may not read the keys below {}", mark_key(prefix));
         return Err(ApiError::Refused(StatusCode::FORBIDDEN, why));
     }
-    let marks = rows.iter().filter_map(|row| {
-        let mark: KeyMark =
-            serde_json::from_slice(&STANDARD.decode(row.value.as_ref()?).ok()?).ok()?;
+    let marks = rows.value.iter().filter_map(|row| {
+        let mark: KeyMark = serde_json::from_slice(&row.bytes()?).ok()?;
         let key = row.key.strip_prefix(&mark_key(""))?.to_owned();
         Some((key, KeyMark { index: row.modify_index, ..mark }))
     });
     Ok(marks.collect())
-}
-
-/// Also returns whether keys are missing that the token may not read.
-async fn read_rows(agent: &ApiClient, prefix: &str) -> ApiResult<(Vec<KeyRow>, bool)> {
-    let path = client::path("/v1/kv", prefix);
-    let response = request(agent, Method::GET, &path).query(&[("recurse", "")]).await?;
-    Ok((response.list()?, response.is_filtered()))
 }

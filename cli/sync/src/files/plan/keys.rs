@@ -2,22 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::kv::KvEntry;
 use serde::{Deserialize, Serialize};
 
 use super::{FilePlanner, foreign, kept};
 use crate::driver::KEY_PREFIX;
-
-/// A key as the API shows it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(in crate::files) struct KeyRow {
-    pub(in crate::files) key: String,
-    /// In base64.
-    pub(in crate::files) value: Option<String>,
-    pub(in crate::files) flags: u64,
-    pub(in crate::files) modify_index: u64,
-    pub(in crate::files) session: Option<String>,
-}
 
 /// Marks a key as a copy. It is the value of another key, because flags belong to applications.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,14 +23,14 @@ pub(in crate::files) struct KeyMark {
 /// The keys of a cluster below a prefix, and the marks of those that are copies.
 #[derive(Debug, Clone, Default)]
 pub(in crate::files) struct KeyTree {
-    pub(in crate::files) rows: BTreeMap<String, KeyRow>,
+    pub(in crate::files) rows: BTreeMap<String, KvEntry>,
     pub(in crate::files) marks: BTreeMap<String, KeyMark>,
 }
 
 #[derive(Debug, Default)]
 pub(in crate::files) struct KeyPlan {
     /// Keys of the source, each with the index that its copy must still have.
-    pub(in crate::files) writes: Vec<(KeyRow, u64)>,
+    pub(in crate::files) writes: Vec<(KvEntry, u64)>,
     /// Keys to delete after the writes, with the same index.
     pub(in crate::files) removals: Vec<(String, u64)>,
     pub(in crate::files) problems: Vec<String>,

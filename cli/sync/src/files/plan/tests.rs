@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::kv::KvEntry;
 use proptest::prelude::*;
 
-use super::keys::{KeyMark, KeyRow, KeyTree};
+use super::keys::{KeyMark, KeyTree};
 use super::*;
 use crate::files::record::{CopiedRelease, StoredDraft, hash_of};
 
@@ -184,7 +185,7 @@ proptest! {
                 ring[at].rows.remove(&key);
                 match value.map(str::to_owned) {
                     None => _ = deleted[at].insert(key),
-                    value => _ = ring[at].rows.insert(key.clone(), KeyRow { key, value, modify_index: index, ..KeyRow::default() }),
+                    value => _ = ring[at].rows.insert(key.clone(), KvEntry { key, value, modify_index: index, ..KvEntry::default() }),
                 }
                 continue;
             }
@@ -197,7 +198,7 @@ proptest! {
                 prop_assert!(row.key.starts_with(&before.to_string()), "a copy is copied again");
                 let mark = KeyMark { sync: "ring".into(), source_index: row.modify_index, index };
                 ring[at].marks.insert(row.key.clone(), mark);
-                ring[at].rows.insert(row.key.clone(), KeyRow { modify_index: index, ..row });
+                ring[at].rows.insert(row.key.clone(), KvEntry { modify_index: index, ..row });
             }
             for (key, _) in plan.removals {
                 prop_assert!(ring[at].marks.remove(&key).is_some() && !ring[before].rows.contains_key(&key));
@@ -216,7 +217,7 @@ proptest! {
 #[test]
 fn a_missing_key_is_removed_only_if_another_one_shows_that_the_source_is_the_same() {
     let row = |key: &str, modify_index| {
-        (key.to_owned(), KeyRow { key: key.into(), modify_index, ..KeyRow::default() })
+        (key.to_owned(), KvEntry { key: key.into(), modify_index, ..KvEntry::default() })
     };
     let mark = |key: &str, source_index, index| {
         (key.to_owned(), KeyMark { sync: "own".into(), source_index, index })

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use ::client::ApiError;
 use ::client::batch::batches;
+use ::client::kv::KvEntry;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cmdline::flags::ParsedArgs;
@@ -14,7 +15,6 @@ use cmdline::{CommandResult, out};
 use etcd::messages::KeyValue;
 use model::range::KeyImport;
 use reqwest::Method;
-use serde::Deserialize;
 use serde_json::json;
 
 use self::client::EtcdClient;
@@ -34,18 +34,6 @@ pub(super) const SOURCE: MigrationSource = MigrationSource {
     port: 2379,
     run: |given, address, mode| Box::pin(run(given, address, mode)),
 };
-
-/// A key that Muster has.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct TargetKey {
-    key: String,
-    key_base64: Option<String>,
-    value: Option<String>,
-    flags: u64,
-    create_index: i64,
-    session: Option<String>,
-}
 
 async fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> CommandResult {
     if mode == MigrationMode::Follow {
@@ -107,9 +95,9 @@ async fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -
 async fn read_muster(
     muster: &ClusterClient,
     prefix: &str,
-) -> Result<BTreeMap<Vec<u8>, TargetKey>, ApiError> {
+) -> Result<BTreeMap<Vec<u8>, KvEntry>, ApiError> {
     let query = [("recurse", ""), ("exact-keys", "")];
-    let listed: Option<Vec<TargetKey>> = muster.find("/v1/kv/", &query).await?;
+    let listed: Option<Vec<KvEntry>> = muster.find("/v1/kv/", &query).await?;
     let named = listed.into_iter().flatten().map(|copy| {
         let exact = copy.key_base64.as_ref().and_then(|text| STANDARD.decode(text).ok());
         (exact.unwrap_or_else(|| copy.key.clone().into_bytes()), copy)
@@ -117,12 +105,12 @@ async fn read_muster(
     Ok(named.filter(|(key, _)| key.starts_with(prefix.as_bytes())).collect())
 }
 
-fn difference(source: &KeyValue, copy: Option<&TargetKey>) -> Option<DifferenceKind> {
+fn difference(source: &KeyValue, copy: Option<&KvEntry>) -> Option<DifferenceKind> {
     let Some(copy) = copy else { return Some(DifferenceKind::OnlyInSource) };
     let fields = [
         ("Flags", copy.flags != 0),
         ("Value", copy.value.as_deref().unwrap_or_default() != STANDARD.encode(&source.value)),
-        ("CreateIndex", copy.create_index != source.create_revision),
+        ("CreateIndex", i64::try_from(copy.create_index) != Ok(source.create_revision)),
     ];
     DifferenceKind::in_marked(&fields)
 }

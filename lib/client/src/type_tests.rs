@@ -1,0 +1,25 @@
+//! Tests that the types accept what Consul sends, and reject what lacks a name.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::kv::KvEntry;
+
+/// Parses an object that has only required fields and nulls, and checks that each of the former is
+/// indeed required.
+fn minimal<T: DeserializeOwned>(object: Value) -> T {
+    let fields = object.as_object().expect("an object");
+    for (name, _) in fields.iter().filter(|(_, value)| !value.is_null()) {
+        let mut others = fields.clone();
+        others.remove(name);
+        assert!(T::deserialize(Value::from(others)).is_err(), "{name} may be missing");
+    }
+    T::deserialize(object).expect("it is accepted")
+}
+
+#[test]
+fn key_needs_its_name_and_indexes() {
+    let entry: KvEntry =
+        minimal(json!({"Key": "k", "CreateIndex": 1, "ModifyIndex": 2, "Value": null}));
+    assert_eq!(entry.bytes(), Some(Vec::new()));
+}
