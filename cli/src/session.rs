@@ -1,12 +1,10 @@
 //! `session create|list|node|info|renew|destroy`: manage sessions, which hold locks. Consul has no
 //! such commands.
 
-use client::{BlockingClient, parse};
+use client::{BlockingClient, Read, SessionEntry, parse};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 use cmdline::{Command, CommandResult, FORMAT, Failure, no_arguments, out, wants_json};
 use model::text::duration::GoDuration;
-use reqwest::Method;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::kv::consul_error;
@@ -64,7 +62,8 @@ when it has a TTL and is not renewed.
         client: true,
         run: |given| {
             no_arguments(given)?;
-            list(given, &BlockingClient::new(given)?, "/v1/session/list")
+            let agent = BlockingClient::new(given)?;
+            list(given, &agent, agent.sessions())
         },
     },
     Command {
@@ -76,7 +75,7 @@ when it has a TTL and is not renewed.
         run: |given| {
             let node = only(given, "NODE")?;
             let agent = BlockingClient::new(given)?;
-            list(given, &agent, &client::path("/v1/session/node", node))?;
+            list(given, &agent, agent.sessions_of_node(node))?;
             node_namespaces::mention(&agent, node);
             Ok(())
         },
@@ -106,29 +105,6 @@ when it has a TTL and is not renewed.
         run: destroy,
     },
 ];
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Session {
-    #[serde(rename = "ID")]
-    id: String,
-    name: String,
-    node: String,
-    /// Lock-delay in nanoseconds.
-    lock_delay: i64,
-    behavior: String,
-    #[serde(rename = "TTL")]
-    ttl: String,
-    node_checks: Option<Vec<String>>,
-    service_checks: Option<Vec<ServiceCheck>>,
-    create_index: u64,
-}
-
-#[derive(Deserialize)]
-struct ServiceCheck {
-    #[serde(rename = "ID")]
-    id: String,
-}
 
 fn create(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
@@ -161,8 +137,8 @@ fn create(given: &ParsedArgs) -> CommandResult {
     if !service_checks.is_empty() {
         body.insert("ServiceChecks".to_owned(), json!(service_checks));
     }
-    let body = Value::Object(body).to_string().into_bytes();
-    let answer = BlockingClient::new(given)?.put("/v1/session/create", &[], Some(body))?;
+    let agent = BlockingClient::new(given)?;
+    let answer = agent.run(agent.create_session(&body.into()))?.accepted()?.body;
     if json {
         return indented(&answer);
     }
@@ -170,13 +146,17 @@ fn create(given: &ParsedArgs) -> CommandResult {
     Ok(())
 }
 
-fn list(given: &ParsedArgs, agent: &BlockingClient, path: &str) -> CommandResult {
+fn list(
+    given: &ParsedArgs,
+    agent: &BlockingClient,
+    read: Read<'_, Vec<SessionEntry>>,
+) -> CommandResult {
     let json = wants_json(given)?;
-    let answer = agent.list(&[("session", "")], path, &[])?.body;
+    let answer = agent.read_list(&[("session", "")], read)?;
     if json {
-        return indented(&answer);
+        return indented(&answer.response.body);
     }
-    let sessions: Vec<Session> = parse(&answer)?;
+    let sessions = answer.value;
     if sessions.is_empty() {
         return Ok(());
     }
@@ -193,19 +173,16 @@ fn list(given: &ParsedArgs, agent: &BlockingClient, path: &str) -> CommandResult
 fn info(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let json = wants_json(given)?;
-    let path = client::path("/v1/session/info", id);
     let agent = BlockingClient::new(given)?;
-    let answer = agent.ok(Method::GET, &path, &[], None)?;
-    let sessions: Vec<Session> = parse(&answer)?;
-    let Some(session) = sessions.into_iter().next() else {
+    let answer = agent.run(agent.session(id))?;
+    let Some(session) = answer.value else {
         let note = agent.namespace_note();
         return Err(consul_error(format!("No session exists with id: {id}{note}")));
     };
     if json {
-        return indented(&answer);
+        return indented(&answer.response.body);
     }
-    let service_checks =
-        session.service_checks.unwrap_or_default().into_iter().map(|check| check.id);
+    let service_checks = session.service_checks.into_iter().map(|check| check.id);
     let listed = |checks: Vec<String>| or_hyphen(checks.join(", "));
     for (name, text) in [
         ("ID", session.id),
@@ -214,7 +191,7 @@ fn info(given: &ParsedArgs) -> CommandResult {
         ("TTL", or_hyphen(session.ttl)),
         ("Behavior", session.behavior),
         ("LockDelay", GoDuration(session.lock_delay).to_string()),
-        ("NodeChecks", listed(session.node_checks.unwrap_or_default())),
+        ("NodeChecks", listed(session.node_checks)),
         ("ServiceChecks", listed(service_checks.collect())),
         ("CreateIndex", session.create_index.to_string()),
     ] {
@@ -226,9 +203,8 @@ fn info(given: &ParsedArgs) -> CommandResult {
 fn renew(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let json = wants_json(given)?;
-    let path = client::path("/v1/session/renew", id);
     let agent = BlockingClient::new(given)?;
-    let answer = agent.call(Method::PUT, &path, &[], Some(Vec::new()))?;
+    let answer = agent.run(agent.renew_session(id))?;
     let Some(body) = answer.found()? else {
         let note = agent.namespace_note();
         let text = format!("No session exists with id: {id}{note}; it has ended, create a new one");
@@ -237,7 +213,7 @@ fn renew(given: &ParsedArgs) -> CommandResult {
     if json {
         return indented(body);
     }
-    let ttl = parse::<Vec<Session>>(body)?.into_iter().next().map(|session| session.ttl);
+    let ttl = parse::<Vec<SessionEntry>>(body)?.into_iter().next().map(|session| session.ttl);
     out::line(match ttl.filter(|ttl| !ttl.is_empty()) {
         Some(ttl) => format!("Session renewed: {id} (TTL {ttl})"),
         None => format!("Session renewed: {id} (it has no TTL)"),
@@ -247,8 +223,8 @@ fn renew(given: &ParsedArgs) -> CommandResult {
 
 fn destroy(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
-    let path = client::path("/v1/session/destroy", id);
-    BlockingClient::new(given)?.put(&path, &[], None)?;
+    let agent = BlockingClient::new(given)?;
+    agent.run(agent.destroy_session(id))?.accepted()?;
     out::line(format!("Session destroyed: {id}"));
     Ok(())
 }

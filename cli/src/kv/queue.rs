@@ -7,7 +7,6 @@ use cmdline::flags::ParsedArgs;
 use cmdline::{Command, CommandResult, FORMAT, out, wants_json};
 use reqwest::Method;
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::super::session::{indented, only, or_hyphen};
 
@@ -44,18 +43,15 @@ fn run(given: &ParsedArgs) -> CommandResult {
         return indented(&answer);
     }
     let queue: LockQueue = parse(&answer)?;
-    let sessions: Vec<Value> = agent.get("/v1/session/list", &[])?;
-    let sessions: BTreeMap<&str, &Value> =
-        sessions.iter().filter_map(|one| Some((one["ID"].as_str()?, one))).collect();
+    let sessions = agent.read(agent.sessions())?;
+    let sessions: BTreeMap<_, _> = sessions.iter().map(|one| (&one.id, one)).collect();
     let holder = queue.holder.into_iter().map(|id| ("holder".to_owned(), id));
     let waiters = queue.waiters.into_iter().zip(1_u32..).map(|(id, at)| (at.to_string(), id));
     let mut rows = Vec::new();
     for (place, id) in holder.chain(waiters) {
-        let [node, name] = ["Node", "Name"].map(|field| {
-            let text = sessions.get(id.as_str()).and_then(|session| session[field].as_str());
-            or_hyphen(text.unwrap_or_default().to_owned())
-        });
-        rows.push(vec![place, id, node, name]);
+        let (node, name) =
+            sessions.get(&id).map(|it| (it.node.clone(), it.name.clone())).unwrap_or_default();
+        rows.push(vec![place, id, or_hyphen(node), or_hyphen(name)]);
     }
     if rows.is_empty() && !key.ends_with("/.lock") {
         let prefix = key.trim_end_matches('/');

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use client::{ApiError, ApiResult, parse};
+use client::{ApiClient, ApiError, ApiRequest, ApiResult, SessionEntry, parse};
+use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -34,15 +35,16 @@ impl DataSource {
         Self::Findings,
     ];
 
-    pub(super) fn path(self) -> &'static str {
+    pub(super) fn request(self, agent: &ApiClient) -> ApiRequest<'_> {
+        let get = |path| agent.request(Method::GET, path);
         match self {
-            Self::Agent => "/v1/agent/self",
-            Self::Members => "/v1/agent/members",
-            Self::Servers => "/v1/operator/autopilot/state",
-            Self::Catalog => "/v1/internal/ui/nodes",
-            Self::Sessions => "/v1/session/list",
-            Self::Metrics => "/v1/agent/metrics",
-            Self::Findings => doctor::CLUSTER,
+            Self::Agent => get("/v1/agent/self"),
+            Self::Members => get("/v1/agent/members"),
+            Self::Servers => get("/v1/operator/autopilot/state"),
+            Self::Catalog => get("/v1/internal/ui/nodes"),
+            Self::Sessions => agent.sessions().into_request(),
+            Self::Metrics => get("/v1/agent/metrics"),
+            Self::Findings => get(doctor::CLUSTER),
         }
     }
 
@@ -174,18 +176,6 @@ impl Check {
     }
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Session {
-    #[serde(rename = "ID")]
-    pub(super) id: String,
-    pub(super) name: String,
-    pub(super) node: String,
-    #[serde(rename = "TTL", default)]
-    pub(super) ttl: String,
-    pub(super) behavior: String,
-}
-
 /// The agent's metrics of the last 10 s.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -224,7 +214,7 @@ pub(super) struct ClusterFacts {
     pub(super) members: Vec<Member>,
     pub(super) servers: Autopilot,
     pub(super) nodes: Vec<Node>,
-    pub(super) sessions: Vec<Session>,
+    pub(super) sessions: Vec<SessionEntry>,
     pub(super) metrics: Metrics,
     pub(super) changes: RecentChanges,
     /// Why a source could not be read the last time.

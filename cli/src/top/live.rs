@@ -7,7 +7,6 @@ use client::{ApiClient, ApiResponse, ApiResult};
 use cmdline::signals::{SignalMeaning, Signals};
 use cmdline::{CommandResult, Failure};
 use futures_util::future::join_all;
-use reqwest::Method;
 use rt::os::Signal;
 use tokio::time::{Instant, interval, sleep};
 
@@ -79,7 +78,7 @@ async fn read(
     query: &[(&str, &str)],
     index: u64,
 ) -> ApiResult<ApiResponse> {
-    let request = agent.request(Method::GET, source.path()).query(query);
+    let request = source.request(agent).query(query);
     request.after(index, WAIT).within(REQUEST_MAX).await?.accepted()
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::SessionEntry;
 use model::text::duration::GoDuration;
 use tokio::time::Instant;
 
@@ -269,7 +270,7 @@ fn sessions(facts: &ClusterFacts) -> Table {
         &[text("Session"), text("Name"), text("Node"), text("TTL"), text("Behavior")];
     let mut found: Vec<_> = facts.sessions.iter().collect();
     found.sort_by_key(|session| (&session.node, &session.name, &session.id));
-    let row = |session: &super::facts::Session| {
+    let row = |session: &SessionEntry| {
         let cells = [&session.id, &session.name, &session.node, &session.ttl, &session.behavior];
         Row { cells: cells.map(|text| text.as_str().into()).to_vec(), tone: TextStyle::Plain }
     };

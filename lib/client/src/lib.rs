@@ -50,7 +50,7 @@ pub use self::read::{Read, ReadOutcome};
 pub use self::request::ApiRequest;
 pub use self::response::created_id;
 pub use self::response::{ApiResponse, parse};
-pub use self::session::{Session, SessionEndBehavior, SessionSettings};
+pub use self::session::{Session, SessionCheck, SessionEndBehavior, SessionEntry, SessionSettings};
 pub use self::stream::ResponseStream;
 pub use self::transaction::OperationError;
 pub use self::variables::environment;

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use reqwest::Method;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer};
 
 use super::{ApiClient, ApiRequest, ApiResponse, ApiResult};
 
@@ -73,4 +75,16 @@ impl<'a, T: 'a> IntoFuture for Read<'a, T> {
             Ok(ReadOutcome { value: decode(&response)?, response })
         })
     }
+}
+
+/// Parses a response with status 200 whose body may be `null` if it is empty.
+pub(super) fn or_empty<T: DeserializeOwned + Default>(response: &ApiResponse) -> ApiResult<T> {
+    response.json().map(Option::unwrap_or_default)
+}
+
+/// Deserializes a field that may be `null` if it is empty, as Go writes lists and maps.
+pub(super) fn nullable<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }

@@ -1,16 +1,86 @@
-//! A session that holds keys for this process: those of `lock`, of `exec` and of a sync.
+//! Requests about sessions, and a session that holds keys for this process: those of `lock`, of
+//! `exec` and of a sync.
 
 use std::cell::Cell;
 use std::time::Duration;
 
 use reqwest::Method;
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{ApiClient, ApiError, ApiResult, created_id, path};
+use super::read::or_empty;
+use super::{ApiClient, ApiError, ApiRequest, ApiResult, Read, created_id, path};
 
 /// Pause before a failed renewal is retried.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// A session as the servers list it.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+#[expect(missing_docs, reason = "the fields are those of the API")]
+pub struct SessionEntry {
+    #[serde(rename = "ID")]
+    pub id: String,
+    #[serde(default)]
+    pub name: String,
+    pub node: String,
+    /// The lock-delay in nanoseconds.
+    #[serde(default)]
+    pub lock_delay: i64,
+    #[serde(default)]
+    pub behavior: String,
+    #[serde(rename = "TTL", default)]
+    pub ttl: String,
+    #[serde(default, deserialize_with = "nullable")]
+    pub node_checks: Vec<String>,
+    #[serde(default, deserialize_with = "nullable")]
+    pub service_checks: Vec<SessionCheck>,
+    pub create_index: u64,
+}
+
+/// A check of a service that ends a session when it is critical.
+#[derive(Debug, Deserialize)]
+pub struct SessionCheck {
+    /// The id of the check.
+    #[serde(rename = "ID")]
+    pub id: String,
+}
+
+impl ApiClient {
+    /// Reads all sessions.
+    pub fn sessions(&self) -> Read<'_, Vec<SessionEntry>> {
+        self.typed("/v1/session/list", or_empty)
+    }
+
+    /// Reads the sessions of a node.
+    pub fn sessions_of_node(&self, node: &str) -> Read<'_, Vec<SessionEntry>> {
+        self.typed(&path("/v1/session/node", node), or_empty)
+    }
+
+    /// Reads one session.
+    pub fn session(&self, id: &str) -> Read<'_, Option<SessionEntry>> {
+        self.typed(
+            &path("/v1/session/info", id),
+            |response| Ok(or_empty::<Vec<_>>(response)?.pop()),
+        )
+    }
+
+    /// Creates a session. [`created_id`] reads the response.
+    pub fn create_session(&self, settings: &Value) -> ApiRequest<'_> {
+        self.request(Method::PUT, "/v1/session/create").json(settings)
+    }
+
+    /// Renews a session. The response lists it, or has the status 404 if it has ended.
+    pub fn renew_session(&self, id: &str) -> ApiRequest<'_> {
+        self.request(Method::PUT, &path("/v1/session/renew", id)).body(Vec::new())
+    }
+
+    /// Ends a session.
+    pub fn destroy_session(&self, id: &str) -> ApiRequest<'_> {
+        self.request(Method::PUT, &path("/v1/session/destroy", id)).body(Vec::new())
+    }
+}
 
 /// The effect of a session's end on its keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +144,7 @@ impl Session {
             body["Checks"] = json!([]);
         }
         let safe_until = Cell::new(Instant::now() + ttl);
-        let request = client.request(Method::PUT, "/v1/session/create").json(&body);
+        let request = client.create_session(&body);
         let response = request.within(request_max).await?.accepted()?;
         let id = created_id(&response.body).map_err(ApiError::Malformed)?;
         Ok(Self { client: client.clone(), id, ttl, request_max, safe_until })
@@ -83,8 +153,8 @@ impl Session {
     /// Renews the session once. Returns false if it has ended.
     pub async fn renew(&self) -> ApiResult<bool> {
         let sent = Instant::now();
-        let request = self.client.request(Method::PUT, &path("/v1/session/renew", &self.id));
-        let is_alive = request.body(Vec::new()).within(self.request_max).await?.found()?.is_some();
+        let request = self.client.renew_session(&self.id);
+        let is_alive = request.within(self.request_max).await?.found()?.is_some();
         self.safe_until.set(if is_alive { sent + self.ttl } else { sent });
         Ok(is_alive)
     }
@@ -125,7 +195,6 @@ impl Session {
 
     /// Ends any session.
     pub async fn destroy_by_id(client: &ApiClient, id: &str, limit: Duration) -> ApiResult<()> {
-        let request = client.request(Method::PUT, &path("/v1/session/destroy", id));
-        request.body(Vec::new()).within(limit).await?.accepted().map(drop)
+        client.destroy_session(id).within(limit).await?.accepted().map(drop)
     }
 }

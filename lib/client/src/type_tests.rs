@@ -3,6 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::SessionEntry;
 use crate::kv::KvEntry;
 
 /// Parses an object that has only required fields and nulls, and checks that each of the former is
@@ -22,4 +23,11 @@ fn key_needs_its_name_and_indexes() {
     let entry: KvEntry =
         minimal(json!({"Key": "k", "CreateIndex": 1, "ModifyIndex": 2, "Value": null}));
     assert_eq!(entry.bytes(), Some(Vec::new()));
+}
+
+#[test]
+fn session_may_have_null_for_its_checks() {
+    let session: SessionEntry = minimal(json!({"ID": "s", "Node": "n", "CreateIndex": 1,
+        "NodeChecks": null, "ServiceChecks": null}));
+    assert!(session.node_checks.is_empty() && session.service_checks.is_empty());
 }

@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use client::ApiResult;
 use model::text::date::rfc3339;
-use reqwest::Method;
-use serde::Deserialize;
 use tokio::time::Instant;
 
 use super::status_record::{StatusRecord, SyncStatus};
 use super::status_service::StatusService;
-use super::{SyncDriver, request};
+use super::{REQUEST_MAX, SyncDriver};
 
 /// A record whose only change is the time of the last success is written this often.
 const REWRITE_INTERVAL: Duration = Duration::from_secs(300);
@@ -81,7 +79,8 @@ impl<'a> StatusPublisher<'a> {
         let SyncDriver { title, kind, address, selection, report, lock, .. } = self.driver;
         let session = lock.session_id().unwrap_or_default();
         if self.node.is_none() && self.service.is_some() {
-            self.node = self.node_of(&session).await?;
+            let read = self.driver.home.session(&session).within(REQUEST_MAX);
+            self.node = read.value().await?.map(|session| session.node);
         }
         let (state, summary, details) = report.describe();
         let status = SyncStatus {
@@ -95,16 +94,5 @@ impl<'a> StatusPublisher<'a> {
             details,
         };
         Ok(StatusRecord { status, session, selection: selection.clone() })
-    }
-
-    async fn node_of(&self, session: &str) -> ApiResult<Option<String>> {
-        #[derive(Deserialize)]
-        struct SessionRow {
-            #[serde(rename = "Node")]
-            node: String,
-        }
-        let path = client::path("/v1/session/info", session);
-        let rows: Vec<SessionRow> = request(&self.driver.home, Method::GET, &path).await?.list()?;
-        Ok(rows.into_iter().next().map(|row| row.node))
     }
 }
