@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::namespace::{Namespace, path};
 use client::{BlockingClient, parse};
 use cmdline::config_file::ConfigBlock;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag, invalid};
@@ -10,7 +11,6 @@ use model::api::namespace::settings;
 use model::command::NamespaceCommandV1;
 use model::namespace::nacos;
 use reqwest::Method;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::acl::file_text;
@@ -111,38 +111,22 @@ On a terminal, the command asks first.",
     },
 ];
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Namespace {
-    name: String,
-    #[serde(default)]
-    description: String,
-    #[serde(default)]
-    meta: BTreeMap<String, String>,
-    #[serde(default)]
-    limits: BTreeMap<String, u64>,
-    create_index: u64,
-    modify_index: u64,
-}
-
-impl Namespace {
-    /// Returns the title and the text of each field.
-    fn fields(self, with_indexes: bool) -> Vec<(&'static str, String)> {
-        let meta: Vec<_> = self.meta.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let mut fields = vec![
-            ("Name", self.name),
-            ("Description", or_hyphen(self.description)),
-            ("Meta", or_hyphen(meta.join(", "))),
-        ];
-        fields.extend(LIMITS.map(|(_, field)| {
-            (field, or_hyphen(self.limits.get(field).copied().map(size).unwrap_or_default()))
-        }));
-        if with_indexes {
-            fields.push(("CreateIndex", self.create_index.to_string()));
-            fields.push(("ModifyIndex", self.modify_index.to_string()));
-        }
-        fields
+/// Returns the title and the text of each field.
+fn fields(namespace: Namespace, with_indexes: bool) -> Vec<(&'static str, String)> {
+    let meta: Vec<_> = namespace.meta.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let mut fields = vec![
+        ("Name", namespace.name),
+        ("Description", or_hyphen(namespace.description)),
+        ("Meta", or_hyphen(meta.join(", "))),
+    ];
+    fields.extend(LIMITS.map(|(_, field)| {
+        (field, or_hyphen(namespace.limits.get(field).copied().map(size).unwrap_or_default()))
+    }));
+    if with_indexes {
+        fields.push(("CreateIndex", namespace.create_index.to_string()));
+        fields.push(("ModifyIndex", namespace.modify_index.to_string()));
     }
+    fields
 }
 
 fn create(given: &ParsedArgs) -> CommandResult {
@@ -164,9 +148,7 @@ pub(super) fn name_and_meta(
         return Ok((id.to_owned(), BTreeMap::new()));
     };
     let (name, meant) = (settings.name.to_string(), agent.run(agent.namespace_for(id))?);
-    if meant != name
-        && agent.call(Method::GET, &client::path(PATH, &meant), &[], None)?.found()?.is_some()
-    {
+    if meant != name && agent.call(Method::GET, &path(&meant), &[], None)?.found()?.is_some() {
         return Err(format!(
             "the namespace {meant} already exists, and clients of Nacos do not find it under {id}: \
              write {meant}, or choose another name"
@@ -185,13 +167,14 @@ pub(super) fn name_and_meta(
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let answer = BlockingClient::new(given)?.list(&[("operator", "")], "/v1/namespaces", &[])?.body;
+    let agent = BlockingClient::new(given)?;
+    let answer = agent.read_list(&[("operator", "")], agent.namespaces())?;
     if json {
-        return indented(&answer);
+        return indented(&answer.response.body);
     }
     let mut rows: Vec<Vec<String>> = Vec::new();
-    for namespace in parse::<Vec<Namespace>>(&answer)? {
-        let fields = namespace.fields(given.is("show-meta"));
+    for namespace in answer.value {
+        let fields = fields(namespace, given.is("show-meta"));
         if rows.is_empty() {
             rows.push(fields.iter().map(|(title, _)| (*title).to_owned()).collect());
         }
@@ -203,7 +186,7 @@ fn list(given: &ParsedArgs) -> CommandResult {
 
 fn read(given: &ParsedArgs) -> CommandResult {
     let (id, agent) = (only(given, "NAME")?, BlockingClient::new(given)?);
-    let path = client::path(PATH, &agent.run(agent.namespace_for(id))?);
+    let path = path(&agent.run(agent.namespace_for(id))?);
     print(given, &agent.ok(Method::GET, &path, &[], None)?)
 }
 
@@ -211,13 +194,12 @@ fn update(given: &ParsedArgs) -> CommandResult {
     wants_json(given)?;
     let agent = BlockingClient::new(given)?;
     let name = &agent.run(agent.namespace_for(name(given)?))?;
-    let path = client::path(PATH, name);
-    let mut before: Namespace = agent.get(&path, &[])?;
+    let mut before = agent.read(agent.namespace_named(name))?;
     if !given.list("meta").is_empty() && !given.is("merge-meta") {
         before.meta.clear();
     }
     let body = body(given, name, &before.description, before.meta)?;
-    print(given, &agent.put(&path, &[], Some(body))?)
+    print(given, &agent.put(&path(name), &[], Some(body))?)
 }
 
 fn write(given: &ParsedArgs) -> CommandResult {
@@ -239,14 +221,14 @@ fn write(given: &ParsedArgs) -> CommandResult {
         let name = command.name();
         out::error(format!("warning: clients of Nacos find this namespace only under {name}"));
     }
-    let (path, body) = (client::path(PATH, command.name()), block.value().to_string());
+    let (path, body) = (path(command.name()), block.value().to_string());
     print(given, &BlockingClient::new(given)?.put(&path, &[], Some(body.into_bytes()))?)
 }
 
 fn delete(given: &ParsedArgs) -> CommandResult {
     let (id, agent) = (only(given, "NAME")?, BlockingClient::new(given)?);
     let name = agent.run(agent.namespace_for(id))?;
-    let path = client::path(PATH, &name);
+    let path = path(&name);
     let question = format!(
         "Delete the namespace {name} with all its keys, configuration files, znodes and instances?"
     );
@@ -293,7 +275,7 @@ fn print(given: &ParsedArgs, answer: &[u8]) -> CommandResult {
     if wants_json(given)? {
         return indented(answer);
     }
-    let fields = parse::<Namespace>(answer)?.fields(given.is("show-meta"));
+    let fields = fields(parse::<Namespace>(answer)?, given.is("show-meta"));
     out::lines(fields.iter().map(|(title, text)| format!("{title:<20}{text}")));
     Ok(())
 }

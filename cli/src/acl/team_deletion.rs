@@ -178,7 +178,7 @@ impl DeletionPlan {
 }
 
 fn namespace_path(name: &str) -> String {
-    client::path("/v1/namespace", name)
+    client::namespace::path(name)
 }
 
 #[cfg(test)]

@@ -159,7 +159,7 @@ impl OtherDatacenters {
 /// Returns `None` if the datacenter does not answer, or might hide the namespace from the token.
 async fn has_namespace(client: &ApiClient, dc: &str, namespace: &str) -> Option<bool> {
     let in_datacenter = |method, path: &str| client.request(method, path).query(&[("dc", dc)]);
-    let read = in_datacenter(Method::GET, &client::path("/v1/namespace", namespace)).await.ok()?;
+    let read = in_datacenter(Method::GET, &client::namespace::path(namespace)).await.ok()?;
     if read.found().ok()?.is_some() {
         return Some(true);
     }

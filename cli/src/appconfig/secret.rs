@@ -194,11 +194,11 @@ fn rewrap(given: &ParsedArgs) -> CommandResult {
 /// Lists the ids of the master keys of all namespaces that the token can read.
 fn master_keys_in_use(api: &mut AppConfigApi) -> String {
     api.agent.leave_namespace();
-    let namespaces: Vec<Value> = api.agent.get("/v1/namespaces", &[]).unwrap_or_default();
+    let namespaces = api.agent.read(api.agent.namespaces()).unwrap_or_default();
 
     let mut ids = BTreeSet::new();
-    for namespace in namespaces.iter().filter_map(|it| it["Name"].as_str()) {
-        api.agent.enter_namespace(namespace);
+    for namespace in namespaces {
+        api.agent.enter_namespace(&namespace.name);
         let keys: Vec<Value> = api.agent.get("/v1/appconfig/keys", &[]).unwrap_or_default();
         ids.extend(keys.iter().filter_map(|key| key["MasterKey"].as_str()).map(str::to_owned));
     }

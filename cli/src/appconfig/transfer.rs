@@ -197,10 +197,12 @@ fn import(given: &ParsedArgs) -> CommandResult {
 fn check_sizes(api: &AppConfigApi, source: &ImportSource) -> CommandResult {
     let namespace = &api.agent.run(api.agent.namespace())?;
     // Without the namespace's own limit, the highest possible one applies.
-    let found =
-        api.agent.get::<Value>(&client::path("/v1/namespace", namespace), &[]).unwrap_or_default();
-    let bytes_max =
-        found["Limits"]["AppConfigFileBytes"].as_u64().unwrap_or(BATCH_BYTES_MAX as u64);
+    let limits = api
+        .agent
+        .read(api.agent.namespace_named(namespace))
+        .map(|it| it.limits)
+        .unwrap_or_default();
+    let bytes_max = limits.get("AppConfigFileBytes").copied().unwrap_or(BATCH_BYTES_MAX as u64);
     let mut too_large = Vec::new();
     // Converting a file of Apollo can change its size in either direction.
     for (path, entry) in &source.files {

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use client::fields::text;
 use client::{ApiClient, BlockingClient};
 use cmdline::flags::{Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, Failure, no_arguments, out, wants_json};
 use model::DEFAULT_NAMESPACE;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// Spaces between columns.
 const GAP: usize = 6;
@@ -115,18 +114,17 @@ fn instances(given: &ParsedArgs) -> CommandResult {
 fn of_other_namespaces(agent: &BlockingClient, dc: &str, own: &str) -> BTreeMap<String, Usage> {
     let mut client = ApiClient::clone(agent);
     client.leave_datacenter();
-    let get = |path: &str, namespace: &str| {
-        agent.run(client.request(Method::GET, path).query(&[("dc", dc), ("ns", namespace)]))
-    };
     let count = |name: &str| {
-        let mut answer: Answer = get("/v1/operator/usage", name).ok()?.json().ok()?;
+        let request = client.request(Method::GET, "/v1/operator/usage");
+        let response = agent.run(request.query(&[("dc", dc), ("ns", name)])).ok()?;
+        let mut answer: Answer = response.json().ok()?;
         let usage = answer.usage.remove(dc).filter(|usage| usage.services > 0)?;
         Some((name.to_owned(), usage))
     };
 
-    let listed = get("/v1/namespaces", DEFAULT_NAMESPACE).and_then(|response| response.list());
-    let namespaces: Vec<Value> = listed.unwrap_or_default();
-    let names = namespaces.iter().map(|namespace| text(namespace, "Name"));
+    let read = client.namespaces().query(&[("dc", dc), ("ns", DEFAULT_NAMESPACE)]);
+    let namespaces = agent.read(read).unwrap_or_default();
+    let names = namespaces.iter().map(|namespace| namespace.name.as_str());
     names.filter(|name| *name != own).filter_map(count).collect()
 }
 

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `request`, `response`, `stream`, `error` | one request, and what can come of it |
 //! | `read` | a request whose response has a type |
-//! | [`kv`], `session`, `transaction` | the parts of the API that several commands share |
+//! | [`kv`], [`namespace`], `session`, `transaction` | the parts of the API that several commands share |
 //! | `address`, `connections`, `https`, `credential` | where requests go, and what proves who sends them |
 //! | `variables` | reads the environment variables |
 //! | `namespace_id`, `token_namespace` | the namespace that a user means, and the one that a token chooses |
@@ -23,6 +23,7 @@ pub mod fields;
 pub mod https;
 pub mod identity;
 pub mod kv;
+pub mod namespace;
 mod namespace_id;
 mod read;
 mod request;

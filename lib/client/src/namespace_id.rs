@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use model::namespace::{check_name, nacos};
-use reqwest::Method;
-use serde_json::Value;
 
-use super::{ApiClient, ApiResult};
+use super::ApiClient;
 
 /// Longest wait for the list of namespaces.
 const LIST_TIME_MAX: Duration = Duration::from_secs(10);
@@ -24,8 +22,9 @@ impl ApiClient {
             return Ok(of_id.to_string());
         }
         // Without the list, the request that follows reports what is wrong.
-        let all = self.list_namespaces().await.unwrap_or_default();
-        let exists = |name: &str| all.iter().any(|namespace| namespace["Name"] == name);
+        let read = self.namespaces().query(&[("stale", "")]).within(LIST_TIME_MAX);
+        let all = read.value().await.unwrap_or_default();
+        let exists = |name: &str| all.iter().any(|namespace| namespace.name == name);
         match (exists(&lower), exists(&of_id)) {
             (true, true) => Err(format!(
                 "{given} can mean two namespaces: write {lower}, or {of_id} for the one with the id \
@@ -34,10 +33,5 @@ impl ApiClient {
             (false, true) => Ok(of_id.to_string()),
             (_, false) => Ok(lower),
         }
-    }
-
-    async fn list_namespaces(&self) -> ApiResult<Vec<Value>> {
-        let request = self.request(Method::GET, "/v1/namespaces").query(&[("stale", "")]);
-        request.within(LIST_TIME_MAX).await?.json()
     }
 }

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::SessionEntry;
 use crate::kv::KvEntry;
+use crate::namespace::Namespace;
 
 /// Parses an object that has only required fields and nulls, and checks that each of the former is
 /// indeed required.
@@ -30,4 +31,11 @@ fn session_may_have_null_for_its_checks() {
     let session: SessionEntry = minimal(json!({"ID": "s", "Node": "n", "CreateIndex": 1,
         "NodeChecks": null, "ServiceChecks": null}));
     assert!(session.node_checks.is_empty() && session.service_checks.is_empty());
+}
+
+#[test]
+fn namespace_needs_its_name_and_indexes() {
+    let namespace: Namespace =
+        minimal(json!({"Name": "a", "CreateIndex": 1, "ModifyIndex": 2, "Meta": null}));
+    assert!(namespace.meta.is_empty() && namespace.limits.is_empty());
 }

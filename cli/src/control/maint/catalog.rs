@@ -67,17 +67,10 @@ pub(super) fn checks_of_node(
 /// Returns the namespaces that the token sees, beginning with `default`. If the command names one, or the
 /// token sees none, returns only `None`, which stands for that of the command.
 pub(super) fn namespaces(agent: &BlockingClient) -> ApiResult<Vec<Option<String>>> {
-    #[derive(Deserialize)]
-    struct Namespace {
-        #[serde(rename = "Name")]
-        name: String,
-    }
-
     if agent.named_namespace().is_some() {
         return Ok(vec![None]);
     }
-    let mut all: Vec<Namespace> =
-        client::per_object(agent.get("/v1/namespaces", &[]))?.unwrap_or_default();
+    let mut all = client::per_object(agent.read(agent.namespaces()))?.unwrap_or_default();
     all.sort_by_key(|it| it.name != model::DEFAULT_NAMESPACE);
 
     let names: Vec<_> = all.into_iter().map(|it| Some(it.name)).collect();
