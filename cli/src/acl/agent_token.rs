@@ -2,7 +2,7 @@
 
 use client::identity::TargetAgent;
 use cmdline::flags::ParsedArgs;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, json};
 
 use super::{Command, CommandResult, body, out, text_argument};
 
@@ -51,8 +51,7 @@ fn set(given: &ParsedArgs) -> CommandResult {
     agent.put(&client::path("/v1/agent/token", name), &[], body(fields))?;
     out::line(format!("ACL token \"{kind}\" set successfully"));
 
-    let myself: Value = agent.get("/v1/agent/self", &[]).unwrap_or_default();
-    if myself["DebugConfig"]["ACLTokens"]["EnablePersistence"] != true {
+    if !agent.read(agent.agent_self()).is_ok_and(|it| it.debug_config.stores_tokens()) {
         out::error(format!(
             "warning: the agent stores no tokens, so it loses this change when it restarts. \
              Also set acl.tokens.{name} in its configuration."

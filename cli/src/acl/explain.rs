@@ -152,9 +152,7 @@ fn datacenter(agent: &BlockingClient, given: &ParsedArgs) -> Result<String, Fail
     if let [only] = known.as_slice() {
         return Ok(only.clone());
     }
-    let own = agent.get("/v1/agent/self", &[]).ok();
-    let own = own.and_then(|own: Value| own["Config"]["Datacenter"].as_str().map(str::to_owned));
-    own.ok_or_else(|| {
+    agent.read(agent.agent_self()).map(|own| own.config.datacenter).map_err(|_| {
         "some policies of the token are valid only in certain datacenters; say which one with \
          -datacenter"
             .into()

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use client::agent::AgentIdentity;
 use client::fields::text;
-use client::identity::AgentIdentity;
 use client::{ApiClient, ApiResult, BlockingClient};
 use cmdline::flags::ParsedArgs;
 use cmdline::out;

@@ -1,15 +1,13 @@
 //! `members`: lists the members of the cluster as this agent sees them.
 
-use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
 
-use client::{BlockingClient, parse};
+use client::agent::Member;
+use client::{BlockingClient, ReadOutcome};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, Failure, no_arguments, out, wants_json};
 use model::text::regexp;
 use regex::Regex;
-use reqwest::Method;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -29,8 +27,6 @@ Exit code: 0; 1 after an error; 2 if there is no member to show.",
     run,
 };
 
-const MEMBERS: &str = "/v1/agent/members";
-
 static FLAGS: &[Flag] = &[
     flag("detailed", Kind::Bool, "Show all tags."),
     flag("wan", Kind::Bool, "Show the servers of all datacenters."),
@@ -48,57 +44,25 @@ static FLAGS: &[Flag] = &[
     flag("filter", Kind::Value, "Filter expression over members."),
 ];
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Member {
-    name: String,
-    #[serde(rename = "Addr")]
-    address: String,
-    port: u16,
-    tags: BTreeMap<String, String>,
-    status: u8,
-}
-
-/// Returns the name for the number with which the API reports the status of a member.
-pub(crate) fn status_name(status: u8) -> &'static str {
-    match status {
-        1 => "alive",
-        2 => "leaving",
-        3 => "left",
-        4 => "failed",
-        _ => "none",
+fn kind(member: &Member) -> &'static str {
+    match member.tag("role") {
+        "consul" => "server",
+        "node" => "client",
+        _ => "unknown",
     }
 }
 
-impl Member {
-    fn tag(&self, name: &str) -> &str {
-        self.tags.get(name).map_or("", String::as_str)
-    }
+fn to_json(member: &Member) -> Value {
+    json!({
+        "Name": member.name, "Addr": member.address, "Port": member.port,
+        "Status": member.status(), "Type": kind(member), "Tags": member.tags,
+    })
+}
 
-    fn status(&self) -> &'static str {
-        status_name(self.status)
-    }
-
-    fn kind(&self) -> &'static str {
-        match self.tag("role") {
-            "consul" => "server",
-            "node" => "client",
-            _ => "unknown",
-        }
-    }
-
-    fn to_json(&self) -> Value {
-        json!({
-            "Name": self.name, "Addr": self.address, "Port": self.port,
-            "Status": self.status(), "Type": self.kind(), "Tags": self.tags,
-        })
-    }
-
-    fn place(&self) -> String {
-        match self.address.parse() {
-            Ok(ip) => std::net::SocketAddr::new(ip, self.port).to_string(),
-            Err(_) => format!("{}:{}", self.address, self.port),
-        }
+fn place(member: &Member) -> String {
+    match member.address.parse() {
+        Ok(ip) => std::net::SocketAddr::new(ip, member.port).to_string(),
+        Err(_) => format!("{}:{}", member.address, member.port),
     }
 }
 
@@ -164,7 +128,7 @@ pub(crate) fn age(ms: u64) -> String {
 /// Returns the failure for an empty list. Says why it is empty, unless a filter is the reason.
 fn nothing_to_show(agent: &BlockingClient) -> Failure {
     // An agent is always a member itself, so only access control can empty the whole list.
-    if agent.get::<Vec<IgnoredAny>>(MEMBERS, &[]).is_ok_and(|all| all.is_empty()) {
+    if agent.read(agent.members()).is_ok_and(|all| all.is_some_and(|all| all.is_empty())) {
         out::error(
             "access control hides all members; give a token with node:read by -token or \
              MUSTER_HTTP_TOKEN",
@@ -208,7 +172,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if let Some(filter) = given.get("filter") {
         query.push(("filter", filter));
     }
-    let response = agent.call(Method::GET, MEMBERS, &query, None)?.accepted()?;
+    let ReadOutcome { value: members, response } = agent.run(agent.members().query(&query))?;
     match response.header("X-Muster-Discovery") {
         Some("peers") => out::error(
             "warning: no server with a leader can be reached; agents tell each other about services",
@@ -218,7 +182,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         ),
         _ => {}
     }
-    let Some(mut members) = parse::<Option<Vec<Member>>>(&response.body)? else {
+    let Some(mut members) = members else {
         if given.is("wan") {
             out::error("only servers know the members of the WAN pool; ask one with -http-addr");
         }
@@ -234,9 +198,9 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if let Some(wanted) = wanted {
         members.retain(|member| wanted.is_match(member.status()));
     }
-    members.sort_by(|a, b| (a.kind() != "server", &a.name).cmp(&(b.kind() != "server", &b.name)));
+    members.sort_by(|a, b| (!a.is_server(), &a.name).cmp(&(!b.is_server(), &b.name)));
     if json {
-        out::value(&members.iter().map(Member::to_json).collect());
+        out::value(&members.iter().map(to_json).collect());
     }
     if members.is_empty() {
         return Err(nothing_to_show(agent));
@@ -265,7 +229,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
 }
 
 fn row(member: &Member, detailed: bool) -> Vec<String> {
-    let mut row = vec![member.name.clone(), member.place(), member.status().to_owned()];
+    let mut row = vec![member.name.clone(), place(member), member.status().to_owned()];
     if detailed {
         let tags: Vec<String> =
             member.tags.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -273,9 +237,9 @@ fn row(member: &Member, detailed: bool) -> Vec<String> {
         return row;
     }
     let build = member.tag("build").split(':').next().unwrap_or("");
-    let segment = if member.kind() == "server" { "<all>" } else { "<default>" };
+    let segment = if member.is_server() { "<all>" } else { "<default>" };
     let build = if build.is_empty() { "< 0.3" } else { build };
-    let cells = [member.kind(), build, member.tag("vsn"), member.tag("dc"), "default", segment];
+    let cells = [kind(member), build, member.tag("vsn"), member.tag("dc"), "default", segment];
     row.extend(cells.map(str::to_owned));
     row
 }

@@ -1,6 +1,6 @@
 //! `rtt`: estimates the round-trip time between two nodes.
 
-use client::identity::AgentIdentity;
+use client::agent::AgentIdentity;
 use client::{BlockingClient, parse};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, Failure, out};

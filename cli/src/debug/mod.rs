@@ -8,7 +8,8 @@ mod capture;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use client::identity::{AgentIdentity, TargetAgent};
+use client::agent::AgentIdentity;
+use client::identity::TargetAgent;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use cmdline::{Command, CommandResult, Failure, no_arguments, out};
 use model::text::date::rfc3339;

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use client::identity::AgentIdentity;
+use client::agent::AgentIdentity;
 use client::kv::path;
 use client::{BlockingClient, Session, SessionEndBehavior, SessionSettings};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};

@@ -6,15 +6,14 @@
 use std::fs;
 use std::net::SocketAddr;
 
+use client::agent::Member;
 use cmdline::out;
-use serde_json::Value;
 
 use super::cluster::{ADMIN, ClusterPlan, HTTPS_PORT};
 use super::directory::ClusterDirectory;
 use super::finish::client_for;
 use super::folders;
 use super::probe::{self, ServerReaction};
-use crate::control::members::status_name;
 use crate::offline::certificates::{self, CA_DAYS, CertificateWithKey};
 
 /// These two files have the new authority until the last round is written.
@@ -111,12 +110,12 @@ fn other_datacenters(
     directory: &ClusterDirectory<'_>,
     own: &str,
 ) -> Result<Vec<SocketAddr>, String> {
-    let members: Option<Vec<Value>> =
-        client_for(server, directory)?.get("/v1/agent/members", &[("wan", "1")])?;
-    let address = |member: &Value| {
-        let status = status_name(u8::try_from(member["Status"].as_u64()?).ok()?);
-        let ip = member["Addr"].as_str()?.parse().ok()?;
-        (member["Tags"]["dc"] != own && status != "left").then(|| SocketAddr::new(ip, HTTPS_PORT))
+    let agent = client_for(server, directory)?;
+    let members = agent.read(agent.members().query(&[("wan", "1")]))?;
+    let address = |member: &Member| {
+        let ip = member.address.parse().ok()?;
+        (member.tag("dc") != own && member.status() != "left")
+            .then(|| SocketAddr::new(ip, HTTPS_PORT))
     };
     Ok(members.iter().flatten().filter_map(address).collect())
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::agent::{AgentDescription, AgentIdentity, Member};
 use client::{ApiClient, ApiError, ApiRequest, ApiResult, SessionEntry, parse};
 use reqwest::Method;
 use serde::Deserialize;
@@ -9,7 +10,6 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::changes::{ChangedObject, ObservedChange, ObservedState, RecentChanges};
-use crate::control::members::status_name;
 use crate::doctor::{self, DoctorReport};
 
 /// One of the kinds of data that `top` reads from the agent.
@@ -38,8 +38,8 @@ impl DataSource {
     pub(super) fn request(self, agent: &ApiClient) -> ApiRequest<'_> {
         let get = |path| agent.request(Method::GET, path);
         match self {
-            Self::Agent => get("/v1/agent/self"),
-            Self::Members => get("/v1/agent/members"),
+            Self::Agent => agent.agent_self().into_request(),
+            Self::Members => agent.members().into_request(),
             Self::Servers => get("/v1/operator/autopilot/state"),
             Self::Catalog => get("/v1/internal/ui/nodes"),
             Self::Sessions => agent.sessions().into_request(),
@@ -64,39 +64,6 @@ impl DataSource {
             Self::Metrics => "requests",
             Self::Findings => "findings",
         }
-    }
-}
-
-#[derive(Debug, Default, Deserialize)]
-struct Myself {
-    #[serde(rename = "Config")]
-    config: AgentConfig,
-}
-
-/// The agent that `top` reads from.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct AgentConfig {
-    pub(super) datacenter: String,
-    pub(super) node_name: String,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Member {
-    pub(super) name: String,
-    pub(super) addr: String,
-    pub(super) tags: BTreeMap<String, String>,
-    status: u8,
-}
-
-impl Member {
-    pub(super) fn status(&self) -> &'static str {
-        status_name(self.status)
-    }
-
-    pub(super) fn is_server(&self) -> bool {
-        self.tags.get("role").is_some_and(|role| role == "consul")
     }
 }
 
@@ -205,7 +172,7 @@ pub(super) struct MetricValues {
 /// The last responses, and what changed.
 #[derive(Debug, Default)]
 pub(super) struct ClusterFacts {
-    pub(super) agent: AgentConfig,
+    pub(super) agent: AgentIdentity,
     /// The datacenter that is shown, if it is not the agent's.
     pub(super) elsewhere: Option<String>,
     /// The namespace that is shown, unless it is `default`.
@@ -246,7 +213,7 @@ impl ClusterFacts {
 
     fn replace(&mut self, source: DataSource, body: &[u8], now: Instant) -> Result<(), String> {
         match source {
-            DataSource::Agent => self.agent = parse::<Myself>(body)?.config,
+            DataSource::Agent => self.agent = parse::<AgentDescription>(body)?.config,
             DataSource::Members => {
                 self.members = list(body)?;
                 self.keep_shown_members();

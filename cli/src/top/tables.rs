@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use client::SessionEntry;
+use client::agent::Member;
 use model::text::duration::GoDuration;
 use tokio::time::Instant;
 
-use super::facts::{Check, ClusterFacts, Member, MetricValues, Server};
+use super::facts::{Check, ClusterFacts, MetricValues, Server};
 use super::table::{Cell, Column, Row, Table, number, text};
 use super::text::TextStyle;
 
@@ -184,7 +185,7 @@ fn members(facts: &ClusterFacts) -> Table {
             None if member.is_server() => "server",
             None => "client",
         };
-        let build = member.tags.get("build").map_or("", String::as_str);
+        let build = member.tag("build");
         // In a member's tag `build`, Muster writes Consul's version, a colon and its own version.
         let version = build.split(':').find(|part| !part.is_empty());
         let version = build.split(':').nth(1).filter(|own| !own.is_empty()).or(version);
@@ -199,7 +200,7 @@ fn members(facts: &ClusterFacts) -> Table {
                 member.name.as_str().into(),
                 member.status().into(),
                 kind.into(),
-                member.addr.as_str().into(),
+                member.address.as_str().into(),
                 version.into(),
                 server.and_then(|server| facts.servers.behind(server)).into(),
                 server.and_then(contact_ms).into(),

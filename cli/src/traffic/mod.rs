@@ -158,8 +158,8 @@ fn uses_polaris(agent: &BlockingClient, service: &str) -> bool {
     let get =
         |path: &str, query: &[(&str, &str)]| agent.get::<Value>(path, query).unwrap_or_default();
     let instances = || get(&client::path("/v1/catalog/instances", service), &[]);
-    items(&get("/v1/agent/self", &[])["DebugConfig"]["ProtocolAdapters"])
-        .contains(&"polaris".into())
+    let settings = agent.read(agent.agent_self()).unwrap_or_default().debug_config;
+    settings.protocol_adapters.iter().any(|name| name == "polaris")
         || items(&instances()).iter().any(|instance| instance["Protocol"] == "polaris")
         || !items(&get("/v1/client-leases", &[("protocol", "polaris"), ("limit", "1")])).is_empty()
 }

@@ -4,36 +4,18 @@ use std::time::Duration;
 
 use cmdline::flags::ParsedArgs;
 use cmdline::{Failure, out};
-use reqwest::{Method, StatusCode};
-use serde::Deserialize;
+use reqwest::StatusCode;
 
+use super::agent::AgentIdentity;
 use super::{ApiClient, BlockingClient, address};
 
 /// Time limit for asking an agent for its name.
 const NAME_MAX: Duration = Duration::from_secs(5);
 
-/// Identity of an agent, as `/v1/agent/self` returns it.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct AgentIdentity {
-    /// The agent's datacenter.
-    pub datacenter: String,
-    /// Name of the agent's node.
-    pub node_name: String,
-    /// Release of Consul whose interface the agent has.
-    pub version: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Response {
-    config: AgentIdentity,
-}
-
 impl AgentIdentity {
     /// Asks the agent for its identity.
     pub fn of(agent: &BlockingClient) -> Result<Self, String> {
-        Ok(agent.get::<Response>("/v1/agent/self", &[])?.config)
+        Ok(agent.read(agent.agent_self())?.config)
     }
 }
 
@@ -61,13 +43,13 @@ impl TargetAgent {
         let mut client = ApiClient::clone(agent);
         client.leave_namespace();
         client.leave_datacenter();
-        let response = agent.run(client.request(Method::GET, "/v1/agent/self").within(NAME_MAX));
+        let identity = agent.read(client.agent_self().within(NAME_MAX)).map(|it| it.config);
 
         let responder = client.current_address();
         let target = if self == Self::First { client.connections.base(0) } else { responder };
         let shown = address::without_login(target);
-        match response.and_then(|response| response.json::<Response>()) {
-            Ok(Response { config }) if target == responder => {
+        match identity {
+            Ok(config) if target == responder => {
                 format!("the node {} in {} at {shown}", config.node_name, config.datacenter)
             }
             _ => format!("the agent at {shown}"),
@@ -77,7 +59,7 @@ impl TargetAgent {
 
 /// Checks that the agent responds. Used by commands that later tolerate failed requests.
 pub async fn greet(agent: &ApiClient, limit: Duration) -> Result<(), Failure> {
-    let error = match agent.request(Method::GET, "/v1/agent/self").within(limit).await {
+    let error = match agent.agent_self().into_request().within(limit).await {
         Ok(answer) if answer.status == StatusCode::OK => return Ok(()),
         // The command itself needs no `agent:read`.
         Ok(answer) if answer.body.starts_with(b"Permission denied") => return Ok(()),

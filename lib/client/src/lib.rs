@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `request`, `response`, `stream`, `error` | one request, and what can come of it |
 //! | `read` | a request whose response has a type |
-//! | [`kv`], [`namespace`], `session`, `transaction` | the parts of the API that several commands share |
+//! | [`agent`], [`kv`], [`namespace`], `session`, `transaction` | the parts of the API that several commands share |
 //! | `address`, `connections`, `https`, `credential` | where requests go, and what proves who sends them |
 //! | `variables` | reads the environment variables |
 //! | `namespace_id`, `token_namespace` | the namespace that a user means, and the one that a token chooses |
@@ -14,6 +14,7 @@
 //! | [`watch`] | the logic of watches |
 
 pub mod address;
+pub mod agent;
 pub mod batch;
 mod blocking;
 mod connections;

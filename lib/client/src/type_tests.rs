@@ -4,6 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::SessionEntry;
+use crate::agent::{AgentDescription, Member};
 use crate::kv::KvEntry;
 use crate::namespace::Namespace;
 
@@ -38,4 +39,14 @@ fn namespace_needs_its_name_and_indexes() {
     let namespace: Namespace =
         minimal(json!({"Name": "a", "CreateIndex": 1, "ModifyIndex": 2, "Meta": null}));
     assert!(namespace.meta.is_empty() && namespace.limits.is_empty());
+}
+
+#[test]
+fn agent_and_members_need_their_names() {
+    let config = json!({"Datacenter": "dc1", "NodeName": "n"});
+    let agent: AgentDescription = minimal(json!({"Config": config, "DebugConfig": null}));
+    assert!(!agent.debug_config.stores_tokens());
+
+    let member: Member = minimal(json!({"Name": "n", "Addr": "::1", "Status": 4, "Tags": null}));
+    assert_eq!((member.status(), member.is_server()), ("failed", false));
 }

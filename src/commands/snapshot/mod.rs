@@ -10,7 +10,7 @@ use std::io::{self, BufRead as _, Read, Write};
 use std::path::{Path, PathBuf};
 
 use client::BlockingClient;
-use client::identity::AgentIdentity;
+use client::agent::AgentIdentity;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::progress::Progress;
 use cmdline::{Command, CommandResult, Failure, input, out};

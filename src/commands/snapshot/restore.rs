@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use cli::undo::{self, Overview, Report};
-use client::identity::AgentIdentity;
+use client::agent::AgentIdentity;
 use client::{ApiResponse, BlockingClient};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::progress::Progress;

@@ -8,12 +8,13 @@ use agent::config::TemplateDefinition;
 use agent::templates::{
     self, CommandRun, FileInstallOptions, PASSES_MAX, RENDER_TIME_MAX, VaultSession,
 };
+use client::agent::AgentDescription;
 use client::{ApiResult, BlockingClient, Credential};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag, parse};
 use cmdline::{Command, CommandResult, out};
 use model::catalog::protection::HealthyThreshold;
 use rt::{Clock, Tasks};
-use serde_json::{Value, json};
+use serde_json::json;
 use template::{HostFacts, Inputs, KnownAnswers, RenderOutcome};
 
 use super::answers::{AnswerSource, needs_agent};
@@ -165,13 +166,12 @@ fn configured(
 
 /// Adds the names of the agent's node and datacenter.
 fn ask_for_names(agent: &BlockingClient, host: &mut HostFacts) -> ApiResult<()> {
-    let answer = agent.call(reqwest::Method::GET, "/v1/agent/self", &[], None)?;
+    let answer = agent.run(agent.agent_self().into_request())?;
     // A token that may read keys and services need not be allowed to read the agent. The names then
     // stay empty, and reads that need them fail.
-    let myself: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-    let name = |field: &str| myself["Config"][field].as_str().unwrap_or_default();
-    host.node = name("NodeName").to_owned();
-    host.datacenter = name("Datacenter").to_owned();
+    let names = answer.json::<AgentDescription>().unwrap_or_default().config;
+    host.node = names.node_name;
+    host.datacenter = names.datacenter;
     Ok(())
 }
 

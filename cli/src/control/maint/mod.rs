@@ -15,7 +15,8 @@ mod remote;
 use std::collections::BTreeMap;
 
 use client::BlockingClient;
-use client::identity::{AgentIdentity, TargetAgent};
+use client::agent::AgentIdentity;
+use client::identity::TargetAgent;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, Failure, no_arguments, out, wants_json};
 use model::text::duration::quote;
