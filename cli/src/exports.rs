@@ -167,14 +167,15 @@ fn exported(given: &ParsedArgs) -> CommandResult {
     };
     let entries = entry.services.unwrap_or_default();
     // The name `*` stands for all services.
-    let known: BTreeMap<String, Value> = match entries.iter().any(|entry| entry.name == "*") {
+    let known = match entries.iter().any(|entry| entry.name == "*") {
         true => {
-            let response = agent.list(&[("service", "")], "/v1/catalog/services", &[]);
-            response.and_then(|it| it.json()).map_err(|error| failed(error.into()))?
+            let listed = agent.read_list(&[("service", "")], agent.services());
+            listed.map_err(|error| failed(error.into()))?.value
         }
         false => BTreeMap::new(),
     };
-    let list = resolve(&entries, &known.into_keys().collect(), given.get("consumerPeer"));
+    let known = known.keys().map(ToString::to_string).collect();
+    let list = resolve(&entries, &known, given.get("consumerPeer"));
     if format == "json" {
         out::json(pretty_json(&list));
         return Ok(());

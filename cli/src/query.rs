@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use client::health::HealthEntry;
 use client::{BlockingClient, parse};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{
@@ -12,7 +13,6 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::catalog::instances::HealthEntry;
 use super::kv::value_argument;
 use super::session::{indented, only, or_hyphen};
 use crate::unmatched;
@@ -402,8 +402,8 @@ fn execute(given: &ParsedArgs) -> CommandResult {
     }
     let head = ["Node", "Service ID", "Address", "Port", "DC"];
     let rows = outcome.nodes.into_iter().map(|HealthEntry { node, service, .. }| {
-        let address = if service.address.is_empty() { node.address } else { service.address };
-        vec![node.node, service.id, address, service.port.to_string(), outcome.datacenter.clone()]
+        let (address, port) = (service.host(&node), service.port.to_string());
+        [&*node.name, &service.id, address, &port, &outcome.datacenter].map(str::to_owned).into()
     });
     out::print_table(&head, rows.collect());
     Ok(())

@@ -1,12 +1,9 @@
 //! Warns of names in rules that match nothing in the cluster. Such a rule is valid, because its
 //! service or datacenter may be added later. A failed lookup causes no warning.
 
-use std::collections::BTreeMap;
-
 use client::BlockingClient;
 use cmdline::out;
 use model::text::{shortened, suggest};
-use serde_json::Value;
 
 /// Maximum number of warnings about names of one kind.
 const WARNINGS_MAX: usize = 20;
@@ -28,7 +25,7 @@ pub(crate) fn datacenters(agent: &BlockingClient, names: &[&str]) {
     if names.is_empty() {
         return;
     }
-    let Ok(known) = agent.get::<Vec<String>>("/v1/catalog/datacenters", &[]) else { return };
+    let Ok(known) = agent.read(agent.datacenters()) else { return };
     warn(unknown(names, &known).into_iter().map(|(name, meant)| {
         let advice = if name.contains(',') { "; give each one separately" } else { &meant };
         format!("there is no datacenter {:?}{advice}", shortened(name))
@@ -54,8 +51,8 @@ fn unknown_services<'a>(agent: &BlockingClient, names: &[&'a str]) -> Vec<(&'a s
     if names.is_empty() {
         return Vec::new();
     }
-    let known = agent.get::<BTreeMap<String, Value>>("/v1/catalog/services", &[]);
-    known.map(|known| unknown(names, &known.into_keys().collect::<Vec<_>>())).unwrap_or_default()
+    let Ok(known) = agent.read(agent.services()) else { return Vec::new() };
+    unknown(names, &known.keys().map(ToString::to_string).collect::<Vec<_>>())
 }
 
 /// Returns each unknown name once, with its [`suggestion`].

@@ -26,7 +26,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("fake-gossip", &["model"], &[]),
     ("listener", &["model", "rt", "tls"], &["openraft", "foca"]),
     ("adapter", &["model", "rt", "tls", "cluster", "listener"], &["openraft", "foca"]),
-    ("proxy", &["model", "rt", "tls", "listener"], &["openraft", "foca"]),
+    ("proxy", &["client", "model", "rt", "tls", "listener"], &["openraft", "foca"]),
     ("apollo", OF_ADAPTERS, &[]),
     ("etcd", OF_ADAPTERS, &[]),
     ("eureka", OF_ADAPTERS, &[]),

@@ -148,7 +148,7 @@ fn datacenter(agent: &BlockingClient, given: &ParsedArgs) -> Result<String, Fail
         return Ok(datacenter.to_owned());
     }
     // Reading this list needs no permission, unlike reading the agent's settings.
-    let known: Vec<String> = agent.get("/v1/catalog/datacenters", &[])?;
+    let known = agent.read(agent.datacenters())?;
     if let [only] = known.as_slice() {
         return Ok(only.clone());
     }

@@ -132,7 +132,7 @@ impl OtherDatacenters {
         given: &ParsedArgs,
         namespace: &str,
     ) -> Result<Self, String> {
-        let names: Vec<String> = agent.get("/v1/catalog/datacenters", &[])?;
+        let names = agent.read(agent.datacenters())?;
         let mut others = Self::default();
         if names.len() <= 1 {
             return Ok(others);

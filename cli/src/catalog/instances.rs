@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
-use client::{BlockingClient, parse};
+use client::health::{Check, HealthEntry};
+use client::{BlockingClient, ReadOutcome, parse};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, Failure, out, wants_json};
 use model::row::Status;
-use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::meta_pairs;
@@ -36,77 +36,31 @@ Exit code: 0; 1 after an error; 2 if there is no instance to show.",
     run,
 };
 
-/// An instance as `/v1/health/service/:name` returns it.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct HealthEntry {
-    pub(crate) node: InstanceNode,
-    pub(crate) service: InstanceService,
-    checks: Option<Vec<InstanceCheck>>,
+fn health(instance: &HealthEntry) -> Status {
+    instance.checks.iter().map(Check::health).max().unwrap_or(Status::Passing)
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct InstanceNode {
-    pub(crate) node: String,
-    pub(crate) address: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub(crate) struct InstanceService {
-    #[serde(rename = "ID")]
-    pub(crate) id: String,
-    pub(crate) address: String,
-    pub(crate) port: u16,
-    socket_path: String,
-    tags: Option<Vec<String>>,
-}
-
-#[derive(Deserialize)]
-struct InstanceCheck {
-    #[serde(rename = "CheckID")]
-    id: String,
-    #[serde(rename = "Status")]
-    status: String,
-}
-
-impl InstanceCheck {
-    /// Returns the status. An unknown one counts as critical.
-    fn status(&self) -> Status {
-        Status::parse(&self.status).unwrap_or(Status::Critical)
+/// Returns the address at which clients reach the instance.
+fn address(HealthEntry { node, service, .. }: &HealthEntry) -> String {
+    let (host, port) = (service.host(node), service.port);
+    match (host.parse(), port.try_into()) {
+        _ if !service.socket_path.is_empty() => service.socket_path.to_string(),
+        _ if port == 0 => host.to_string(),
+        (Ok(ip), Ok(port)) => SocketAddr::new(ip, port).to_string(),
+        _ => format!("{host}:{port}"),
     }
 }
 
-impl HealthEntry {
-    fn health(&self) -> Status {
-        self.checks.iter().flatten().map(InstanceCheck::status).max().unwrap_or(Status::Passing)
-    }
-
-    /// Returns the address at which clients reach the instance.
-    fn address(&self) -> String {
-        let InstanceService { address, port, socket_path, .. } = &self.service;
-        let host = if address.is_empty() { &self.node.address } else { address };
-        match host.parse() {
-            _ if !socket_path.is_empty() => socket_path.clone(),
-            _ if *port == 0 => host.clone(),
-            Ok(ip) => SocketAddr::new(ip, *port).to_string(),
-            Err(_) => format!("{host}:{port}"),
-        }
-    }
-
-    fn row(&self) -> Vec<String> {
-        let checks = self.checks.iter().flatten();
-        let failing = checks.filter(|check| check.status() != Status::Passing);
-        vec![
-            self.node.node.clone(),
-            self.service.id.clone(),
-            self.address(),
-            self.health().as_str().to_owned(),
-            or_hyphen(self.service.tags.as_deref().unwrap_or_default().join(",")),
-            or_hyphen(failing.map(|check| check.id.as_str()).collect::<Vec<_>>().join(",")),
-        ]
-    }
+fn row(instance: &HealthEntry) -> Vec<String> {
+    let failing = instance.checks.iter().filter(|check| check.health() != Status::Passing);
+    vec![
+        instance.node.name.to_string(),
+        instance.service.id.to_string(),
+        address(instance),
+        health(instance).as_str().to_owned(),
+        or_hyphen(instance.service.tags.join(",")),
+        or_hyphen(failing.map(|check| &*check.id).collect::<Vec<_>>().join(",")),
+    ]
 }
 
 fn run(given: &ParsedArgs) -> CommandResult {
@@ -118,19 +72,19 @@ fn run(given: &ParsedArgs) -> CommandResult {
     query.extend(given.list("tag").iter().map(|tag| ("tag", tag.as_str())));
     query.extend(["near", "filter"].into_iter().filter_map(|name| Some((name, given.get(name)?))));
     query.extend(given.is("passing").then_some(("passing", "")));
-    let path = client::path("/v1/health/service", service);
     let needs = [("service", service), ("node", "")];
-    let answer = BlockingClient::new(given)?.list(&needs, &path, &query)?.body;
-    let instances: Vec<HealthEntry> = parse(&answer)?;
+    let agent = BlockingClient::new(given)?;
+    let ReadOutcome { value: instances, response } =
+        agent.read_list(&needs, agent.instances(service).query(&query))?;
     if json {
-        let mut entries: Vec<Map<String, Value>> = parse(&answer)?;
+        let mut entries: Vec<Map<String, Value>> = parse(&response.body)?;
         for (entry, instance) in entries.iter_mut().zip(&instances) {
-            entry.insert("AggregatedStatus".to_owned(), instance.health().as_str().into());
+            entry.insert("AggregatedStatus".to_owned(), health(instance).as_str().into());
         }
         out::value(&Value::from(entries));
     } else if !instances.is_empty() {
         let head = ["Node", "Service ID", "Address", "Health", "Tags", "Failing checks"];
-        out::print_table(&head, instances.iter().map(HealthEntry::row).collect());
+        out::print_table(&head, instances.iter().map(row).collect());
     }
     if instances.is_empty() {
         out::error(format!("no instance of \"{service}\" matches, or your token may not read it"));
@@ -147,7 +101,7 @@ mod tests {
 
     #[test]
     fn row_has_the_address_and_the_worst_status() {
-        for (service, statuses, wanted) in [
+        for (mut service, statuses, wanted) in [
             (
                 json!({"Port": 80, "Tags": ["a", "b"]}),
                 &["passing"][..],
@@ -166,10 +120,12 @@ mod tests {
             let checks: Vec<Value> = checks
                 .map(|(i, status)| json!({"CheckID": format!("c{i}"), "Status": status}))
                 .collect();
+            service["ID"] = json!("web-1");
+            service["Service"] = json!("web");
             let node = json!({"Node": "n", "Address": "10.0.0.1"});
             let entry = json!({"Node": node, "Service": service, "Checks": checks});
             let instance: HealthEntry = serde_json::from_value(entry).expect("an instance");
-            assert_eq!(instance.row()[2..].join(" "), wanted);
+            assert_eq!(row(&instance)[2..].join(" "), wanted);
         }
     }
 }

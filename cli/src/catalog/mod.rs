@@ -1,15 +1,16 @@
 //! `catalog`: lists datacenters, nodes, services and their instances, and what has happened to them.
 
 mod history;
-pub(super) mod instances;
+mod instances;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::BlockingClient;
+use client::catalog::{Node, OptionalPairs};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, no_arguments, out, wants_json};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use model::Name;
+use serde_json::{Value, json};
 
 static NODES: &[Flag] = &[
     flag("detailed", Kind::Bool, "Show tagged addresses and metadata too."),
@@ -59,27 +60,13 @@ pub(super) const COMMANDS: [Command; 5] = [
 fn datacenters(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let names: Vec<String> = BlockingClient::new(given)?.get("/v1/catalog/datacenters", &[])?;
+    let agent = BlockingClient::new(given)?;
+    let names = agent.read(agent.datacenters())?;
     match json {
         true => out::value(&json!(names)),
         false => out::lines(names),
     }
     Ok(())
-}
-
-/// A node as `/v1/catalog/nodes` or `/v1/catalog/service/:name` returns it.
-#[derive(Deserialize, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Node {
-    #[serde(rename = "ID", default)]
-    id: String,
-    node: String,
-    address: String,
-    datacenter: String,
-    #[serde(default)]
-    tagged_addresses: Option<BTreeMap<String, String>>,
-    #[serde(alias = "NodeMeta", default)]
-    meta: Option<BTreeMap<String, String>>,
 }
 
 fn nodes(given: &ParsedArgs) -> CommandResult {
@@ -89,18 +76,21 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
     let mut query: Vec<(&str, &str)> =
         meta.iter().map(|pair| ("node-meta", pair.as_str())).collect();
     query.extend(["near", "filter"].into_iter().filter_map(|name| Some((name, given.get(name)?))));
-    let path = match given.get("service") {
-        Some(service) => client::path("/v1/catalog/service", service),
-        None => "/v1/catalog/nodes".to_owned(),
-    };
     let agent = BlockingClient::new(given)?;
-    let mut nodes: Vec<Node> = agent.list(&[("node", "")], &path, &query)?.json()?;
+    let needs = [("node", "")];
+    let mut nodes = match given.get("service") {
+        Some(service) => {
+            let instances = agent.read_list(&needs, agent.service_nodes(service).query(&query))?;
+            instances.value.into_iter().map(|instance| instance.node).collect()
+        }
+        None => agent.read_list(&needs, agent.nodes().query(&query))?.value,
+    };
     // Keep only one entry per node if the node runs several instances. The servers have already
     // sorted the entries.
     let mut seen = BTreeSet::new();
-    nodes.retain(|node| seen.insert(node.node.clone()));
+    nodes.retain(|node| seen.insert(node.name.clone()));
     if json {
-        out::value(&json!(nodes));
+        out::value(&nodes.iter().map(node_json).collect());
         return Ok(());
     }
     if nodes.is_empty() {
@@ -115,12 +105,12 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
     let mut rows = Vec::new();
     for node in &nodes {
         let short = node.id.split('-').next().unwrap_or("");
-        let id = if detailed { &node.id } else { short };
+        let id = if detailed { &*node.id } else { short };
         let mut row =
-            vec![node.node.clone(), id.to_owned(), node.address.clone(), node.datacenter.clone()];
+            [&*node.name, id, &node.address, &node.datacenter].map(str::to_owned).to_vec();
         if detailed {
-            row.push(pairs(node.tagged_addresses.as_ref()));
-            row.push(pairs(node.meta.as_ref()));
+            row.push(pairs(&node.tagged_addresses));
+            row.push(pairs(&node.meta));
         }
         rows.push(row);
     }
@@ -128,9 +118,14 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
     Ok(())
 }
 
-fn pairs(map: Option<&BTreeMap<String, String>>) -> String {
+fn node_json(node: &Node) -> Value {
+    json!({"ID": node.id, "Node": node.name, "Address": node.address, "Datacenter": node.datacenter,
+        "TaggedAddresses": node.tagged_addresses, "Meta": node.meta})
+}
+
+fn pairs(map: &OptionalPairs) -> String {
     let pairs: Vec<String> =
-        map.into_iter().flatten().map(|(name, value)| format!("{name}={value}")).collect();
+        map.iter().flatten().map(|(name, value)| format!("{name}={value}")).collect();
     pairs.join(", ")
 }
 
@@ -145,38 +140,23 @@ fn meta_pairs(given: &ParsedArgs) -> Result<Vec<String>, String> {
         .collect()
 }
 
-#[derive(Deserialize)]
-struct NodeServices {
-    #[serde(rename = "Services", default)]
-    services: Option<BTreeMap<String, NodeService>>,
-}
-
-#[derive(Deserialize)]
-struct NodeService {
-    #[serde(rename = "Service")]
-    name: String,
-    #[serde(rename = "Tags", default)]
-    tags: Option<Vec<String>>,
-}
-
 fn services(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
     let agent = BlockingClient::new(given)?;
     let meta = meta_pairs(given)?;
     let query: Vec<(&str, &str)> = meta.iter().map(|pair| ("node-meta", pair.as_str())).collect();
-    let mut services: BTreeMap<String, Vec<String>> = match given.get("node") {
+    let mut services = match given.get("node") {
         Some(node) => {
-            let path = client::path("/v1/catalog/node", node);
-            let answer: Option<NodeServices> =
-                agent.list(&[("service", ""), ("node", node)], &path, &query)?.json()?;
-            let mut services = BTreeMap::<String, Vec<String>>::new();
-            for (_, service) in answer.and_then(|answer| answer.services).into_iter().flatten() {
-                services.entry(service.name).or_default().extend(service.tags.unwrap_or_default());
+            let needs = [("service", ""), ("node", node)];
+            let found = agent.read_list(&needs, agent.node(node).query(&query))?.value;
+            let mut services = BTreeMap::<Name, Vec<Name>>::new();
+            for service in found.into_iter().flat_map(|found| found.services.into_values()) {
+                services.entry(service.name).or_default().extend(service.tags);
             }
             services
         }
-        None => agent.list(&[("service", "")], "/v1/catalog/services", &query)?.json()?,
+        None => agent.read_list(&[("service", "")], agent.services().query(&query))?.value,
     };
     if let Some(node) = given.get("node") {
         crate::node_namespaces::mention(&agent, node);
@@ -194,7 +174,7 @@ fn services(given: &ParsedArgs) -> CommandResult {
         return Ok(());
     }
     let rows: Vec<Vec<String>> =
-        services.into_iter().map(|(name, tags)| vec![name, tags.join(",")]).collect();
+        services.into_iter().map(|(name, tags)| vec![name.to_string(), tags.join(",")]).collect();
     out::lines(out::table_with_gap(&rows, TAGS_GAP));
     Ok(())
 }

@@ -211,11 +211,10 @@ impl SessionPlan {
         if dc.is_none_or(|dc| dc.eq_ignore_ascii_case(&datacenter)) {
             return Ok(Self::default());
         }
-        let servers: Value = agent.get("/v1/health/service/consul", &[("passing", "")])?;
-        let server = servers[0]["Node"]["Node"].as_str();
-        let server = server.ok_or("Failed to find Consul server in remote datacenter")?;
+        let servers = agent.read(agent.instances("consul").query(&[("passing", "")]))?;
+        let server = servers.first().ok_or("Failed to find Consul server in remote datacenter")?;
         let via = format!(" via {node_name}@{datacenter}");
-        Ok(Self { via, node: Some(server.to_owned()) })
+        Ok(Self { via, node: Some(server.node.name.to_string()) })
     }
 }
 

@@ -1,28 +1,12 @@
 //! Explains why no node has responded to `exec`.
 
-use client::{ApiClient, parse};
+use client::ApiClient;
+use client::catalog::Service;
+use client::health::NodeHealth;
 use model::gossip::event::{REGEX_BYTES_MAX, UserEvent};
 use model::text::regexp;
-use reqwest::Method;
-use serde::Deserialize;
 
 use super::{Options, REQUEST_MAX};
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct CatalogNode {
-    node: String,
-    services: Option<Vec<CatalogService>>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct CatalogService {
-    #[serde(rename = "ID")]
-    id: String,
-    service: String,
-    tags: Option<Vec<String>>,
-}
 
 /// Returns the cause if the catalog shows it, and otherwise all causes that are possible. Agents
 /// that ignore a job do not tell the command why.
@@ -50,23 +34,23 @@ pub(super) async fn explain(agent: &ApiClient, options: &Options) -> String {
 }
 
 /// Returns the nodes of the catalog, or `None` if the token sees none or the request fails.
-async fn nodes(agent: &ApiClient) -> Option<Vec<CatalogNode>> {
-    let answer = agent.request(Method::GET, "/v1/internal/ui/nodes").within(REQUEST_MAX).await;
-    parse::<Vec<CatalogNode>>(&answer.ok()?.body).ok().filter(|nodes| !nodes.is_empty())
+async fn nodes(agent: &ApiClient) -> Option<Vec<NodeHealth>> {
+    let nodes = agent.health_of_nodes().within(REQUEST_MAX).value().await;
+    nodes.ok().filter(|nodes| !nodes.is_empty())
 }
 
 /// Returns whether the filters of the event match a node, or `None` if they cannot be evaluated.
-fn any_match(event: &UserEvent, nodes: &[CatalogNode]) -> Option<bool> {
+fn any_match(event: &UserEvent, nodes: &[NodeHealth]) -> Option<bool> {
     let compile = |filter: &str| regexp::compile(filter, REGEX_BYTES_MAX).ok();
     let (name, service) = (compile(&event.node_filter)?, compile(&event.service_filter)?);
     let tag = compile(&event.tag_filter)?;
-    let fits = |one: &CatalogService| {
-        let has_tag = one.tags.iter().flatten().any(|text| tag.is_match(text));
-        (service.is_match(&one.id) || service.is_match(&one.service))
+    let fits = |one: &Service| {
+        let has_tag = one.tags.iter().any(|text| tag.is_match(text));
+        (service.is_match(&one.id) || service.is_match(&one.name))
             && (event.tag_filter.is_empty() || has_tag)
     };
     Some(nodes.iter().any(|node| {
-        name.is_match(&node.node)
-            && (event.service_filter.is_empty() || node.services.iter().flatten().any(fits))
+        name.is_match(&node.node.name)
+            && (event.service_filter.is_empty() || node.services.iter().any(fits))
     }))
 }

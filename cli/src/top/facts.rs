@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::agent::{AgentDescription, AgentIdentity, Member};
+use client::health::{Check, NodeHealth};
 use client::{ApiClient, ApiError, ApiRequest, ApiResult, SessionEntry, parse};
 use reqwest::Method;
 use serde::Deserialize;
@@ -41,7 +42,7 @@ impl DataSource {
             Self::Agent => agent.agent_self().into_request(),
             Self::Members => agent.members().into_request(),
             Self::Servers => get("/v1/operator/autopilot/state"),
-            Self::Catalog => get("/v1/internal/ui/nodes"),
+            Self::Catalog => agent.health_of_nodes().into_request(),
             Self::Sessions => agent.sessions().into_request(),
             Self::Metrics => get("/v1/agent/metrics"),
             Self::Findings => get(doctor::CLUSTER),
@@ -101,46 +102,9 @@ pub(super) struct Server {
     last_index: u64,
 }
 
-/// A node of the catalog.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Node {
-    pub(super) node: String,
-    pub(super) services: Option<Vec<Instance>>,
-    pub(super) checks: Option<Vec<Check>>,
-}
-
-#[derive(Debug, Deserialize)]
-pub(super) struct Instance {
-    #[serde(rename = "ID")]
-    pub(super) id: String,
-    #[serde(rename = "Service")]
-    pub(super) service: String,
-    #[serde(rename = "ModifyIndex", default)]
-    modify_index: u64,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Check {
-    #[serde(rename = "CheckID")]
-    id: String,
-    name: String,
-    pub(super) status: String,
-    output: String,
-    /// Id of the service that is checked. Empty if the check concerns the whole node.
-    #[serde(rename = "ServiceID")]
-    pub(super) service_id: String,
-    service_name: String,
-    #[serde(default)]
-    modify_index: u64,
-}
-
-impl Check {
-    /// Returns the first non-empty line of the check's output.
-    pub(super) fn reason(&self) -> &str {
-        self.output.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default()
-    }
+/// Returns the first non-empty line of a check's output.
+pub(super) fn reason(check: &Check) -> &str {
+    check.output.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default()
 }
 
 /// The agent's metrics of the last 10 s.
@@ -180,7 +144,7 @@ pub(super) struct ClusterFacts {
     pub(super) doctor: DoctorReport,
     pub(super) members: Vec<Member>,
     pub(super) servers: Autopilot,
-    pub(super) nodes: Vec<Node>,
+    pub(super) nodes: Vec<NodeHealth>,
     pub(super) sessions: Vec<SessionEntry>,
     pub(super) metrics: Metrics,
     pub(super) changes: RecentChanges,
@@ -287,32 +251,32 @@ fn leader(servers: &Autopilot) -> BTreeMap<ChangedObject, ObservedState> {
     BTreeMap::from([(ChangedObject::Leader, observed)])
 }
 
-fn catalog(nodes: &[Node]) -> BTreeMap<ChangedObject, ObservedState> {
+fn catalog(nodes: &[NodeHealth]) -> BTreeMap<ChangedObject, ObservedState> {
     let mut all = BTreeMap::new();
     for node in nodes {
-        let name = &node.node;
-        for instance in node.services.iter().flatten() {
+        let name = node.node.name.to_string();
+        for instance in &node.services {
             let observed = ObservedState {
-                what: format!("{} on {name}", instance.service),
+                what: format!("{} on {name}", instance.name),
                 state: "registered".to_owned(),
                 index: instance.modify_index,
                 ..ObservedState::default()
             };
-            all.insert(ChangedObject::Instance(name.clone(), instance.id.clone()), observed);
+            all.insert(ChangedObject::Instance(name.clone(), instance.id.to_string()), observed);
         }
-        for check in node.checks.iter().flatten() {
-            let what = match check.service_name.as_str() {
+        for check in &node.checks {
+            let what = match &*check.service_name {
                 "" => format!("node {name}: {}", check.name),
                 service => format!("{service} on {name}: {}", check.name),
             };
-            let reason = if check.status == "passing" { "" } else { check.reason() };
+            let reason = if &*check.status == "passing" { "" } else { reason(check) };
             let observed = ObservedState {
                 what,
-                state: check.status.clone(),
+                state: check.status.to_string(),
                 reason: reason.to_owned(),
                 index: check.modify_index,
             };
-            all.insert(ChangedObject::Check(name.clone(), check.id.clone()), observed);
+            all.insert(ChangedObject::Check(name.clone(), check.id.to_string()), observed);
         }
     }
     all

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use client::SessionEntry;
 use client::agent::Member;
+use client::health::Check;
 use model::text::duration::GoDuration;
 use tokio::time::Instant;
 
-use super::facts::{Check, ClusterFacts, MetricValues, Server};
+use super::facts::{ClusterFacts, MetricValues, Server, reason};
 use super::table::{Cell, Column, Row, Table, number, text};
 use super::text::TextStyle;
 
@@ -70,7 +71,7 @@ enum Health {
 
 impl Health {
     fn of(check: &Check) -> Self {
-        match check.status.as_str() {
+        match &*check.status {
             "passing" => Health::Passing,
             "warning" => Health::Warning,
             _ => Health::Critical,
@@ -119,19 +120,19 @@ pub(super) fn health(facts: &ClusterFacts) -> BTreeMap<&str, ServiceHealth> {
         // The worst check of each instance, by the instance's id. Ids are compared without regard
         // to case. The empty id stands for the node.
         let mut worst: BTreeMap<String, &Check> = BTreeMap::new();
-        for check in node.checks.iter().flatten() {
+        for check in &node.checks {
             let worst = worst.entry(check.service_id.to_ascii_lowercase()).or_insert(check);
             if Health::of(check) > Health::of(worst) {
                 *worst = check;
             }
         }
-        for instance in node.services.iter().flatten() {
+        for instance in &node.services {
             let own = worst.get(&instance.id.to_ascii_lowercase());
             let found = [own, worst.get("")].into_iter().flatten();
             let found = found.max_by_key(|check| Health::of(check));
             let (health, reason) =
-                found.map_or((Health::Passing, ""), |check| (Health::of(check), check.reason()));
-            services.entry(&instance.service).or_default().add(health, &node.node, reason);
+                found.map_or((Health::Passing, ""), |check| (Health::of(check), reason(check)));
+            services.entry(&instance.name).or_default().add(health, &node.node.name, reason);
         }
     }
     services

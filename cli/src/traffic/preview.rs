@@ -5,6 +5,8 @@
 use std::collections::BTreeSet;
 
 use client::BlockingClient;
+use client::catalog::{Locality, OptionalPairs};
+use client::health::HealthEntry;
 use cmdline::out;
 use model::row::{InstanceGroupV1, LabelConditionV1, TrafficRouteV1, TrafficRulesV1};
 use serde_json::Value;
@@ -19,16 +21,14 @@ pub(super) struct RulesPreview<'a> {
 }
 
 struct PreviewInstance {
-    /// Its entry of `/v1/health/service`.
-    entry: Value,
+    entry: HealthEntry,
     /// Whether its health and its own weight let it get calls.
     is_usable: bool,
 }
 
 impl<'a> RulesPreview<'a> {
     pub(super) fn read(agent: &BlockingClient, rules: &'a TrafficRulesV1) -> Result<Self, String> {
-        let entries: Vec<Value> =
-            agent.get(&client::path("/v1/health/service", &rules.service), &[])?;
+        let entries = agent.read(agent.instances(&rules.service))?;
         // These two steps come before the stored rules, and know the weights of all protocols.
         let explained: Value =
             agent.get(&client::path("/v1/traffic/explain", &rules.service), &[])?;
@@ -37,8 +37,8 @@ impl<'a> RulesPreview<'a> {
             .filter(|it| it["Step"] == "health" || it["Step"] == "weight")
             .map(|it| (text(&it["Node"]), text(&it["ID"])))
             .collect();
-        let instance = |entry: Value| {
-            let key = (text(&entry["Node"]["Node"]), text(&entry["Service"]["ID"]));
+        let instance = |entry: HealthEntry| {
+            let key = (entry.node.name.to_string(), entry.service.id.to_string());
             PreviewInstance { is_usable: !unusable.contains(&key), entry }
         };
         Ok(Self { rules, instances: entries.into_iter().map(instance).collect() })
@@ -115,9 +115,9 @@ impl<'a> RulesPreview<'a> {
 
     /// Suggests a key for the first one of a group that no instance has.
     fn meant(&self, group: &InstanceGroupV1) -> String {
-        let maps = self.instances.iter().flat_map(|it| [&it.entry["Service"], &it.entry["Node"]]);
-        let known = maps.filter_map(|it| it["Meta"].as_object()).flat_map(|meta| meta.keys());
-        let known: BTreeSet<&str> = known.map(String::as_str).collect();
+        let maps =
+            self.instances.iter().flat_map(|it| [&it.entry.service.meta, &it.entry.node.meta]);
+        let known: BTreeSet<&str> = maps.flatten().flatten().map(|(key, _)| &**key).collect();
         let unknown = group.meta.keys().find(|key| !self.has_key(key));
         unknown.map(|key| unmatched::suggestion(key, known.into_iter())).unwrap_or_default()
     }
@@ -126,20 +126,29 @@ impl<'a> RulesPreview<'a> {
 impl PreviewInstance {
     /// Looks up a key in the same order as `cluster::traffic::property`.
     fn property(&self, key: &str) -> Option<&str> {
-        let field = match key {
-            "zone" => "Zone",
-            "region" => "Region",
-            _ => "",
-        };
-        [&self.entry["Service"], &self.entry["Node"]].into_iter().find_map(|owner| {
-            let place = || owner["Locality"][field].as_str().filter(|place| !place.is_empty());
-            owner["Meta"][key].as_str().or_else(place)
-        })
+        let HealthEntry { node, service, .. } = &self.entry;
+        property(key, &service.meta, service.locality.as_deref())
+            .or_else(|| property(key, &node.meta, node.locality.as_deref()))
     }
 
     fn belongs(&self, group: &InstanceGroupV1) -> bool {
         group.meta.iter().all(|(key, value)| self.property(key) == Some(&**value))
     }
+}
+
+/// Looks up a key in the metadata of an instance or a node, and then in its locality.
+fn property<'a>(
+    key: &str,
+    meta: &'a OptionalPairs,
+    locality: Option<&'a Locality>,
+) -> Option<&'a str> {
+    let place = match key {
+        "zone" => locality.map(|it| &it.zone),
+        "region" => locality.map(|it| &it.region),
+        _ => None,
+    };
+    let own = meta.as_ref().and_then(|meta| meta.get(key));
+    own.or(place.filter(|place| !place.is_empty())).map(|value| &**value)
 }
 
 /// Whether all callers that meet `narrow` also meet `wide`.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use super::read::nullable;
 use super::{ApiClient, ApiResponse, Read};
 
 /// An agent's description of itself.

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `request`, `response`, `stream`, `error` | one request, and what can come of it |
 //! | `read` | a request whose response has a type |
-//! | [`agent`], [`kv`], [`namespace`], `session`, `transaction` | the parts of the API that several commands share |
+//! | [`agent`], [`catalog`], [`health`], [`kv`], [`namespace`], `session`, `transaction` | the parts of the API that several commands share |
 //! | `address`, `connections`, `https`, `credential` | where requests go, and what proves who sends them |
 //! | `variables` | reads the environment variables |
 //! | `namespace_id`, `token_namespace` | the namespace that a user means, and the one that a token chooses |
@@ -17,10 +17,12 @@ pub mod address;
 pub mod agent;
 pub mod batch;
 mod blocking;
+pub mod catalog;
 mod connections;
 mod credential;
 mod error;
 pub mod fields;
+pub mod health;
 pub mod https;
 pub mod identity;
 pub mod kv;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::read::or_empty;
+use super::read::{nullable, or_empty};
 use super::{ApiClient, ApiResponse, Read};
 
 /// A namespace with its settings.

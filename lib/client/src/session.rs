@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::read::or_empty;
+use super::read::{nullable, or_empty};
 use super::{ApiClient, ApiError, ApiRequest, ApiResult, Read, created_id, path};
 
 /// Pause before a failed renewal is retried.

@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 
 use crate::SessionEntry;
 use crate::agent::{AgentDescription, Member};
+use crate::catalog::{Node, NodeServices, Service, ServiceNode};
+use crate::health::{Check, HealthEntry, NodeHealth};
 use crate::kv::KvEntry;
 use crate::namespace::Namespace;
 
@@ -49,4 +51,24 @@ fn agent_and_members_need_their_names() {
 
     let member: Member = minimal(json!({"Name": "n", "Addr": "::1", "Status": 4, "Tags": null}));
     assert_eq!((member.status(), member.is_server()), ("failed", false));
+}
+
+#[test]
+fn catalog_needs_names_and_accepts_nulls() {
+    let node = json!({"Node": "n", "Meta": null, "TaggedAddresses": null, "Locality": null});
+    let service = json!({"ID": "web-1", "Service": "web", "Tags": null, "Meta": null,
+        "TaggedAddresses": null, "Weights": null, "Proxy": null});
+    minimal::<Node>(node.clone());
+    minimal::<Service>(service.clone());
+    minimal::<Check>(json!({"CheckID": "c", "Status": "passing", "ServiceTags": null}));
+    minimal::<NodeServices>(json!({"Node": node, "Services": null}));
+    minimal::<NodeHealth>(json!({"Node": "n", "Services": null, "Checks": null}));
+    minimal::<HealthEntry>(json!({"Node": node, "Service": service, "Checks": null}));
+}
+
+#[test]
+fn node_of_an_instance_has_the_metadata_of_the_node() {
+    let row = json!({"Node": "n", "ServiceID": "web", "NodeMeta": {"a": "1"}, "ServiceMeta": {}});
+    let row: ServiceNode = serde_json::from_value(row).expect("it is accepted");
+    assert_eq!(json!(row.node.meta), json!({"a": "1"}));
 }

@@ -177,11 +177,10 @@ fn deregister(given: &ParsedArgs) -> CommandResult {
 /// Returns a node that has a service with this id in the catalog.
 fn node_with_service(agent: &BlockingClient, id: &str) -> Option<String> {
     let filter = format!("ServiceID == {}", serde_json::Value::from(id));
-    let read = |path: &str| agent.get::<serde_json::Value>(path, &[("filter", &filter)]).ok();
-    let services = read("/v1/catalog/services")?;
-    let instances =
-        read(&client::path("/v1/catalog/service", services.as_object()?.keys().next()?))?;
-    instances[0]["Node"].as_str().map(str::to_owned)
+    let query = [("filter", filter.as_str())];
+    let services = agent.read(agent.services().query(&query)).ok()?;
+    let instances = agent.read(agent.service_nodes(services.keys().next()?).query(&query)).ok()?;
+    Some(instances.first()?.node.name.to_string())
 }
 
 /// Fails if an argument is no file, and looks like the value of `flag`.

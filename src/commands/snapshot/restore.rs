@@ -229,8 +229,7 @@ fn confirm_origin(
 fn datacenter(given: &ParsedArgs, agent: &BlockingClient) -> Option<String> {
     let named = given.get("datacenter").filter(|name| !name.is_empty()).map(str::to_owned);
     // The token may lack `agent:read`. This list needs no permission, and begins with the nearest.
-    let nearest =
-        || agent.get::<Vec<String>>("/v1/catalog/datacenters", &[]).ok()?.into_iter().next();
+    let nearest = || agent.read(agent.datacenters()).ok()?.into_iter().next();
     named.or_else(|| Some(AgentIdentity::of(agent).ok()?.datacenter)).or_else(nearest)
 }
 

@@ -4,22 +4,24 @@ use std::path::Path;
 use std::sync::Arc;
 
 use agent::templates::VaultSession;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use client::{ApiError, ApiResponse, ApiResult, BlockingClient};
+use client::catalog::{Node, OptionalPairs, Service};
+use client::health::HealthEntry;
+use client::kv::KvEntry;
+use client::{ApiError, ApiRequest, ApiResponse, ApiResult, BlockingClient};
 use model::connect::LeafCertificate;
 use model::query::QueryOutcome;
-use model::row::{CheckV1, KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1};
+use model::row::{KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, WeightsV1};
 use model::rpc::{Body, Instance, Op};
 use model::{LogIndex, Name};
 use reqwest::{Method, StatusCode};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use template::{AppFile, CaRoot, DataAnswer, DataRequest};
 
 const NEEDS_NODE_NAME: &str = "the name of the agent's node is unknown: the token needs agent:read";
 
-/// Converts the JSON of a response. It is null if the status was 404.
-type Convert = fn(&Value) -> Body;
+/// Converts a response with the status 200 or 404.
+type Convert = fn(&ApiResponse) -> ApiResult<Body>;
 
 /// Gets answers from an agent, and secrets from Vault.
 pub(super) struct AnswerSource<'a> {
@@ -56,7 +58,13 @@ impl AnswerSource<'_> {
             DataRequest::Cluster { op, dc, namespace } => self.rows(op, dc, namespace).await,
             DataRequest::AppFile { file, namespace } => {
                 let path = client::path("/v1/appconfig/file", &file.path());
-                self.get(&path, vec![("variant", &file.variant)], namespace).await.map(|response| {
+                self.get(
+                    self.agent.request(Method::GET, &path),
+                    vec![("variant", &file.variant)],
+                    namespace,
+                )
+                .await
+                .map(|response| {
                     let is_properties = response.header("X-Muster-Format") == Some("properties");
                     // The agent forbids caching only for secret files.
                     let is_secret = response.header("Cache-Control") == Some("no-store");
@@ -87,20 +95,21 @@ impl AnswerSource<'_> {
     }
 
     async fn json(&self, path: &str) -> ApiResult<Value> {
-        client::parse(&self.get(path, Vec::new(), "default").await?.body)
+        let request = self.agent.request(Method::GET, path);
+        client::parse(&self.get(request, Vec::new(), "default").await?.body)
             .map_err(ApiError::Malformed)
     }
 
     /// Sends a request with those parameters that have a value. The status is 200 or 404.
     async fn get<'a>(
         &self,
-        path: &str,
+        request: ApiRequest<'_>,
         mut query: Vec<(&'a str, &'a str)>,
         namespace: &'a str,
     ) -> ApiResult<ApiResponse> {
         query.push(("ns", namespace));
         query.retain(|(_, value)| !value.is_empty());
-        let response = self.agent.request(Method::GET, path).query(&query).await?;
+        let response = request.query(&query).await?;
         // Such a token would read only empty lists.
         if response.namespace_choices().is_some() {
             return Err(ApiError::Refused(StatusCode::FORBIDDEN, "this needs -namespace".into()));
@@ -124,46 +133,46 @@ impl AnswerSource<'_> {
         if let Op::Nearest { to, .. } = op {
             query.push(("near", if to.is_empty() { "_agent" } else { to }));
         }
-        let key_path = |key: &[u8]| client::path("/v1/kv", &String::from_utf8_lossy(key));
-        let (path, convert): (String, Convert) = match op.unordered() {
-            Op::KvGet { key } => {
-                (key_path(key), |json| Body::KvEntry(items(json).first().map(entry)))
-            }
+        let agent = self.agent;
+        let (request, convert): (_, Convert) = match op.unordered() {
+            Op::KvGet { key } => (agent.key(&String::from_utf8_lossy(key)).into_request(), |it| {
+                Ok(Body::KvEntry(it.list()?.pop().map(entry)))
+            }),
             Op::KvList { prefix } => {
-                query.push(("recurse", "true"));
-                (key_path(prefix), |json| Body::KvEntries(items(json).iter().map(entry).collect()))
-            }
-            Op::HealthService { service, connect, .. } => {
-                let folder = if *connect { "/v1/health/connect" } else { "/v1/health/service" };
-                (client::path(folder, service), |json| {
-                    Body::Instances(items(json).iter().map(instance).collect())
+                (agent.keys(&String::from_utf8_lossy(prefix)).into_request(), |it| {
+                    Ok(Body::KvEntries(rows(it, entry)?))
                 })
             }
-            Op::Services { .. } => ("/v1/catalog/services".into(), |json| {
-                Body::Services(members(json).map(|(name, tags)| (name, names(tags))).collect())
+            Op::HealthService { service, connect, .. } => {
+                let read =
+                    if *connect { agent.mesh_instances(service) } else { agent.instances(service) };
+                (read.into_request(), |it| Ok(Body::Instances(rows(it, instance)?.into())))
+            }
+            Op::Services { .. } => (agent.services().into_request(), |it| {
+                // Templates see the services in the order of the response.
+                let json: Value = it.optional()?.unwrap_or_default();
+                Ok(Body::Services(members(&json).map(|(name, tags)| (name, names(tags))).collect()))
             }),
             Op::NodeServices { node } if node.is_empty() => return Err(malformed(NEEDS_NODE_NAME)),
-            Op::NodeServices { node: name } => (client::path("/v1/catalog/node", name), |json| {
-                let services =
-                    members(&json["Services"]).map(|(_, found)| service(found)).collect();
-                Body::Node(json.get("Node").map(|found| (node(found), services)))
-            }),
-            Op::Nodes { .. } => ("/v1/catalog/nodes".into(), |json| {
-                Body::Nodes(items(json).iter().map(node).collect())
-            }),
-            Op::PreparedQueryExecute(execution) => {
-                (client::path("/v1/query", &format!("{}/execute", execution.query)), outcome)
+            Op::NodeServices { node } => (agent.node(node).into_request(), node_with_services),
+            Op::Nodes { .. } => {
+                (agent.nodes().into_request(), |it| Ok(Body::Nodes(rows(it, node)?)))
             }
-            Op::Datacenters => ("/v1/catalog/datacenters".into(), |json| Body::Names(names(json))),
+            Op::PreparedQueryExecute(execution) => {
+                let path = client::path("/v1/query", &format!("{}/execute", execution.query));
+                (agent.request(Method::GET, &path), outcome)
+            }
+            Op::Datacenters => {
+                (agent.datacenters().into_request(), |it| Ok(Body::Names(it.list()?)))
+            }
             _ => return Err(malformed("this read has no HTTP request")),
         };
-        let response = self.get(&path, query, namespace).await?;
+        let response = self.get(request, query, namespace).await?;
         if matches!(op, Op::PreparedQueryExecute(_)) && response.status != StatusCode::OK {
             return Err(response.error());
         }
-        let json = response.optional()?.unwrap_or_default();
         let is_filtered = response.header("X-Consul-Results-Filtered-By-ACLs").is_some();
-        let answer = DataAnswer::of_rows(convert(&json), is_filtered);
+        let answer = DataAnswer::of_rows(convert(&response)?, is_filtered);
         // A request without a token is not told that rows were left out.
         let may_deny = response.header("X-Consul-Default-Acl-Policy") == Some("deny");
         if answer.is_empty_list() && may_deny && !self.agent.has_token() {
@@ -232,29 +241,40 @@ fn names(json: &Value) -> Vec<Name> {
     items(json).iter().map(name).collect()
 }
 
-fn name_map(json: &Value) -> Option<NameMap> {
-    json.is_object().then(|| members(json).map(|(key, value)| (key, name(value))).collect())
-}
-
 fn number(json: &Value) -> u64 {
     json.as_u64().unwrap_or(0)
 }
 
-fn small_number(json: &Value) -> u16 {
-    u16::try_from(number(json)).unwrap_or(u16::MAX)
+fn small_number(number: i64) -> u16 {
+    u16::try_from(number.max(0)).unwrap_or(u16::MAX)
 }
 
-fn entry(json: &Value) -> Arc<KvV1> {
+fn name_map(pairs: OptionalPairs) -> Option<NameMap> {
+    pairs.map(NameMap::from_iter)
+}
+
+fn parsed<T: DeserializeOwned>(json: &Value) -> ApiResult<T> {
+    T::deserialize(json)
+        .map_err(|error| malformed(&format!("cannot parse the agent's response: {error}")))
+}
+
+/// Converts each element of a list, which may be missing or `null`.
+fn rows<T: DeserializeOwned, R>(response: &ApiResponse, convert: fn(T) -> R) -> ApiResult<Vec<R>> {
+    let list: Option<Vec<T>> = response.optional()?.flatten();
+    Ok(list.into_iter().flatten().map(convert).collect())
+}
+
+fn entry(entry: KvEntry) -> Arc<KvV1> {
     Arc::new(KvV1 {
-        key: name(&json["Key"]).to_string().into(),
-        value: STANDARD.decode(&*name(&json["Value"])).unwrap_or_default().into(),
-        flags: number(&json["Flags"]),
-        lock_index: number(&json["LockIndex"]),
-        session: name(&json["Session"]).parse().ok(),
+        value: entry.bytes().unwrap_or_default().into(),
+        key: entry.key.into(),
+        flags: entry.flags,
+        lock_index: entry.lock_index,
+        session: entry.session.and_then(|id| id.parse().ok()),
         version: 0,
         lease: None,
-        create_index: LogIndex(number(&json["CreateIndex"])),
-        modify_index: LogIndex(number(&json["ModifyIndex"])),
+        create_index: LogIndex(entry.create_index),
+        modify_index: LogIndex(entry.modify_index),
     })
 }
 
@@ -269,73 +289,62 @@ fn root(json: &Value) -> CaRoot {
     }
 }
 
-fn node(json: &Value) -> Arc<NodeV1> {
+fn node(node: Node) -> Arc<NodeV1> {
     Arc::new(NodeV1 {
-        name: name(&json["Node"]),
-        id: name(&json["ID"]).parse().ok(),
-        address: name(&json["Address"]),
-        tagged_addresses: name_map(&json["TaggedAddresses"]),
-        meta: name_map(&json["Meta"]),
+        name: node.name,
+        id: node.id.parse().ok(),
+        address: node.address,
+        tagged_addresses: name_map(node.tagged_addresses),
+        meta: name_map(node.meta),
         ..NodeV1::default()
     })
 }
 
-fn service(json: &Value) -> Arc<ServiceV1> {
-    let address = |json: &Value| ServiceAddressV1 {
-        address: name(&json["Address"]),
-        port: small_number(&json["Port"]),
-    };
-    let weights = &json["Weights"];
+fn service(service: Service) -> Arc<ServiceV1> {
+    let addresses = service.tagged_addresses.into_iter().map(|(tag, it)| {
+        (tag, ServiceAddressV1 { address: it.address, port: small_number(it.port) })
+    });
     Arc::new(ServiceV1 {
-        id: name(&json["ID"]),
-        name: name(&json["Service"]),
-        tags: names(&json["Tags"]),
-        address: name(&json["Address"]),
-        port: small_number(&json["Port"]),
-        tagged_addresses: members(&json["TaggedAddresses"])
-            .map(|(tag, found)| (tag, address(found)))
-            .collect(),
-        meta: name_map(&json["Meta"]),
+        id: service.id,
+        name: service.name,
+        tags: service.tags,
+        address: service.address,
+        port: small_number(service.port),
+        tagged_addresses: addresses.collect(),
+        meta: name_map(service.meta),
         weights: WeightsV1 {
-            passing: small_number(&weights["Passing"]),
-            warning: small_number(&weights["Warning"]),
+            passing: small_number(service.weights.passing),
+            warning: small_number(service.weights.warning),
         },
-        enable_tag_override: json["EnableTagOverride"] == true,
+        enable_tag_override: service.enable_tag_override,
         ..ServiceV1::default()
     })
 }
 
-fn check(json: &Value) -> Arc<CheckV1> {
-    Arc::new(CheckV1 {
-        node: name(&json["Node"]),
-        id: name(&json["CheckID"]),
-        name: name(&json["Name"]),
-        status: Status::parse(&name(&json["Status"])).unwrap_or_default(),
-        notes: name(&json["Notes"]),
-        output: name(&json["Output"]),
-        service_id: name(&json["ServiceID"]),
-        service_name: name(&json["ServiceName"]),
-        service_tags: names(&json["ServiceTags"]),
-        kind: name(&json["Type"]),
-        create_index: LogIndex(number(&json["CreateIndex"])),
-        modify_index: LogIndex(number(&json["ModifyIndex"])),
-        ..CheckV1::default()
-    })
+fn instance(entry: HealthEntry) -> Instance {
+    let checks = entry.checks.into_iter().map(|check| Arc::new(check.into())).collect();
+    Instance { node: node(entry.node), service: service(entry.service), checks }
 }
 
-fn instance(json: &Value) -> Instance {
-    let checks = items(&json["Checks"]).iter().map(check).collect();
-    Instance { node: node(&json["Node"]), service: service(&json["Service"]), checks }
+/// Keeps the services in the order of the response.
+fn node_with_services(response: &ApiResponse) -> ApiResult<Body> {
+    let json: Value = response.optional()?.unwrap_or_default();
+    let Some(found) = json.get("Node") else { return Ok(Body::Node(None)) };
+
+    let services = members(&json["Services"]).map(|(_, it)| parsed(it).map(service));
+    Ok(Body::Node(Some((node(parsed(found)?), services.collect::<ApiResult<_>>()?))))
 }
 
-fn outcome(json: &Value) -> Body {
-    Body::PreparedQueryOutcome(Box::new(QueryOutcome {
+fn outcome(response: &ApiResponse) -> ApiResult<Body> {
+    let json: Value = response.json()?;
+    let instances = items(&json["Nodes"]).iter().map(|it| parsed(it).map(instance));
+    Ok(Body::PreparedQueryOutcome(Box::new(QueryOutcome {
         service: name(&json["Service"]),
-        instances: items(&json["Nodes"]).iter().map(instance).collect(),
+        instances: instances.collect::<ApiResult<_>>()?,
         dns_ttl: name(&json["DNS"]["TTL"]),
         datacenter: name(&json["Datacenter"]),
         peer: name(&json["PeerName"]),
-        failovers: small_number(&json["Failovers"]).into(),
+        failovers: small_number(json["Failovers"].as_i64().unwrap_or(0)).into(),
         protected: false,
-    }))
+    })))
 }

@@ -4,19 +4,19 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
 
+use client::health::HealthEntry;
 use rt::Clock;
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
+use serde::Deserialize as _;
 use serde_json::Value;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::address::connect_tcp;
-use crate::api::text;
 use crate::identity::MeshTls;
-use crate::settings::port;
 use crate::tickets::TicketStore;
 
 /// Finds out that an idle connection is dead, and keeps firewalls from forgetting it.
@@ -38,22 +38,13 @@ pub(super) struct Instance {
 impl Instance {
     /// Reads an element of a health read. `None` if it has no port.
     pub(super) fn of_entry(entry: &Value) -> Option<Self> {
-        let (node, service) = (&entry["Node"], &entry["Service"]);
-        let host = match text(&service["Address"]) {
-            "" => text(&node["Address"]),
-            own => own,
-        };
-        let name = match service["Connect"]["Native"].as_bool() {
-            Some(true) => &service["Service"],
-            _ => &service["Proxy"]["DestinationServiceName"],
-        };
-        let weight = service["Weights"]["Passing"].as_u64().unwrap_or(1);
+        let HealthEntry { node, service, .. } = HealthEntry::deserialize(entry).ok()?;
         Some(Self {
-            host: host.to_owned(),
-            port: port(&service["Port"])?,
-            weight: weight.clamp(1, u32::MAX.into()),
-            service: text(name).to_owned(),
-            datacenter: text(&node["Datacenter"]).to_owned(),
+            host: service.host(&node).to_string(),
+            port: service.port.try_into().ok().filter(|port| *port > 0)?,
+            weight: service.weights.passing.clamp(1, u32::MAX.into()).unsigned_abs(),
+            service: service.mesh_name().to_owned(),
+            datacenter: node.datacenter.to_string(),
             config: Mutex::default(),
         })
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::health::MESH_ROUTE;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::DropGuard;
@@ -42,7 +43,7 @@ enum TargetSource {
 
 impl UpstreamTarget {
     pub(super) fn of_service(context: &Arc<ProxyContext>, key: &TargetKey) -> Arc<Self> {
-        let read = AgentRequest::get("/v1/health/connect", &key.service)
+        let read = AgentRequest::get(MESH_ROUTE, &key.service)
             .with("dc", &key.datacenter)
             .with("filter", &key.filter)
             .with("passing", "true")

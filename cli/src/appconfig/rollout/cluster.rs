@@ -7,6 +7,7 @@ use archives::FileName;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::ApiResponse;
+use client::health::{Check, HealthEntry};
 use cmdline::Failure;
 use model::appconfig::rollout;
 use reqwest::{Method, StatusCode};
@@ -62,8 +63,8 @@ impl RolloutCluster<'_> {
     fn instances(&self) -> Result<Vec<Instance>, Failure> {
         let Some(service) = &self.options.service else { return Ok(Vec::new()) };
         let agent = &self.api.agent;
-        let request = agent.request(Method::GET, &client::path("/v1/health/service", service));
-        let rows: Vec<Value> = api::json(agent.run(request.within(RESPONSE_TIME_MAX))?)?;
+        let request = agent.instances(service).into_request();
+        let rows: Vec<HealthEntry> = api::json(agent.run(request.within(RESPONSE_TIME_MAX))?)?;
         Ok(rows.iter().filter_map(instance).collect())
     }
 
@@ -134,18 +135,15 @@ pub(super) fn is_refusal(response: &ApiResponse) -> bool {
     response.status.is_client_error() && response.status != StatusCode::TOO_MANY_REQUESTS
 }
 
-/// Reads a row of `/v1/health/service`. Returns `None` if the instance has a name instead of an address.
-fn instance(row: &Value) -> Option<Instance> {
-    let own = row["Service"]["Address"].as_str().filter(|address| !address.is_empty());
-    let ip = own.or(row["Node"]["Address"].as_str())?.parse().ok()?;
-    let port = row["Service"]["Port"].as_u64().and_then(|port| port.try_into().ok()).unwrap_or(0);
+/// Returns `None` if the instance has a name instead of an address.
+fn instance(HealthEntry { node, service, checks }: &HealthEntry) -> Option<Instance> {
+    let ip = service.host(node).parse().ok()?;
 
-    let checks = || row["Checks"].as_array().into_iter().flatten();
-    let is_run = |check: &Value| !matches!(check["Interval"].as_str(), None | Some("" | "0s"));
-    let critical = checks().find(|check| check["Status"] == "critical");
+    let is_run = |check: &Check| !matches!(&*check.interval, "" | "0s");
+    let critical = checks.iter().find(|check| &*check.status == "critical");
     Some(Instance {
-        address: SocketAddr::new(ip, port),
-        has_real_check: checks().any(|check| check["ServiceID"] != "" && is_run(check)),
-        critical_check: critical.map(|check| display::text(&check["Name"])),
+        address: SocketAddr::new(ip, service.port.try_into().unwrap_or(0)),
+        has_real_check: checks.iter().any(|check| !check.service_id.is_empty() && is_run(check)),
+        critical_check: critical.map(|check| check.name.to_string()),
     })
 }

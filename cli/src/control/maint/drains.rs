@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use client::{ApiResponse, ApiResult, BlockingClient};
+use client::{ApiResponse, ApiResult, BlockingClient, ReadOutcome};
 use cmdline::{CommandResult, out};
 use model::catalog::maintenance::{drained_with, is_drain, request_ms};
-use model::row::CheckV1;
-use reqwest::Method;
+use model::row::{CheckV1, Status};
 use serde::Serialize;
 use serde_json::json;
 
-use super::catalog::{self, ListedCheck};
+use super::catalog;
 use crate::session::or_hyphen;
 
 /// A drained node or instance.
@@ -37,11 +36,9 @@ pub(super) fn all(agent: &BlockingClient) -> ApiResult<Vec<Drain>> {
     let mut drained_in_default = BTreeSet::new();
     let mut most_hidden = None;
     for namespace in catalog::namespaces(agent)? {
-        let mut query: Vec<(&str, &str)> = catalog::current_query(agent);
-        query.extend(namespace.as_deref().map(|name| ("ns", name)));
-        let response = agent.call(Method::GET, "/v1/health/state/critical", &query, None)?;
-        let response = response.accepted()?;
-        let critical: Vec<ListedCheck> = response.json()?;
+        let read = agent.checks_with_status(Status::Critical);
+        let read = catalog::current(agent, read, namespace.as_deref());
+        let ReadOutcome { value: critical, response } = agent.run(read)?;
         most_hidden = most_hidden.filter(ApiResponse::is_filtered).or(Some(response));
 
         let namespace = namespace.unwrap_or_else(|| agent.run(agent.shown_namespace()));

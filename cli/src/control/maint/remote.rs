@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::catalog::NodeServices;
+use client::health::HealthEntry;
 use client::{ApiResult, BlockingClient};
 use cmdline::{CommandResult, Failure, out};
 use model::catalog::maintenance::{check_id, drained_with};
@@ -13,7 +15,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::catalog::{self, ListedCheck};
+use super::catalog;
 use super::confirmation::{self, DrainTarget, RequestState, TargetChecks};
 use super::drains;
 
@@ -44,21 +46,12 @@ struct ListedInstance {
     r#override: Value,
 }
 
-/// An instance as `/v1/health/service` returns it.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct InstanceHealth {
-    service: Value,
-    node: Value,
-    checks: Vec<ListedCheck>,
-}
-
 impl MaintenanceChange<'_> {
     pub(super) fn of_node(&self, agent: &BlockingClient, name: &str) -> CommandResult {
         let Some(found) = find_node(agent, name, None)? else {
             return self.of_missing_node(agent, name);
         };
-        let target = DrainTarget { node: text(&found["Node"]["Node"]), service_id: String::new() };
+        let target = DrainTarget { node: found.node.name.to_string(), service_id: String::new() };
         let read = || {
             let checks = catalog::checks_of_node(agent, name, None)?;
             Ok(TargetChecks::from([(target.clone(), checks)]))
@@ -71,8 +64,7 @@ impl MaintenanceChange<'_> {
         let states = confirmation::wait(agent, awaited, self.enable, read);
         let result = self.report(std::slice::from_ref(&target), &states);
         if self.enable && !matches!(result, Err(Failure::Code(1))) {
-            let address = text(&found["Node"]["Address"]);
-            match drained_instances(agent, &target.node, &address) {
+            match drained_instances(agent, &target.node, &found.node.address) {
                 Ok(instances) => out::lines(instances),
                 Err(error) => out::error(format!("Cannot list its instances: {error}")),
             }
@@ -99,14 +91,14 @@ impl MaintenanceChange<'_> {
         id: &str,
     ) -> CommandResult {
         let found = find_node(agent, node, None)?.ok_or_else(|| no_node(node))?;
-        let mut services = found["Services"].as_object().into_iter().flatten();
+        let mut services = found.services.iter();
         let Some((_, service)) = services.find(|(other, _)| other.eq_ignore_ascii_case(id)) else {
             let instance = format!("instance with the id {} on {}", quote(id), quote(node));
             return Err(format!("the token sees no {instance}; -service-name takes a name").into());
         };
 
         let choice = InstanceChoice { node: Some(node), id: Some(id) };
-        self.of_service(agent, &text(&service["Service"]), &choice)
+        self.of_service(agent, &service.name, &choice)
     }
 
     pub(super) fn of_service(
@@ -263,16 +255,16 @@ fn find_node(
     agent: &BlockingClient,
     name: &str,
     namespace: Option<&str>,
-) -> ApiResult<Option<Value>> {
-    let found: Value = catalog::read(agent, &client::path("/v1/catalog/node", name), namespace)?;
-    Ok(text(&found["Node"]["Node"]).eq_ignore_ascii_case(name).then_some(found))
+) -> ApiResult<Option<NodeServices>> {
+    let found = agent.read(catalog::current(agent, agent.node(name), namespace))?;
+    Ok(found.filter(|found| found.node.name.eq_ignore_ascii_case(name)))
 }
 
 fn checks_of_instances(agent: &BlockingClient, service: &str) -> ApiResult<TargetChecks> {
-    let path = client::path("/v1/health/service", service);
-    let instances: Vec<InstanceHealth> = catalog::read(agent, &path, None)?;
-    let entry = |InstanceHealth { service, node, checks }| {
-        let target = DrainTarget { node: text(&node["Node"]), service_id: text(&service["ID"]) };
+    let instances = agent.read(catalog::current(agent, agent.instances(service), None))?;
+    let entry = |HealthEntry { service, node, checks }| {
+        let target =
+            DrainTarget { node: node.name.to_string(), service_id: service.id.to_string() };
         (target, checks.into_iter().map(CheckV1::from).collect())
     };
     Ok(instances.into_iter().map(entry).collect())
@@ -290,11 +282,10 @@ fn drained_instances(agent: &BlockingClient, node: &str, address: &str) -> ApiRe
         let elsewhere = namespace.filter(|name| *name != model::DEFAULT_NAMESPACE);
         let place = elsewhere.map(|name| format!(" in the namespace {name}")).unwrap_or_default();
         for name in std::iter::once(node).chain(is_included.then_some(&*address_node)) {
-            let found = find_node(agent, name, namespace)?.unwrap_or_default();
             // A team can have a node of its own with this name.
-            let services =
-                found["Services"].as_object().filter(|_| found["Node"]["Address"] == address);
-            let ids = services.into_iter().flat_map(|services| services.keys());
+            let found =
+                find_node(agent, name, namespace)?.filter(|it| &*it.node.address == address);
+            let ids = found.iter().flat_map(|found| found.services.keys());
             lines.extend(ids.map(|id| format!("  {id} on {name}{place}")));
         }
     }
@@ -325,8 +316,4 @@ fn kind_of(target: &DrainTarget) -> &'static str {
 
 fn no_node(name: &str) -> String {
     format!("the token sees no node {}; see `muster catalog nodes`", quote(name))
-}
-
-fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
 }

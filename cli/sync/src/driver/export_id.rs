@@ -10,10 +10,9 @@ use std::net::SocketAddr;
 
 use client::{ApiClient, ApiResult};
 use reqwest::Method;
-use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 
-use super::{key_path, request};
+use super::{REQUEST_MAX, key_path, request};
 
 pub(super) struct ExportId {
     home: ApiClient,
@@ -49,20 +48,15 @@ impl ExportId {
 
     /// Ids are stored in other systems, so this function must never change.
     async fn derive(&self) -> ApiResult<u32> {
-        #[derive(Deserialize)]
-        struct NodeRow {
-            #[serde(rename = "Node")]
-            name: String,
-        }
-        let read = |path| request(&self.home, Method::GET, path);
-        let datacenters: Vec<String> = read("/v1/catalog/datacenters").await?.json()?;
-        let mut servers: Vec<String> = read("/v1/status/peers").await?.json()?;
+        let datacenters = self.home.datacenters().within(REQUEST_MAX).value().await?;
+        let mut servers: Vec<String> =
+            request(&self.home, Method::GET, "/v1/status/peers").await?.json()?;
         let is_local = |it: &String| it.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_loopback());
         // The agents of all developers have the same address.
         if servers.iter().all(is_local) {
             let agents = [("filter", r#""consul-network-segment" in Meta"#)];
-            let nodes: Vec<NodeRow> = read("/v1/catalog/nodes").query(&agents).await?.json()?;
-            servers.extend(nodes.into_iter().map(|node| node.name));
+            let nodes = self.home.nodes().query(&agents).within(REQUEST_MAX).value().await?;
+            servers.extend(nodes.iter().map(|node| node.name.to_string()));
         }
         servers.sort();
         let datacenter = datacenters.first().map_or("", String::as_str);

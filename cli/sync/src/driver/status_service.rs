@@ -4,17 +4,15 @@
 //! The notes of the check have the report, because an agent sends a changed output only after
 //! minutes. The output has the time of the last success, and keeps it when the TTL expires.
 
-use std::collections::BTreeMap;
-
+use client::health::{Check, HealthEntry};
 use client::{ApiClient, ApiResult};
 use model::diagnosis::SYNC_SERVICE;
 use model::row::SERF_HEALTH;
 use reqwest::Method;
-use serde::Deserialize;
 use serde_json::json;
 
 use super::status_record::{StatusRecord, SyncState, SyncStatus};
-use super::{lock, request};
+use super::{REQUEST_MAX, lock, request};
 
 /// Stands before the time in the output of the check.
 const LAST_SUCCESS: &str = "last success: ";
@@ -67,7 +65,7 @@ impl<'a> StatusService<'a> {
     /// Removes what other sessions have left in the catalog, or undoes what they have overwritten.
     pub(super) async fn displace_others(&mut self, session: &str) -> ApiResult<()> {
         let mut all = self.instances().await?;
-        all.sort_by_key(|it| (it.session() == session, it.service.modify_index));
+        all.sort_by_key(|it| (it.session() == session, it.0.service.modify_index));
         // Until the catalog has the own instance, an old one at this agent looks like any other.
         if all.pop().is_some_and(|newest| newest.session() == session) {
             return self.deregister(&all).await;
@@ -85,13 +83,13 @@ impl<'a> StatusService<'a> {
 
     pub(super) async fn instances(&self) -> ApiResult<Vec<StatusInstance>> {
         let mut all = instances(self.home).await?;
-        all.retain(|instance| instance.service.id == self.id);
+        all.retain(|instance| *instance.0.service.id == self.id);
         Ok(all)
     }
 
     async fn deregister(&self, instances: &[StatusInstance]) -> ApiResult<()> {
         for instance in instances {
-            let body = json!({"Node": instance.node.node, "ServiceID": self.id});
+            let body = json!({"Node": instance.0.node.name, "ServiceID": self.id});
             let write = request(self.home, Method::PUT, "/v1/catalog/deregister");
             write.query(&[("everywhere", "")]).json(&body).await?.found()?;
         }
@@ -100,38 +98,7 @@ impl<'a> StatusService<'a> {
 }
 
 /// An instance of the service, as the catalog has it.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct StatusInstance {
-    node: NodeRow,
-    service: ServiceRow,
-    checks: Vec<CheckRow>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct NodeRow {
-    node: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct ServiceRow {
-    #[serde(rename = "ID")]
-    id: String,
-    meta: Option<BTreeMap<String, String>>,
-    modify_index: u64,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct CheckRow {
-    #[serde(rename = "CheckID")]
-    id: String,
-    status: String,
-    notes: String,
-    output: String,
-}
+pub(super) struct StatusInstance(HealthEntry);
 
 impl StatusInstance {
     /// Returns the session of the process that has registered it.
@@ -140,11 +107,11 @@ impl StatusInstance {
     }
 
     fn meta(&self, key: &str) -> &str {
-        self.service.meta.as_ref().and_then(|meta| meta.get(key)).map_or("", String::as_str)
+        self.0.service.meta.as_ref().and_then(|meta| meta.get(key)).map_or("", |value| value)
     }
 
-    fn own_check(&self) -> Option<&CheckRow> {
-        self.checks.iter().find(|check| check.id == self.service.id)
+    fn own_check(&self) -> Option<&Check> {
+        self.0.checks.iter().find(|check| check.id == self.0.service.id)
     }
 
     fn has_expired(&self) -> bool {
@@ -153,7 +120,7 @@ impl StatusInstance {
 
     /// Returns what the instance says about its sync.
     pub(super) fn status(&self) -> SyncStatus {
-        let (notes, output) = self.own_check().map_or(("", ""), |it| (&it.notes, &it.output));
+        let (notes, output) = self.own_check().map_or(("", ""), |it| (&*it.notes, &*it.output));
         let mut lines = notes.lines();
         let (state, summary) = lines.next().and_then(|it| it.split_once(": ")).unwrap_or_default();
         let time = output.split_once(LAST_SUCCESS).map(|(_, time)| time);
@@ -161,14 +128,14 @@ impl StatusInstance {
             name: self.meta("name").to_owned(),
             kind: self.meta("kind").to_owned(),
             address: self.meta("address").to_owned(),
-            node: self.node.node.clone(),
+            node: self.0.node.name.to_string(),
             state: SyncState::parse(state),
             summary: summary.to_owned(),
             last_success: time.filter(|time| *time != NEVER).map(str::to_owned),
             details: lines.map(str::to_owned).collect(),
         };
-        let has_failed = |check: &CheckRow| check.id == SERF_HEALTH && check.status == "critical";
-        if self.has_expired() || self.checks.iter().any(has_failed) {
+        let has_failed = |check: &Check| &*check.id == SERF_HEALTH && &*check.status == "critical";
+        if self.has_expired() || self.0.checks.iter().any(has_failed) {
             status.stopped()
         } else {
             status
@@ -178,7 +145,8 @@ impl StatusInstance {
 
 /// Returns the instances of all syncs.
 pub(super) async fn instances(home: &ApiClient) -> ApiResult<Vec<StatusInstance>> {
-    request(home, Method::GET, &format!("/v1/health/service/{SYNC_SERVICE}")).await?.json()
+    let entries = home.instances(SYNC_SERVICE).within(REQUEST_MAX).value().await?;
+    Ok(entries.into_iter().map(StatusInstance).collect())
 }
 
 /// Whether the process with this session has stopped sending heartbeats.

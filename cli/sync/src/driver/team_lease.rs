@@ -26,19 +26,13 @@ pub(super) struct LockKey {
 
 impl LockKey {
     pub(super) async fn read(home: &ApiClient, title: &str) -> ApiResult<Self> {
-        #[derive(Deserialize)]
-        struct InstanceRow {
-            #[serde(rename = "ServiceID")]
-            id: String,
-        }
         let read = home.key(&key_name(title, "lock")).within(REQUEST_MAX);
         let Some(key) = read.value().await? else {
             return Ok(Self { holder: None, index: 0, value: String::new() });
         };
         let value = String::from_utf8_lossy(&key.bytes().unwrap_or_default()).into_owned();
-        let path = format!("/v1/catalog/service/{SYNC_SERVICE}");
-        let instances: Vec<InstanceRow> = request(home, Method::GET, &path).await?.json()?;
-        let holder = instances.into_iter().map(|instance| instance.id).find(|id| *id == value);
+        let instances = home.service_nodes(SYNC_SERVICE).within(REQUEST_MAX).value().await?;
+        let holder = instances.iter().any(|it| *it.service_id == value).then(|| value.clone());
         Ok(Self { holder, index: key.modify_index, value })
     }
 }

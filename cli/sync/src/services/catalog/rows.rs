@@ -1,7 +1,7 @@
 //! Translates between instances and the objects of Consul's API (no I/O).
 
-use std::collections::BTreeMap;
-
+use client::catalog::{Node, OptionalPairs, Service};
+use client::health::Check;
 use model::Name;
 use model::api::metadata::{PAIRS_MAX, ReservedKeys, validate};
 use model::catalog::protection::is_maintenance_check;
@@ -15,66 +15,6 @@ use crate::migrate::{MIRROR_MARK, SOURCE_MARK};
 use crate::services::nacos::NacosRecord;
 use crate::services::record::{CopyMark, Instance, ORIGIN_KEY, OWNER_KEY};
 
-type Pairs = Option<BTreeMap<Name, Name>>;
-
-/// A node. Only the list of all nodes has its services and checks.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct NodeRow {
-    pub(super) node: Name,
-    address: Name,
-    pub(super) meta: Pairs,
-    #[serde(default)]
-    pub(super) peer_name: String,
-    pub(super) services: Option<Vec<ServiceRow>>,
-    pub(super) checks: Option<Vec<CheckRow>>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct ServiceRow {
-    #[serde(rename = "ID")]
-    id: Name,
-    pub(super) service: Name,
-    #[serde(default)]
-    kind: String,
-    #[serde(default)]
-    address: Name,
-    #[serde(default)]
-    port: i64,
-    tags: Option<Vec<Name>>,
-    meta: Pairs,
-    weights: Option<WeightsRow>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct WeightsRow {
-    passing: i64,
-    warning: i64,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct CheckRow {
-    #[serde(rename = "CheckID")]
-    id: String,
-    #[serde(rename = "ServiceID")]
-    service_id: Name,
-    status: String,
-    #[serde(default)]
-    notes: String,
-}
-
-/// An element of `/v1/health/service`.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct HealthRow {
-    pub(super) node: NodeRow,
-    pub(super) service: ServiceRow,
-    pub(super) checks: Option<Vec<CheckRow>>,
-}
-
 /// An element of Muster's `/v1/catalog/instances`, which has what Consul's API cannot show.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -84,7 +24,7 @@ pub(super) struct DetailsRow {
     id: String,
     protocol: String,
     weight: f64,
-    meta: Pairs,
+    meta: OptionalPairs,
     /// Only instances of Eureka have it.
     eureka: Option<serde_json::Map<String, Value>>,
 }
@@ -119,39 +59,39 @@ pub(crate) fn node_and_id(copy: &Instance) -> (&str, &str) {
 }
 
 /// Returns `None` for proxies and gateways, which only work in their own cluster.
-pub(super) fn instance(node: &NodeRow, row: &ServiceRow, checks: &[CheckRow]) -> Option<Instance> {
+pub(super) fn instance(node: &Node, row: &Service, checks: &[Check]) -> Option<Instance> {
     if !row.kind.is_empty() {
         return None;
     }
-    let address = Name::clone(if row.address.is_empty() { &node.address } else { &row.address });
+    let address = Name::clone(row.host(node));
     let base =
-        Instance::new(joined_id(&node.node, &row.id), address, row.port.try_into().unwrap_or(0));
+        Instance::new(joined_id(&node.name, &row.id), address, row.port.try_into().unwrap_or(0));
     let mut found = base.with_marked_metadata(row.meta.clone().into_iter().flatten().collect());
     let of_node = |key: &str| node.meta.as_ref()?.get(key).cloned();
     let mirrored = || of_node(SOURCE_MARK).or_else(|| of_node(MIRROR_MARK));
     found.mark =
         found.mark.or_else(|| mirrored().map(|it| CopyMark { owner: it.clone(), origin: it }));
-    let mut checks: Vec<&CheckRow> =
+    let mut checks: Vec<&Check> =
         checks.iter().filter(|it| it.service_id.is_empty() || it.service_id == row.id).collect();
     if found.mark.is_some() {
         // Checks that others have added to a copy are no reason to write it again.
         checks
             .retain(|it| it.id.starts_with(MIRROR_CHECK) || it.id.starts_with(SERVICE_MAINTENANCE));
         match checks.iter().find(|check| check.id.starts_with(MIRROR_CHECK)) {
-            Some(check) => found.record.clone_from(&check.notes),
+            Some(check) => found.record = check.notes.to_string(),
             None => found.status = InstanceStatusV1::Unknown,
         }
     }
     if checks.iter().any(|check| is_maintenance_check(&check.id)) {
         found.status = InstanceStatusV1::OutOfService;
-    } else if checks.iter().any(|check| check.status == "critical") {
+    } else if checks.iter().any(|check| &*check.status == "critical") {
         found.status = InstanceStatusV1::Down;
     }
-    let has_warning = checks.iter().any(|check| check.status == "warning");
-    let weight = row.weights.as_ref().map(|it| if has_warning { it.warning } else { it.passing });
+    let has_warning = checks.iter().any(|check| &*check.status == "warning");
+    let weight = if has_warning { row.weights.warning } else { row.weights.passing };
     found.has_warning = has_warning && found.status == InstanceStatusV1::Up;
-    found.weight = weight.unwrap_or(1).max(1).try_into().unwrap_or(u16::MAX);
-    found.tags = row.tags.clone().unwrap_or_default();
+    found.weight = weight.max(1).try_into().unwrap_or(u16::MAX);
+    found.tags = row.tags.clone();
     Some(found)
 }
 

@@ -4,20 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use client::{ApiClient, ApiError, ApiRequest, ApiResponse, ResponseStream, parse};
+use client::health::{HealthEntry, NodeHealth};
+use client::{ApiClient, ApiError, ApiResponse, Read, ReadOutcome, ResponseStream, parse};
 use futures_util::{StreamExt as _, stream};
 use model::Name;
 use reqwest::Method;
 use rt::Clock;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
 use tokio::time::{sleep, timeout};
 
-use super::rows::{self, DetailsRow, HealthRow, NodeRow, joined_id};
+use super::rows::{self, DetailsRow, joined_id};
 use crate::services::connector::{Observer, READ_MAX};
 use crate::services::record::{Instance, ObservedInstances};
 
-const NODES_PATH: &str = "/v1/internal/ui/nodes";
 /// Number of services that are read at the same time.
 const READS_AT_ONCE: usize = 8;
 /// Most lines of a stream that are taken between two reads.
@@ -138,8 +137,7 @@ impl ServiceReader<'_> {
     }
 
     async fn read_all(&mut self) -> Result<Listing, String> {
-        let response = read(self.agent, "/v1/catalog/services").await?;
-        let names: BTreeMap<Name, IgnoredAny> = response.json()?;
+        let ReadOutcome { value: names, response } = current(self.agent.services()).await?;
         self.require_all(&response, names.contains_key("consul"))?;
         self.read(names.into_keys().collect()).await
     }
@@ -176,13 +174,14 @@ impl ServiceReader<'_> {
         let clock = Clock::system();
         loop {
             let start = clock.now();
-            let response = read(self.agent, NODES_PATH).await?;
+            let ReadOutcome { value: nodes, response } =
+                current(self.agent.health_of_nodes()).await?;
             let mut all = Listing::new();
-            let nodes: Vec<NodeRow> = response.json()?;
-            for node in nodes.iter().filter(|node| node.peer_name.is_empty()) {
-                let checks = node.checks.as_deref().unwrap_or_default();
-                for row in node.services.iter().flatten() {
-                    add(&mut all, &row.service, rows::instance(node, row, checks));
+            for NodeHealth { node, services, checks, .. } in
+                nodes.into_iter().filter(|it| it.peer_name.is_empty())
+            {
+                for service in &services {
+                    add(&mut all, &service.name, rows::instance(&node, service, &checks));
                 }
             }
             self.require_all(&response, all.contains_key("consul"))?;
@@ -192,8 +191,8 @@ impl ServiceReader<'_> {
             self.observer.list(all);
             sleep((clock.now() - start).max(PAUSE_MIN)).await;
             // The filter keeps the response empty.
-            let change = read(self.agent, NODES_PATH).query(&[("filter", "Node == \"\"")]);
-            change.after(response.index, WAIT).await?.accepted()?;
+            let change = current(self.agent.health_of_nodes()).query(&[("filter", "Node == \"\"")]);
+            change.after(response.index, WAIT).await?;
         }
     }
 }
@@ -204,10 +203,10 @@ async fn read_service(
     observer: &dyn Observer,
     name: Name,
 ) -> Result<Listing, String> {
-    let response = read(agent, &client::path("/v1/health/service", &name)).await?;
+    let response = current(agent.instances(&name)).into_request().await?;
     let found = match response.status.as_u16() {
         200 if response.is_filtered() => Err(FILTERED.to_owned()),
-        200 => parse::<Vec<HealthRow>>(&response.body),
+        200 => parse::<Vec<HealthEntry>>(&response.body),
         400 | 404 | 414 => Err(response.error().into()),
         _ => return Err(response.error().into()),
     };
@@ -215,12 +214,8 @@ async fn read_service(
     match found {
         Ok(found) => {
             add(&mut all, &name, None);
-            for HealthRow { node, service, checks } in found {
-                add(
-                    &mut all,
-                    &service.service,
-                    rows::instance(&node, &service, &checks.unwrap_or_default()),
-                );
+            for HealthEntry { node, service, checks } in found {
+                add(&mut all, &service.name, rows::instance(&node, &service, &checks));
             }
         }
         Err(why) => drop(all.insert(
@@ -254,7 +249,8 @@ async fn add_details(
     if instances.peek().is_none() {
         return Ok(());
     }
-    let response = read(agent, &client::path("/v1/catalog/instances", service)).await?;
+    let request = agent.request(Method::GET, &client::path("/v1/catalog/instances", service));
+    let response = request.query(&[("consistent", "")]).within(READ_MAX).await?;
     let rows: Vec<DetailsRow> = response.list()?;
     let mut rows: BTreeMap<Name, DetailsRow> =
         rows.into_iter().map(|row| (row.id(), row)).collect();
@@ -267,6 +263,6 @@ async fn add_details(
 }
 
 /// Reads current data: a cluster without a leader fails instead of returning old data.
-pub(super) fn read<'a>(agent: &'a ApiClient, path: &str) -> ApiRequest<'a> {
-    agent.request(Method::GET, path).query(&[("consistent", "")]).within(READ_MAX)
+pub(super) fn current<'a, T: 'a>(read: Read<'a, T>) -> Read<'a, T> {
+    read.query(&[("consistent", "")]).within(READ_MAX)
 }

@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::ApiError;
 use client::batch::batches;
-use model::Name;
+use client::catalog::NodeServices;
 use reqwest::StatusCode;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::rows::{NodeRow, ServiceRow};
-use super::watch::read;
+use super::watch::current;
 use super::{CatalogConnector, CopyLayout, node_and_id};
 use crate::services::record::ServiceChange;
 
@@ -22,14 +20,6 @@ const BYTES_MAX: usize = 400 << 10;
 /// The operations for one copy.
 type Step = Vec<Value>;
 
-/// The reply of `/v1/catalog/node`, unless the node is missing.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct NodeServices {
-    node: NodeRow,
-    services: BTreeMap<Name, ServiceRow>,
-}
-
 pub(super) async fn apply(
     catalog: &CatalogConnector<'_>,
     change: &ServiceChange,
@@ -37,9 +27,7 @@ pub(super) async fn apply(
     let ServiceChange { service, mark, put, remove, .. } = change;
     let nodes = put.iter().chain(remove).map(|copy| node_and_id(copy).0.to_owned()).collect();
     let _claim = NodeClaim::new(catalog, nodes).await;
-    let read_node = async |name: &str| -> Result<Option<NodeServices>, ApiError> {
-        read(&catalog.agent, &client::path("/v1/catalog/node", name)).await?.json()
-    };
+    let read_node = |name: &str| current(catalog.agent.node(name)).value();
     let is_own = |found: &NodeServices| {
         found.node.meta.as_ref().and_then(|meta| meta.get(catalog.layout.owner_key()))
             == Some(&mark.owner)
@@ -68,8 +56,7 @@ pub(super) async fn apply(
             steps.push(vec![json!({"Node": {"Verb": "delete", "Node": {"Node": node}}})]);
             continue;
         }
-        let is_present =
-            |id: &&str| found.services.get(*id).is_some_and(|it| it.service == *service);
+        let is_present = |id: &&str| found.services.get(*id).is_some_and(|it| it.name == *service);
         for id in ids.into_iter().filter(is_present) {
             let row = json!({"ID": id, "Service": service});
             steps.push(vec![json!({"Service": {"Verb": "delete", "Node": node, "Service": row}})]);
