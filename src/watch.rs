@@ -9,11 +9,11 @@ use std::time::Duration;
 use agent::config::{Config, HttpListen};
 use agent::problems::process as problems;
 use bytes::Bytes;
-use client::escape;
 use client::watch::{
     ANSWER_MAX, WAIT, WatchDefinition, WatchError, WatchHandler, WatchHttpCall, WatchSource,
     WatchSpec, WatchState, encode, next_change,
 };
+use client::{ApiClient, ApiResponse, Credential};
 use cmdline::child::{self, Child, ChildInput, ChildOutput};
 use listener::HttpsTls;
 use model::Name;
@@ -23,7 +23,7 @@ use reqwest::{Client, Method, StatusCode};
 use rt::{Backoff, ProblemHandle, Rng, Tasks};
 use serde_json::Value;
 use tls::ClientTls;
-use tls::http::{ResponseBodyError, client_builder, limited_body};
+use tls::http::client_builder;
 use tokio::sync::watch;
 
 /// Time between SIGTERM and SIGKILL for a handler that still runs when the agent stops.
@@ -49,7 +49,7 @@ pub(crate) struct Watches {
 
 /// Client of the agent's HTTP API.
 struct AgentClient {
-    client: Mutex<Client>,
+    client: Mutex<ApiClient>,
     base: String,
     /// Path of the agent's Unix socket, if it is used.
     socket: Option<PathBuf>,
@@ -78,7 +78,7 @@ impl Watches {
             None => (String::new(), None),
         };
         let https = config.reloadable.https.as_ref().filter(|_| scheme == "https");
-        let client = Mutex::new(client(socket.as_deref(), https)?);
+        let client = Mutex::new(client(&base, socket.as_deref(), https)?);
         let trust = ClientTls::default();
         let agent = Arc::new(AgentClient { client, base, socket, tokens, trust, rng });
         Ok(Self { agent, tasks: tasks.clone(), running: Vec::new() })
@@ -90,7 +90,7 @@ impl Watches {
         if !self.agent.base.starts_with("https:") {
             return;
         }
-        match client(self.agent.socket.as_deref(), Some(https)) {
+        match client(&self.agent.base, self.agent.socket.as_deref(), Some(https)) {
             Ok(client) => *rt::lock(&self.agent.client) = client,
             Err(error) => tracing::error!(%error,
                 "cannot use the new certificate for the agent's own watches; they keep using the \
@@ -125,18 +125,16 @@ impl Watches {
 }
 
 /// Creates a client for requests to this agent.
-fn client(socket: Option<&Path>, https: Option<&HttpsTls>) -> Result<Client, String> {
+fn client(
+    base: &str,
+    socket: Option<&Path>,
+    https: Option<&HttpsTls>,
+) -> Result<ApiClient, String> {
     // Accept every certificate, because the port belongs to this process. The agent may require a
     // certificate from its clients, so show the agent's own certificate.
     let tls = https.map(|https| ClientTls::new(https.credentials().clone(), None).unverified());
-    let builder =
-        client_builder(tls.as_deref()).no_proxy().connect_timeout(Duration::from_secs(10));
-    let builder = match socket {
-        Some(path) => rt::with_unix_socket!(builder, path.to_owned())
-            .map_err(|error| format!("cannot watch: {error}"))?,
-        None => builder,
-    };
-    builder.build().map_err(|error| format!("cannot watch: {error}"))
+    ApiClient::without_flags(base, socket, tls.as_deref())
+        .map_err(|error| format!("cannot watch: {error}"))
 }
 
 /// Returns an address at which a listener can be reached from this machine.
@@ -157,16 +155,6 @@ struct WatchTask {
     over: Tasks,
     /// Tasks that stop when the agent stops.
     stop: Tasks,
-}
-
-/// The agent's response to a request of a watch.
-struct WatchResponse {
-    status: u16,
-    /// 0 if the response has no index.
-    index: u64,
-    /// Whether data is missing because the token may not read it.
-    is_filtered: bool,
-    body: Vec<u8>,
 }
 
 /// Why a handler has failed.
@@ -251,34 +239,21 @@ impl WatchTask {
         token: &str,
         index: Option<u64>,
         wait: Duration,
-    ) -> Result<WatchResponse, WatchError> {
+    ) -> Result<ApiResponse, WatchError> {
         let mut query = spec.query.clone();
         if let Some(index) = index {
             query.extend([("index", index.to_string()), ("wait", format!("{}s", wait.as_secs()))]);
         }
         query.extend(self.definition.datacenter.clone().map(|name| ("dc", name)));
-        let query: Vec<String> =
-            query.iter().map(|(name, value)| format!("{name}={}", escape(value))).collect();
-        let url = format!("{}{}?{}", self.agent.base, spec.path, query.join("&"));
-        let client = rt::lock(&self.agent.client).clone();
-        let mut request = client.get(url).timeout(ANSWER_MAX);
-        if !token.is_empty() {
-            request = request.header("X-Consul-Token", token);
-        }
-        let for_now = |error: reqwest::Error| WatchError::Temporary(error.to_string());
-        let mut response = request.send().await.map_err(for_now)?;
-        let header = response.headers().get("X-Consul-Index");
-        let index = header.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
-        let status = response.status().as_u16();
-        let is_filtered = response.headers().contains_key("X-Consul-Results-Filtered-By-ACLs");
-        let body =
-            limited_body(&mut response, ANSWER_BYTES_MAX).await.map_err(|error| match error {
-                ResponseBodyError::TooLarge => {
-                    WatchError::Permanent(format!("the response is over {ANSWER_BYTES_MAX} bytes"))
-                }
-                ResponseBodyError::Broken(error) => for_now(error),
-            })?;
-        Ok(WatchResponse { status, index, is_filtered, body })
+        let query: Vec<(&str, &str)> =
+            query.iter().map(|(name, value)| (*name, value.as_str())).collect();
+
+        let mut client = rt::lock(&self.agent.client).clone();
+        client.replace_token(Credential::fixed(token));
+
+        let request = client.request(Method::GET, &spec.path).query(&query);
+        let response = request.within(ANSWER_MAX).at_most(ANSWER_BYTES_MAX).await;
+        response.map_err(|error| WatchError::Temporary(error.into()))
     }
 }
 
@@ -292,8 +267,8 @@ impl WatchSource for WatchTask {
         let mut spec = self.definition.spec.clone();
         spec.query.extend(state.continuation());
         let spec = &spec;
-        let data = |found: WatchResponse| {
-            let answer = spec.answered(found.status, found.index, &found.body);
+        let data = |found: ApiResponse| {
+            let answer = spec.answered(found.status.as_u16(), found.index, &found.body);
             answer.inspect(|_| rt::lock(&self.problem).succeed())
         };
         let (token, fallback) = self.tokens();
@@ -302,16 +277,16 @@ impl WatchSource for WatchTask {
         };
         let wait = if spec.is_of_events() { EVENT_WAIT } else { WAIT };
         let response = self.get(spec, &token, index, wait).await?;
-        if response.status == 403 {
+        if response.status == StatusCode::FORBIDDEN {
             return data(self.get(spec, &fallback, index, WAIT).await?);
         }
-        let is_filtered = response.is_filtered;
+        let is_filtered = response.is_filtered();
         let (first_index, first) = data(response)?;
         if !is_filtered || !is_empty(&first) {
             return Ok((first_index, first));
         }
         let response = self.get(spec, &fallback, None, WAIT).await?;
-        if response.status == 403 {
+        if response.status == StatusCode::FORBIDDEN {
             return Ok((first_index, first));
         }
         let (second_index, second) = data(response)?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cmdline::flags::ParsedArgs;
 use reqwest::{Client, redirect};
+use rustls::ClientConfig;
 use tls::http::{client_builder, innermost_cause};
 
 use super::{ApiError, VariableLookup, address, given_address, https};
@@ -25,8 +26,8 @@ pub(super) struct AgentConnections {
     /// The position in `bases` of the agent that gets the next request.
     current: AtomicUsize,
     pool: Mutex<Client>,
-    given: ParsedArgs,
-    environment: VariableLookup,
+    /// The flags and variables of a command; `None` for a client inside an agent.
+    command: Option<(ParsedArgs, VariableLookup)>,
 }
 
 impl AgentConnections {
@@ -40,7 +41,22 @@ impl AgentConnections {
             address => address::bases(&address, wants_tls)?,
         };
         let pool = Mutex::new(new_pool(given, environment, &bases).await?);
-        Ok(Self { bases, current: AtomicUsize::new(0), pool, given: given.clone(), environment })
+        let command = Some((given.clone(), environment));
+        Ok(Self { bases, current: AtomicUsize::new(0), pool, command })
+    }
+
+    pub(super) fn without_flags(
+        base: &str,
+        socket: Option<&Path>,
+        tls: Option<&ClientConfig>,
+    ) -> Result<Self, String> {
+        let pool = Mutex::new(build_pool(socket, tls, CONNECT_MAX)?);
+        Ok(Self { bases: vec![base.to_owned()], current: AtomicUsize::new(0), pool, command: None })
+    }
+
+    /// Returns whether a user runs this client, and can follow hints about flags.
+    pub(super) fn is_of_command(&self) -> bool {
+        self.command.is_some()
     }
 
     pub(super) fn count(&self) -> usize {
@@ -67,6 +83,10 @@ impl AgentConnections {
 
     /// Handles a request without a response, and returns the error for it.
     pub(super) async fn on_failure(&self, agent: usize, error: &reqwest::Error) -> ApiError {
+        let Some((given, environment)) = &self.command else {
+            return ApiError::Unreachable(error.to_string());
+        };
+
         let address = address::without_login(self.base(agent));
         if error.is_builder() {
             return ApiError::Malformed(format!(
@@ -77,14 +97,14 @@ impl AgentConnections {
         self.leave(agent);
         ApiError::Unreachable(match https::explain(error) {
             Some(why) => {
-                self.reload_certificates().await;
+                self.reload_certificates(given, *environment).await;
                 format!("cannot use the agent at {address}: {why}")
             }
             None if error.is_timeout() && !error.is_connect() => self.silence(agent),
             None => format!(
                 "cannot reach the agent at {address}: {}; is it running?{}",
                 innermost_cause(error),
-                address_hint(&self.given, self.environment, Path::new(INIT_ENV))
+                address_hint(given, *environment, Path::new(INIT_ENV))
             ),
         })
     }
@@ -96,9 +116,9 @@ impl AgentConnections {
     }
 
     /// Certificates are renewed while a command runs. The old ones stay if the files are unusable.
-    async fn reload_certificates(&self) {
-        if https::reads_only_files(&self.given, self.environment)
-            && let Ok(pool) = new_pool(&self.given, self.environment, &self.bases).await
+    async fn reload_certificates(&self, given: &ParsedArgs, environment: VariableLookup) {
+        if https::reads_only_files(given, environment)
+            && let Ok(pool) = new_pool(given, environment, &self.bases).await
         {
             *rt::lock(&self.pool) = pool;
         }
@@ -125,10 +145,19 @@ async fn new_pool(
         true => Some(https::settings(given, environment).await?),
         false => None,
     };
-    let mut builder = client_builder(tls.as_deref()).connect_timeout(limit);
-    if let Some(path) = given_address(given, environment).strip_prefix("unix://") {
+    let address = given_address(given, environment);
+    build_pool(address.strip_prefix("unix://").map(Path::new), tls.as_deref(), limit)
+}
+
+fn build_pool(
+    socket: Option<&Path>,
+    tls: Option<&ClientConfig>,
+    connect_max: Duration,
+) -> Result<Client, String> {
+    let mut builder = client_builder(tls).connect_timeout(connect_max);
+    if let Some(path) = socket {
         builder = rt::with_unix_socket!(builder, path)
-            .map_err(|error| format!("unix://{path}: {error}"))?;
+            .map_err(|error| format!("unix://{}: {error}", path.display()))?;
     }
     builder
         .no_proxy()

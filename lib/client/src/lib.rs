@@ -40,11 +40,13 @@ mod type_tests;
 mod variables;
 pub mod watch;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use percent_encoding::utf8_percent_encode;
 use reqwest::Method;
+use rustls::ClientConfig;
 
 pub use self::blocking::{BlockingClient, BodyReader, CONCURRENT_MAX, run};
 use self::connections::AgentConnections;
@@ -163,6 +165,23 @@ impl ApiClient {
             client.enter_namespace(&name);
         }
         Ok(client)
+    }
+
+    /// Creates a client without a token for the agent at the URL `base`, reached through `socket` if
+    /// there is one. It reads no flags or variables and prints no hints, so an agent can use it.
+    pub fn without_flags(
+        base: &str,
+        socket: Option<&Path>,
+        tls: Option<&ClientConfig>,
+    ) -> Result<Self, String> {
+        Ok(Self {
+            connections: Arc::new(AgentConnections::without_flags(base, socket, tls)?),
+            token: Credential::default(),
+            login: None,
+            query: Vec::new(),
+            headers: Vec::new(),
+            changes_any_agent: false,
+        })
     }
 
     /// Begins a request, which is sent when it is awaited. `path` is already escaped, see [`path`].

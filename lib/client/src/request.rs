@@ -127,7 +127,7 @@ impl<'a> ApiRequest<'a> {
         }
 
         let head = ApiResponse::new(StatusCode::OK, response.headers().clone(), Vec::new());
-        head.hint_at_namespaces();
+        self.print_hints(&head);
         Ok((head, Some(ResponseStream::new(response, self.time_max))))
     }
 
@@ -271,8 +271,14 @@ impl<'a> ApiRequest<'a> {
         if response.is_unavailable() {
             connections.leave(agent);
         }
-        response.hint_at_namespaces();
+        self.print_hints(&response);
         Ok(response)
+    }
+
+    fn print_hints(&self, response: &ApiResponse) {
+        if self.client.connections.is_of_command() {
+            response.hint_at_namespaces();
+        }
     }
 
     /// Describes the first character in the path that agents refuse, if there is one.
