@@ -4,6 +4,8 @@ use support::appconfig::AppClient;
 use support::{Muster, Network};
 use tempfile::TempDir;
 
+const ROOT: &str = "11111111-1111-1111-1111-111111111111";
+
 /// Requests whose query ends with the name of a boolean, each with its body.
 const BOOLEANS: &[&str] = &[
     "GET /v1/appconfig/file/shop/a?meta",
@@ -57,9 +59,12 @@ const NUMBERS: &[&str] = &[
     "GET /v1/znodes/?limit",
 ];
 
+/// Starts an agent whose default token may do everything. Without ACLs, their routes would refuse every request.
 fn start() -> (Muster, TempDir) {
     let dir = tempfile::tempdir().expect("a directory");
-    let dev = Muster::dev(dir.path(), &Network::new().ip(1), &["-node=n"]);
+    let tokens = format!(r#"initial_management = "{ROOT}", default = "{ROOT}""#);
+    let acl = format!("-hcl=acl {{ enabled = true, tokens {{ {tokens} }} }}");
+    let dev = Muster::dev(dir.path(), &Network::new().ip(1), &["-node=n", &acl]);
     dev.wait_for_leader();
     AppClient::of(&dev).wait_until_ready();
     (dev, dir)
