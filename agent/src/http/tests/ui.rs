@@ -142,9 +142,9 @@ async fn locks_are_filtered_by_their_holder_and_limited() {
     for (query, text) in [
         ("session=x", "Invalid session: not a UUID"),
         ("session=x&node=n1", "Cannot specify ?session with ?node"),
-        ("limit=0", "Invalid limit: not from 1 to 100000"),
-        ("limit=100001", "Invalid limit: not from 1 to 100000"),
-        ("limit=-1", "Invalid limit: not from 1 to 100000"),
+        ("limit=0", r#"invalid limit "0": expected a number from 1 to 100000"#),
+        ("limit=100001", r#"invalid limit "100001": expected a number from 1 to 100000"#),
+        ("limit=-1", r#"invalid limit "-1": expected a number from 1 to 100000"#),
     ] {
         let answer = server.get(&format!("/v1/internal/ui/locks?{query}")).await;
         assert_eq!((answer.status, &*answer.text()), (400, text), "{query}");
