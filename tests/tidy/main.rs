@@ -152,6 +152,7 @@ fn only_the_contact_decides_about_an_outage() {
     let others = [
         // These are backends that pass the connection on.
         "agent/cluster/src/acl/restore_guard.rs",
+        "agent/cluster/src/index_check.rs",
         "agent/cluster/src/known_lists.rs",
         "agent/cluster/src/rpc_limits.rs",
         "agent/src/token_backend.rs",

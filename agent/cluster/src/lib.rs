@@ -10,6 +10,7 @@
 //! | [`contact`] | the one value that says whether the agent is in an outage |
 //! | `dismissal` | a server that may be cut off sends clients to the other servers |
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
+//! | `index_check` | ends blocking reads whose index has gone back |
 //! | `known_lists` | the last list of each long service, so that servers send only differences |
 //! | [`pacing`] | paces the clients that get whole lists |
 //! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
@@ -38,6 +39,7 @@ mod dismissal;
 pub mod fake;
 pub mod feed;
 mod handles;
+mod index_check;
 mod known_lists;
 pub mod last_known;
 pub mod leases;
@@ -57,6 +59,7 @@ mod waiter_limit;
 pub use deadline::Deadline;
 pub use dismissal::ClientDismissal;
 pub use handles::Cluster;
+pub use index_check::IndexCheckBackend;
 pub use known_lists::DeltaBackend;
 pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};

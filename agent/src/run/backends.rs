@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use cluster::acl::RestoreGuard;
-use cluster::{DeltaBackend, LimitedBackend};
+use cluster::contact::Contact;
+use cluster::{DeltaBackend, IndexCheckBackend, LimitedBackend};
 use model::backend::Backend;
 
 use super::AgentDependencies;
@@ -12,7 +13,7 @@ use crate::token_backend::TokenBackend;
 
 /// The backends of an agent. All lead to the same servers, through different wrappers.
 pub(super) struct AgentBackends {
-    /// The backend without wrappers, for the agent's background work: the contact, the outage policy,
+    /// The backend that only checks indexes, for the agent's background work: the outage policy,
     /// permissions, traffic rules, subscribers of files, remote execution and coordinates.
     pub(super) plain: Arc<dyn Backend>,
     /// For this node's services and checks, and the peer driver. It has the guard, but no limits.
@@ -32,10 +33,11 @@ pub(super) struct AgentBackends {
 }
 
 impl AgentBackends {
-    pub(super) fn new(config: &Config, outside: &AgentDependencies) -> Self {
+    pub(super) fn new(config: &Config, outside: &AgentDependencies, contact: &Contact) -> Self {
         let AgentDependencies { backend, certificate_pool, gossip, clock, rng, .. } = outside;
 
-        let plain = Arc::clone(backend);
+        let plain: Arc<dyn Backend> =
+            IndexCheckBackend::new(Arc::clone(backend), contact.clone(), rng.clone());
         let with_deltas = DeltaBackend::new(Arc::clone(&plain), clock.clone(), rng.clone());
         let limited = LimitedBackend::new(with_deltas, config.reloadable.rpc_limits, clock.clone());
         let regular = Arc::clone(&limited) as Arc<dyn Backend>;

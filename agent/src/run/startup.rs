@@ -58,8 +58,8 @@ pub(super) struct ReadPath {
 impl<'a> AgentStartup<'a> {
     /// Wraps the backend, and begins to follow the contact with the servers.
     pub(super) fn new(config: Config, outside: AgentDependencies, tasks: &'a Tasks) -> Self {
-        let backends = AgentBackends::new(&config, &outside);
-        let contact = Contact::start(Arc::clone(&backends.plain), outside.clock.clone(), tasks);
+        let contact = Contact::start(Arc::clone(&outside.backend), outside.clock.clone(), tasks);
+        let backends = AgentBackends::new(&config, &outside, &contact);
 
         Self {
             reloadable: watch::Sender::new(Arc::new(config.reloadable.clone())),

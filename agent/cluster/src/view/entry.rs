@@ -110,6 +110,11 @@ impl CacheEntry {
         self.answer_that(|answer| answer.reply.meta.index > after).await
     }
 
+    /// Waits for an answer with an index below `index`.
+    pub(super) async fn answer_below(&self, index: LogIndex) -> Result<Arc<ViewAnswer>, ViewError> {
+        self.answer_that(|answer| answer.reply.meta.index < index).await
+    }
+
     async fn answer_that(
         &self,
         fits: impl Fn(&ViewAnswer) -> bool,

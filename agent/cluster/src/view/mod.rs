@@ -68,9 +68,9 @@ use tokio::sync::watch;
 use entry::CacheEntry;
 use table::EntryTable;
 
-use crate::Deadline;
 use crate::contact::Contact;
 use crate::last_known::{LastKnown, OutagePolicy};
+use crate::{Deadline, index_check};
 
 pub use client_read::{
     AnswerSource, BlockingWait, ClientRead, ReadPolicy, RequestSender, ServerAttempt, SourcedAnswer,
@@ -351,6 +351,7 @@ impl View {
                 }
                 () = entry.ended() => true,
                 () = self.table.clock.sleep_until(end) => false,
+                () = self.until_gone_back(&entry, after) => false,
             };
             // If the entry was evicted, it gets no more answers, so continue with a new entry.
             // Otherwise, the time is over, so return the answer of this entry.
@@ -362,6 +363,20 @@ impl View {
                 return Ok((self.table.held(Arc::clone(&entry)), answer));
             }
         }
+    }
+
+    /// Returns once the index of the entry is below `after`, and so is the leader's.
+    async fn until_gone_back(&self, entry: &CacheEntry, after: LogIndex) {
+        if entry.answer_below(after).await.is_err() {
+            return std::future::pending().await;
+        }
+
+        let EntryTable { backend, contact, rng, .. } = &*self.table;
+        Box::pin(async {
+            let request = Request { min_index: after, ..entry.question.request(Duration::ZERO) };
+            index_check::until_gone_back(&**backend, contact, rng, &request).await;
+        })
+        .await;
     }
 
     /// Returns the cached answer, if there is one. Never waits.
