@@ -184,6 +184,13 @@ pub trait Consensus: Send + Sync + 'static {
         None
     }
 
+    /// Returns the id of the lineage, and a number that rises with each term that has a command: the term
+    /// plus the Unix time of its first command. Unlike the term, it does not fall if servers return from older
+    /// disks. `None` until all servers can know it.
+    fn rising_term(&self) -> Option<(LineageId, u64)> {
+        None
+    }
+
     /// Like [`Consensus::is_disk_low`], for registrations, which may use more of the disks.
     fn refuses_registrations(&self) -> bool {
         false

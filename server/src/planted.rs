@@ -69,6 +69,8 @@ pub enum Bug {
     LagIgnored,
     /// A server accepts Raft's messages from a server with another lineage.
     LineageIgnored,
+    /// A server follows a leader that lacks entries which it has applied.
+    DivergenceIgnored,
 }
 
 rt::bug_switch!(Bug);

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use serde_json::json;
 use support::process::Cluster;
@@ -180,5 +181,86 @@ fn messages_name_the_server_that_still_has_the_data() {
     recover(&mut cluster, 0);
     for server in &cluster.servers {
         wait_for_value(server, "&stale", "kept");
+    }
+}
+
+/// Copies the data directory of a stopped server. Returns the copy.
+fn take_image(cluster: &Cluster, server: usize) -> PathBuf {
+    let data = data_dir(cluster, server);
+    let image = data.with_extension("image");
+    let copied = Command::new("cp").arg("-a").arg(&data).arg(&image).status();
+    assert!(copied.expect("cp runs").success());
+    image
+}
+
+fn restore_image(cluster: &mut Cluster, server: usize, image: PathBuf) {
+    let data = data_dir(cluster, server);
+    fs::remove_dir_all(&data).expect("removed");
+    fs::rename(image, data).expect("moved");
+    cluster.servers[server].start();
+}
+
+#[test]
+fn server_keeps_its_writes_when_the_others_return_from_disk_images() {
+    let mut cluster = start_cluster();
+    write(&cluster.servers[0], "first");
+    cluster.servers.iter_mut().for_each(Muster::kill);
+    let images = [0, 1].map(|server| take_image(&cluster, server));
+
+    cluster.servers.iter_mut().for_each(Muster::start);
+    (0..50).for_each(|_| write(&cluster.servers[0], "lost"));
+    write(&cluster.servers[0], "last");
+    wait_for_value(&cluster.servers[2], "&stale", "last");
+    cluster.servers.iter_mut().for_each(Muster::kill);
+
+    for (server, image) in images.into_iter().enumerate() {
+        restore_image(&mut cluster, server, image);
+    }
+    write(&cluster.servers[0], "new");
+    cluster.servers[2].start();
+    cluster.servers[2].wait_for_log("this server has writes which the cluster lacks");
+    let remedies =
+        ["s3 has writes which the cluster lacks", "reset it", "recover the cluster from it"];
+    doctor_shows(&cluster.servers[0], &remedies);
+    write(&cluster.servers[0], "goes on");
+
+    cluster.servers.iter_mut().for_each(Muster::kill);
+    recover(&mut cluster, 2);
+    wait_for_value(&cluster.servers[2], "", "last");
+}
+
+#[test]
+fn blocking_queries_end_when_their_index_has_gone_back() {
+    let mut cluster = Cluster::start_as(1, Network::new(), |_, server| server);
+    let agent = cluster.client(9);
+    let set = |port: u16| {
+        let service = json!({"Service": "web", "Port": port});
+        let node = json!({"Node": "n", "Address": "127.0.0.1", "Service": service});
+        eventually("a registration", || {
+            let body = node.to_string();
+            let answer = http(&agent.address(), "PUT", "/v1/catalog/register", body.as_bytes())?;
+            if answer.status == 200 { Ok(()) } else { Err(answer.text()) }
+        });
+        write(&agent, &port.to_string());
+    };
+    set(7001);
+    cluster.servers[0].kill();
+    let image = take_image(&cluster, 0);
+
+    cluster.servers[0].start();
+    (7002..7050).for_each(set);
+    let paths = ["/v1/kv/db?raw", "/v1/health/service/web?stale", "/v1/health/service/web?cached"];
+    let indexes = paths.map(|path| agent.get(path).index());
+    cluster.servers[0].kill();
+    restore_image(&mut cluster, 0, image);
+    wait_for_value(&agent, "&consistent", "7001");
+
+    for asked in [&agent, &cluster.servers[0]] {
+        for (path, index) in paths.iter().zip(indexes) {
+            let answer = asked.get(&format!("{path}&index={index}&wait=5m"));
+            // An answer that was merged during the outage gets a higher index for its new rows.
+            assert_ne!(answer.index(), index, "{path}");
+            assert!(answer.text().contains("7001"), "{path}: {}", answer.text());
+        }
     }
 }

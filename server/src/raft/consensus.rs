@@ -13,7 +13,7 @@ use net::LineageId;
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
 use state::{State, WatchRegistry};
 
-use super::lineage::LineageStanding;
+use super::lineage::{LineageStanding, TERMS_STATE_VERSION};
 use super::membership::leadership;
 use super::storage::machine::PublishedState;
 use super::timing::RaftTiming;
@@ -281,6 +281,12 @@ impl Consensus for Raft {
 
     fn lineage_id(&self) -> Option<LineageId> {
         self.0.inbound.lineage.id()
+    }
+
+    fn rising_term(&self) -> Option<(LineageId, u64)> {
+        let id = self.lineage_id().filter(|_| self.state().version() >= TERMS_STATE_VERSION)?;
+        let term = self.0.log.terms().applied.rising_term()?;
+        Some((id, term))
     }
 
     fn refuses_registrations(&self) -> bool {

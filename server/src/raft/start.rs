@@ -76,8 +76,11 @@ impl Raft {
 
         let opened = context.open_storage(disk).await?;
         let OpenedStorage { mut store, log, snapshots, machine, published } = opened;
-        context.transport =
-            Arc::new(StampingTransport { inner: context.transport, log: log.clone() });
+        context.transport = Arc::new(StampingTransport {
+            inner: context.transport,
+            log: log.clone(),
+            published: Arc::clone(&published),
+        });
         let ready_at = log.bounds().last_log_id;
         let began_empty = log.vote().is_none() && ready_at.is_none();
         let runtime = context.start_thread()?;

@@ -1,15 +1,17 @@
 //! Servers that die.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::pin::pin;
+use std::process::Command;
 use std::time::Duration;
 
 use etcd::messages::{
     HashKvRequest, HashKvResponse, HeaderResponse, LeaseId, LeaseResponse, RangeRequest,
     UnlockRequest,
 };
-use support::eventually;
 use support::process::{Cluster, PATIENT};
+use support::{Muster, Network, eventually};
 
 use super::client::{EtcdClient, PORT, bytes, get, patiently, refused};
 use crate::harness::{PortClient, ServerAndClient, wait_until_ready};
@@ -137,4 +139,49 @@ async fn an_agent_that_stops_ends_its_streams_as_unavailable() {
     renewed.next::<LeaseResponse>().await.expect("renewed");
     agents.client.signal(libc::SIGTERM);
     refused(patiently("the end", renewed.next_bytes()).await, 14, "etcdserver: server stopped");
+}
+
+async fn id_and_term(server: &Muster) -> (u64, u64) {
+    wait_until_ready(server);
+    let etcd = EtcdClient::of(server).await;
+    etcd.put("a", "1").await.expect("written");
+
+    let header = etcd.status().await.header.expect("a header");
+    (header.cluster_id, header.raft_term)
+}
+
+#[tokio::test]
+async fn the_term_never_falls_while_the_id_of_the_cluster_stays() {
+    let start = || {
+        let port = |_, server: Muster| server.argument("-etcd-port=2379");
+        Cluster::start_as(1, Network::new(), port)
+    };
+    let mut old = start();
+    let data = old.dir.path().join("s1");
+    let image = data.with_extension("image");
+    let server = &mut old.servers[0];
+    id_and_term(server).await;
+    server.kill();
+    assert!(
+        Command::new("cp").arg("-a").arg(&data).arg(&image).status().expect("cp runs").success()
+    );
+
+    server.start();
+    id_and_term(server).await;
+    server.kill();
+    server.start();
+    let (id, term) = id_and_term(server).await;
+    let archive = server.get("/v1/snapshot").body;
+
+    let new = start();
+    new.servers[0].put("/v1/snapshot", archive);
+    let (new_id, new_term) = id_and_term(&new.servers[0]).await;
+    assert!(new_id != id || new_term >= term, "a new cluster: {term}, then {new_term}");
+
+    server.kill();
+    fs::remove_dir_all(&data).expect("removed");
+    fs::rename(image, data).expect("moved");
+    server.start();
+    let (restored_id, restored_term) = id_and_term(server).await;
+    assert!(restored_id == id && restored_term >= term, "an image: {term}, then {restored_term}");
 }

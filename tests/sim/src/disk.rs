@@ -98,6 +98,18 @@ impl Disk {
         })))
     }
 
+    /// Returns another disk with all that was written to this one so far.
+    pub(crate) fn image(&self) -> Self {
+        let image = Self::new();
+        {
+            let (mut copy, inner) = (image.inner(), self.inner());
+            copy.log.clone_from(&inner.log);
+            copy.tree.clone_from(&inner.tree);
+            copy.witness.clone_from(&inner.witness);
+        }
+        image
+    }
+
     fn inner(&self) -> MutexGuard<'_, Inner> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

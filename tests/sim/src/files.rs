@@ -28,6 +28,7 @@ const ROOT: Id = 0;
 const LITTLE_US: u64 = 200;
 
 /// All files and directories of a disk.
+#[derive(Clone)]
 pub(crate) struct Tree {
     contents: BTreeMap<Id, Content>,
     now: Directories,
@@ -37,7 +38,7 @@ pub(crate) struct Tree {
     next: Id,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Content {
     sectors: Sectors,
     /// Whether a sync has failed. If so, data that was written before the failed sync never reaches

@@ -17,7 +17,7 @@ use crate::client::{Client, NODE, REGISTERS, WATCH_MAX, ZooKeeperWorld, group_ke
 use crate::history::Counts;
 use crate::net::node_id;
 use crate::scenario::{FaultScript, Scenario};
-use crate::world::{Running, World};
+use crate::world::{Running, World, images};
 use crate::{nemesis, panics, restorer};
 
 /// Maximum time until the servers have formed a cluster.
@@ -76,7 +76,7 @@ async fn play(scenario: Scenario) -> Report {
         biased;
         () = world.failed.cancelled() => {}
         panic = panics::next(Duration::from_millis(50)) => world.fail(panic),
-        () = observing => {}
+        () = observing, if !world.scenario.has_images => {}
         () = story(&world) => {}
     }
     if let Some(panic) = panics::take() {
@@ -118,6 +118,9 @@ async fn story(world: &Arc<World>) {
 
 async fn tell(world: &Arc<World>) -> Result<(), String> {
     let scenario = &world.scenario;
+    if scenario.has_images {
+        return images::play(world).await;
+    }
     if scenario.restorers > 0 {
         world.invariants().restores.keep();
     }

@@ -28,6 +28,8 @@ pub struct Scenario {
     /// Whether the servers create a root certificate, by which agents recognise the cluster. Its key
     /// comes from the system's random source, so the same seed does not produce the same bytes.
     pub has_authority: bool,
+    /// Whether servers return from older images of their disks. This replaces all clients and faults.
+    pub has_images: bool,
     /// Number of clients of ZooKeeper's protocol.
     pub zookeeper_clients: usize,
     /// Minimum and maximum pause of a client between requests, in milliseconds.
@@ -229,6 +231,7 @@ impl Scenario {
             publishers: 0,
             has_revisions: false,
             has_authority: false,
+            has_images: false,
             zookeeper_clients: 0,
             think_ms: (0, 120),
             snapshot_every: 20 + seed % 7 * 40,
@@ -398,6 +401,12 @@ impl Scenario {
             ..Faults::NONE
         };
         Self { spares: 0, chaos: Duration::from_secs(25), faults, ..Self::new(seed) }
+    }
+
+    /// Creates a scenario in which servers return from older images of their disks. With three of four
+    /// seeds, they are a majority.
+    pub fn images(seed: u64) -> Self {
+        Self { has_images: true, spares: 0, ..Self::new(seed) }
     }
 
     /// Creates a scenario with three servers and many clients that read. One follower campaigns

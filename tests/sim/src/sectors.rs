@@ -8,7 +8,7 @@ use std::io;
 const SECTOR: usize = 512;
 
 /// The content of one file.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Sectors {
     durable: Vec<u8>,
     now: Vec<u8>,

@@ -1,5 +1,6 @@
 //! The servers of a run, their environment, and the task that checks them.
 
+pub(crate) mod images;
 mod strangers;
 pub(crate) mod waiters;
 
@@ -429,13 +430,15 @@ impl World {
                 }
             }
         };
+        // A server that returns from an image does so at a later time.
+        let later_ms = if self.scenario.has_images { self.trace.now_us() / 1_000 } else { 0 };
         SimComponents {
             transport: self.net.transport(number, up),
             disk: sim_disk,
             on_fault: Arc::new(on_fault),
             gossip: Arc::new(View(Arc::clone(&self.gossip))),
             host,
-            clock: Clock::with_wall(Arc::new(AtomicU64::new(1_700_000_000_000))),
+            clock: Clock::with_wall(Arc::new(AtomicU64::new(1_700_000_000_000 + later_ms))),
             boot_id: NodeId(rng.bytes16()),
             rng,
         }

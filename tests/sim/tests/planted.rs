@@ -115,6 +115,11 @@ fn a_server_with_an_empty_log_that_takes_part() {
 }
 
 #[test]
+fn divergence_ignored() {
+    find(Bug::DivergenceIgnored, Scenario::images);
+}
+
+#[test]
 fn lineage_ignored() {
     find(Bug::LineageIgnored, Scenario::strangers);
 }

@@ -22,6 +22,8 @@ const RESTORES_SEEDS: u64 = 6;
 const WIPES_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::strangers`.
 const STRANGERS_SEEDS: u64 = 6;
+/// Default number of seeds of `Scenario::images`.
+const IMAGES_SEEDS: u64 = 24;
 /// Default number of seeds of `Scenario::busy`.
 const BUSY_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::blackouts`.
@@ -139,6 +141,11 @@ fn blackouts() {
 #[test]
 fn wipes() {
     all_well("seeds::wipes", WIPES_SEEDS, Scenario::wipes);
+}
+
+#[test]
+fn images() {
+    all_well("seeds::images", IMAGES_SEEDS, Scenario::images);
 }
 
 #[test]

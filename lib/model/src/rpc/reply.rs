@@ -280,9 +280,9 @@ pub struct LockQueue {
 /// One server's figures about Raft and the keys of a namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerStatus {
-    /// Id of the cluster's certificate authority, if it has one.
+    /// An id of the cluster, if it has one.
     pub cluster_id: Option<Name>,
-    /// The current term.
+    /// Rises with the term, and never falls while the id stays.
     pub term: u64,
     /// The leader, if one is known.
     pub leader: Option<NodeId>,

@@ -22,8 +22,8 @@ const BUSY_PAUSE: Duration = Duration::from_millis(100);
 const CLUSTER_ID_WAIT: Duration = Duration::from_secs(1);
 
 impl Endpoint {
-    /// Waits while the first leader creates the certificate authority. Its id is that of the cluster,
-    /// which clients must not see change.
+    /// Waits while the first leader creates the certificate authority. The cluster has its id by
+    /// then, which clients must not see change.
     pub(in crate::endpoint) async fn wait_for_cluster_id(&self) {
         let consensus = &self.parts.consensus;
         let is_missing =
@@ -83,9 +83,15 @@ impl Endpoint {
         for server in &mut servers {
             server.node = Name::default();
         }
+
+        // Patroni stops trusting a cluster whose term falls while its id stays.
+        let (cluster_id, term) = match consensus.rising_term() {
+            Some((lineage, term)) => (Some(lineage.to_string().into()), term),
+            None => (state.connect().map(|it| Name::clone(&it.cluster_id)), leadership.term),
+        };
         ServerStatus {
-            cluster_id: state.connect().map(|authority| Name::clone(&authority.cluster_id)),
-            term: leadership.term,
+            cluster_id,
+            term,
             leader: leadership.leader.map(|(id, _)| id),
             servers,
             applied: state.applied(),

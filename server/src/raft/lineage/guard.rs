@@ -14,12 +14,10 @@ use rt::Clock;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::record::contradicts;
-use super::{LineageRecordV1, RECOVERY_TERM_GAP, StoredLineageV1, stamp};
+use super::{LineageRecordV1, StoredLineageV1, stamp};
 use crate::planted::{Bug, planted};
 use crate::raft::replication::inbound::broken;
 use crate::raft::storage::log::LogHandle;
-use crate::raft::types::{LogId, Vote};
 use crate::watched::{ValueReceiver, ValueSender};
 
 /// Time for which a server with an empty log keeps a lineage that it has adopted. The first entries of
@@ -36,7 +34,7 @@ pub(in crate::raft) enum LineageStanding {
     Stranger,
     /// A recovery has left the server out.
     Replaced,
-    /// A recovery has listed the server, but continues without entries that it has applied.
+    /// A working majority of its lineage lacks entries that the server has applied.
     Diverged,
 }
 
@@ -50,24 +48,39 @@ impl LineageStanding {
 /// Compares the lineage of each incoming message with that of this server's log.
 #[derive(Clone)]
 pub(in crate::raft) struct LineageGuard {
-    us: NodeId,
-    log: LogHandle,
+    pub(super) us: NodeId,
+    pub(super) log: LogHandle,
     clock: Clock,
-    standing: ValueSender<LineageStanding>,
+    pub(super) standing: ValueSender<LineageStanding>,
     /// When this server last adopted a lineage because its log was empty.
     adopted: Arc<Mutex<Option<Instant>>>,
+    /// The last leader whose entries have contradicted this log, with its term.
+    pub(super) refused_leader: Arc<Mutex<Option<(NodeId, u64)>>>,
     /// Starts the next round of the survey.
     pub(super) doubt: Arc<Notify>,
 }
 
 impl LineageGuard {
     pub(in crate::raft) fn new(us: NodeId, log: LogHandle, clock: Clock) -> Self {
-        let standing = match log.lineage().replaced_by {
+        let stored = log.lineage();
+        let diverged_in = log.terms().diverged_in;
+        let standing = match stored.replaced_by {
             Some(_) => LineageStanding::Replaced,
+            None if diverged_in.is_some() && diverged_in == stored.id() => {
+                LineageStanding::Diverged
+            }
             None => LineageStanding::Member,
         };
-        let standing = ValueSender::new(standing);
-        Self { us, log, clock, standing, adopted: Arc::default(), doubt: Arc::default() }
+
+        Self {
+            us,
+            log,
+            clock,
+            standing: ValueSender::new(standing),
+            adopted: Arc::default(),
+            refused_leader: Arc::default(),
+            doubt: Arc::default(),
+        }
     }
 
     pub(in crate::raft) fn id(&self) -> Option<net::LineageId> {
@@ -88,54 +101,41 @@ impl LineageGuard {
     }
 
     /// Returns a message without its stamp. Fails if the sender's lineage is not this server's, and this
-    /// server may not adopt it.
+    /// server may not adopt it, or if their logs contradict each other.
     pub(in crate::raft) async fn admit(&self, stamped: &Bytes) -> Result<Bytes, RpcError> {
-        let (theirs, message) = stamp::split(stamped)?;
-        let is_same = || self.log.lineage().id() == theirs.as_ref().map(LineageRecordV1::id);
-        if planted(Bug::LineageIgnored) || is_same() && self.standing().takes_part() {
+        let (stamp, message) = stamp::split(stamped)?;
+        if planted(Bug::LineageIgnored) {
             return Ok(message);
         }
 
-        let receiver = wire::decode_start::<NodeId>(WireKind::RaftMessage, &message);
-        if !receiver.is_ok_and(|(to, _)| to == self.us) {
-            // The caller refuses it for that reason.
-            return Ok(message);
+        let is_same = || self.id() == stamp.lineage.as_ref().map(LineageRecordV1::id);
+        let is_admitted = || is_same() && self.standing().takes_part();
+        if !is_admitted() {
+            let receiver = wire::decode_start::<NodeId>(WireKind::RaftMessage, &message);
+            if !receiver.is_ok_and(|(to, _)| to == self.us) {
+                // The caller refuses it for that reason.
+                return Ok(message);
+            }
+            self.adopt_if_possible(stamp.lineage.as_ref()).await.map_err(broken)?;
+        }
+        if !is_admitted() {
+            self.survey_soon();
+            let text = format!("server {} has the log of another history", self.us);
+            return Err(RpcError::Protocol(text));
         }
 
-        if self.is_empty() {
-            self.adopt_as_empty(theirs.clone()).await.map_err(broken)?;
-        } else if let Some(theirs) = &theirs {
-            self.adopt_if_entitled(theirs).await.map_err(broken)?;
+        if let Some(terms) = &stamp.terms {
+            self.check_terms(terms).await?;
         }
-        if is_same() && self.standing().takes_part() {
-            return Ok(message);
-        }
-
-        self.survey_soon();
-        Err(RpcError::Protocol(format!("server {} has the log of another history", self.us)))
+        Ok(message)
     }
 
-    /// Fails if a leader's log has one of these entries, and so cannot have the one that this server has
-    /// applied last. Only a recovery can cause that, if the servers in its file had different logs.
-    pub(in crate::raft) fn check_entries(
-        &self,
-        leader: Vote,
-        entries: impl IntoIterator<Item = LogId>,
-        applied: Option<LogId>,
-    ) -> Result<(), RpcError> {
-        let term = leader.leader_id.term;
-        let Some(applied) = applied.filter(|_| term >= RECOVERY_TERM_GAP) else { return Ok(()) };
-        if !entries.into_iter().any(|entry| contradicts(entry, applied)) {
-            return Ok(());
+    async fn adopt_if_possible(&self, theirs: Option<&LineageRecordV1>) -> io::Result<()> {
+        match theirs {
+            _ if self.is_empty() => self.adopt_as_empty(theirs.cloned()).await,
+            Some(theirs) => self.adopt_if_entitled(theirs).await,
+            None => Ok(()),
         }
-        // A former leader may lack committed entries. Raft refuses it anyway.
-        if self.log.vote().is_some_and(|own| own.leader_id.term > term) {
-            return Ok(());
-        }
-
-        self.standing.set_if_new(LineageStanding::Diverged);
-        self.survey_soon();
-        Err(RpcError::Protocol(format!("server {} has applied other entries", self.us)))
     }
 
     pub(super) fn is_empty(&self) -> bool {

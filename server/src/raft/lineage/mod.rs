@@ -14,16 +14,21 @@
 //! | module | purpose |
 //! |---|---|
 //! | `record` | the stored lineage, and which of two replaces the other (no I/O) |
-//! | `stamp` | puts the lineage in front of outgoing messages |
+//! | `terms` | the terms that a server has applied, which reveal a fork within one lineage (no I/O) |
+//! | `stamp` | puts the lineage and the terms in front of outgoing messages |
 //! | `guard` | decides about incoming messages, and adopts lineages |
+//! | `divergence` | refuses the messages of the other side of a fork, and decides which side stays out |
 //! | `survey` | asks the other servers for their lineages, and reports those that differ |
 
+mod divergence;
 mod guard;
 mod record;
 mod stamp;
 mod survey;
+mod terms;
 
 pub(super) use self::guard::{LineageGuard, LineageStanding};
 pub(super) use self::record::{LineageRecordV1, RECOVERY_TERM_GAP, StoredLineageV1};
 pub(super) use self::stamp::StampingTransport;
 pub(super) use self::survey::{LineageSurvey, require_same_lineage};
+pub(super) use self::terms::{StoredTermsV1, TERMS_STATE_VERSION};

@@ -116,8 +116,13 @@ impl StoredLineageV1 {
 }
 
 fn id_of(digest: Sha256) -> LineageId {
+    LineageId(short_digest(digest))
+}
+
+/// Returns the first 8 bytes of a digest.
+pub(super) fn short_digest(digest: Sha256) -> u64 {
     let bytes: [u8; 32] = digest.finalize().into();
-    LineageId(u64::from_le_bytes(std::array::from_fn(|at| bytes[at])))
+    u64::from_le_bytes(std::array::from_fn(|at| bytes[at]))
 }
 
 /// Whether a log with the entry `theirs` certainly lacks the entry `applied`. Terms never fall in a log.

@@ -1,5 +1,5 @@
 //! Asks the other servers for their lineages. This server then adopts one, finds that a recovery has
-//! left it out, or reports the difference to the log and to `muster doctor`.
+//! left it out or that the cluster lacks its entries, or reports the difference to the log and to `muster doctor`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{sleep, timeout};
 
+use super::divergence::{TermsReportV1, ask_terms, describe_diverged};
 use super::{LineageRecordV1, LineageStanding};
 use crate::problems::OTHER_LINEAGE;
 use crate::raft::encoding::{EntryV1, message, read_message};
@@ -30,7 +31,7 @@ const ROUND_EVERY: Duration = Duration::from_secs(5);
 /// Shortest time between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 /// Time limit of one question.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+pub(super) const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// A difference is reported once it has lasted for this many rounds. The servers of a new or upgraded
 /// cluster get its id one after the other.
 const ROUNDS_BEFORE_REPORT: u32 = 3;
@@ -112,7 +113,7 @@ async fn ask(
     is_valid.then_some(report).ok_or_else(RpcError::unexpected_reply)
 }
 
-/// Fails unless the server at this address has an empty log, or one with the lineage of `log`.
+/// Fails unless the server at this address has an empty log, or one that can continue as `log` does.
 pub(in crate::raft) async fn require_same_lineage(
     transport: &dyn RaftTransport,
     log: &LogHandle,
@@ -121,7 +122,7 @@ pub(in crate::raft) async fn require_same_lineage(
     let mut rounds = 0;
     loop {
         let report = ask(transport, at, None).await?;
-        let Some(reason) = difference(log.lineage().own.as_ref(), &report) else { return Ok(()) };
+        let Some(reason) = difference(log.lineage().own.as_ref(), &report) else { break };
 
         // A server without an id gets one in its own survey, which began at about the same time.
         rounds += 1;
@@ -129,6 +130,11 @@ pub(in crate::raft) async fn require_same_lineage(
             return Err(rejected(format!("{reason}; see `muster doctor`")));
         }
         sleep(ROUND_PAUSE).await;
+    }
+
+    match ask_terms(transport, at).await.filter(|report| report.is_diverged) {
+        Some(report) => Err(rejected(describe_diverged(&report.name))),
+        None => Ok(()),
     }
 }
 
@@ -180,8 +186,9 @@ impl LineageSurvey {
             let reports = if guard.is_empty() { Vec::new() } else { self.ask_all(None).await };
             // The log's writer ends the process if it cannot store a lineage.
             _ = self.follow(&reports).await;
+            let terms = self.compare_terms(&reports).await;
 
-            let found = self.describe(&reports);
+            let found = self.describe(&reports, &terms);
             rounds_with_difference =
                 if found.is_some() { rounds_with_difference.saturating_add(1) } else { 0 };
             let is_lasting = rounds_with_difference >= ROUNDS_BEFORE_REPORT;
@@ -206,6 +213,27 @@ impl LineageSurvey {
             report.filter(|report| report.node == id.0 && report.has_entries)
         });
         join_all(asking).await.into_iter().flatten().collect()
+    }
+
+    /// Asks the servers that have just answered with this server's lineage for their terms, and stays
+    /// out if their leader lacks entries of this server.
+    async fn compare_terms(&self, answered: &[LineageReportV1]) -> Vec<TermsReportV1> {
+        let guard = &self.inbound.lineage;
+        let committed = guard.last_committed();
+
+        let mut servers = self.addresses.all().into_iter().collect::<Vec<_>>();
+        servers.retain(|(id, _)| answered.iter().any(|report| report.node == id.0));
+        let asking = servers.into_iter().map(|(id, at)| async move {
+            let report = ask_terms(&*self.transport, at).await;
+            report.filter(|report| report.node == id.0 && report.lineage == guard.id())
+        });
+        let reports: Vec<_> = join_all(asking).await.into_iter().flatten().collect();
+
+        for report in &reports {
+            // The log's writer ends the process if it cannot store the result.
+            _ = guard.follow_terms(report, committed).await;
+        }
+        reports
     }
 
     /// Draws the conclusions for this server.
@@ -249,7 +277,7 @@ impl LineageSurvey {
     }
 
     /// Returns the text of the problem, if there is one.
-    fn describe(&self, reports: &[LineageReportV1]) -> Option<String> {
+    fn describe(&self, reports: &[LineageReportV1], terms: &[TermsReportV1]) -> Option<String> {
         let stored = self.inbound.log.lineage();
         if let Some((own, recovered)) = stored.own.as_ref().zip(stored.replaced_by.as_ref()) {
             return Some(format!(
@@ -260,13 +288,13 @@ impl LineageSurvey {
             ));
         }
         if self.inbound.lineage.standing() == LineageStanding::Diverged {
-            let text = "this server has applied log entries that the servers recovered with peers.json \
-                        lack. It keeps its data, but does not use it";
-            return Some(text.to_owned());
+            return Some(describe_diverged("this server"));
         }
 
+        let others = reports.iter().filter_map(|it| difference(stored.own.as_ref(), it));
+        let diverged = terms.iter().filter(|it| it.is_diverged);
         let texts: Vec<String> =
-            reports.iter().filter_map(|it| difference(stored.own.as_ref(), it)).collect();
+            others.chain(diverged.map(|it| describe_diverged(&it.name))).collect();
         (!texts.is_empty()).then(|| texts.join("; "))
     }
 }

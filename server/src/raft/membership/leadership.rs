@@ -113,6 +113,14 @@ impl LeaderStatus {
         self.leader == Some(self.us)
     }
 
+    /// Returns the term, if this server leads, and no other one can have been elected since a quorum has
+    /// answered.
+    pub(in crate::raft) fn term_with_quorum(&self) -> Option<u64> {
+        let is_recent = |acked: RaftInstant| acked.elapsed() < RaftTiming::SHORTEST.election_max();
+        (self.leads_alone() || self.leads() && self.acked.is_some_and(is_recent))
+            .then_some(self.term)
+    }
+
     /// Returns whether this server leads a cluster without other servers.
     fn leads_alone(&self) -> bool {
         self.leads() && is_alone(&self.configuration, &self.us)

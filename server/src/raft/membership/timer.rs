@@ -1,6 +1,7 @@
 //! Switches openraft's timers for heartbeats and elections on and off.
 //!
 //! - A server whose disk is full sends no heartbeats and starts no election, so that another one leads.
+//! - Neither does a server that stays out with its data (module `lineage`).
 //! - A server starts no election before it may vote (module `readmission`).
 //! - A leader without other servers needs no heartbeats, which would only keep it from sleeping.
 //! - A leader without a quorum pauses its heartbeats (see [`RaftTiming::pauses_heartbeats`]).
@@ -42,9 +43,10 @@ impl TimerInputs {
 
 /// Runs until openraft's core ends.
 pub(in crate::raft) async fn run(inbound: RaftRequestHandler, timing: RaftTiming) {
-    let RaftRequestHandler { raft: core, log, clock, pauses, .. } = inbound;
+    let RaftRequestHandler { raft: core, log, clock, pauses, lineage, .. } = inbound;
     let delays = log.delays();
     let mut is_full = log.watch_full();
+    let mut standing = lineage.watch_standing();
     let mut metrics = RoleMetrics::of(&core);
     // The last term in which this server has led, and when that began.
     let mut led_term = 0;
@@ -59,8 +61,9 @@ pub(in crate::raft) async fn run(inbound: RaftRequestHandler, timing: RaftTiming
         }
 
         let has_space = !is_full.get_new();
+        let is_able = standing.get_new().takes_part() && has_space;
         let campaigns = log.campaigns();
-        set_timers(&core, has_space && leads_others, has_space && campaigns);
+        set_timers(&core, is_able && leads_others, is_able && campaigns);
 
         let without_quorum = without_quorum.unwrap_or(now.saturating_duration_since(elected));
         let timing = timing.with_flush_time(delays.flush_time().max(pauses.voters_flush_time()));
@@ -77,6 +80,7 @@ pub(in crate::raft) async fn run(inbound: RaftRequestHandler, timing: RaftTiming
             biased;
             changed = changed => if changed.is_err() { return },
             Ok(()) = is_full.changed() => {}
+            Ok(()) = standing.changed() => {}
             () = clock.sleep_until(next_look), if leads_others => {}
         }
     }

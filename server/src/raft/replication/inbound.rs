@@ -126,6 +126,7 @@ impl RaftRequestHandler {
             }
             method::STATS => Ok(message(&self.stats())),
             method::LINEAGE => Ok(message(&self.report_lineage(read(&body)?).await?)),
+            method::TERMS => Ok(message(&self.report_terms())),
             method::PERMIT_VOTE => {
                 let leader: Option<VoteRequestV1> = self.addressed(&body)?;
                 self.permit_vote(leader).await?;
@@ -187,7 +188,7 @@ impl RaftRequestHandler {
         let arrived = self.clock.now();
         let request: AppendV1 = self.read(body)?;
         let request = convert::<_, AppendEntriesRequest<TypeConfig>>(request)?;
-        self.check_entries(&request)?;
+        self.check_entries(&request).await?;
         self.catch_up.on_heartbeat(&request, self.published.applied(), arrived);
 
         let answer = self.raft.append_entries(request).await;
@@ -203,10 +204,14 @@ impl RaftRequestHandler {
         Ok(message(&AppendResponseV1::from(&answer)))
     }
 
-    fn check_entries(&self, request: &AppendEntriesRequest<TypeConfig>) -> Result<(), RpcError> {
+    async fn check_entries(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<(), RpcError> {
         let entries = request.entries.iter().map(|entry| entry.log_id);
         let entries = request.prev_log_id.into_iter().chain(entries);
-        self.lineage.check_entries(request.vote, entries, self.published.applied())
+        self.lineage.check_ids(request.vote, entries)?;
+        self.lineage.check_contents(request.vote, &request.entries).await
     }
 
     /// See [`crate::consensus::ServerStats::contact_ms`].
@@ -280,7 +285,7 @@ impl RaftRequestHandler {
     ) -> Result<AppendEntriesRequest<TypeConfig>, RpcError> {
         let request: AppendV1 = self.read(&self.lineage.admit(stamped).await?)?;
         let request = convert(request)?;
-        self.check_entries(&request)?;
+        self.check_entries(&request).await?;
         Ok(request)
     }
 

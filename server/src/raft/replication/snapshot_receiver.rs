@@ -76,7 +76,7 @@ impl RaftRequestHandler {
             let text = "the snapshot is empty or newer than its sender's term".to_owned();
             return Err(RpcError::Protocol(text));
         }
-        self.lineage.check_entries(vote, meta.last_log_id, self.published.applied())?;
+        self.lineage.check_ids(vote, meta.last_log_id)?;
         let number = self.snapshots_received.fetch_add(1, Ordering::Relaxed);
         let snapshots = self.snapshots.clone();
         let (bytes, outline) = (open.bytes, open.outline);

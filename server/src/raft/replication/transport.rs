@@ -45,11 +45,13 @@ pub(crate) mod method {
     /// Asks a server for the lineage of its log. Request `Option<LogSampleV1>`, response
     /// `LineageReportV1`.
     pub(crate) const LINEAGE: u16 = RAFT + 12;
+    /// Asks a server for the terms that it has applied. Empty request, response `TermsReportV1`.
+    pub(crate) const TERMS: u16 = RAFT + 13;
 
     /// Whether the requests of a method name their receiver and the sender's lineage. The others are
     /// questions that any server may ask any other.
     pub(crate) fn is_addressed(method: u16) -> bool {
-        !matches!(method, STATS | PROBE | LINEAGE)
+        !matches!(method, STATS | PROBE | LINEAGE | TERMS)
     }
 }
 

@@ -138,6 +138,7 @@ impl StateMachine {
         stepping: ThreadMode,
     ) -> (Self, Arc<PublishedState>) {
         let (meta, state) = loaded.unwrap_or_default();
+        note_snapshot(&log, &meta);
         let published = Arc::new(PublishedState {
             captures: TreeCaptures::default(),
             unsaved: UnsavedData::default(),
@@ -203,6 +204,17 @@ impl StateMachine {
         is_first.then(|| LineageRecordV1::first(entry.log_id.index, &command.0))
     }
 
+    fn note_terms(&self, entries: &[EntryResponder<TypeConfig>]) {
+        let terms = &mut self.log.terms().applied;
+        for (entry, _) in entries {
+            let command = match &entry.payload {
+                EntryPayload::Normal(command) => Some(&command.0[..]),
+                EntryPayload::Blank | EntryPayload::Membership(_) => None,
+            };
+            terms.on_entry(entry.log_id, command);
+        }
+    }
+
     /// Applies entries. If that takes long, another thread does the work.
     async fn apply_entries(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         let first = entries.iter().find_map(|(entry, _)| self.lineage_beginning_at(entry));
@@ -210,6 +222,7 @@ impl StateMachine {
             self.log.store_lineage(StoredLineageV1::of(first)).await?;
         }
 
+        self.note_terms(&entries);
         let mut bytes = 0;
         for (entry, _) in &entries {
             self.applied = Some(entry.log_id);
@@ -236,6 +249,12 @@ impl StateMachine {
         };
         self.state = self.apply_thread.run(work).await?;
         Ok(())
+    }
+}
+
+fn note_snapshot(log: &LogHandle, meta: &SnapshotMeta) {
+    if let Some(last) = meta.last_log_id {
+        log.terms().applied.on_snapshot(last);
     }
 }
 
@@ -267,6 +286,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotWriter {
+        // No start replays the entries of this snapshot again. The log's writer reports a failure.
+        _ = self.log.store_terms().await;
         self.note_checkpoint();
         SnapshotWriter {
             meta: SnapshotMeta {
@@ -293,6 +314,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let install = move || snapshots.install_when_possible(&stored, mode);
         let state = off_runtime(mode, "raft-install", install).await?.map_err(io::Error::other)?;
         let replaced = std::mem::replace(&mut self.state, state);
+        note_snapshot(&self.log, meta);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.published.lock_checkpoints().clear();

@@ -15,13 +15,13 @@ use crate::consensus::Consensus as _;
 use crate::raft::lineage::LineageStanding;
 
 /// Longer than several elections and rounds of the survey.
-const A_WHILE: Duration = Duration::from_secs(20);
+pub(super) const A_WHILE: Duration = Duration::from_secs(20);
 
 fn lineage(server: &Server) -> Option<LineageId> {
     server.raft.0.log.lineage().id()
 }
 
-fn standing(server: &Server) -> LineageStanding {
+pub(super) fn standing(server: &Server) -> LineageStanding {
     server.raft.0.inbound.lineage.standing()
 }
 
@@ -32,7 +32,7 @@ fn introduce(servers: &[&Server]) {
     }
 }
 
-async fn write(servers: &[Server], count: usize, db: &str) {
+pub(super) async fn write(servers: &[Server], count: usize, db: &str) {
     for number in 0..count {
         set_anyhow(servers, &format!("{db}/{number}"), "v").await;
     }
@@ -41,7 +41,7 @@ async fn write(servers: &[Server], count: usize, db: &str) {
 }
 
 /// Crashes the servers. Returns their directories in the order of their numbers.
-async fn crash_all(mut servers: Vec<Server>) -> Vec<TempDir> {
+pub(super) async fn crash_all(mut servers: Vec<Server>) -> Vec<TempDir> {
     // The committed index is stored once writes pause.
     sleep(Duration::from_secs(2)).await;
     servers.sort_by_key(|server| server.id);
@@ -53,11 +53,11 @@ async fn crash_all(mut servers: Vec<Server>) -> Vec<TempDir> {
     directories
 }
 
-async fn restart(hub: &Hub, number: u8, directory: TempDir) -> Server {
+pub(super) async fn restart(hub: &Hub, number: u8, directory: TempDir) -> Server {
     Server::start_at(hub, number, address(number), directory).await
 }
 
-async fn recover(hub: &Hub, number: u8, directory: TempDir, listed: &[u8]) -> Server {
+pub(super) async fn recover(hub: &Hub, number: u8, directory: TempDir, listed: &[u8]) -> Server {
     order(&directory, &Vec::from_iter(listed.iter().map(|number| entry(*number, true))));
     restart(hub, number, directory).await
 }
@@ -82,7 +82,7 @@ async fn cluster_without_id(hub: &Hub) -> Vec<Server> {
     servers
 }
 
-async fn refusal(leading: &Server, other: &Server) -> String {
+pub(super) async fn refusal(leading: &Server, other: &Server) -> String {
     let added = leading.raft.add_server(other.id, "other".into(), other.address).await;
     added.expect_err("it has another history").to_string()
 }

@@ -7,6 +7,7 @@ mod equal;
 mod hub;
 mod identity;
 mod idle;
+mod images;
 mod lease;
 mod lineage;
 mod pacing;

@@ -42,6 +42,7 @@ impl LogChangesV1 {
                 LogWork::Vote { vote, .. } => changes.vote = Some(VoteV1::from(vote)),
                 LogWork::PermitVote { .. }
                 | LogWork::StoreLineage { .. }
+                | LogWork::StoreTerms { .. }
                 | LogWork::Sync { .. }
                 | LogWork::Compact { .. }
                 | LogWork::Close { .. } => {}

@@ -26,7 +26,7 @@ use super::transfer::take_over;
 use super::witness::{self, Witness, WitnessError, WitnessFile};
 use crate::raft::encoding::{LogIdV1, VotePermissionV1, VoteV1};
 use crate::raft::fault::StartError;
-use crate::raft::lineage::StoredLineageV1;
+use crate::raft::lineage::{StoredLineageV1, StoredTermsV1};
 use crate::raft::types::{LogId, entry_bytes, raised_version};
 
 pub(super) const LOG: TableDefinition<'static, u64, &'static [u8]> = TableDefinition::new("log");
@@ -43,6 +43,7 @@ pub(super) mod meta {
     pub(in super::super) const JOURNAL: &str = "journal";
     pub(in super::super) const VOTE_PERMISSION: &str = "enrolled";
     pub(in super::super) const LINEAGE: &str = "history";
+    pub(in super::super) const TERMS: &str = "terms";
 }
 
 /// Version of the log's format. Format 2 added the journal, which contains the newest commits.
@@ -77,6 +78,7 @@ pub(super) struct OpenedLog {
     pub(super) sequence: u64,
     pub(super) found: RecoveredLog,
     pub(super) lineage: StoredLineageV1,
+    pub(super) terms: StoredTermsV1,
     /// The files below `db` and `journal`, if they are on a real disk.
     pub(super) files: Vec<QueuedFile>,
 }
@@ -449,6 +451,7 @@ fn whole(
     let committed: Option<LogIdV1> = get(&table, path, meta::COMMITTED)?;
     let told: Option<VotePermissionV1> = get(&table, path, meta::VOTE_PERMISSION)?;
     let lineage = get(&table, path, meta::LINEAGE)?.unwrap_or_default();
+    let terms = get(&table, path, meta::TERMS)?.unwrap_or_default();
     let purged: Option<LogId> = purged.map(LogId::from);
     let log = read.open_table(LOG).map_err(unreadable(path))?;
     let (last, sizes) = scan(&log, path, purged)?;
@@ -461,7 +464,17 @@ fn whole(
     let found = RecoveredLog { vote, committed, purged, last, vote_permission, sizes };
     drop((table, log, read));
     let place = path.display().to_string();
-    Ok(OpenedLog { db, place, witness, journal, sequence, found, lineage, files: Vec::new() })
+    Ok(OpenedLog {
+        db,
+        place,
+        witness,
+        journal,
+        sequence,
+        found,
+        lineage,
+        terms,
+        files: Vec::new(),
+    })
 }
 
 /// Reads and checks all records that are not purged. Returns the id of the last entry, and the

@@ -56,7 +56,7 @@ use crate::delays::RecentDelays;
 use crate::planted::{Bug, planted};
 use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::{StartError, StorageFaultHandler};
-use crate::raft::lineage::StoredLineageV1;
+use crate::raft::lineage::{StoredLineageV1, StoredTermsV1};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
 use crate::watched::{ValueReceiver, ValueSender};
 
@@ -127,6 +127,9 @@ struct Shared {
     /// Commits that took long.
     delays: RecentDelays,
     lineage: ArcSwap<StoredLineageV1>,
+    terms: Mutex<StoredTermsV1>,
+    /// The value of `terms` that was last given to the writer.
+    stored_terms: Mutex<StoredTermsV1>,
     /// Index of the entry that was last appended. It may not be on disk yet.
     appended: ValueSender<u64>,
     /// Index of the last entry that was committed since the log was opened.
@@ -169,7 +172,7 @@ impl LogStore {
             LogLocation::Simulated { pace, .. } => pace.clone(),
             LogLocation::Directory(_) | LogLocation::Memory => CommitDelay::default(),
         };
-        let OpenedLog { db, place, witness, journal, sequence, found, lineage, files } =
+        let OpenedLog { db, place, witness, journal, sequence, found, lineage, terms, files } =
             file::open(disk, owner)?;
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
         let shared = Arc::new(Shared {
@@ -181,6 +184,8 @@ impl LogStore {
             stepping,
             delays: RecentDelays::default(),
             lineage: ArcSwap::from_pointee(lineage),
+            stored_terms: Mutex::new(terms.clone()),
+            terms: Mutex::new(terms),
             appended: ValueSender::default(),
             committed: Arc::default(),
         });
@@ -267,7 +272,6 @@ impl LogHandle {
     }
 
     /// Returns the last entry known to be committed.
-    #[cfg(feature = "sim")]
     pub(crate) fn committed(&self) -> Option<LogId> {
         self.shared.tail().committed()
     }
@@ -308,6 +312,31 @@ impl LogHandle {
     ) -> impl Future<Output = io::Result<()>> {
         self.shared.lineage.store(Arc::new(lineage));
         self.ask(|done| LogWork::StoreLineage { done })
+    }
+
+    /// Gives access to the terms of the applied entries.
+    pub(crate) fn terms(&self) -> MutexGuard<'_, StoredTermsV1> {
+        rt::lock(&self.shared.terms)
+    }
+
+    /// Writes the terms if they have anything new. Does not wait for space on a full disk, because the
+    /// caller may be the snapshot that frees some.
+    pub(crate) async fn store_terms(&self) -> io::Result<()> {
+        {
+            let terms = self.terms();
+            let mut stored = rt::lock(&self.shared.stored_terms);
+            if !terms.adds_to(&stored) || self.is_full() {
+                return Ok(());
+            }
+            stored.clone_from(&terms);
+        }
+
+        let mut is_full = self.watch_full();
+        tokio::select! {
+            biased;
+            stored = self.ask(|done| LogWork::StoreTerms { done }) => stored,
+            _ = is_full.until(|is_full| *is_full) => Ok(()),
+        }
     }
 
     /// Returns the approximate size in bytes of the log after this index.
@@ -428,6 +457,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let riders = {
             let mut tail = self.shared.tail();
+            // Module `lineage` refuses such a leader. This ends the process if its check came too early.
+            let index = |id: Option<LogId>| id.map(|id| id.index);
+            let kept = index(tail.committed()).min(index(tail.state().last_log_id));
+            if index(last) < kept && !planted(Bug::DivergenceIgnored) {
+                return Err(io::Error::other("refusing to cut committed entries off the Raft log"));
+            }
             if !tail.truncate_after(last) {
                 return Ok(());
             }

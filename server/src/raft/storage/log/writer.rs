@@ -51,6 +51,8 @@ pub(super) enum LogWork {
     PermitVote { permission: VotePermissionV1, done: oneshot::Sender<io::Result<()>> },
     /// Stores the current lineage of the log. Responds once it is on disk.
     StoreLineage { done: oneshot::Sender<io::Result<()>> },
+    /// Stores the terms of the applied entries. Responds once they are on disk.
+    StoreTerms { done: oneshot::Sender<io::Result<()>> },
     /// Responds once all jobs queued before this one are on disk.
     Sync { done: oneshot::Sender<io::Result<()>> },
     /// Shrinks the file of redb to the entries that are not purged, and responds.
@@ -160,6 +162,10 @@ impl LogWriter {
                     LogWork::StoreLineage { .. } => {
                         store_row(&shared.db(), meta::LINEAGE, &**shared.lineage.load())?;
                     }
+                    LogWork::StoreTerms { .. } => {
+                        let terms = rt::lock(&shared.stored_terms).clone();
+                        store_row(&shared.db(), meta::TERMS, &terms)?;
+                    }
                     _ => {}
                 }
             }
@@ -188,6 +194,7 @@ impl LogWriter {
                 LogWork::Vote { done, .. }
                 | LogWork::PermitVote { done, .. }
                 | LogWork::StoreLineage { done }
+                | LogWork::StoreTerms { done }
                 | LogWork::Sync { done }
                 | LogWork::Compact { done }
                 | LogWork::Close { done } => {
