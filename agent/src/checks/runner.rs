@@ -358,7 +358,7 @@ impl Runner {
             return;
         }
         job.grace_end = None;
-        if let Some(status) = job.threshold.on_result(result) {
+        if let Some(status) = job.threshold.on_result(job.status, result) {
             job.status = status;
             self.local.check_result(id, *generation, status, &result.output);
         }

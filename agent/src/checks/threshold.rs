@@ -38,9 +38,9 @@ impl CheckThreshold {
         }
     }
 
-    /// Records a result. Returns the status to publish, or `None` if status and output stay as they
-    /// are.
-    pub(crate) fn on_result(&mut self, result: &ProbeResult) -> Option<Status> {
+    /// Records a result of a check that has the status `current`. Returns the status to publish, or `None`
+    /// if status and output stay as they are. A failure never improves the status.
+    pub(crate) fn on_result(&mut self, current: Status, result: &ProbeResult) -> Option<Status> {
         if result.final_word {
             return Some(result.status);
         }
@@ -56,7 +56,7 @@ impl CheckThreshold {
                 if self.failures >= self.failures_before_critical {
                     Some(Status::Critical)
                 } else if self.failures >= self.failures_before_warning {
-                    Some(Status::Warning)
+                    Some(if current == Status::Critical { current } else { Status::Warning })
                 } else {
                     None
                 }
@@ -71,10 +71,13 @@ mod tests {
     use Status::{Critical, Passing, Warning};
 
     fn run(mut threshold: CheckThreshold, results: &[Status]) -> Vec<Option<Status>> {
-        results
-            .iter()
-            .map(|status| threshold.on_result(&ProbeResult::new(*status, String::new())))
-            .collect()
+        let mut current = Passing;
+        let probe = |status: &Status| {
+            let published = threshold.on_result(current, &ProbeResult::new(*status, String::new()));
+            current = published.unwrap_or(current);
+            published
+        };
+        results.iter().map(probe).collect()
     }
 
     #[test]
@@ -104,6 +107,17 @@ mod tests {
     }
 
     #[test]
+    fn a_failure_after_too_few_successes_leaves_a_check_critical() {
+        assert_eq!(
+            run(
+                CheckThreshold::new(3, 1, 3),
+                &[Critical, Passing, Critical, Passing, Passing, Passing]
+            ),
+            [Some(Critical), None, Some(Critical), None, None, Some(Passing)]
+        );
+    }
+
+    #[test]
     fn successes_must_be_consecutive_and_warnings_count_as_success() {
         assert_eq!(
             run(CheckThreshold::new(2, 0, 0), &[Critical, Passing, Critical, Passing, Warning]),
@@ -128,8 +142,8 @@ mod tests {
     #[test]
     fn final_result_ignores_the_thresholds() {
         let mut threshold = CheckThreshold::new(0, 0, 5);
-        threshold.on_result(&ProbeResult::new(Passing, String::new()));
+        threshold.on_result(Critical, &ProbeResult::new(Passing, String::new()));
         let late = ProbeResult { status: Critical, output: String::new(), final_word: true };
-        assert_eq!(threshold.on_result(&late), Some(Critical));
+        assert_eq!(threshold.on_result(Passing, &late), Some(Critical));
     }
 }
