@@ -35,6 +35,9 @@ const CLOSED_GRACE: Duration = Duration::from_secs(1);
 /// bytes. Most requests are smaller.
 pub(crate) const PEEK_BYTES: usize = 4_096;
 
+/// Maximum bytes of pipelined requests that are kept in order to notice the end of the connection behind them.
+const AHEAD_BYTES_MAX: usize = 16 << 10;
+
 /// The current activity of a connection.
 #[derive(Debug, Default)]
 pub struct ConnectionActivity {
@@ -155,13 +158,6 @@ impl<S> GuardedStream<S> {
         Arc::clone(&self.activity)
     }
 
-    /// Puts back bytes that were read too early. The next reads return them again.
-    fn put_back(&mut self, unread: &[u8]) {
-        if !unread.is_empty() {
-            self.front = [unread, &self.front[..]].concat().into();
-        }
-    }
-
     /// Returns the bytes that were received but not read yet.
     pub fn received(&self) -> &Bytes {
         &self.front
@@ -199,21 +195,58 @@ impl<S: AsyncRead + Unpin> GuardedStream<S> {
         if !self.front.is_empty() {
             return Poll::Ready(true);
         }
+        self.poll_receive(cx)
+    }
+
+    /// Adds bytes to [`GuardedStream::received`]. Returns false if the connection has ended.
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
         let mut space = [MaybeUninit::uninit(); PEEK_BYTES];
         let mut buf = ReadBuf::uninit(&mut space);
-        let read = ready!(Pin::new(&mut *self).poll_read(cx, &mut buf));
-        self.put_back(buf.filled());
-        Poll::Ready(read.is_ok() && !buf.filled().is_empty())
+        let read = ready!(self.poll_inner(cx, &mut buf));
+
+        let is_open = read.is_ok() && !buf.filled().is_empty();
+        if is_open {
+            self.front = [&self.front[..], buf.filled()].concat().into();
+        }
+        Poll::Ready(is_open)
+    }
+
+    fn poll_receive_ahead(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
+        if self.front.len() > AHEAD_BYTES_MAX { Poll::Pending } else { self.poll_receive(cx) }
     }
 
     /// Waits until the client has closed at least its sending side, and `CLOSED_GRACE` has passed.
-    /// Never ends if the client has sent another request.
+    /// Never ends if the client has sent more than `AHEAD_BYTES_MAX` of further requests.
     pub fn poll_abandoned(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if self.closed.is_none() && ready!(self.poll_peek(cx)) {
-            return Poll::Pending;
-        }
+        while self.closed.is_none() && ready!(self.poll_receive_ahead(cx)) {}
         let grace = || Box::pin(tokio::time::sleep(CLOSED_GRACE));
         self.closed.get_or_insert_with(grace).as_mut().poll(cx)
+    }
+
+    /// Reads from the connection itself, within the time limits.
+    fn poll_inner(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let read = Pin::new(&mut self.inner).poll_read(cx, buf);
+        // While a request is being answered, this timeout does not apply. The request's body has
+        // time limits of its own, and any other read only waits for the client to disconnect.
+        if self.activity.busy() {
+            self.head_since = None;
+            self.read.stop();
+            return read;
+        }
+        let begun = self.activity.begun();
+        if self.head_since.is_some_and(|since| since != begun) {
+            self.head_since = None;
+            self.read.stop();
+        }
+        if read.is_ready() {
+            self.begin_head();
+            return read;
+        }
+        let limit = if self.head_since.is_some() { HEAD } else { IDLE };
+        if self.read.poll(cx, limit) {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
+        Poll::Pending
     }
 }
 
@@ -228,28 +261,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for GuardedStream<S> {
             this.read_received(this.front.len().min(buf.remaining()), buf);
             return Poll::Ready(Ok(()));
         }
-        let read = Pin::new(&mut this.inner).poll_read(cx, buf);
-        // While a request is being answered, this timeout does not apply. The request's body has
-        // time limits of its own, and any other read only waits for the client to disconnect.
-        if this.activity.busy() {
-            this.head_since = None;
-            this.read.stop();
-            return read;
-        }
-        let begun = this.activity.begun();
-        if this.head_since.is_some_and(|since| since != begun) {
-            this.head_since = None;
-            this.read.stop();
-        }
-        if read.is_ready() {
-            this.begin_head();
-            return read;
-        }
-        let limit = if this.head_since.is_some() { HEAD } else { IDLE };
-        if this.read.poll(cx, limit) {
-            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
-        }
-        Poll::Pending
+        this.poll_inner(cx, buf)
     }
 }
 
@@ -354,7 +366,7 @@ mod tests {
         drop(activity.begin());
         // The beginning of the second head has arrived together with the first request, whose
         // response has taken longer than the time limit.
-        stream.put_back(b"c");
+        stream.front = Bytes::from_static(b"c");
         tokio::time::sleep(2 * HEAD).await;
         assert_eq!(stream.read_u8().await.expect("the second head"), b'c');
         assert!(timeout(half, stream.read_u8()).await.is_err(), "still open");

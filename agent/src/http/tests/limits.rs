@@ -105,7 +105,10 @@ async fn waiters_leave_connections_for_other_requests() {
 
 #[tokio::test]
 async fn disconnect_cancels_a_blocking_read() {
-    for header in ["", "Connection: close\r\n"] {
+    // The second line break ends the request, so what follows it belongs to a further one.
+    for header in
+        ["", "Connection: close\r\n", "\r\n", "\r\nGET /v1/status/leader HTTP/1.1\r\nHost: x\r\n"]
+    {
         let server = open(|_| reply(Body::Nodes(vec![]))).await;
         let mut stream = TcpStream::connect(server.address).await.expect("listening");
         let request = format!("GET /v1/catalog/nodes?index=42 HTTP/1.1\r\nHost: x\r\n{header}\r\n");
