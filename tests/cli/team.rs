@@ -302,6 +302,10 @@ fn an_owner_hands_out_nothing_else() {
         as_ann("team members shop").expect("listed");
         as_root(&format!("{update} {change}")).expect("changed");
         refused(as_ann("team grant shop -user=ann -role=reader"), "role shop-reader is not as");
+        as_root("team grant shop -user=bob -role=reader -yes").expect("granted");
+        assert!(as_ann("team members shop").expect("listed").contains("bob"));
+        as_ann("team revoke shop -user=bob").expect("revoked");
+        assert_eq!(as_root("acl user read -name=bob"), before);
         refused(as_root("team create shop -user=ann"), "shop-reader exists with other");
         if !undo.is_empty() {
             as_root(&format!("{update} {undo}")).expect("restored");

@@ -1,7 +1,7 @@
 //! The members of teams, whom the owners of a namespace choose without `acl:write`.
 //!
-//! A name proves nothing: a role counts only while it has exactly the rules of its [`TeamRole`]. So
-//! an owner neither gives nor takes a role that an administrator has made for another purpose.
+//! A name proves nothing, so an owner can give a role only while it has exactly the rules of its
+//! [`TeamRole`]. Members can always be listed and revoked, because access must end when a person leaves.
 
 use std::sync::Arc;
 
@@ -78,11 +78,7 @@ impl Team<'_> {
         }
         let mut roles = self.roles()?;
         roles.retain(|(role, _)| manages || *role != TeamRole::Owner);
-        let given = roles.iter().find(|(known, _)| Some(*known) == role).map(|(_, id)| *id);
-        if role.is_some() && given.is_none() {
-            let text = "an owner can only choose publishers, editors and readers";
-            return Err(RpcError::PermissionDenied(text.to_owned()));
-        }
+        let given = role.map(|role| self.role_to_give(role, manages)).transpose()?;
         let token = self.tables.user_named(user).and_then(|user| self.valid_token(user.accessor));
         let token = token.filter(|it| {
             manages
@@ -137,27 +133,42 @@ impl Team<'_> {
         })
     }
 
-    /// Returns the ids of the roles for members. Fails if one is missing or has been changed.
+    /// Returns the ids of the roles for members that exist. Fails if there is none.
     fn roles(&self) -> Result<Vec<(TeamRole, AclId)>, RpcError> {
         let namespace = &**self.namespace;
         check_name(namespace).map_err(rejected)?;
         if namespace == DEFAULT_NAMESPACE {
             return Err(RpcError::NotFound("The namespace \"default\" has no team".to_owned()));
         }
-        let find = |role: TeamRole| {
-            let name = role.name(namespace);
-            match self.tables.role_named(&name) {
-                Some(row) if self.is_unchanged(role, &row) => Ok((role, row.id)),
-                Some(_) => Err(rejected(format!(
-                    "the role {name} is not as `muster team create` makes it, so only \
-                     `muster acl user update` can change the members of this team"
-                ))),
-                None => Err(RpcError::NotFound(format!(
-                    "The role {name} does not exist: `muster team create` creates it"
-                ))),
-            }
-        };
-        TeamRole::OF_MEMBERS.into_iter().map(find).collect()
+
+        let find = |role: TeamRole| Some((role, self.tables.role_named(&role.name(namespace))?.id));
+        let roles: Vec<_> = TeamRole::OF_MEMBERS.into_iter().filter_map(find).collect();
+        if roles.is_empty() { Err(self.missing(TeamRole::OF_MEMBERS[0])) } else { Ok(roles) }
+    }
+
+    /// Returns the id of a role that is about to be given. `manages` says whether the caller has `acl:write`.
+    fn role_to_give(&self, role: TeamRole, manages: bool) -> Result<AclId, RpcError> {
+        if !TeamRole::OF_MEMBERS.contains(&role) || !manages && role == TeamRole::Owner {
+            let text = "an owner can only choose publishers, editors and readers";
+            return Err(RpcError::PermissionDenied(text.to_owned()));
+        }
+
+        let name = role.name(self.namespace);
+        let row = self.tables.role_named(&name).ok_or_else(|| self.missing(role))?;
+        if !manages && !self.is_unchanged(role, &row) {
+            return Err(RpcError::PermissionDenied(format!(
+                "the role {name} is not as `muster team create` makes it, so only a token with acl:write \
+                 can give it"
+            )));
+        }
+        Ok(row.id)
+    }
+
+    fn missing(&self, role: TeamRole) -> RpcError {
+        let name = role.name(self.namespace);
+        RpcError::NotFound(format!(
+            "The role {name} does not exist: `muster team create` creates it"
+        ))
     }
 
     fn is_unchanged(&self, role: TeamRole, row: &AclRoleV1) -> bool {
