@@ -139,11 +139,18 @@ fn reads_have_their_headers_and_refuse_bad_parameters() {
             assert_eq!(seen.header("X-Consul-Default-Acl-Policy"), "allow", "{path}");
             assert_eq!(seen.header("Vary"), "Accept-Encoding", "{path}");
         }
+        for index in ["-1", "18446744073709551616"] {
+            let is_own = path.ends_with("/health-summary") || path.ends_with("/locks");
+            let text = match is_own {
+                true => format!("invalid index {index:?}: expected a number"),
+                false => "Invalid index".to_owned(),
+            };
+            let seen = dev.get(&format!("{path}{and}index={index}"));
+            assert_eq!((seen.status, &*seen.text()), (400, &*text), "{path}");
+        }
         for (query, status, text) in [
             ("wait=x", 400, "Invalid wait time"),
             ("wait=10", 400, "Invalid wait time"),
-            ("index=-1", 400, "Invalid index"),
-            ("index=18446744073709551616", 400, "Invalid index"),
             ("max_stale=1d", 400, "Invalid max_stale value \"1d\""),
             (
                 "stale&consistent",
