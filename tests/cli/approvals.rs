@@ -173,7 +173,7 @@ fn an_approval_counts_for_one_revision_by_other_people() {
         (ANN, "draft drop pay/new.json", 0, "Dropped"),
         (ANN, "draft save pay/new.json [2]", 0, "revision 2"),
         (BO, "approve pay/new.json", 0, "To publish"),
-        (ANN, "publish -secret pay/new.json", 0, "release 1"),
+        (ANN, "publish pay/new.json", 0, "release 1"),
         (ANN, "delete -propose pay/new.json", 0, "must approve"),
         (ANN, "publish pay/new.json", 1, "has 0 of 1"),
         (BO, "approve pay/new.json", 0, "deletion"),
@@ -181,6 +181,28 @@ fn an_approval_counts_for_one_revision_by_other_people() {
     ]);
     assert_eq!(team.root.get("file/pay/new.json").status, 404);
     assert_eq!(team.root.ok("GET", "approvals", ""), json!([]));
+}
+
+#[test]
+fn approvals_cover_whether_a_file_is_secret() {
+    let team = ReviewTeam::start();
+    team.play(&[
+        (ANN, "draft save pay/f plain", 0, "must approve"),
+        (BO, "approve pay/f", 0, "To publish"),
+        (ANN, "publish -secret pay/f", 1, "draft save -secret"),
+        (ANN, "get pay/f", 0, "old"),
+        (ANN, "draft save -secret pay/f password", 0, "must approve"),
+        (ROOT, "approve pay/f", 0, "To publish"),
+        (ANN, "publish pay/f", 0, "release 3"),
+        (ANN, "get pay/f", 1, "appconfig_secret"),
+        (ROOT, "publish -secret=false -override=harmless pay/f password", 0, "release 4"),
+        (ANN, "get pay/f", 0, "password"),
+        // A policy that requires encryption does not hold up a draft from before.
+        (ANN, "draft save pay/f later", 0, "must approve"),
+        (BO, "approve pay/f", 0, "To publish"),
+        (ROOT, "policy -secret pay", 0, "Secret"),
+        (ROOT, "publish pay/f", 0, "release 5"),
+    ]);
 }
 
 #[test]

@@ -46,3 +46,6 @@ pub(crate) const SIGN_INS: u32 = 13;
 pub(crate) const PUBLICATION_ENDS_ROLLOUT: u32 = 13;
 /// Dubbo's metadata needs no approval.
 pub(crate) const UNREVIEWED_METADATA: u32 = 13;
+
+/// An approved draft makes its file secret only if it is secret itself.
+pub(crate) const APPROVALS_COVER_SECRECY: u32 = 14;

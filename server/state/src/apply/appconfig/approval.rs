@@ -46,7 +46,8 @@ impl AppEditor<'_, '_> {
             let inherited = inherited_review(before, &release);
             let approved = approved_draft(before, &release, is_draft, policy.approvals)
                 .map_err(AppRejectionV1::from)
-                .and_then(|review| self.expect_current_draft(before, id).map(|()| review));
+                .and_then(|review| self.expect_current_draft(before, id).map(|()| review))
+                .and_then(|review| self.expect_draft_secrecy(before, &release).map(|()| review));
             let review = match (inherited, approved, self.override_reason) {
                 (Some(review), ..) => review.clone(),
                 (None, Ok(review), _) => {
@@ -70,6 +71,21 @@ impl AppEditor<'_, '_> {
         self.version >= versions::UNREVIEWED_METADATA
             && id.is_metadata()
             && self.tables().file(id).is_some_and(|file| !file.row.public)
+    }
+
+    /// Fails if a release would make its file secret, although its reviewers have seen a plain draft.
+    fn expect_draft_secrecy(&self, before: &AppConfig, release: &AppReleaseV1) -> EditResult {
+        let id = &release.file;
+        // The app's policy may have begun to require encryption after the draft was saved.
+        let makes_secret = release.content.data_key.is_some() && !before.is_secret(id);
+        let is_draft_plain = before.draft(id).is_some_and(|(_, it)| it.data_key.is_none());
+
+        if self.version >= versions::APPROVALS_COVER_SECRECY && makes_secret && is_draft_plain {
+            return Err(AppRejectionV1::Invalid(format!(
+                "making {id} secret needs approval: propose it with muster appconfig draft save -secret"
+            )));
+        }
+        Ok(())
     }
 
     /// Fails if publishing a draft would undo a release that its reviewers have not seen.
