@@ -159,3 +159,26 @@ fn a_failed_check_and_a_deregistration_end_their_sessions(namespace: Option<&str
     dev.put("/v1/catalog/deregister", json!({"Node": "ext"}).to_string());
     assert_eq!(dev.json(&format!("/v1/session/info/{external}")), json!([]));
 }
+
+#[test]
+fn lock_delay_of_a_marked_session_outlasts_its_namespace() {
+    let (_dir, dev) = dev(None);
+    let create = |query: &str| {
+        dev.http("PUT", &format!("/v1/session/create?ns=shop{query}"), r#"{"LockDelay": "1m"}"#)
+            .json()
+    };
+    let acquire = |key: &str, session: &Value| {
+        let id = session["ID"].as_str().expect("an id");
+        dev.put(&format!("/v1/kv/{key}?ns=shop&acquire={id}"), "")
+    };
+
+    dev.put("/v1/namespace", r#"{"Name": "shop"}"#);
+    let [marked, plain] = ["&marked", ""].map(create);
+    assert_eq!([acquire("marked", &marked), acquire("plain", &plain)], ["true", "true"]);
+    assert_eq!(dev.http("DELETE", "/v1/namespace/shop", "").status, 200);
+    dev.put("/v1/namespace", r#"{"Name": "shop"}"#);
+
+    let next = create("");
+    assert_eq!([acquire("marked", &next), acquire("plain", &next)], ["false", "true"]);
+    assert_eq!((&marked["Marked"], plain.get("Marked")), (&json!(true), None));
+}

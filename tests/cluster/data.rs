@@ -140,6 +140,12 @@ fn check_newer(server: &Muster, release: &Path) {
     if release.file_name() >= Some("0.6.0".as_ref()) {
         check_drains(server);
     }
+    if release.file_name() >= Some("0.6.0-locks".as_ref()) {
+        for table in ["SessionMark", "MarkedDelay"] {
+            assert!(counts.contains(&(table.to_owned(), 1)), "{table}: {counts:?}");
+        }
+        assert_eq!(server.json("/v1/kv/marked")[0]["Session"], session(server, "marked"));
+    }
 }
 
 /// Checks the drains of a node, of an agent's instance and of an instance of Nacos.

@@ -154,6 +154,8 @@ pub enum Command {
     /// Apply a command, unless it would replace or delete a row that has changed after this index. So
     /// the index 0 only lets it create rows. The outcome is otherwise [`Rejection::Changed`].
     IfIndexV1(LogIndex, #[serde(deserialize_with = "crate::rpc::inner")] Box<Command>),
+    /// Create a session with a [mark](crate::row::SessionMarkV1).
+    MarkedSessionCreateV1(SessionV1),
 }
 
 /// Identifies one restore; chosen by the leader.

@@ -20,6 +20,7 @@ mod prepared_query;
 mod registration;
 mod removed_service;
 mod service_ca;
+mod session_mark;
 mod sorted_map;
 mod traffic;
 mod znode;
@@ -56,6 +57,7 @@ pub use prepared_query::{
 pub use registration::{RegistrationSubjectV1, RegistrationVersionV1};
 pub use removed_service::RemovedServiceV1;
 pub use service_ca::{CaSettingsV1, IntermediateCaV1, ServiceCaV1, ServiceRootV1};
+pub use session_mark::{MarkedDelayV1, SessionMarkV1};
 pub use sorted_map::SortedMap;
 pub use traffic::{
     CircuitBreakerV1, InstanceGroupV1, LabelConditionV1, NearbyRoutingV1, TrafficLimitV1,

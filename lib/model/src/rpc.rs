@@ -422,6 +422,8 @@ pub enum Op {
     AgentAction(Box<AgentAction>),
     /// Reads the part of a table that matches a filter expression.
     Filtered(Box<FilteredRead>),
+    /// Like `SessionCreate`, for a session with a [mark](crate::row::SessionMarkV1).
+    MarkedSessionCreate(NewSession),
 }
 
 /// The content of a variant that no release sends any more, so it has no values. The variant stays,

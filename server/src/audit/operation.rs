@@ -77,7 +77,9 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         Op::SessionGet { id } => ("session.read", vec![object("session", &**id)]),
         Op::SessionList => ("session.read", Vec::new()),
         Op::SessionsOfNode { node: name } => ("session.read", node(name)),
-        Op::SessionCreate(new) => ("session.create", node(&new.node)),
+        Op::SessionCreate(new) | Op::MarkedSessionCreate(new) => {
+            ("session.create", node(&new.node))
+        }
         Op::SessionDestroy { id } => ("session.destroy", vec![object("session", &**id)]),
         Op::SessionRenew { id } => ("session.renew", vec![object("session", &**id)]),
         Op::ServiceNodes { service, .. }

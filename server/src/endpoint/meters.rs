@@ -82,7 +82,9 @@ impl RequestMetrics {
             Op::Txn(_) | Op::RangeTxn(_) => &self.txn,
             Op::Register(_) => &self.register,
             Op::Deregister { .. } => &self.deregister,
-            Op::SessionCreate(_) | Op::SessionDestroy { .. } => &self.session,
+            Op::SessionCreate(_) | Op::MarkedSessionCreate(_) | Op::SessionDestroy { .. } => {
+                &self.session
+            }
             Op::SessionRenew { .. } => &self.session_renew,
             Op::PreparedQueryWrite(_) => &self.prepared_query,
             Op::AclWrite(_) => &self.acl,

@@ -199,9 +199,10 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         | Op::NamespaceWrite(_)
         | Op::LeaseCreate(_)
         | Op::DeregisterEverywhere { .. } => OpRule::write(),
-        Op::SessionCreate(_) | Op::SessionDestroy { .. } | Op::LeaseRevoke { .. } => {
-            OpRule::session()
-        }
+        Op::SessionCreate(_)
+        | Op::MarkedSessionCreate(_)
+        | Op::SessionDestroy { .. }
+        | Op::LeaseRevoke { .. } => OpRule::session(),
         // Renewing a session or lease writes no log entry. Repeating the renewal only restarts the
         // timer again. These requests have no rate limit, because a client whose renewal is
         // rejected could lose its locks or services.
@@ -401,7 +402,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             KvWrite::Import(_) => RequiredPermission::MANAGEMENT,
             KvWrite::DeleteTree { prefix } => RequiredPermission::WriteKeysBelow(prefix),
         },
-        Op::SessionCreate(session) => {
+        Op::SessionCreate(session) | Op::MarkedSessionCreate(session) => {
             RequiredPermission::WriteOnNode(Resource::Session, &session.node)
         }
         Op::SessionDestroy { id } | Op::SessionRenew { id } => RequiredPermission::WriteSession(id),
@@ -507,6 +508,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::AclRead(AclRead::Grants(_) | AclRead::MayRegister { .. })
             | Op::AgentWrites { .. }
             | Op::SessionCreate(_)
+            | Op::MarkedSessionCreate(_)
             | Op::SessionDestroy { .. }
             | Op::SessionRenew { .. }
             | Op::SessionGet { .. }

@@ -28,8 +28,9 @@ pub(super) async fn run(context: LeaderContext) {
             waiters.await;
             continue;
         }
-        // A lock-delay begins only when a session ends.
-        let sessions = consensus.registry().register(&WatchKey::in_all_namespaces(Table::Sessions));
+        // A lock-delay begins only when a session ends, or a marked one loses a key.
+        let causes = [Table::Sessions, Table::MarkedDelays].map(WatchKey::in_all_namespaces);
+        let delays = consensus.registry().register(&causes.concat());
         let (state, now) = (consensus.state(), clock.now());
         if state.cluster_time_ms() != seen.0 {
             seen = (state.cluster_time_ms(), now);
@@ -50,7 +51,7 @@ pub(super) async fn run(context: LeaderContext) {
         tokio::select! {
             biased;
             () = waiters => {}
-            () = sessions => {}
+            () = delays => {}
             () = clock.sleep_until(next.unwrap_or(now)), if next.is_some() => {}
         }
     }

@@ -193,6 +193,10 @@ tables! {
     NodeCopies: NodeCopy(Arc<model::row::NodeCopyV1>),
     /// Namespaces that were deleted. They are not listed as changes, because the deletion already is.
     DeletedNamespaces: DeletedNamespace(Arc<model::row::DeletedNamespaceV1>),
+    /// Marks of sessions.
+    SessionMarks: SessionMark(Arc<model::row::SessionMarkV1>),
+    /// Lock-delays of marked sessions. Their removal is not listed as a change.
+    MarkedDelays: MarkedDelay(Arc<model::row::MarkedDelayV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -5,8 +5,8 @@ use std::sync::{Arc, LazyLock};
 use imbl::{OrdMap, OrdSet};
 use model::history::TopicV1;
 use model::row::{
-    AutopilotV1, CheckV1, ConnectCaV1, KvV1, LeaseV1, NamespaceLimitsV1, NamespaceV1,
-    NodeCoordinateV1, NodeV1, ServiceV1, SessionV1,
+    AutopilotV1, CheckV1, ConnectCaV1, KvV1, LeaseV1, MarkedDelayV1, NamespaceLimitsV1,
+    NamespaceV1, NodeCoordinateV1, NodeV1, ServiceV1, SessionV1,
 };
 use model::undo::UndoEventV1;
 use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name, NodeId, SessionId};
@@ -20,8 +20,9 @@ use crate::retries::RetryTable;
 use crate::stage::StagedRestore;
 use crate::table::{
     Acl, AppConfig, Checks, ClientTables, ConfigEntries, Coordinates, DeletedNamespaces,
-    EtcdAuthTables, History, Kv, Leases, LockDelays, LockWaiters, NodeCopyMarks, Nodes,
-    PreparedQueries, RemovedServices, Services, Sessions, Tombstones, TrafficTable, ZnodeTree,
+    EtcdAuthTables, History, Kv, Leases, LockDelays, LockWaiters, MarkedDelays, NodeCopyMarks,
+    Nodes, PreparedQueries, RemovedServices, Services, SessionMarks, Sessions, Tombstones,
+    TrafficTable, ZnodeTree,
 };
 use crate::timeline::TimelineLogs;
 use crate::undo::{LostData, UndoRecords};
@@ -107,6 +108,8 @@ pub(crate) struct Space {
     pub(crate) znodes: Arc<ZnodeTree>,
     pub(crate) node_copies: NodeCopyMarks,
     pub(crate) deleted_namespaces: DeletedNamespaces,
+    pub(crate) session_marks: SessionMarks,
+    pub(crate) marked_delays: MarkedDelays,
     pub(crate) indexes: Indexes,
 }
 
@@ -390,9 +393,14 @@ impl Space {
         if !self.clients.kept_overrides.is_empty() {
             self.clients_mut().kept_overrides = Default::default();
         }
-        let delays = std::mem::take(&mut self.lock_delays);
-        for (key, until_ms) in delays.rows() {
-            self.lock_delays.put(key, now_ms.saturating_add(until_ms.saturating_sub(then_ms)));
+
+        let shifted = |until_ms: u64| now_ms.saturating_add(until_ms.saturating_sub(then_ms));
+        for (key, until_ms) in std::mem::take(&mut self.lock_delays).rows() {
+            self.lock_delays.put(key, shifted(until_ms));
+        }
+        for row in std::mem::take(&mut self.marked_delays).iter() {
+            let until_ms = shifted(row.until_ms);
+            self.marked_delays.put(Arc::new(MarkedDelayV1 { until_ms, ..(**row).clone() }));
         }
     }
 

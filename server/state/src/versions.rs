@@ -49,3 +49,5 @@ pub(crate) const UNREVIEWED_METADATA: u32 = 13;
 
 /// An approved draft makes its file secret only if it is secret itself.
 pub(crate) const APPROVALS_COVER_SECRECY: u32 = 14;
+/// The deletion of a namespace keeps the lock-delays of marked sessions.
+pub(crate) const DELETION_KEEPS_DELAYS: u32 = 14;

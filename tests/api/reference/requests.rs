@@ -76,6 +76,7 @@ pub(super) const VARIANTS: &[(u16, &str, &str)] = &[
             {"Check": {"Verb": "get", "Check": {"Node": "db1", "CheckID": "up"}}}]"#,
     ),
     (409, "PUT /v1/txn", r#"[{"KV": {"Verb": "check-not-exists", "Key": "a/b"}}]"#),
+    (200, "PUT /v1/session/create?marked", ""),
     (
         200,
         "PUT /v1/session/create",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::api::json::Json;
 use model::row::{SERF_HEALTH, SessionV1};
-use model::rpc::{NewSession, Op, Reply};
+use model::rpc::{ErrorCause, FailureKind, NewSession, Op, Reply, RpcError};
 use model::text::duration::GoDuration;
 use model::{SessionId, api};
 
@@ -38,8 +38,32 @@ async fn create(mut call: Call) -> Result<ApiResponse, ApiError> {
     if !options.dc.is_empty() && *session.node == *call.context.config.node_name {
         leave_to_ttl(&mut session);
     }
-    let id: SessionId = call.send_for(&options, Op::SessionCreate(session)).await?;
-    Ok(ApiResponse::json(Json::build_object(|fields| fields.name("ID").plain(id))))
+
+    let wants_mark = call.params.is_on("marked")?;
+    if wants_mark {
+        match call.send_for(&options, Op::MarkedSessionCreate(session.clone())).await {
+            Err(ApiError::Rpc(error)) if may_lack_marks(&error) => {}
+            id => return Ok(created(id?, Some(true))),
+        }
+    }
+    let id = call.send_for(&options, Op::SessionCreate(session)).await?;
+    Ok(created(id, wants_mark.then_some(false)))
+}
+
+/// Returns whether a server may be too old to mark sessions. Locks must work during an upgrade, and the
+/// response tells the client that its session has no mark.
+fn may_lack_marks(error: &RpcError) -> bool {
+    error.kind() == FailureKind::Protocol || error.classify() == ErrorCause::UpgradeNeeded
+}
+
+/// `is_marked` is `None` if the client has not asked for a mark, so that it gets Consul's response.
+fn created(id: SessionId, is_marked: Option<bool>) -> ApiResponse {
+    ApiResponse::json(Json::build_object(|fields| {
+        fields.name("ID").plain(id);
+        if let Some(is_marked) = is_marked {
+            fields.bool("Marked", is_marked);
+        }
+    }))
 }
 
 /// Removes the default check from a session with a TTL. Another datacenter does not know the health of

@@ -291,6 +291,27 @@ async fn sessions() {
     assert_eq!((&*asked.ttl, &*asked.behavior, &*asked.node), ("10s", "delete", "own"));
 }
 
+#[tokio::test]
+async fn session_has_no_mark_while_a_server_is_too_old() {
+    let server = open(|request| match &request.op {
+        Op::MarkedSessionCreate(session) => Err(match &*session.name {
+            "unknown operation" => RpcError::Protocol("malformed".into()),
+            "state version" => RpcError::needs_upgrade("marked session create", 14, "s1 has 13"),
+            _ => RpcError::AclNotFound,
+        }),
+        _ => reply(Body::Session(SessionId([0x22; 16]))),
+    })
+    .await;
+
+    let unmarked = r#"{"ID":"22222222-2222-2222-2222-222222222222","Marked":false}"#;
+    for name in ["unknown operation", "state version"] {
+        let seen =
+            server.put("/v1/session/create?marked", &format!(r#"{{"Name":"{name}"}}"#)).await;
+        assert_eq!(seen.text(), unmarked, "{name}");
+    }
+    assert_eq!(server.put("/v1/session/create?marked", "").await.status, 403);
+}
+
 pub(super) fn node() -> Arc<NodeV1> {
     Arc::new(NodeV1 {
         name: "n1".into(),

@@ -62,6 +62,7 @@ impl Command {
             Command::KvV1(write) => ("kv", RELEASED, write.payload()),
             Command::EtcdAuthV1(_) => ("etcd's users", RELEASED, NO_PAYLOAD),
             Command::SessionCreateV1(_) => ("session create", RELEASED, (0, ClientData)),
+            Command::MarkedSessionCreateV1(_) => ("marked session create", 14, (0, ClientData)),
             Command::SessionDestroyV1(_) => ("session destroy", RELEASED, NO_PAYLOAD),
             Command::TombstoneReapV1(_) => ("tombstone reap", RELEASED, NO_PAYLOAD),
             Command::TickV1 => ("tick", RELEASED, NO_PAYLOAD),

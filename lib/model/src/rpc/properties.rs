@@ -75,6 +75,7 @@ impl Op {
             | Op::Deregister { .. }
             | Op::Kv(_)
             | Op::SessionCreate(_)
+            | Op::MarkedSessionCreate(_)
             | Op::SessionDestroy { .. }
             | Op::SessionRenew { .. }
             | Op::TransferLeader { .. }

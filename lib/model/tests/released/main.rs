@@ -19,7 +19,7 @@ use model::query::{QueryExecution, QueryOutcome, QueryWrite, RemoteExecution};
 use model::row::{
     AutopilotV1, CheckV1, CoordinateV1, KvV1, NameMap, NodeCoordinateV1, NodeV1, PreparedQueryV1,
     QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1, SecretV1, ServiceV1,
-    SessionBehavior, Status, WeightsV1,
+    SessionBehavior, SessionV1, Status, WeightsV1,
 };
 use model::rpc::{
     AddressOwner, AgentCertificate, AutopilotWrite, Body, CatalogLease, CatalogUsage,
@@ -219,7 +219,8 @@ fn ops() -> Vec<(&'static str, Op)> {
             Op::Deregister { node: "n1".into(), service_id: Some("w".into()), check_id: None },
         ),
         ("kv", Op::Kv(KvWrite::DeleteCas { key: key(), index: LogIndex(9) })),
-        ("session create", Op::SessionCreate(session)),
+        ("session create", Op::SessionCreate(session.clone())),
+        ("marked session create", Op::MarkedSessionCreate(session)),
         ("session destroy", Op::SessionDestroy { id: "x".into() }),
         ("session renew", Op::SessionRenew { id: "x".into() }),
         ("transfer leader", Op::TransferLeader { to: Some(NodeId([1; 16])) }),
@@ -422,6 +423,10 @@ fn commands() -> Vec<(&'static str, Command)> {
         ("register", Command::RegisterV1(register.clone())),
         ("deregister", Command::DeregisterV1(gone)),
         ("kv", Command::KvV1(KvCommandV1::Acquire(put, SessionId([3; 16])))),
+        (
+            "marked session create",
+            Command::MarkedSessionCreateV1(SessionV1::new(SessionId([3; 16]), "n1".into())),
+        ),
         ("session destroy", Command::SessionDestroyV1(SessionId([3; 16]))),
         ("tombstone reap", Command::TombstoneReapV1(LogIndex(9))),
         ("tick", Command::TickV1),

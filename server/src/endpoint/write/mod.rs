@@ -181,14 +181,18 @@ impl Endpoint {
                     Ok((self.parts.consensus.state().applied(), Body::Bool(held)))
                 }
             },
-            Op::SessionCreate(new) => {
+            Op::SessionCreate(new) | Op::MarkedSessionCreate(new) => {
                 let id = session::id(frame.retry, &self.parts.rng);
                 let row = session::check(new, id, config.session_ttl_min)?;
                 self.await_session_node(&row).await;
                 if row.lives_by_ttl() && !frame.is_remote {
                     self.require_session_node(frame.namespace, &row.node).await?;
                 }
-                let created = self.propose(frame, Command::SessionCreateV1(row)).await;
+                let command = match op {
+                    Op::MarkedSessionCreate(_) => Command::MarkedSessionCreateV1(row),
+                    _ => Command::SessionCreateV1(row),
+                };
+                let created = self.propose(frame, command).await;
                 let (index, _) = created.map_err(|error| {
                     let state = self.parts.consensus.state();
                     node_copy::explain_session_error(error, &state, frame.namespace, &new.node)

@@ -215,7 +215,9 @@ impl Proposer {
 /// `is_stamped` says whether it has a retry stamp. The commands of the leader's own tasks have none.
 fn is_urgent(command: &Command, is_stamped: bool) -> bool {
     match command {
-        Command::SessionCreateV1(_) | Command::SessionDestroyV1(_) => true,
+        Command::SessionCreateV1(_)
+        | Command::MarkedSessionCreateV1(_)
+        | Command::SessionDestroyV1(_) => true,
         // These commands have no retry stamps either. They are not urgent, because there can be
         // many of them, and they can be large.
         Command::NodeWriteV1(_)

@@ -96,7 +96,7 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
             }
             ZnodeCommandV1::Reap(_) | ZnodeCommandV1::Import(_) => false,
         },
-        Command::SessionCreateV1(_) | Command::TickV1 => true,
+        Command::SessionCreateV1(_) | Command::MarkedSessionCreateV1(_) | Command::TickV1 => true,
         _ => false,
     }
 }

@@ -18,6 +18,7 @@ impl State {
         let space = self.space(namespace);
         let ends = [
             space.lock_delays.first_end_ms(),
+            space.marked_delays.first_end_ms(),
             space.clients.kept_overrides.first_end_ms(),
             space.clients.versions.first_end_ms(),
             space.history.first_end_ms(),

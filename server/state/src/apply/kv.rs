@@ -95,7 +95,8 @@ impl ApplyContext<'_> {
     }
 
     /// Locks a key even if it has an active lock-delay. Transactions need this, because they check
-    /// all lock-delays before their first operation.
+    /// all lock-delays before their first operation. The delay of a marked session holds even
+    /// against the transaction that has started it.
     pub(super) fn acquire_despite_delay(
         &mut self,
         put: KeyPut<'_>,
@@ -105,9 +106,10 @@ impl ApplyContext<'_> {
             return Err(Rejection::InvalidSession(session.to_string()));
         }
         let first = self.space.lock_waiters.first(put.key).map(|first| first.session);
+        let is_closed = self.space.marked_delays.is_active(put.key, self.now_ms);
         let written = self.write(put, |old| {
             let holder = old.and_then(|old| old.session);
-            if holder.is_none() && first.is_some_and(|first| first != session) {
+            if holder.is_none() && (is_closed || first.is_some_and(|first| first != session)) {
                 return None;
             }
             let lock_index = match old {
@@ -233,9 +235,15 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Every deletion of a key passes here. As in Consul, it frees the lock at once, unless the holder is marked.
     fn remove_key(&mut self, key: &Bytes) -> bool {
         let Some(row) = self.space.kv.remove(key) else { return false };
+        let marked = row.session().filter(|id| self.space.session_marks.contains_key(id));
         self.changed(Some(row), None);
+
+        if let Some(session) = marked.and_then(|id| self.space.sessions.get(id)).cloned() {
+            self.start_lock_delay(key, &session);
+        }
         true
     }
 

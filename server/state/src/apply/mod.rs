@@ -19,6 +19,7 @@ mod history;
 mod kv;
 mod lease;
 mod live_nodes;
+mod lock_delay;
 mod lock_queue;
 mod namespace;
 mod node_copies;
@@ -279,12 +280,14 @@ impl<'a> ApplyContext<'a> {
 
     fn run_command(&mut self, envelope: &EnvelopeV1, version: u32) -> Result<Outcome, Rejection> {
         self.space.lock_delays.expire(self.now_ms);
+        self.space.marked_delays.expire(self.now_ms);
         match &envelope.command {
             Command::RegisterV1(register) => self.register(register),
             Command::DeregisterV1(deregister) => self.deregister(deregister),
             Command::NodeWriteV1(write) => self.node_write(write),
             Command::KvV1(command) => self.kv(command),
             Command::SessionCreateV1(session) => self.session_create(session, version),
+            Command::MarkedSessionCreateV1(session) => self.marked_session_create(session, version),
             Command::SessionDestroyV1(id) => {
                 self.end_session(*id);
                 Ok(Outcome::Done)

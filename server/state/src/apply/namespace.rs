@@ -3,7 +3,7 @@
 //! Deleting a namespace drops its whole [`Space`], whichever tables that has. Reads and commands in
 //! a namespace without a `Space` fail, so no client sees an index go back, and a write that was
 //! proposed before the deletion cannot bring anything back. A new namespace with the same name
-//! begins with all indexes at that of its creation.
+//! begins with all indexes at that of its creation, and with the lock-delays of marked sessions.
 
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use model::namespace::NAMESPACES_MAX;
 use model::row::{DeletedNamespaceV1, NamespaceLimitsV1, NamespaceV1};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 
+use super::lock_delay::{keep_delays, return_delays};
 use crate::change::{Change, Changes, Row, Table};
 use crate::state::{Space, State};
 use crate::versions;
@@ -25,13 +26,14 @@ pub(super) fn apply(
     let exists = state.has_namespace(name);
     let before = state.space(name).namespace.clone();
     let unchanged = |outcome| (outcome, Vec::new());
+    let mut delays = Vec::new();
     let after = match command {
         NamespaceCommandV1::Create(_) if exists => return unchanged(Outcome::Bool(false)),
         NamespaceCommandV1::Delete(_) if !exists || &**name == DEFAULT_NAMESPACE => {
             return unchanged(Outcome::Bool(false));
         }
         NamespaceCommandV1::Delete(_) => {
-            delete(state, name, index);
+            delays = delete(state, name, index);
             None
         }
         _ if !exists && state.namespace_count() >= NAMESPACES_MAX => {
@@ -51,6 +53,9 @@ pub(super) fn apply(
             Some(Arc::clone(space.namespace.insert(Arc::new(row))))
         }
     };
+    if !exists {
+        delays = return_delays(state, name);
+    }
     // `default` is never deleted, so its index of this table serves the list of all namespaces.
     space_mut(state, &DEFAULT_NAMESPACE.into()).indexes.raise(Table::Namespaces, index);
     let change = Change {
@@ -61,14 +66,15 @@ pub(super) fn apply(
         after: after.map(Row::from),
         raised: None,
     };
-    (Outcome::Bool(true), vec![change])
+    (Outcome::Bool(true), [change].into_iter().chain(delays).collect())
 }
 
-/// Drops the tables of a namespace, and records that for the agents which have services in it.
-fn delete(state: &mut State, name: &Name, index: LogIndex) {
-    let Some(space) = state.spaces.remove(name) else { return };
+/// Drops the tables of a namespace, and records that for the agents which have services in it. Returns
+/// the lock-delays that are kept.
+fn delete(state: &mut State, name: &Name, index: LogIndex) -> Changes {
+    let Some(space) = state.spaces.remove(name) else { return Vec::new() };
     if state.version < versions::NODE_COPIES {
-        return;
+        return Vec::new();
     }
     for node in space.node_copies.keys() {
         state.copies_by_node.remove(&(Name::clone(node), Name::clone(name)));
@@ -84,6 +90,11 @@ fn delete(state: &mut State, name: &Name, index: LogIndex) {
     }
     let row = DeletedNamespaceV1 { name: Name::clone(name), delete_index: index };
     rows.insert(Name::clone(name), Arc::new(row));
+
+    if state.version < versions::DELETION_KEEPS_DELAYS {
+        return Vec::new();
+    }
+    keep_delays(state, name, &space)
 }
 
 /// Returns the row with these settings, or `None` if the stored row already has them.

@@ -42,7 +42,9 @@ pub(super) fn needed_copy(
     let (name, agent) = match &envelope.command {
         _ if &*envelope.namespace == DEFAULT_NAMESPACE => return Ok(None),
         _ if state.version < versions::NODE_COPIES => return Ok(None),
-        Command::SessionCreateV1(session) => (&session.node, None),
+        Command::SessionCreateV1(session) | Command::MarkedSessionCreateV1(session) => {
+            (&session.node, None)
+        }
         Command::NodeWriteV1(request) => match &request.write {
             CatalogWriteV1::Register(register) => (&register.node.name, Some(request.id)),
             CatalogWriteV1::Deregister(_) => return Ok(None),

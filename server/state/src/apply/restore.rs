@@ -2,6 +2,7 @@
 //!
 //! All blocking reads wake after a restore, so no step returns its list of changes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::command::EnvelopeV1;
@@ -9,6 +10,7 @@ use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 
 use super::ApplyContext;
 use super::live_nodes::NodeTrust;
+use super::lock_delay::return_delays;
 use super::restored_locks::inherited_delays;
 use super::znodes::end_restored_sessions;
 use crate::intern::Interner;
@@ -26,6 +28,19 @@ pub(crate) struct RestoreEntry<'a> {
     pub(crate) then_ms: u64,
     /// The cluster time of the entry, in milliseconds.
     pub(crate) now_ms: u64,
+}
+
+impl State {
+    /// Gives the namespaces that a restore has brought back the lock-delays that were kept for their names.
+    pub(crate) fn return_kept_delays(&mut self) {
+        let kept = self.space(DEFAULT_NAMESPACE).marked_delays.iter();
+        let names = kept.filter_map(|row| row.kept_for.clone());
+        let names: BTreeSet<Name> = names.filter(|name| self.has_namespace(name)).collect();
+
+        for name in names {
+            return_delays(self, &name);
+        }
+    }
 }
 
 impl RestoreEntry<'_> {
@@ -113,6 +128,8 @@ impl RestoreEntry<'_> {
                 let until_ms = until_ms.max(space.lock_delays.until_ms(&key));
                 space.lock_delays.put(key, until_ms);
             }
+            ApplyContext::new(space, names, Name::default(), self.index, self.now_ms)
+                .inherit_marked_delays(before);
         }
         if self.version >= versions::DROPPED_CHANGES {
             space.set_dropped_changes(DroppedChanges::after_restore(before, &archived, space));

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use model::SessionId;
 
 use super::ApplyContext;
-use super::session::lock_delay_ms;
+use super::lock_delay::{lasting_delays, lock_delay_ms};
 use crate::state::Space;
 
 impl ApplyContext<'_> {
@@ -29,6 +29,13 @@ impl ApplyContext<'_> {
         let ended: BTreeSet<SessionId> = losers.chain(winners.map(|(id, _)| *id)).collect();
 
         ended.into_iter().for_each(|session| self.end_session(session));
+    }
+
+    /// Takes over the running delays of marked sessions from `before`, and starts those of the locks that
+    /// such sessions lose.
+    pub(super) fn inherit_marked_delays(&mut self, before: &Space) {
+        let rows = lasting_delays(before, changed_locks(before, self.space), self.now_ms);
+        rows.into_iter().for_each(|row| self.put_marked_delay(row));
     }
 
     /// Takes the sessions that exist in `before` out of the queues that they have left since the

@@ -5,16 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::command::{Outcome, Rejection};
-use model::row::{SessionBehavior, SessionV1, Status};
+use model::row::{SessionBehavior, SessionMarkV1, SessionV1, Status};
 use model::{Name, SessionId};
 
 use super::ApplyContext;
 use crate::fold::fold;
 use crate::versions;
-
-/// Maximum effective lock-delay in milliseconds. As in Consul, a session can be created with a
-/// longer lock-delay, but the delay is shortened to this maximum when it starts.
-pub(crate) const LOCK_DELAY_MS_MAX: u64 = 60_000;
 
 impl ApplyContext<'_> {
     pub(super) fn session_create(
@@ -46,6 +42,19 @@ impl ApplyContext<'_> {
         Ok(Outcome::Done)
     }
 
+    pub(super) fn marked_session_create(
+        &mut self,
+        session: &SessionV1,
+        version: u32,
+    ) -> Result<Outcome, Rejection> {
+        let outcome = self.session_create(session, version)?;
+
+        let mark = Arc::new(SessionMarkV1 { session: session.id, extensions: Vec::new() });
+        self.space.session_marks.insert(session.id, Arc::clone(&mark));
+        self.changed(None, Some(mark));
+        Ok(outcome)
+    }
+
     /// Removes a session with its prepared queries, and releases or deletes its keys. No session
     /// can lock these keys until the lock-delay is over. Does nothing if the session does not
     /// exist.
@@ -55,16 +64,15 @@ impl ApplyContext<'_> {
         self.leave_all_queues(id);
 
         let keys: Vec<Bytes> = self.space.kv.held_by(id).cloned().collect();
-        let delay_ms = lock_delay_ms(&session);
         for key in &keys {
             match session.behavior {
                 SessionBehavior::Release => self.release_key(key),
                 SessionBehavior::Delete => self.delete_key(key),
             }
-            if delay_ms > 0 {
-                let until_ms = self.now_ms.saturating_add(delay_ms);
-                self.space.lock_delays.put(key.clone(), until_ms);
-            }
+            self.start_lock_delay(key, &session);
+        }
+        if let Some(mark) = self.space.session_marks.remove(&id) {
+            self.changed(Some(mark), None);
         }
         self.delete_queries_of_session(id);
         self.free_leased_node(&fold(&session.node));
@@ -81,10 +89,4 @@ impl ApplyContext<'_> {
         let ids: Vec<SessionId> = self.space.sessions.on_node(node).map(|row| row.id).collect();
         ids.into_iter().for_each(|id| self.end_session(id));
     }
-}
-
-/// Returns the time in milliseconds for which the keys of a session cannot be locked after its end.
-pub(super) fn lock_delay_ms(session: &SessionV1) -> u64 {
-    // Round up, so that a short delay does not become zero.
-    session.lock_delay_ns.div_ceil(1_000_000).min(LOCK_DELAY_MS_MAX)
 }

@@ -138,6 +138,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::Deregister { .. }
         | Op::Kv(_)
         | Op::SessionCreate(_)
+| Op::MarkedSessionCreate(_)
         | Op::SessionDestroy { .. }
         | Op::SessionRenew { .. }
         | Op::TransferLeader { .. }

@@ -154,6 +154,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::Deregister { .. }
         | Op::Kv(_)
         | Op::SessionCreate(_)
+        | Op::MarkedSessionCreate(_)
         | Op::SessionDestroy { .. }
         | Op::SessionRenew { .. }
         | Op::TransferLeader { .. }

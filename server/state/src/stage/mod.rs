@@ -196,6 +196,7 @@ impl State {
 
         self.spaces = restored.spaces;
         self.names = restored.names;
+        self.return_kept_delays();
         self.copies_by_node = self.index_node_copies();
         self.epoch = self.epoch.saturating_add(1);
         self.version = self.version.max(restored.version);

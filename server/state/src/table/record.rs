@@ -142,3 +142,8 @@ pub(super) fn cap_both(create: &mut LogIndex, modify: &mut LogIndex, cap: LogInd
 pub(super) fn map_bytes(map: &Option<model::row::NameMap>) -> usize {
     map.iter().flatten().map(|(key, value)| key.len() + value.len() + 4).sum()
 }
+
+/// Returns how many bytes the extensions of a row take in a snapshot.
+pub(super) fn extension_bytes(extensions: &[(u32, bytes::Bytes)]) -> usize {
+    extensions.iter().map(|(_, value)| value.len() + 10).sum()
+}

@@ -21,6 +21,7 @@ mod lists;
 mod live_nodes;
 mod lock_queue;
 mod locks;
+mod marked_sessions;
 mod naive;
 mod naive_acl;
 mod namespaces;

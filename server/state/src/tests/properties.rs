@@ -183,5 +183,5 @@ fn random_commands_are_of_every_kind() {
         }
     }
     // The other variants of `model::command` are for restores, or have property tests of their own.
-    assert_eq!((kinds.len(), keys.len()), (20, 7));
+    assert_eq!((kinds.len(), keys.len()), (21, 7));
 }

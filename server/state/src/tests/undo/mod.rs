@@ -14,13 +14,13 @@ use crate::snapshot::{SnapshotLoader, dump};
 use crate::{State, apply};
 
 impl Machine {
-    fn with_undo() -> Self {
+    pub(super) fn with_undo() -> Self {
         let mut machine = Self::default();
         machine.run(Command::StateVersionV1(STATE_VERSION));
         machine
     }
 
-    fn run_there(&mut self, namespace: &str, command: Command) -> Outcome {
+    pub(super) fn run_there(&mut self, namespace: &str, command: Command) -> Outcome {
         self.index += 1;
         let envelope =
             EnvelopeV1 { namespace: namespace.into(), ..envelope(command, None, self.now_ms) };
@@ -51,18 +51,18 @@ impl Machine {
     }
 
     /// Returns the last event that has got an undo file, with the content of that.
-    fn last_file(&mut self) -> (UndoEventV1, State) {
+    pub(super) fn last_file(&mut self) -> (UndoEventV1, State) {
         let (event, data) = self.state.take_lost_data().pop().expect("an undo file");
         (event, data.to_state())
     }
 
-    fn undo_with_file(&mut self, (event, saved): (UndoEventV1, State)) -> UndoReportV1 {
+    pub(super) fn undo_with_file(&mut self, (event, saved): (UndoEventV1, State)) -> UndoReportV1 {
         let recovery = RecoveryV1::UndoFile { index: event.index, prefix: event.prefix };
         self.recover(&event.namespace, saved, recovery)
     }
 
     /// Continues with the state of a snapshot, as after a restart.
-    fn reload(&mut self) {
+    pub(super) fn reload(&mut self) {
         let mut loader = SnapshotLoader::new();
         dump(&self.state).for_each(|block| loader.push(&block).expect("a block"));
         self.state = loader.finish().expect("a state");
