@@ -5,8 +5,9 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
-use rt::os::{self, JobEvent, JobHandle, Signal, SuspendCause};
+use rt::os::{self, JobDeadline, JobEvent, JobHandle, Signal, SuspendCause};
 use tokio::process::Command;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::{ChildExit, ChildInput, LOOK, NO_PROGRAM, PendingInput, outcome, program_words};
@@ -23,6 +24,10 @@ const KILL_TIME: Duration = Duration::from_secs(2);
 pub struct Job {
     handle: JobHandle,
     input: PendingInput,
+    /// The deadline in force, if the job has one.
+    deadline: Option<JobDeadline>,
+    /// Receives later deadlines.
+    extensions: Option<watch::Receiver<JobDeadline>>,
 }
 
 /// The reason why a command no longer waits for its job.
@@ -36,6 +41,8 @@ pub enum JobOutcome {
     Stopped,
     /// The job must not run any longer, for this reason.
     Revoked(String),
+    /// The job's deadline was not extended in time.
+    Overdue,
 }
 
 impl Job {
@@ -47,19 +54,32 @@ impl Job {
         input: ChildInput,
         prepare: impl FnOnce(&mut Command) -> Result<T, String>,
     ) -> Result<(Self, T), String> {
+        Self::start_until(None, words, shell, input, prepare).await
+    }
+
+    /// Like [`Job::start`], for a job that must end at the deadline in this channel. [`Job::supervise`] passes
+    /// later deadlines on to the guard.
+    pub async fn start_until<T>(
+        mut extensions: Option<watch::Receiver<JobDeadline>>,
+        words: &[String],
+        shell: bool,
+        input: ChildInput,
+        prepare: impl FnOnce(&mut Command) -> Result<T, String>,
+    ) -> Result<(Self, T), String> {
         let words = program_words(words, shell);
         let program = words.first().ok_or(NO_PROGRAM)?;
         let mut command = os::job_command(&words).ok_or(NO_PROGRAM)?;
         let prepared = prepare(command.stdin(input.stdio()))?;
 
-        let handle = JobHandle::spawn(command).await;
+        let deadline = extensions.as_mut().map(|it| *it.borrow_and_update());
+        let handle = JobHandle::spawn_until(command, deadline).await;
         let mut handle = handle.map_err(|error| format!("{program}: {error}"))?;
         if matches!(input, ChildInput::Ours) && io::stdin().is_terminal() {
             handle.lend_terminal();
         }
 
         let input = PendingInput::new(input, handle.take_stdin());
-        Ok((Self { handle, input }, prepared))
+        Ok((Self { handle, input, deadline, extensions }, prepared))
     }
 
     /// Returns the process id of the program.
@@ -79,6 +99,8 @@ impl Job {
         confirm: impl AsyncFn() -> Result<(), String>,
     ) -> JobOutcome {
         loop {
+            let overdue = self.deadline.map(|it| os::sleep_until_boot_time(it.terminate_at));
+            let extended = self.extensions.as_mut().map(watch::Receiver::changed);
             let cause = tokio::select! {
                 biased;
                 Some(signal) = OptionFuture::from(signals.as_deref_mut().map(Signals::next)) => {
@@ -93,12 +115,19 @@ impl Job {
                         }
                     }
                 }
-                why = &mut revoked => return JobOutcome::Revoked(why),
+                // A program that has finished while the command was paused has done its work.
                 event = self.input.write_during(self.handle.next_event()) => match event {
                     JobEvent::Finished(status) => return JobOutcome::Finished(outcome(status)),
+                    JobEvent::Interrupted(_) if self.handle.is_expired() => return JobOutcome::Overdue,
                     JobEvent::Interrupted(status) => return JobOutcome::Interrupted(outcome(status)),
                     JobEvent::Suspend(cause) => cause,
                 },
+                Some(()) = OptionFuture::from(overdue) => return JobOutcome::Overdue,
+                why = &mut revoked => return JobOutcome::Revoked(why),
+                Some(Ok(())) = OptionFuture::from(extended) => {
+                    self.extend();
+                    continue;
+                }
             };
 
             let suspended = self.handle.suspend(cause).await;
@@ -106,11 +135,29 @@ impl Job {
                 self.handle.kill();
                 return JobOutcome::Revoked(why);
             }
+            if !self.extend() {
+                self.handle.kill();
+                return JobOutcome::Overdue;
+            }
             if let Err(error) = suspended {
                 return JobOutcome::Interrupted(Err(error.to_string()));
             }
             self.handle.resume().await;
         }
+    }
+
+    /// Puts the newest deadline in force. Returns false if it is too late for that.
+    fn extend(&mut self) -> bool {
+        let (Some(deadline), Some(extensions)) = (&mut self.deadline, &mut self.extensions) else {
+            return true;
+        };
+        if os::boot_time() >= deadline.terminate_at {
+            return false;
+        }
+
+        *deadline = *extensions.borrow_and_update();
+        self.handle.extend(*deadline);
+        true
     }
 
     /// Runs a job that may run at any time, and ends the processes that must not remain. Returns `None` if a
@@ -123,6 +170,7 @@ impl Job {
             }
             JobOutcome::Interrupted(exit) => Some(exit),
             JobOutcome::Revoked(why) => Some(Err(why)),
+            JobOutcome::Overdue => Some(Err("its deadline has passed".to_owned())),
             JobOutcome::Stopped => None,
         };
 
@@ -137,14 +185,16 @@ impl Job {
         self.handle.release().await;
     }
 
-    /// Asks all processes to end. Kills them after [`GRACE`], or after another SIGINT or SIGTERM. Fails if some
-    /// remain.
+    /// Asks all processes to end. Kills them after [`GRACE`], at the deadline, or after another SIGINT or
+    /// SIGTERM. Fails if some remain.
     pub async fn end(&mut self, signals: Option<&mut Signals>) -> Result<(), String> {
+        let overdue = self.deadline.map(|it| os::sleep_until_boot_time(it.kill_at));
         self.handle.terminate();
         tokio::select! {
             biased;
             () = self.wait_until_gone() => return Ok(()),
             Some(()) = OptionFuture::from(signals.map(Signals::interrupt)) => {}
+            Some(()) = OptionFuture::from(overdue) => {}
             () = sleep(GRACE) => {}
         }
 

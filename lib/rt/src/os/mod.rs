@@ -16,8 +16,9 @@
 //! | `machine` | facts about the machine and about this process |
 //! | `terminal` | passwords and single keys |
 //!
-//! The modules `group`, `names` and `types` are the same for all systems.
+//! The modules `deadline`, `group`, `names` and `types` are the same for all systems.
 
+mod deadline;
 mod group;
 mod names;
 mod types;
@@ -29,6 +30,7 @@ mod windows;
 use std::io;
 use std::path::Path;
 
+pub use self::deadline::{DeadlineAction, DeadlineTimer, JobDeadline, sleep_until_boot_time};
 pub use self::group::ProcessGroup;
 pub use self::names::{is_literal_name, is_literal_path};
 pub use self::system::datagram::{DatagramAddresses, DatagramBuffers, DatagramSocket};
@@ -45,7 +47,7 @@ pub use self::system::local_sockets::{
     UnixStream, check_unix_sockets, connect_docker, connect_unix_datagram, listen_unix,
 };
 pub use self::system::machine::{
-    HOME_VARIABLE, HOSTS_FILE, InterfaceTable, RESOLVER_SOURCE, account_id, host_name,
+    HOME_VARIABLE, HOSTS_FILE, InterfaceTable, RESOLVER_SOURCE, account_id, boot_time, host_name,
     machine_description, own_account, process_usage, thread_times,
 };
 pub use self::system::open_files::{open_file_usage, open_files, raise_open_files};

@@ -22,6 +22,25 @@ fn read(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
+/// Returns the time since the start of the machine. All processes share this clock. It never goes back, and
+/// it includes the time in which the machine was suspended.
+pub fn boot_time() -> Duration {
+    #[cfg(target_os = "linux")]
+    const CLOCK: libc::clockid_t = libc::CLOCK_BOOTTIME;
+    // On macOS, this clock runs on during sleep; see clock_gettime(3).
+    #[cfg(not(target_os = "linux"))]
+    const CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC;
+
+    // SAFETY: zeros are a valid `timespec`, and the call only writes to it.
+    #[expect(unsafe_code, reason = "the standard library does not show the value of a clock")]
+    let (result, time) = unsafe {
+        let mut time: libc::timespec = std::mem::zeroed();
+        (libc::clock_gettime(CLOCK, &raw mut time), time)
+    };
+    assert_eq!(result, 0, "every supported system has this clock");
+    Duration::from_secs(time.tv_sec as u64) + Duration::from_nanos(time.tv_nsec as u64)
+}
+
 /// Returns the name of this machine.
 pub fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()

@@ -9,7 +9,7 @@ use tokio::process::{Child, ChildStdin, Command};
 
 use super::process::{GroupHandle, command};
 use super::unsupported;
-use crate::os::{JobEvent, Signal, SuspendCause};
+use crate::os::{JobDeadline, JobEvent, Signal, SuspendCause};
 
 /// Builds the command for a program and its arguments. It needs no guard.
 pub fn job_command(words: &[String]) -> Option<Command> {
@@ -31,6 +31,19 @@ impl JobHandle {
     pub async fn spawn(mut command: Command) -> io::Result<Self> {
         let (program, group) = GroupHandle::spawn_tied(&mut command)?;
         Ok(Self { program, group, is_released: false })
+    }
+
+    /// Ignores the deadline, because there is no guard. The command alone enforces it.
+    pub async fn spawn_until(command: Command, _deadline: Option<JobDeadline>) -> io::Result<Self> {
+        Self::spawn(command).await
+    }
+
+    /// Does nothing.
+    pub fn extend(&mut self, _deadline: JobDeadline) {}
+
+    /// Returns false, because there is no guard.
+    pub fn is_expired(&self) -> bool {
+        false
     }
 
     /// Returns the process id of the program.

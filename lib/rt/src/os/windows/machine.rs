@@ -35,6 +35,12 @@ const LOOPBACK: u32 = 0x8;
 const POINT_TO_POINT: u32 = 0x10;
 const MULTICAST: u32 = 0x1000;
 
+/// Advances in steps of about 16 ms.
+pub fn boot_time() -> Duration {
+    // SAFETY: the call takes no arguments.
+    Duration::from_millis(unsafe { GetTickCount64() })
+}
+
 /// Returns the name of this machine, without its domain.
 pub fn host_name() -> String {
     let mut name = [0; 256];

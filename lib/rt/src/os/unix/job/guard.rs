@@ -1,9 +1,10 @@
 //! The guard of a job: a second process of this program, between the command and the job's program.
 //!
 //! It adopts the job's orphans, so that they can be found. It kills the job when the command's end of their
-//! socket closes. It is also a member of the job's process group, and so learns of each signal that the
-//! terminal sends there.
+//! socket closes, and ends it at its deadline, also if the command is paused. It is a member of the job's
+//! process group, and so learns of each signal that the terminal sends there.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::{AsRawFd as _, BorrowedFd, FromRawFd as _, RawFd};
@@ -12,24 +13,31 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::task::Poll;
+use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{
     Pid, Signal, WaitOptions, getpid, getppid, kill_process_group, setpgid, wait,
 };
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
+use tokio::net::unix::{ReadHalf, WriteHalf};
 use tokio::signal::unix::{self, SignalKind};
 
 use super::super::process::with_given_settings;
 use super::super::signals::listen_unless_ignored;
 use super::processes::{Descendants, adopt_orphans};
+use crate::os::{DeadlineAction, DeadlineTimer, JobDeadline, boot_time, sleep_until_boot_time};
 
 /// The name in lists of processes. It differs from that of the command, so that `killall` spares the guard.
 const NAME: &str = "job-guard";
 
 /// The variable that makes a process a guard. It has the number of the socket to the command.
 const SOCKET_VARIABLE: &str = "MUSTER_JOB_GUARD";
+
+/// The variable with the first deadline of a job that has one, as a [`GuardOrder`].
+const DEADLINE_VARIABLE: &str = "MUSTER_JOB_DEADLINE";
 
 /// The signals that the guard survives and reports.
 const REPORTED: [Signal; 10] = [
@@ -45,6 +53,38 @@ const REPORTED: [Signal; 10] = [
     Signal::TTOU,
 ];
 
+/// A line that the command sends to the guard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum GuardOrder {
+    /// The job may run until this deadline.
+    Deadline(JobDeadline),
+    /// The command has asked the job to end.
+    Terminated,
+}
+
+impl GuardOrder {
+    fn parse(line: &str) -> Option<Self> {
+        let time = |text: &str| text.parse().ok().map(Duration::from_millis);
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["deadline", terminate_at, kill_at] => Some(Self::Deadline(JobDeadline {
+                terminate_at: time(terminate_at)?,
+                kill_at: time(kill_at)?,
+            })),
+            ["terminated"] => Some(Self::Terminated),
+            _ => None,
+        }
+    }
+
+    pub(super) fn line(self) -> String {
+        match self {
+            Self::Deadline(JobDeadline { terminate_at, kill_at }) => {
+                format!("deadline {} {}\n", terminate_at.as_millis(), kill_at.as_millis())
+            }
+            Self::Terminated => "terminated\n".to_owned(),
+        }
+    }
+}
+
 /// A line that the guard sends to the command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum GuardReport {
@@ -56,6 +96,8 @@ pub(super) enum GuardReport {
     Signal(i32),
     /// The program has ended with this status of wait(2).
     Ended(i32),
+    /// Like `Ended`, after the guard has signalled the job because of its deadline.
+    Expired(i32),
 }
 
 impl GuardReport {
@@ -67,16 +109,18 @@ impl GuardReport {
             "failed" => Some(Self::Failed(number)),
             "signal" => Some(Self::Signal(number)),
             "ended" => Some(Self::Ended(number)),
+            "expired" => Some(Self::Expired(number)),
             _ => None,
         }
     }
 
-    async fn send(self, socket: &mut UnixStream) {
+    async fn send(self, socket: &mut WriteHalf<'_>) {
         let line = match self {
             Self::Started(id) => format!("started {id}\n"),
             Self::Failed(error) => format!("failed {error}\n"),
             Self::Signal(signal) => format!("signal {signal}\n"),
             Self::Ended(status) => format!("ended {status}\n"),
+            Self::Expired(status) => format!("expired {status}\n"),
         };
         // If the command has died, the next read says so.
         let _ = socket.write_all(line.as_bytes()).await;
@@ -102,12 +146,17 @@ fn own_program() -> PathBuf {
         .unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into())
 }
 
-/// Starts the guard. Returns it, and the socket on which it reports.
+/// Starts the guard. Returns it, and a socket to it that never blocks.
 pub(super) fn spawn(
     mut command: tokio::process::Command,
-) -> io::Result<(tokio::process::Child, UnixStream)> {
+    deadline: Option<JobDeadline>,
+) -> io::Result<(tokio::process::Child, BlockingStream)> {
     let (ours, theirs) = BlockingStream::pair()?;
     command.env(SOCKET_VARIABLE, theirs.as_raw_fd().to_string()).process_group(0);
+    match deadline {
+        Some(deadline) => command.env(DEADLINE_VARIABLE, GuardOrder::Deadline(deadline).line()),
+        None => command.env_remove(DEADLINE_VARIABLE),
+    };
     with_given_settings(command.as_std_mut());
     // SAFETY: the hook runs between fork and exec. It makes one system call, allocates no memory and takes
     // no lock.
@@ -117,8 +166,7 @@ pub(super) fn spawn(
     }
 
     ours.set_nonblocking(true)?;
-    let socket = UnixStream::from_std(ours)?;
-    Ok((command.spawn()?, socket))
+    Ok((command.spawn()?, ours))
 }
 
 /// Does the work of a guard, if this process was started as one.
@@ -133,7 +181,7 @@ pub(in crate::os) fn run_if_guard() -> Option<ExitCode> {
         BlockingStream::from_raw_fd(number)
     };
 
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let guarded = runtime.and_then(|runtime| runtime.block_on(guard(socket)));
     Some(if guarded.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -142,6 +190,7 @@ pub(in crate::os) fn run_if_guard() -> Option<ExitCode> {
 async fn guard(socket: BlockingStream) -> io::Result<()> {
     socket.set_nonblocking(true)?;
     let mut socket = UnixStream::from_std(socket)?;
+    let (orders, mut socket) = socket.split();
     let mut ends = unix::signal(SignalKind::child())?;
     let mut listeners = Vec::new();
     for signal in REPORTED {
@@ -151,7 +200,8 @@ async fn guard(socket: BlockingStream) -> io::Result<()> {
     rustix::thread::set_name(&std::ffi::CString::new(NAME)?)?;
     adopt_orphans(true);
 
-    let program = match start_program() {
+    let deadline = first_deadline();
+    let program = match start_program(deadline) {
         Ok(program) => program,
         Err(error) => {
             GuardReport::Failed(error.raw_os_error().unwrap_or(libc::EINVAL))
@@ -162,25 +212,81 @@ async fn guard(socket: BlockingStream) -> io::Result<()> {
     };
     GuardReport::Started(program.as_raw_pid()).send(&mut socket).await;
 
-    loop {
-        tokio::select! {
-            biased;
-            // The command sends nothing.
-            _ = socket.read_u8() => break,
-            signal = next_signal(&mut listeners) => {
-                GuardReport::Signal(signal.as_raw()).send(&mut socket).await;
-            }
-            _ = ends.recv() => {
-                if !reap_children(program, &mut socket).await {
-                    return Ok(());
+    // Reports block if the command is paused for long, so the deadline has a future of its own.
+    let is_expired = Cell::new(false);
+    let reporting = async {
+        loop {
+            tokio::select! {
+                biased;
+                signal = next_signal(&mut listeners) => {
+                    GuardReport::Signal(signal.as_raw()).send(&mut socket).await;
+                }
+                _ = ends.recv() => {
+                    if !reap_children(program, &is_expired, &mut socket).await {
+                        return;
+                    }
                 }
             }
         }
+    };
+    tokio::select! {
+        biased;
+        () = follow_orders(orders, deadline, program, &is_expired) => {}
+        () = reporting => return Ok(()),
     }
 
     Descendants::default().signal(Signal::KILL);
     // This ends the guard too.
     Ok(kill_process_group(program, Signal::KILL)?)
+}
+
+fn first_deadline() -> Option<JobDeadline> {
+    #[expect(clippy::disallowed_methods, reason = "the command passes the deadline in this way")]
+    let line = std::env::var(DEADLINE_VARIABLE).ok()?;
+    match GuardOrder::parse(&line)? {
+        GuardOrder::Deadline(deadline) => Some(deadline),
+        GuardOrder::Terminated => None,
+    }
+}
+
+/// Enforces the deadline, and takes new ones. Returns when the command has died.
+async fn follow_orders(
+    orders: ReadHalf<'_>,
+    deadline: Option<JobDeadline>,
+    program: Pid,
+    is_expired: &Cell<bool>,
+) {
+    let mut lines = BufReader::new(orders).lines();
+    let mut timer = deadline.map(DeadlineTimer::new);
+
+    loop {
+        let due = timer.and_then(|timer| timer.next_deadline()).map(sleep_until_boot_time);
+        let order = tokio::select! {
+            biased;
+            line = lines.next_line() => match line {
+                Ok(Some(line)) => GuardOrder::parse(&line),
+                Ok(None) | Err(_) => return,
+            },
+            Some(()) = OptionFuture::from(due) => None,
+        };
+
+        let Some(timer) = &mut timer else { continue };
+        match order {
+            Some(GuardOrder::Deadline(deadline)) => timer.extend(deadline),
+            Some(GuardOrder::Terminated) => timer.on_terminated(),
+            None => {}
+        }
+        if let Some(action) = timer.on_tick(boot_time()) {
+            is_expired.set(true);
+            match action {
+                // No SIGCONT follows, so that a suspended job does not run again.
+                DeadlineAction::Terminate => {
+                    Descendants::default().signal_once(program, Signal::TERM)
+                }
+                DeadlineAction::Kill => Descendants::default().kill(program),
+            }
+        }
+    }
 }
 
 async fn next_signal(listeners: &mut [(Signal, unix::Signal)]) -> Signal {
@@ -194,11 +300,13 @@ async fn next_signal(listeners: &mut [(Signal, unix::Signal)]) -> Signal {
 }
 
 /// Collects the children that have ended. Returns whether any are left.
-async fn reap_children(program: Pid, socket: &mut UnixStream) -> bool {
+async fn reap_children(program: Pid, is_expired: &Cell<bool>, socket: &mut WriteHalf<'_>) -> bool {
     loop {
         match wait(WaitOptions::NOHANG) {
             Ok(Some((id, status))) if id == program => {
-                GuardReport::Ended(status.as_raw()).send(socket).await;
+                let report =
+                    if is_expired.get() { GuardReport::Expired } else { GuardReport::Ended };
+                report(status.as_raw()).send(socket).await;
             }
             Ok(Some(_)) | Err(Errno::INTR) => {}
             Ok(None) => return true,
@@ -208,10 +316,14 @@ async fn reap_children(program: Pid, socket: &mut UnixStream) -> bool {
 }
 
 /// Starts the program as the leader of a new process group, which this process joins.
-fn start_program() -> io::Result<Pid> {
+fn start_program(deadline: Option<JobDeadline>) -> io::Result<Pid> {
+    if deadline.is_some_and(|deadline| boot_time() >= deadline.terminate_at) {
+        return Err(Errno::TIMEDOUT.into());
+    }
+
     let mut words = std::env::args_os().skip(1);
     let mut command = Command::new(words.next().unwrap_or_default());
-    command.args(words).env_remove(SOCKET_VARIABLE).process_group(0);
+    command.args(words).env_remove(SOCKET_VARIABLE).env_remove(DEADLINE_VARIABLE).process_group(0);
     with_given_settings(&mut command);
 
     // The program must not run before the guard is in its group, or a signal could be missed. `spawn`

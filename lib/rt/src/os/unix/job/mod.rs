@@ -5,7 +5,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `guard` | the process that starts the program, and kills the job if the command dies |
+//! | `guard` | the process that starts the program, and ends the job at its deadline, or if the command dies |
 //! | `processes` | finds the descendants. On macOS, a job is only the process group |
 //! | `terminal` | lends the terminal to the job |
 
@@ -13,7 +13,8 @@ mod guard;
 mod processes;
 mod terminal;
 
-use std::io;
+use std::io::{self, Write as _};
+use std::os::unix::net::UnixStream as BlockingStream;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -30,14 +31,14 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::signal::unix::{self, SignalKind};
 use tokio::time::{sleep, timeout};
 
-use self::guard::GuardReport;
 pub use self::guard::job_command;
 pub(super) use self::guard::run_if_guard;
+use self::guard::{GuardOrder, GuardReport};
 use self::processes::{Descendants, ProcessEntry, adopt_orphans};
 use self::terminal::SharedTerminal;
 use super::process::pid_of;
 use super::signals::{SignalOverride, raw};
-use crate::os::{JobEvent, Signal, SuspendCause};
+use crate::os::{JobDeadline, JobEvent, Signal, SuspendCause, boot_time};
 
 /// Time that processes get to stop by themselves. Editors and questions for passwords first restore the
 /// terminal. If they were continued before that, they would stop afterwards, and stay stopped.
@@ -57,6 +58,11 @@ const SIGNAL_CODES: std::ops::RangeInclusive<i32> = 129..=192;
 pub struct JobHandle {
     guard: Child,
     reports: Lines<BufReader<UnixStream>>,
+    /// The same socket, for writing.
+    orders: BlockingStream,
+    /// The last deadline that the guard was given.
+    deadline: Option<JobDeadline>,
+    is_expired: bool,
     /// Id of the program, and of the job's process group.
     program: Pid,
     processes: Descendants,
@@ -73,7 +79,13 @@ pub struct JobHandle {
 impl JobHandle {
     /// Starts a command from [`job_command`].
     pub async fn spawn(command: Command) -> io::Result<Self> {
-        let (guard, socket) = guard::spawn(command)?;
+        Self::spawn_until(command, None).await
+    }
+
+    /// Like [`JobHandle::spawn`]. The guard ends the job at the deadline, and does not start it after that.
+    pub async fn spawn_until(command: Command, deadline: Option<JobDeadline>) -> io::Result<Self> {
+        let (guard, orders) = guard::spawn(command, deadline)?;
+        let socket = UnixStream::from_std(orders.try_clone()?)?;
         let guard_id = pid_of(&guard);
         let since = guard_id.and_then(ProcessEntry::read).map_or(u64::MAX, |guard| guard.started);
         let processes = Descendants { since, except: guard_id };
@@ -92,6 +104,9 @@ impl JobHandle {
         Ok(Self {
             guard,
             reports,
+            orders,
+            deadline,
+            is_expired: false,
             program,
             processes,
             terminal,
@@ -100,6 +115,22 @@ impl JobHandle {
             stop: None,
             is_released: false,
         })
+    }
+
+    /// Gives the guard a later deadline. This has no effect once the job has been asked to end.
+    pub fn extend(&mut self, deadline: JobDeadline) {
+        self.deadline = Some(deadline);
+        self.order(GuardOrder::Deadline(deadline));
+    }
+
+    /// Returns whether the program has ended after the guard has signalled it because of its deadline.
+    pub fn is_expired(&self) -> bool {
+        self.is_expired
+    }
+
+    /// Never blocks. A guard that misses an order keeps its earlier deadline.
+    fn order(&self, order: GuardOrder) {
+        let _ = (&self.orders).write_all(order.line().as_bytes());
     }
 
     /// Returns the process id of the program.
@@ -155,6 +186,11 @@ impl JobHandle {
     fn on_report(&mut self, line: io::Result<Option<String>>) {
         match line.ok().flatten().as_deref().and_then(GuardReport::parse) {
             Some(GuardReport::Ended(status)) => self.status = Some(ExitStatus::from_raw(status)),
+            Some(GuardReport::Expired(status)) => {
+                self.status = Some(ExitStatus::from_raw(status));
+                self.is_signalled = true;
+                self.is_expired = true;
+            }
             Some(GuardReport::Signal(libc::SIGTSTP)) => self.stop = Some(SuspendCause::SignalToJob),
             Some(GuardReport::Signal(libc::SIGTTIN | libc::SIGTTOU)) => {
                 self.stop = Some(SuspendCause::NeedsTerminal);
@@ -220,22 +256,27 @@ impl JobHandle {
         if self.terminal.as_ref().is_some_and(SharedTerminal::was_lent) {
             self.lend_terminal();
         }
-        self.signal_once(RawSignal::CONT);
+        self.processes.signal_once(self.program, RawSignal::CONT);
     }
 
-    /// Asks all processes to end.
+    /// Asks all processes to end, unless the guard does so because of the deadline.
     pub fn terminate(&self) {
-        self.signal_once(RawSignal::TERM);
+        if let Some(deadline) = self.deadline {
+            if self.is_expired || boot_time() >= deadline.terminate_at {
+                return;
+            }
+            self.order(GuardOrder::Terminated);
+        }
+
+        self.processes.signal_once(self.program, RawSignal::TERM);
         // A stopped process cannot handle the signal.
-        self.signal_once(RawSignal::CONT);
+        self.processes.signal_once(self.program, RawSignal::CONT);
     }
 
     /// Kills all processes that this one may signal.
     pub fn kill(&self) {
         // The guard is spared if possible, because its end proves that of all others.
-        if !self.processes.signal(RawSignal::KILL) {
-            self.signal_group(RawSignal::KILL);
-        }
+        self.processes.kill(self.program);
     }
 
     /// Returns whether the job still has a process.
@@ -255,17 +296,6 @@ impl JobHandle {
         adopt_orphans(false);
         // This only fails if the guard has ended.
         let _ = self.guard.kill().await;
-    }
-
-    /// Sends a signal to the processes that exist now. Those that a handler of the signal starts do not get it.
-    fn signal_once(&self, signal: RawSignal) {
-        let processes = self.processes.list();
-        self.signal_group(signal);
-
-        let group = self.program.as_raw_pid();
-        for process in processes.into_iter().flatten().filter(|process| process.group != group) {
-            let _ = kill_process(process.id, signal);
-        }
     }
 
     /// Ignores errors: the processes have ended, or belong to another user. [`JobHandle::is_alive`] tells which.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use rustix::process::{Pid, Signal, getpid, kill_process};
+use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 
 /// Most searches for new processes while a signal is sent to all. It only matters if processes that may not
 /// be signalled keep starting others.
@@ -102,6 +102,24 @@ impl Descendants {
             }
         }
         true
+    }
+
+    /// Sends a signal to a process group, and to the other processes that exist now. Those that a handler of the
+    /// signal starts do not get it.
+    pub(super) fn signal_once(self, group: Pid, signal: Signal) {
+        let processes = self.list();
+        let _ = kill_process_group(group, signal);
+
+        for process in processes.into_iter().flatten().filter(|it| it.group != group.as_raw_pid()) {
+            let _ = kill_process(process.id, signal);
+        }
+    }
+
+    /// Kills each. If the system does not list processes, kills a process group instead.
+    pub(super) fn kill(self, group: Pid) {
+        if !self.signal(Signal::KILL) {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
     }
 }
 
