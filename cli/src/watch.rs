@@ -122,7 +122,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let agent = BlockingClient::new(given)?;
     agent.run(async {
         let mut signals = Signals::listen()?;
-        greet(&agent, REQUEST_MAX).await?;
+        greet(&agent, REQUEST_MAX).await.map_err(|error| Failure::Verbatim(error.into()))?;
         watch.run(&agent, &mut signals).await
     })
 }

@@ -174,9 +174,9 @@ fn exit_codes_and_texts() {
     ] {
         assert_eq!(lock(rest), (1, String::new(), said.to_owned()), "{rest:?}");
     }
-    let (code, _, err) = cli(&["lock", "-http-addr=127.0.0.1:1", "p", "true"]);
+    let (code, _, err) = cli(&["lock", "-http-addr=127.0.0.1:1", "-timeout=100ms", "p", "true"]);
     let said = "Error querying Consul agent: cannot reach the agent at http://127.0.0.1:1: ";
-    assert!(code == 1 && err.starts_with(said), "{err}");
+    assert!(code == 1 && err.lines().last().is_some_and(|line| line.starts_with(said)), "{err}");
     nothing_is_left(&dev, "p");
 }
 
@@ -248,7 +248,7 @@ fn what_is_created_while_the_command_stops_is_removed() {
     let (lock, register) = (&["lock"][..], &["services", "register"][..]);
     let service = &["-name=db", "-node=n", "-address=10.0.0.9", "-lease=30s"][..];
     for (name, args, create, remove, code) in [
-        (lock, &["p", "true"][..], "/v1/session/create ", "/v1/session/destroy/x ", 1),
+        (lock, &["p", "true"][..], "/v1/session/create?marked ", "/v1/session/destroy/x ", 1),
         (register, service, "/v1/catalog/register?lease=30s ", "/v1/catalog/lease/revoke/x ", 0),
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -277,7 +277,7 @@ fn a_second_signal_ends_a_command_whose_session_is_not_created() {
     let _unanswered = eventually("the command creates a session", || {
         let (mut stream, _) = listener.accept().map_err(|error| error.to_string())?;
         let request = read_request(&stream);
-        if request.starts_with("PUT /v1/session/create ") {
+        if request.starts_with("PUT /v1/session/create?marked ") {
             return Ok(stream);
         }
         stream.write_all(CREATED).expect("sent");
@@ -289,6 +289,26 @@ fn a_second_signal_ends_a_command_whose_session_is_not_created() {
     // Without the second signal, the request would fail after 12 s with another message.
     let said = "Shutdown triggered or timeout during lock acquisition\n";
     assert_eq!(lock.end(PATIENCE), (1, String::new(), said.to_owned()));
+}
+
+#[test]
+fn command_warns_if_its_session_is_not_marked_and_ends_at_a_refusal() {
+    const FORBIDDEN: &[u8] =
+        b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let lock = start_without_agent(&listener, &["lock"], &["p", "true"]);
+    eventually("the command gives up", || {
+        let (mut stream, _) = listener.accept().map_err(|error| error.to_string())?;
+        let request = read_request(&stream);
+        stream
+            .write_all(if request.contains("/v1/kv/") { FORBIDDEN } else { CREATED })
+            .expect("sent");
+        if request.contains("/v1/session/destroy/") { Ok(()) } else { Err(request) }
+    });
+
+    let (code, _, err) = lock.end(PATIENCE);
+    assert!(err.starts_with("Warning: the agent or the servers cannot mark sessions"), "{err}");
+    assert!(code == 1 && err.contains("Unexpected response code: 403"), "{err}");
 }
 
 #[test]

@@ -46,8 +46,7 @@ fn waiters_get_the_lock_in_order_after_a_lock_delay_and_an_election(namespace: O
     let start = |number: u64| {
         let (name, script) =
             (format!("-name=job{number}"), format!("echo {number} >>{}", log.display()));
-        let process =
-            agent.start_command(&["lock"], &["-queue", "-monitor-retry=60", &name, "p", &script]);
+        let process = agent.start_command(&["lock"], &["-queue", &name, "p", &script]);
         wait_for_waiters(&agent, number + 1);
         process
     };

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use client::kv::KvEntry;
+use client::{ApiError, ApiResult};
 use tokio::time::{Instant, sleep};
 
 use super::kv_client::{KvClient, ReadOptions};
-use super::{HeldLock, LEFT_ALONE, WAIT, remaining};
+use super::{HeldLock, LEFT_ALONE, WAIT, WatchResult, context, lost_immediately, remaining};
 
 /// Flags of a key that is used as a lock. All Consul clients use this value.
 const FLAGS: &str = "3304740253564472344";
@@ -27,7 +28,7 @@ impl ExclusiveLock<'_> {
         &self,
         session: &str,
         deadline: Option<Instant>,
-    ) -> Result<Option<HeldLock>, String> {
+    ) -> ApiResult<Option<HeldLock>> {
         if self.queue {
             return self.acquire_in_order(session, deadline).await;
         }
@@ -38,7 +39,7 @@ impl ExclusiveLock<'_> {
             if holder.is_none() || holder.as_deref() == Some(session) {
                 let query = [("acquire", session), ("flags", FLAGS)];
                 let taken = self.client.put(&self.key, &query, Vec::new()).await;
-                if taken.map_err(|error| format!("failed to acquire lock: {error}"))? {
+                if taken.map_err(context("failed to acquire lock"))? {
                     return self.held(session).await.map(Some);
                 }
                 let Some(pause) = remaining(deadline, REFUSED_PAUSE) else { return Ok(None) };
@@ -64,14 +65,14 @@ impl ExclusiveLock<'_> {
         &self,
         session: &str,
         deadline: Option<Instant>,
-    ) -> Result<Option<HeldLock>, String> {
+    ) -> ApiResult<Option<HeldLock>> {
         // Fails if the key is used for something else.
         self.read(ReadOptions::NOW).await?;
         loop {
             // Once the servers have passed the lock to the session, this changes nothing.
             let query = [("acquire", session), ("queue", ""), ("flags", FLAGS)];
             let taken = self.client.put(&self.key, &query, Vec::new()).await;
-            if taken.map_err(|error| format!("failed to acquire lock: {error}"))? {
+            if taken.map_err(context("failed to acquire lock"))? {
                 return self.held(session).await.map(Some);
             }
             let mut index = 0;
@@ -79,9 +80,7 @@ impl ExclusiveLock<'_> {
                 let Some(wait) = remaining(deadline, WAIT) else { return Ok(None) };
                 let read = ReadOptions { index, wait, ..ReadOptions::NOW };
                 let waiting = self.client.waiting(&self.key, session, read).await;
-                match waiting
-                    .map_err(|error| format!("failed to read the lock's queue: {error}"))?
-                {
+                match waiting.map_err(context("failed to read the lock's queue"))? {
                     Some(next) => index = next,
                     None => break,
                 }
@@ -91,10 +90,10 @@ impl ExclusiveLock<'_> {
 
     /// Returns the index from which to watch the lock, and the environment variables for the
     /// program. One of them is a number that is higher for each new holder of the lock.
-    async fn held(&self, session: &str) -> Result<HeldLock, String> {
+    async fn held(&self, session: &str) -> ApiResult<HeldLock> {
         let (entry, index) = self.read(ReadOptions::CONFIRMED).await?;
         let Some(entry) = entry.filter(|entry| entry.session.as_deref() == Some(session)) else {
-            return Err("the lock was lost immediately".to_owned());
+            return Err(lost_immediately());
         };
         let facts = vec![
             ("MUSTER_LOCK_KEY", self.key.clone()),
@@ -108,41 +107,35 @@ impl ExclusiveLock<'_> {
     }
 
     /// Returns whether this session holds the lock now.
-    pub(super) async fn is_held(&self, session: &str) -> Result<bool, String> {
-        let (entry, _) = self.read(ReadOptions::CONFIRMED).await?;
-        Ok(entry.is_some_and(|entry| entry.session.as_deref() == Some(session)))
+    pub(super) async fn is_held(&self, session: &str, limit: Duration) -> ApiResult<bool> {
+        let read = ReadOptions { limit, ..ReadOptions::CONFIRMED };
+        let (entries, _) = self.client.read(&self.key, read).await?;
+        Ok(entries.first().is_some_and(|entry| entry.session.as_deref() == Some(session)))
     }
 
-    /// Waits until this session no longer holds the lock, or until the command can no longer verify
-    /// that the session holds it. Returns the reason.
-    pub(super) async fn lost(&self, session: &str, mut index: u64) -> String {
-        loop {
-            let read = ReadOptions { recurse: false, consistent: true, index, wait: WAIT };
-            match self.client.read(&self.key, read).await {
-                Ok((entries, next)) => {
-                    let holder = entries.into_iter().next().map(|entry| entry.session);
-                    match holder {
-                        None => return format!("key {} was deleted", self.key),
-                        Some(None) => return format!("key {} was released", self.key),
-                        Some(Some(holder)) if holder != session => {
-                            return format!("session {holder} holds {}", self.key);
-                        }
-                        Some(Some(_)) => index = next,
-                    }
-                }
-                Err(error) => return format!("cannot watch {}: {error}", self.key),
-            }
-        }
+    /// Waits for a change of the key after an index.
+    pub(super) async fn watch(&self, session: &str, index: u64) -> WatchResult {
+        let key = &self.key;
+        let read =
+            self.client.read(key, ReadOptions { index, wait: WAIT, ..ReadOptions::CONFIRMED });
+        let (entries, next) = read.await.map_err(context(format!("cannot watch {key}")))?;
+
+        Ok(match entries.first().map(|entry| entry.session.as_deref()) {
+            None => Err(format!("key {key} was deleted")),
+            Some(None) => Err(format!("key {key} was released")),
+            Some(Some(holder)) if holder != session => Err(format!("session {holder} holds {key}")),
+            Some(Some(_)) => Ok(next),
+        })
     }
 
     /// Releases the lock. It is no error if this session does not hold it any more.
-    pub(super) async fn release(&self, session: &str) -> Result<(), String> {
+    pub(super) async fn release(&self, session: &str) -> ApiResult<()> {
         let query = [("release", session), ("flags", FLAGS)];
         self.client.put(&self.key, &query, Vec::new()).await.map(drop)
     }
 
     /// Deletes the key, unless a session holds it. Returns a message if the key was left in place.
-    pub(super) async fn clean_up(&self) -> Result<Option<&'static str>, String> {
+    pub(super) async fn clean_up(&self) -> ApiResult<Option<&'static str>> {
         let (entry, _) = self.read(ReadOptions::NOW).await?;
         let Some(entry) = entry else { return Ok(None) };
         let gone =
@@ -150,15 +143,12 @@ impl ExclusiveLock<'_> {
         Ok((!gone).then_some(LEFT_ALONE))
     }
 
-    async fn read(&self, read: ReadOptions) -> Result<(Option<KvEntry>, u64), String> {
-        let (entries, index) = self
-            .client
-            .read(&self.key, read)
-            .await
-            .map_err(|error| format!("failed to read lock: {error}"))?;
+    async fn read(&self, read: ReadOptions) -> ApiResult<(Option<KvEntry>, u64)> {
+        let (entries, index) =
+            self.client.read(&self.key, read).await.map_err(context("failed to read lock"))?;
         let entry = entries.into_iter().next();
         if entry.as_ref().is_some_and(|entry| entry.flags.to_string() != FLAGS) {
-            return Err("Existing key does not match lock use".to_owned());
+            return Err(ApiError::Malformed("Existing key does not match lock use".to_owned()));
         }
         Ok((entry, index))
     }

@@ -1,27 +1,19 @@
-//! Reads and writes keys for the lock and the semaphore. Reads may block. Failed requests are
-//! retried during short outages, so writes must be safe to repeat.
+//! Reads and writes keys for the lock and the semaphore. Reads may block. Callers repeat their steps after an
+//! outage, so writes must be safe to repeat.
 
 use std::time::Duration;
 
 use client::kv::{KvEntry, path};
-use client::{ApiClient, ApiRequest, ApiResponse};
-use reqwest::{Method, StatusCode};
-use tokio::time::sleep;
+use client::{ApiClient, ApiRequest, ApiResponse, ApiResult};
+use reqwest::Method;
 
 use super::super::kv::queue::{self, LockQueue};
 use super::REQUEST_MAX;
 
-/// Pause before a failed request is retried.
-const RETRY: Duration = Duration::from_secs(1);
-
-/// Access to keys through an agent, with retries.
+/// Access to keys through an agent.
 #[derive(Clone, Copy)]
 pub(super) struct KvClient<'a> {
     pub(super) agent: &'a ApiClient,
-    /// Number of consecutive failed requests to tolerate. A request has failed if there is no
-    /// response, or if the status is 500. Agents return status 500 while the servers elect a
-    /// leader.
-    pub(super) retries: u64,
 }
 
 /// Parameters of a read.
@@ -36,12 +28,19 @@ pub(super) struct ReadOptions {
     pub(super) index: u64,
     /// Maximum time to wait for a change.
     pub(super) wait: Duration,
+    /// Time limit of the request, in addition to the wait.
+    pub(super) limit: Duration,
 }
 
 impl ReadOptions {
     /// Parameters that read one key without waiting.
-    pub(super) const NOW: ReadOptions =
-        ReadOptions { recurse: false, consistent: false, index: 0, wait: Duration::ZERO };
+    pub(super) const NOW: ReadOptions = ReadOptions {
+        recurse: false,
+        consistent: false,
+        index: 0,
+        wait: Duration::ZERO,
+        limit: REQUEST_MAX,
+    };
 
     /// Like [`ReadOptions::NOW`], for an answer that must not be outdated.
     pub(super) const CONFIRMED: ReadOptions = ReadOptions { consistent: true, ..Self::NOW };
@@ -53,7 +52,7 @@ impl KvClient<'_> {
         &self,
         key: &str,
         read: ReadOptions,
-    ) -> Result<(Vec<KvEntry>, u64), String> {
+    ) -> ApiResult<(Vec<KvEntry>, u64)> {
         let answer = self.get(&path(key), &[], read).await?;
         Ok((answer.list()?, answer.index))
     }
@@ -65,7 +64,7 @@ impl KvClient<'_> {
         key: &str,
         session: &str,
         read: ReadOptions,
-    ) -> Result<Option<u64>, String> {
+    ) -> ApiResult<Option<u64>> {
         let answer = self.get(&queue::path(key), &[("session", session)], read).await?;
         let found: LockQueue = answer.json()?;
         Ok((!found.waiters.is_empty()).then_some(answer.index))
@@ -76,7 +75,7 @@ impl KvClient<'_> {
         path: &str,
         query: &[(&str, &str)],
         read: ReadOptions,
-    ) -> Result<ApiResponse, String> {
+    ) -> ApiResult<ApiResponse> {
         let mut query = query.to_vec();
         if read.recurse {
             query.push(("recurse", ""));
@@ -84,14 +83,8 @@ impl KvClient<'_> {
         if read.consistent {
             query.push(("consistent", ""));
         }
-        let mut index = read.index;
-        self.send_with_retries(|| {
-            // Only the first attempt uses the index. After a failure, the index may come from
-            // servers that no longer exist.
-            let request = self.agent.request(Method::GET, path).query(&query);
-            request.after(std::mem::take(&mut index), read.wait).within(REQUEST_MAX)
-        })
-        .await
+        let request = self.agent.request(Method::GET, path).query(&query);
+        request.after(read.index, read.wait).within(read.limit).await
     }
 
     /// Writes a key and returns whether the write was applied. The request may be sent more than
@@ -101,48 +94,19 @@ impl KvClient<'_> {
         key: &str,
         query: &[(&str, &str)],
         value: Vec<u8>,
-    ) -> Result<bool, String> {
-        let path = path(key);
-        self.write(|| {
-            self.agent
-                .request(Method::PUT, &path)
-                .query(query)
-                .body(value.clone())
-                .within(REQUEST_MAX)
-        })
-        .await
+    ) -> ApiResult<bool> {
+        write(self.agent.request(Method::PUT, &path(key)).query(query).body(value)).await
     }
 
     /// Deletes a key if its modify index is still this one. Returns whether the key is gone.
-    pub(super) async fn delete(&self, key: &str, modify_index: u64) -> Result<bool, String> {
-        let path = path(key);
+    pub(super) async fn delete(&self, key: &str, modify_index: u64) -> ApiResult<bool> {
         let index = modify_index.to_string();
-        self.write(|| {
-            self.agent.request(Method::DELETE, &path).query(&[("cas", &index)]).within(REQUEST_MAX)
-        })
-        .await
+        write(self.agent.request(Method::DELETE, &path(key)).query(&[("cas", &index)])).await
     }
+}
 
-    async fn write<'r>(&self, request: impl FnMut() -> ApiRequest<'r>) -> Result<bool, String> {
-        Ok(self.send_with_retries(request).await?.accepted()?.body.starts_with(b"true"))
-    }
-
-    /// Sends a request until the status is not 500, or the retries are used up.
-    async fn send_with_retries<'r>(
-        &self,
-        mut request: impl FnMut() -> ApiRequest<'r>,
-    ) -> Result<ApiResponse, String> {
-        let mut left = self.retries;
-        loop {
-            let why = match request().await {
-                Ok(answer) if answer.status == StatusCode::INTERNAL_SERVER_ERROR => answer.error(),
-                Ok(answer) => return Ok(answer),
-                Err(error) => error,
-            };
-            left = left.checked_sub(1).ok_or(why)?;
-            sleep(RETRY).await;
-        }
-    }
+async fn write(request: ApiRequest<'_>) -> ApiResult<bool> {
+    Ok(request.within(REQUEST_MAX).await?.accepted()?.body.starts_with(b"true"))
 }
 
 /// Joins segments with single slashes and resolves `.` and `..`, like Go's `path.Join`.

@@ -3,41 +3,54 @@
 //! Keys, flags and sessions have the layout that Consul's clients use. So Muster's and Consul's
 //! clients respect each other's locks.
 //!
-//! The command watches its lock in two ways: a blocking read follows the lock's key, and renewals
-//! check the session. If it is no longer certain that the session holds the lock, the command ends
-//! the job within [`GRACE`](cmdline::child::GRACE). That time is shorter than the session's lock-delay, during which
-//! no other client can acquire the lock.
+//! The job has a deadline that lies before the earliest start of another holder, and each confirmation of the
+//! lock moves it. The job's guard enforces it, also if this command is paused.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `timing`, `waiter` | the cores: the holder's deadlines, and the decisions of a command that waits |
+//! | `holder`, `acquisition` | their drivers |
+//! | `exclusive`, `semaphore`, `once` | the keys of a lock, of a semaphore and of `-once-per` |
 
+mod acquisition;
 mod exclusive;
+mod holder;
 mod kv_client;
 mod once;
 mod options;
 mod semaphore;
+#[cfg(test)]
+mod simulation;
+mod timing;
+mod waiter;
 
-use std::pin::pin;
+use std::future::pending;
 use std::time::Duration;
 
-use client::identity::greet;
-use client::{ApiClient, BlockingClient, Session, SessionEndBehavior, SessionSettings};
-use cmdline::child::{ChildExit, JobOutcome};
+use client::{ApiClient, ApiError, ApiResult, BlockingClient, Session};
 use cmdline::flags::ParsedArgs;
 use cmdline::signals::Signals;
-use cmdline::{Command, CommandResult, Failure, out};
-use tokio::time::{Instant, timeout};
+use cmdline::{Command, CommandResult, Failure};
+use reqwest::StatusCode;
+use rt::os::boot_time;
+use tokio::time::{Instant, sleep};
 
+use self::acquisition::{Acquisition, NOT_TAKEN, Turn};
 use self::exclusive::ExclusiveLock;
+use self::holder::Holder;
 use self::options::LockOptions;
 use self::semaphore::Semaphore;
+use self::waiter::RETRY;
 use super::verbatim;
 
 pub(super) const COMMAND: Command = Command {
     name: "lock",
     summary: "Runs a program while holding a lock or, with -n, a slot of a semaphore.
-Waits until the lock below the prefix is free, acquires it, runs the program, and releases the lock.
+Waits until the lock below the prefix is free, also through an outage, runs the program, and releases it.
 Keys have the layout that Consul's clients use, so both respect each other's locks.
 
-If the lock is lost, or this command can no longer verify that it holds the lock, the program and its
-descendants get SIGTERM, and SIGKILL 5 s later. The same happens when this command is stopped, or a
+If the lock is lost, or has not been confirmed for about 6 s less than the lock-delay, the program and
+its descendants get SIGTERM, and SIGKILL 5 s later. The same happens when this command is stopped, or a
 signal ends the program. The program's environment has CONSUL_LOCK_HELD, MUSTER_LOCK_KEY and
 MUSTER_LOCK_SESSION. Without -n it also has MUSTER_LOCK_INDEX and MUSTER_LOCK_FENCE, a number that
 grows with each holder.
@@ -70,81 +83,88 @@ struct HeldLock {
     facts: Vec<(&'static str, String)>,
 }
 
-/// The end of the wait for a lock.
-enum Turn {
-    /// The program may run.
-    Run(HeldLock),
-    /// The lock is held, but the program has already succeeded in the period of `-once-per`.
-    Done,
-    /// Another client has held the lock until the timeout.
-    Busy,
-    /// A signal has stopped the command.
-    Stopped,
-}
-
 enum Lock<'a> {
     Exclusive(ExclusiveLock<'a>),
     Semaphore(Semaphore<'a>),
 }
 
+/// The result of a blocking read of a lock: the index for the next one, or the reason why the lock is lost.
+type WatchResult = ApiResult<Result<u64, String>>;
+
 impl Lock<'_> {
-    async fn acquire(
-        &self,
-        session: &str,
-        by: Option<Instant>,
-    ) -> Result<Option<HeldLock>, String> {
+    async fn acquire(&self, session: &str, by: Option<Instant>) -> ApiResult<Option<HeldLock>> {
         match self {
             Lock::Exclusive(lock) => lock.acquire(session, by).await,
             Lock::Semaphore(lock) => lock.acquire(session, by).await,
         }
     }
 
-    /// Fails unless the servers say that the session holds the lock, and will for another TTL.
-    async fn confirm(&self, session: &Session) -> Result<(), String> {
-        let id = &session.id;
-        let asking = async {
-            Ok::<_, String>(
-                session.renew().await?
-                    && match self {
-                        Lock::Exclusive(lock) => lock.is_held(id).await?,
-                        Lock::Semaphore(lock) => lock.is_held(id).await?,
-                    },
-            )
-        };
-
-        match timeout(REQUEST_MAX, asking).await {
-            Ok(Ok(true)) => Ok(()),
-            Ok(Ok(false)) => Err(format!("session {id} no longer holds it")),
-            Ok(Err(error)) => Err(format!("it cannot be confirmed: {error}")),
-            Err(_) => Err("it cannot be confirmed: no response from the agent".to_owned()),
-        }
-    }
-
-    async fn lost(&self, session: &str, index: u64) -> String {
+    /// Asks the leader whether the session holds the lock. `limit` is the time limit of each request.
+    async fn is_held(&self, session: &Session, limit: Duration) -> ApiResult<bool> {
         match self {
-            Lock::Exclusive(lock) => lock.lost(session, index).await,
-            Lock::Semaphore(lock) => lock.lost(session, index).await,
+            Lock::Exclusive(lock) => lock.is_held(&session.id, limit).await,
+            Lock::Semaphore(lock) => lock.is_held(&session.id, limit).await,
         }
     }
 
-    async fn release(&self, session: &str) -> Result<(), String> {
+    async fn watch(&self, session: &str, index: u64) -> WatchResult {
+        match self {
+            Lock::Exclusive(lock) => lock.watch(session, index).await,
+            Lock::Semaphore(lock) => lock.watch(session, index).await,
+        }
+    }
+
+    async fn release(&self, session: &str) -> ApiResult<()> {
         match self {
             Lock::Exclusive(lock) => lock.release(session).await,
             Lock::Semaphore(lock) => lock.release(session).await,
         }
     }
 
-    async fn clean_up(&self) -> Result<Option<&'static str>, String> {
+    async fn clean_up(&self) -> ApiResult<Option<&'static str>> {
         match self {
             Lock::Exclusive(lock) => lock.clean_up().await,
             Lock::Semaphore(lock) => lock.clean_up().await,
         }
     }
+}
 
-    fn behavior(&self) -> SessionEndBehavior {
-        match self {
-            Lock::Exclusive(_) => SessionEndBehavior::Release,
-            Lock::Semaphore(_) => SessionEndBehavior::Delete,
+/// Returns a function that puts the name of a step before the text of an error.
+fn context(step: impl std::fmt::Display) -> impl FnOnce(ApiError) -> ApiError {
+    move |error| error.reworded(|text| format!("{step}: {text}"))
+}
+
+/// Returns the error for a lock that was lost before the job could start. The command waits again.
+fn lost_immediately() -> ApiError {
+    ApiError::Unavailable("the lock was lost immediately".to_owned())
+}
+
+/// Returns whether a request that has worked before may work again. Consul sends the status 500 for outages
+/// that have no known text.
+fn may_pass(error: &ApiError) -> bool {
+    error.is_outage() || error.is_refusal(StatusCode::INTERNAL_SERVER_ERROR)
+}
+
+/// Renews a session until it has ended, through any outage. Fails if the servers refuse a renewal.
+async fn keep_session(session: &Session) -> ApiResult<()> {
+    let mut pause = session.ttl() / 2;
+    loop {
+        sleep(pause).await;
+        pause = match session.renew().await {
+            Ok(true) => session.ttl() / 2,
+            Ok(false) => return Ok(()),
+            Err(error) if may_pass(&error) => RETRY,
+            Err(error) => return Err(error),
+        };
+    }
+}
+
+/// Repeats a step during an outage, until [`boot_time`] has reached `end`.
+async fn retry_until<T>(end: Duration, step: impl AsyncFn() -> ApiResult<T>) -> ApiResult<T> {
+    loop {
+        match step().await {
+            Err(error) if may_pass(&error) && boot_time() < end => sleep(RETRY).await,
+            result => return result,
         }
     }
 }
@@ -162,82 +182,37 @@ fn run(given: &ParsedArgs) -> CommandResult {
     agent.run(hold(&agent, &options))
 }
 
-const NOT_TAKEN: &str = "Shutdown triggered or timeout during lock acquisition";
-
-/// Creates the session, acquires the lock, runs the program, and cleans up.
+/// Acquires the lock, runs the program, and cleans up.
 async fn hold(agent: &ApiClient, options: &LockOptions) -> CommandResult {
     let mut signals = Signals::listen()?;
     let lock = options.lock(agent);
-    let by = options.timeout.map(|timeout| Instant::now() + timeout);
-    tokio::select! {
-        biased;
-        () = signals.stop() => return Err(verbatim(NOT_TAKEN)),
-        greeted = greet(agent, REQUEST_MAX) => greeted?,
-    }
-    let Some(session) = create_session(agent, options, &lock, &mut signals).await? else {
-        return Err(verbatim(NOT_TAKEN));
-    };
-    let mut kept = pin!(session.keep());
-    let marker = options.marker(agent);
-    let acquiring = async {
-        let Some(held) = lock.acquire(&session.id, by).await? else { return Ok(Turn::Busy) };
-        if let Some(marker) = &marker
-            && marker.is_done().await?
-        {
-            return Ok(Turn::Done);
-        }
-        // The command may have been suspended since the lock was acquired.
-        if session.may_have_ended() {
-            lock.confirm(&session).await?;
-        }
-        Ok::<_, String>(Turn::Run(held))
-    };
-    let turn = tokio::select! {
-        biased;
-        () = signals.stop() => Ok(Turn::Stopped),
-        why = &mut kept => {
-            let _ = session.destroy().await;
-            return Err(verbatim(format!("Lock acquisition failed: {why}")));
-        }
-        turn = acquiring => turn,
+    let mut acquisition = Acquisition::new(agent, options, &lock);
+    let turn = acquisition.wait(&mut signals).await;
+    let Some(session) = &acquisition.session else {
+        return Err(turn.err().unwrap_or_else(|| verbatim(NOT_TAKEN)));
     };
 
     let has_failed = match turn {
-        Ok(Turn::Run(held)) => {
-            let lost = async {
-                tokio::select! {
-                    biased;
-                    why = &mut kept => why,
-                    why = lock.lost(&session.id, held.index) => why,
-                }
-            };
-            let confirm = async || lock.confirm(&session).await;
-            Some(supervise(options, &held, &mut signals, lost, confirm).await)
+        Ok(Turn::Run(held, confirmed)) => {
+            Some(Holder::new(options, &lock, session, confirmed).run(&held, &mut signals).await)
         }
         Ok(Turn::Done) => {
             options.say("The program has already succeeded in this period");
             None
         }
-        Ok(Turn::Busy) => return give_up(&lock, &session, busy(options)).await,
-        Ok(Turn::Stopped) => return give_up(&lock, &session, verbatim(NOT_TAKEN)).await,
-        Err(error) => {
-            let failure = verbatim(format!("Lock acquisition failed: {error}"));
-            return give_up(&lock, &session, failure).await;
+        Ok(Turn::Busy) => return give_up(&lock, session, &mut signals, busy(options)).await,
+        Ok(Turn::Stopped) => {
+            return give_up(&lock, session, &mut signals, verbatim(NOT_TAKEN)).await;
         }
+        Err(failure) => return give_up(&lock, session, &mut signals, failure).await,
     };
 
     let ending = async {
-        let recorded = match &marker {
-            Some(marker) if has_failed == Some(false) => marker.set_done().await,
+        let recorded = match has_failed {
+            Some(false) => record_success(agent, options, session).await,
             _ => Ok(()),
         };
-        let ended = end(options, &lock, &session).await;
-        recorded.map_err(|error| {
-            verbatim(format!(
-                "The program has succeeded, but may run again in this period: {error}"
-            ))
-        })?;
-        ended
+        recorded.and(end(options, &lock, session).await)
     };
     tokio::select! {
         biased;
@@ -257,34 +232,56 @@ fn busy(options: &LockOptions) -> Failure {
 }
 
 /// Ends the session of a command that has not run its program, and returns the failure.
-async fn give_up(lock: &Lock<'_>, session: &Session, failure: Failure) -> CommandResult {
+async fn give_up(
+    lock: &Lock<'_>,
+    session: &Session,
+    signals: &mut Signals,
+    failure: Failure,
+) -> CommandResult {
     // The lock may have been acquired at the last moment. A session that ends while it holds a key starts a
     // lock-delay, which would block the next holder.
-    let _ = lock.release(&session.id).await;
-    let _ = session.destroy().await;
+    let ending = async {
+        let _ = lock.release(&session.id).await;
+        let _ = session.destroy().await;
+    };
+    tokio::select! {
+        biased;
+        () = ending => {}
+        () = signals.interrupt() => {}
+    }
     Err(failure)
 }
 
-/// Creates the session for the lock. Returns `None` if a signal arrives meanwhile.
-async fn create_session(
+/// Writes the marker of `-once-per`, if there is one. Tries until the period ends, and keeps the lock meanwhile.
+async fn record_success(
     agent: &ApiClient,
     options: &LockOptions,
-    lock: &Lock<'_>,
-    signals: &mut Signals,
-) -> Result<Option<Session>, Failure> {
-    options.say("Attempting lock acquisition");
-    let settings = SessionSettings::of_command(&options.name, lock.behavior());
-    let creating =
-        Session::create(agent, SessionSettings { lock_delay: options.lock_delay, ..settings });
-    let remove = async |session: Session| _ = session.destroy().await;
-    signals.create_unless_stopped(creating, remove).await.map_err(|error| {
-        verbatim(format!("Lock acquisition failed: failed to create session: {error}"))
+    session: &Session,
+) -> CommandResult {
+    let Some((marker, period_end)) = options.marker(agent).zip(options.period_end) else {
+        return Ok(());
+    };
+    let end = period_end.max(boot_time().saturating_add(options.release_time()));
+    // The marker is also of use after the session has ended.
+    let keeping = async {
+        let _ = keep_session(session).await;
+        pending().await
+    };
+
+    let recorded = tokio::select! {
+        biased;
+        recorded = retry_until(end, async || marker.set_done().await) => recorded,
+        never = keeping => never,
+    };
+    recorded.map_err(|error| {
+        verbatim(format!("The program has succeeded, but may run again in this period: {error}"))
     })
 }
 
 /// Releases the lock, ends the session, and deletes the keys if they are unused.
 async fn end(options: &LockOptions, lock: &Lock<'_>, session: &Session) -> CommandResult {
-    let released = lock.release(&session.id).await;
+    let end = boot_time().saturating_add(options.release_time());
+    let released = retry_until(end, async || lock.release(&session.id).await).await;
     let destroyed = session.destroy().await;
     released.map_err(|error| verbatim(format!("Lock release failed: {error}")))?;
     if let Err(error) = destroyed {
@@ -293,72 +290,11 @@ async fn end(options: &LockOptions, lock: &Lock<'_>, session: &Session) -> Comma
             session.id
         ));
     }
-    match lock.clean_up().await {
+
+    match retry_until(end, async || lock.clean_up().await).await {
         Ok(None) => options.say("Cleanup succeeded"),
         Ok(Some(why)) => options.say(why),
         Err(error) => return Err(verbatim(format!("Lock cleanup failed: {error}"))),
     }
     Ok(())
-}
-
-/// Runs the job until it ends. Ends it on a signal, or when the lock is lost. Returns whether the program
-/// failed or had to be ended.
-async fn supervise(
-    options: &LockOptions,
-    held: &HeldLock,
-    signals: &mut Signals,
-    lost: impl Future<Output = String>,
-    confirm: impl AsyncFn() -> Result<(), String>,
-) -> bool {
-    options.say("Starting handler");
-    let mut job = match options.start_job(held).await {
-        Ok(job) => job,
-        Err(error) => {
-            out::error(format!("Error starting handler: {error}"));
-            return true;
-        }
-    };
-
-    let mut lost = pin!(lost);
-    let outcome = job.supervise(Some(signals), &mut lost, confirm).await;
-    let has_failed = match &outcome {
-        JobOutcome::Finished(exit) => {
-            job.release().await;
-            let has_failed = report(exit);
-            options.say("Child terminated, releasing lock");
-            return has_failed;
-        }
-        JobOutcome::Interrupted(exit) => report(exit),
-        JobOutcome::Stopped => {
-            options.say("Shutdown triggered, killing child");
-            true
-        }
-        JobOutcome::Revoked(why) => {
-            out::error(format!("Lock lost, killing child: {why}"));
-            true
-        }
-    };
-
-    options.say(format!("Terminating child pid {}", job.id()));
-    match job.end(Some(signals)).await {
-        Ok(()) => options.say("Child terminated"),
-        Err(error) if matches!(outcome, JobOutcome::Revoked(_)) => out::error(error),
-        Err(error) => {
-            out::error(format!("{error}. Keeping the lock until they have ended"));
-            tokio::select! {
-                biased;
-                () = signals.interrupt() => {}
-                why = lost => out::error(format!("Lock lost: {why}")),
-                () = job.wait_until_gone() => {}
-            }
-        }
-    }
-    has_failed
-}
-
-/// Prints the failure of a program. Returns whether there was one.
-fn report(exit: &ChildExit) -> bool {
-    exit.as_ref()
-        .inspect_err(|error| out::error(format!("Error running handler: {error}")))
-        .is_err()
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use client::{ApiError, ApiResult};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use rt::Clock;
@@ -37,6 +38,12 @@ impl Period {
         Self::at(length, now_s(), &TimeZone::system())
     }
 
+    /// Returns the time until this period ends.
+    pub(super) fn time_left(self) -> Duration {
+        Duration::from_secs(u64::try_from(self.end_s).unwrap_or(0))
+            .saturating_sub(Clock::system().wall())
+    }
+
     fn at(length: Duration, now_s: i64, zone: &TimeZone) -> Result<Self, String> {
         let length_s = i64::try_from(length.as_secs()).unwrap_or(i64::MAX);
         let is_valid = length.subsec_nanos() == 0
@@ -50,6 +57,11 @@ impl Period {
             );
         }
 
+        Ok(Self::around(length_s, now_s, zone))
+    }
+
+    /// `length_s` is valid.
+    fn around(length_s: i64, now_s: i64, zone: &TimeZone) -> Self {
         let offset_s = |at_s| i64::from(zone.to_offset(timestamp(at_s)).seconds());
         let chosen_s = now_s + EARLY_S_MAX.min(length_s / 10);
         let local_s = chosen_s + offset_s(chosen_s);
@@ -59,7 +71,7 @@ impl Period {
         let unshifted_s = local_end_s - offset_s(chosen_s);
         let shifted_s = local_end_s - offset_s(unshifted_s - 1);
         let is_skipped = shifted_s + offset_s(shifted_s) < local_end_s;
-        Ok(Self { length_s, chosen_s, end_s: if is_skipped { unshifted_s } else { shifted_s } })
+        Self { length_s, chosen_s, end_s: if is_skipped { unshifted_s } else { shifted_s } }
     }
 }
 
@@ -81,12 +93,12 @@ pub(super) struct RunMarker<'a> {
 
 impl RunMarker<'_> {
     /// Returns whether the job has succeeded in the period, or in a later one.
-    pub(super) async fn is_done(&self) -> Result<bool, String> {
+    pub(super) async fn is_done(&self) -> ApiResult<bool> {
         self.read().await.map(|(is_done, _)| is_done)
     }
 
     /// Records that the job has succeeded. Does not replace the record of a later period.
-    pub(super) async fn set_done(&self) -> Result<(), String> {
+    pub(super) async fn set_done(&self) -> ApiResult<()> {
         let done_until = timestamp(self.period.end_s).to_string();
         let run = LastRun { period_seconds: self.period.length_s, done_until };
         let value = serde_json::to_vec(&run).expect("a number and a text");
@@ -102,19 +114,21 @@ impl RunMarker<'_> {
     }
 
     /// Returns whether the period is done, and the modify index of the key; 0 if it does not exist.
-    async fn read(&self) -> Result<(bool, u64), String> {
+    async fn read(&self) -> ApiResult<(bool, u64)> {
         let key = &self.key;
         let (entries, _) = self.client.read(key, ReadOptions::CONFIRMED).await?;
         let Some(entry) = entries.first() else { return Ok((false, 0)) };
 
-        let value = decode_base64(entry.value.as_deref().unwrap_or_default())?;
-        let is_done = covers(&value, self.period, now_s());
-        Ok((is_done.map_err(|why| format!("the key {key} {why}"))?, entry.modify_index))
+        let value = decode_base64(entry.value.as_deref().unwrap_or_default());
+        let is_done =
+            value.and_then(|value| covers(&value, self.period, now_s(), &TimeZone::system()));
+        let is_done = is_done.map_err(|why| ApiError::Malformed(format!("the key {key} {why}")))?;
+        Ok((is_done, entry.modify_index))
     }
 }
 
 /// Returns whether the value of a marker says that the period is done.
-fn covers(value: &[u8], period: Period, now_s: i64) -> Result<bool, String> {
+fn covers(value: &[u8], period: Period, now_s: i64, zone: &TimeZone) -> Result<bool, String> {
     let foreign = || "is not a marker of -once-per; delete it".to_owned();
     let run: LastRun = serde_json::from_slice(value).map_err(|_| foreign())?;
     let until: Timestamp = run.done_until.parse().map_err(|_| foreign())?;
@@ -122,8 +136,9 @@ fn covers(value: &[u8], period: Period, now_s: i64) -> Result<bool, String> {
         return Ok(false);
     }
 
-    // A wrong clock must not keep the job from running unnoticed. Summer time can lengthen a period by an hour.
-    if until.as_second() > now_s + 2 * period.length_s + 3_600 {
+    // A wrong clock must not keep the job from running unnoticed.
+    let current = Period::around(period.length_s, now_s, zone);
+    if until.as_second() > Period::around(period.length_s, current.end_s, zone).end_s {
         return Err(format!(
             "says that the job is done until {until}; check the clocks, and delete it"
         ));
@@ -150,9 +165,12 @@ mod tests {
         time.parse::<Timestamp>().expect("a time").as_second()
     }
 
+    fn berlin() -> TimeZone {
+        TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").expect("a zone")
+    }
+
     fn period(length_s: u64, now: &str) -> Result<Period, String> {
-        let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").expect("a zone");
-        Period::at(Duration::from_secs(length_s), seconds(now), &berlin)
+        Period::at(Duration::from_secs(length_s), seconds(now), &berlin())
     }
 
     #[test]
@@ -193,7 +211,7 @@ mod tests {
         let now = "2027-01-05T03:00:00+01";
         let check = |length_s: u64, until: &str| {
             let value = format!(r#"{{"PeriodSeconds": {length_s}, "DoneUntil": "{until}"}}"#);
-            covers(value.as_bytes(), period(DAY, now).expect("valid"), seconds(now))
+            covers(value.as_bytes(), period(DAY, now).expect("valid"), seconds(now), &berlin())
         };
 
         assert_eq!(check(DAY, "2027-01-04T23:00:00Z"), Ok(false));
@@ -201,7 +219,7 @@ mod tests {
         assert_eq!(check(DAY, "2027-01-06T23:00:00Z"), Ok(true));
         assert_eq!(check(7 * DAY, "2027-01-10T23:00:00Z"), Ok(false));
         assert!(
-            check(DAY, "2037-01-05T23:00:00Z").is_err_and(|why| why.contains("check the clocks"))
+            check(DAY, "2027-01-06T23:00:01Z").is_err_and(|why| why.contains("check the clocks"))
         );
         assert!(check(DAY, "yesterday").is_err_and(|why| why.contains("not a marker")));
     }

@@ -2,20 +2,25 @@
 
 use std::time::Duration;
 
-use client::ApiClient;
-use cmdline::child::{ChildInput, GRACE, Job};
+use client::{ApiClient, SessionEndBehavior, SessionSettings};
+use cmdline::child::{ChildInput, Job};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use cmdline::{Failure, out};
 use model::text::duration::GoDuration;
+use rt::os::{JobDeadline, boot_time};
+use tokio::sync::watch;
 
 use super::exclusive::ExclusiveLock;
 use super::kv_client::{KvClient, join};
 use super::once::{Period, RunMarker};
 use super::semaphore::Semaphore;
+use super::timing::{HoldTiming, LOCK_DELAY_DEFAULT, LOCK_DELAY_MAX, LOCK_DELAY_MIN};
+use super::waiter::RETRY;
 use super::{HeldLock, Lock, verbatim};
 
-/// Longest lock-delay. Servers shorten a longer one to this.
-const LOCK_DELAY_MAX: Duration = Duration::from_secs(60);
+/// Time for which the release of a lock is retried. It outlasts each outage that a job with the default
+/// lock-delay survives.
+const RELEASE_TIME: Duration = Duration::from_secs(10);
 
 pub(super) static FLAGS: &[Flag] = &[
     flag(
@@ -27,12 +32,12 @@ pub(super) static FLAGS: &[Flag] = &[
     flag(
         "lock-delay",
         Kind::Value,
-        "Time for which the lock stays closed after a crash: above 5s, at most 1m. Default 15s.",
+        "Time for which the lock stays closed after its loss: from 10s to 1m. Default 15s.",
     ),
     flag(
         "monitor-retry",
         Kind::Value,
-        "Consecutive failed requests to tolerate, 1 s apart. Default 3.",
+        "End the program after more consecutive failed requests, 1 s apart. Default: no limit.",
     ),
     flag(
         "n",
@@ -64,14 +69,17 @@ pub(super) static FLAGS: &[Flag] = &[
 pub(super) struct LockOptions {
     prefix: String,
     program: Vec<String>,
-    pub(super) name: String,
-    pub(super) places: u64,
+    name: String,
+    places: u64,
     pub(super) timeout: Option<Duration>,
-    pub(super) lock_delay: Option<Duration>,
+    lock_delay: Duration,
     /// The period of `-once-per` in which the command has started.
     period: Option<Period>,
+    /// The reading of [`boot_time`] at which that period ends.
+    pub(super) period_end: Option<Duration>,
     pub(super) busy_exit_code: Option<u8>,
-    retries: u64,
+    /// The number of consecutive failed requests that a holder tolerates, if it is limited.
+    pub(super) retries: Option<u64>,
     queue: bool,
     shell: bool,
     pass_stdin: bool,
@@ -110,6 +118,7 @@ impl LockOptions {
         let prefix = prefix.strip_prefix('/').unwrap_or(prefix);
         let ours = || format!("Consul lock for '{}' at '{prefix}'", program.join(" "));
         let timeout = timeout(given)?;
+        let period = given.duration("once-per")?.map(Period::current).transpose()?;
         Ok(Self {
             prefix: prefix.to_owned(),
             program: program.to_vec(),
@@ -117,9 +126,10 @@ impl LockOptions {
             places,
             timeout,
             lock_delay: lock_delay(given)?,
-            period: given.duration("once-per")?.map(Period::current).transpose()?,
+            period,
+            period_end: period.map(|period| boot_time() + period.time_left()),
             busy_exit_code: busy_exit_code(given, timeout)?,
-            retries: retries.unwrap_or(3),
+            retries,
             queue: given.is("queue"),
             shell: given.get("shell").and_then(parse_bool).unwrap_or(true),
             pass_stdin: given.is("pass-stdin"),
@@ -135,7 +145,7 @@ impl LockOptions {
     }
 
     pub(super) fn lock<'a>(&self, agent: &'a ApiClient) -> Lock<'a> {
-        let client = KvClient { agent, retries: self.retries };
+        let client = KvClient { agent };
         if self.places == 1 {
             let key = join(&self.prefix, ".lock");
             self.say(format!("Setting up lock at path: {key}"));
@@ -146,35 +156,63 @@ impl LockOptions {
         Lock::Semaphore(Semaphore::new(client, prefix, places))
     }
 
+    pub(super) fn session_settings(&self) -> SessionSettings<'_> {
+        if self.places > 1 {
+            return SessionSettings::of_command(&self.name, SessionEndBehavior::Delete);
+        }
+        let settings = SessionSettings::of_command(&self.name, SessionEndBehavior::Release);
+        SessionSettings { lock_delay: Some(self.lock_delay), wants_mark: true, ..settings }
+    }
+
+    pub(super) fn timing(&self) -> HoldTiming {
+        match self.places {
+            1 => HoldTiming::of_lock(self.lock_delay),
+            _ => HoldTiming::of_semaphore(self.session_settings().ttl),
+        }
+    }
+
+    /// Returns the time for which the steps after the job are retried.
+    pub(super) fn release_time(&self) -> Duration {
+        self.retries.map_or(RELEASE_TIME, |count| RETRY * u32::try_from(count).unwrap_or(u32::MAX))
+    }
+
     /// Returns the marker of `-once-per`.
     pub(super) fn marker<'a>(&self, agent: &'a ApiClient) -> Option<RunMarker<'a>> {
-        let client = KvClient { agent, retries: self.retries };
+        let client = KvClient { agent };
         Some(RunMarker { client, key: join(&self.prefix, ".last-run"), period: self.period? })
     }
 
-    pub(super) async fn start_job(&self, held: &HeldLock) -> Result<Job, String> {
+    pub(super) async fn start_job(
+        &self,
+        held: &HeldLock,
+        deadline: watch::Receiver<JobDeadline>,
+    ) -> Result<Job, String> {
         let input = if self.pass_stdin { ChildInput::Ours } else { ChildInput::Empty };
-        let starting = Job::start(&self.program, self.shell, input, |command| {
-            command.env("CONSUL_LOCK_HELD", "true").env("MUSTER_LOCK_HELD", "true");
-            command.envs(held.facts.iter().map(|(name, value)| (name, value)));
-            Ok(())
-        });
+        let starting =
+            Job::start_until(Some(deadline), &self.program, self.shell, input, |command| {
+                command.env("CONSUL_LOCK_HELD", "true").env("MUSTER_LOCK_HELD", "true");
+                command.envs(held.facts.iter().map(|(name, value)| (name, value)));
+                Ok(())
+            });
         starting.await.map(|(job, ())| job)
     }
 }
 
-fn lock_delay(given: &ParsedArgs) -> Result<Option<Duration>, String> {
+fn lock_delay(given: &ParsedArgs) -> Result<Duration, String> {
+    let delay = given.duration("lock-delay")?.unwrap_or(LOCK_DELAY_DEFAULT);
     // Sessions take the delay in milliseconds.
-    let delay = given.duration("lock-delay")?.map(|delay| Duration::from_millis(rt::millis(delay)));
-    match delay {
-        Some(delay) if delay <= GRACE => Err(format!(
-            "-lock-delay must be above {GRACE:?}, the time that a program gets to end after its lock was lost"
-        )),
-        Some(delay) if delay > LOCK_DELAY_MAX => {
-            Err(format!("-lock-delay must be at most {LOCK_DELAY_MAX:?}"))
-        }
-        delay => Ok(delay),
+    let delay = Duration::from_millis(rt::millis(delay));
+    if delay > LOCK_DELAY_MAX {
+        return Err(format!("-lock-delay must be at most {LOCK_DELAY_MAX:?}"));
     }
+
+    if delay < LOCK_DELAY_MIN {
+        out::error(format!(
+            "Warning: -lock-delay is raised to {LOCK_DELAY_MIN:?}, so that the program can outlast an election and \
+             still end before the next holder starts"
+        ));
+    }
+    Ok(delay.max(LOCK_DELAY_MIN))
 }
 
 fn busy_exit_code(given: &ParsedArgs, timeout: Option<Duration>) -> Result<Option<u8>, String> {

@@ -3,14 +3,16 @@
 //! ends. Consul's clients use the same layout.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use client::kv::KvEntry;
+use client::{ApiError, ApiResult};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::super::kv::decode_base64;
 use super::kv_client::{KvClient, ReadOptions, join};
-use super::{HeldLock, LEFT_ALONE, WAIT, remaining};
+use super::{HeldLock, LEFT_ALONE, WAIT, WatchResult, context, remaining};
 
 /// Flags of a semaphore's keys. All Consul clients use this value.
 const FLAGS: u64 = 16_210_313_421_097_356_768;
@@ -88,19 +90,20 @@ impl<'a> Semaphore<'a> {
         &self,
         session: &str,
         deadline: Option<Instant>,
-    ) -> Result<Option<HeldLock>, String> {
+    ) -> ApiResult<Option<HeldLock>> {
         let flags = FLAGS.to_string();
         let query = [("acquire", session), ("flags", flags.as_str())];
         let entered = self.client.put(&join(&self.prefix, session), &query, Vec::new()).await;
-        if !entered.map_err(|error| format!("failed to make contender entry: {error}"))? {
-            return Err("failed to make contender entry".to_owned());
+        if !entered.map_err(context("failed to make contender entry"))? {
+            return Err(ApiError::Malformed("failed to make contender entry".to_owned()));
         }
         let mut read = ReadOptions { recurse: true, ..ReadOptions::NOW };
         loop {
             let (mut slots, index) = self.slots(read).await?;
             if slots.limit != self.limit {
                 let (theirs, ours) = (slots.limit, self.limit);
-                return Err(format!("semaphore limit conflict (lock: {theirs}, local: {ours})"));
+                let text = format!("semaphore limit conflict (lock: {theirs}, local: {ours})");
+                return Err(ApiError::Malformed(text));
             }
             // An earlier write may have added this session, although its response was lost.
             let inside = slots.holders.contains(session);
@@ -129,34 +132,33 @@ impl<'a> Semaphore<'a> {
         HeldLock { index: 0, facts }
     }
 
-    /// Returns whether this session holds a slot now.
-    pub(super) async fn is_held(&self, session: &str) -> Result<bool, String> {
-        let (slots, _) =
-            self.slots(ReadOptions { recurse: true, ..ReadOptions::CONFIRMED }).await?;
-        Ok(slots.holders.contains(session))
+    /// Returns whether this session holds a slot now, and will last for another TTL.
+    pub(super) async fn is_held(&self, session: &str, limit: Duration) -> ApiResult<bool> {
+        if self.client.agent.renew_session(session).within(limit).await?.found()?.is_none() {
+            return Ok(false);
+        }
+        let read = ReadOptions { recurse: true, limit, ..ReadOptions::CONFIRMED };
+        Ok(self.slots(read).await?.0.holders.contains(session))
     }
 
-    /// Waits until this session no longer holds a slot, or until the command can no longer verify
-    /// that the session holds one. Returns the reason.
-    pub(super) async fn lost(&self, session: &str, mut index: u64) -> String {
-        loop {
-            let read = ReadOptions { recurse: true, consistent: true, index, wait: WAIT };
-            match self.slots(read).await {
-                Ok((slots, next)) if slots.holders.contains(session) => index = next,
-                Ok(_) => {
-                    return format!("session {session} no longer holds a slot in {}", self.key());
-                }
-                Err(error) => return format!("cannot watch {}: {error}", self.key()),
-            }
-        }
+    /// Waits for a change of the semaphore after an index.
+    pub(super) async fn watch(&self, session: &str, index: u64) -> WatchResult {
+        let key = self.key();
+        let read = ReadOptions { recurse: true, index, wait: WAIT, ..ReadOptions::CONFIRMED };
+        let (slots, next) =
+            self.slots(read).await.map_err(context(format!("cannot watch {key}")))?;
+
+        let lost = || format!("session {session} no longer holds a slot in {key}");
+        Ok(slots.holders.contains(session).then_some(next).ok_or_else(lost))
     }
 
     /// Releases the slot. It is no error if this session does not hold one any more.
-    pub(super) async fn release(&self, session: &str) -> Result<(), String> {
+    pub(super) async fn release(&self, session: &str) -> ApiResult<()> {
         let key = self.key();
         loop {
             let (entries, _) = self.client.read(&key, ReadOptions::NOW).await?;
-            let mut slots = Slots::document(entries.first(), self.limit)?;
+            let mut slots =
+                Slots::document(entries.first(), self.limit).map_err(ApiError::Malformed)?;
             if !slots.holders.remove(session) || self.swap(&slots).await? {
                 break;
             }
@@ -172,7 +174,7 @@ impl<'a> Semaphore<'a> {
 
     /// Deletes the document, unless a session holds a slot. Returns a message if the document was
     /// left in place.
-    pub(super) async fn clean_up(&self) -> Result<Option<&'static str>, String> {
+    pub(super) async fn clean_up(&self) -> ApiResult<Option<&'static str>> {
         let (slots, _) = self.slots(ReadOptions { recurse: true, ..ReadOptions::NOW }).await?;
         if slots.modify_index == 0 {
             return Ok(None);
@@ -182,23 +184,21 @@ impl<'a> Semaphore<'a> {
         Ok((!gone).then_some(LEFT_ALONE))
     }
 
-    async fn slots(&self, read: ReadOptions) -> Result<(Slots, u64), String> {
+    async fn slots(&self, read: ReadOptions) -> ApiResult<(Slots, u64)> {
         let below =
             if self.prefix.is_empty() { String::new() } else { format!("{}/", self.prefix) };
-        let (entries, index) = self
-            .client
-            .read(&below, read)
-            .await
-            .map_err(|error| format!("failed to read prefix: {error}"))?;
-        Ok((Slots::read(&entries, &self.key(), self.limit)?, index))
+        let (entries, index) =
+            self.client.read(&below, read).await.map_err(context("failed to read prefix"))?;
+        let slots = Slots::read(&entries, &self.key(), self.limit).map_err(ApiError::Malformed)?;
+        Ok((slots, index))
     }
 
     /// Writes the document if it has not changed since it was read.
-    async fn swap(&self, slots: &Slots) -> Result<bool, String> {
+    async fn swap(&self, slots: &Slots) -> ApiResult<bool> {
         let (flags, index) = (FLAGS.to_string(), slots.modify_index.to_string());
         let query = [("cas", index.as_str()), ("flags", flags.as_str())];
         let written = self.client.put(&self.key(), &query, slots.write()).await;
-        written.map_err(|error| format!("failed to update lock: {error}"))
+        written.map_err(context("failed to update lock"))
     }
 }
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use cmdline::flags::ParsedArgs;
-use cmdline::{Failure, out};
+use cmdline::out;
 use reqwest::StatusCode;
 
 use super::agent::AgentIdentity;
-use super::{ApiClient, BlockingClient, address};
+use super::{ApiClient, ApiResult, BlockingClient, address};
 
 /// Time limit for asking an agent for its name.
 const NAME_MAX: Duration = Duration::from_secs(5);
@@ -58,7 +58,7 @@ impl TargetAgent {
 }
 
 /// Checks that the agent responds. Used by commands that later tolerate failed requests.
-pub async fn greet(agent: &ApiClient, limit: Duration) -> Result<(), Failure> {
+pub async fn greet(agent: &ApiClient, limit: Duration) -> ApiResult<()> {
     let error = match agent.agent_self().into_request().within(limit).await {
         Ok(answer) if answer.status == StatusCode::OK => return Ok(()),
         // The command itself needs no `agent:read`.
@@ -66,5 +66,5 @@ pub async fn greet(agent: &ApiClient, limit: Duration) -> Result<(), Failure> {
         Ok(answer) => answer.error(),
         Err(error) => error,
     };
-    Err(Failure::Verbatim(format!("Error querying Consul agent: {error}")))
+    Err(error.reworded(|text| format!("Error querying Consul agent: {text}")))
 }

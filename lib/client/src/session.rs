@@ -101,6 +101,8 @@ pub struct SessionSettings<'a> {
     pub behavior: SessionEndBehavior,
     /// The time for which its keys cannot be locked after its end; `None` for the servers' default.
     pub lock_delay: Option<Duration>,
+    /// Whether to ask for a mark, with which the deletion of a held key starts the lock-delay too.
+    pub wants_mark: bool,
     /// A node to which it belongs, whatever that node's health. Without one, the session ends when the
     /// agent's node becomes unhealthy.
     pub node: Option<&'a str>,
@@ -113,7 +115,7 @@ impl<'a> SessionSettings<'a> {
     pub fn of_command(name: &'a str, behavior: SessionEndBehavior) -> Self {
         // While there is no leader, servers may hold a request for 7 s.
         let (ttl, request_max) = (Duration::from_secs(15), Duration::from_secs(12));
-        Self { name, ttl, behavior, lock_delay: None, node: None, request_max }
+        Self { name, ttl, behavior, lock_delay: None, wants_mark: false, node: None, request_max }
     }
 }
 
@@ -122,6 +124,8 @@ pub struct Session {
     client: ApiClient,
     /// The id that the servers have chosen.
     pub id: String,
+    /// Whether the servers have marked the session. Older ones and Consul cannot.
+    pub is_marked: bool,
     ttl: Duration,
     request_max: Duration,
     /// Until this time, the session cannot have expired on the servers.
@@ -131,7 +135,8 @@ pub struct Session {
 impl Session {
     /// Creates the session.
     pub async fn create(client: &ApiClient, settings: SessionSettings<'_>) -> ApiResult<Self> {
-        let SessionSettings { name, ttl, behavior, lock_delay, node, request_max } = settings;
+        let SessionSettings { name, ttl, behavior, lock_delay, wants_mark, node, request_max } =
+            settings;
         let mut body = json!({"Name": name, "TTL": format!("{}s", ttl.as_secs())});
         if behavior == SessionEndBehavior::Delete {
             body["Behavior"] = json!("delete");
@@ -144,10 +149,17 @@ impl Session {
             body["Checks"] = json!([]);
         }
         let safe_until = Cell::new(Instant::now() + ttl);
-        let request = client.create_session(&body);
+        let request =
+            client.create_session(&body).query(if wants_mark { &[("marked", "")] } else { &[] });
         let response = request.within(request_max).await?.accepted()?;
         let id = created_id(&response.body).map_err(ApiError::Malformed)?;
-        Ok(Self { client: client.clone(), id, ttl, request_max, safe_until })
+        let is_marked = response.json::<Value>()?["Marked"] == true;
+        Ok(Self { client: client.clone(), id, is_marked, ttl, request_max, safe_until })
+    }
+
+    /// Returns the TTL with which the session was created.
+    pub fn ttl(&self) -> Duration {
+        self.ttl
     }
 
     /// Renews the session once. Returns false if it has ended.

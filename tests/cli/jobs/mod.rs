@@ -1,5 +1,6 @@
 //! Tests the programs that commands start: their descendants, their signals and their terminal.
 
+mod deadlines;
 mod descendants;
 mod scheduled;
 mod terminal;

@@ -1,12 +1,13 @@
 //! The flags of `lock` for scheduled jobs.
 
 use std::fs;
-use std::time::Duration;
 
+use model::text::date::rfc3339;
+use rt::Clock;
 use support::process::{BackgroundProcess, cli_with};
-use support::{PATIENCE, now};
+use support::{Muster, Network, PATIENCE, eventually};
 
-use super::{holder, process_in, sleeper, take_lock_away};
+use super::{holder, process_in, sleeper, wait_for};
 use crate::{dev, run};
 
 /// A period that no test outlasts.
@@ -72,26 +73,81 @@ fn busy_lock_has_its_own_exit_code() {
 }
 
 #[test]
-fn standby_takes_over_after_the_lock_delay() {
+fn marker_beyond_the_next_period_is_an_error() {
+    let (_dir, dev) = dev();
+    let until = rfc3339(Clock::system().wall_ms() + 50 * 60_000);
+    dev.put("/v1/kv/p/.last-run", format!(r#"{{"PeriodSeconds": 60, "DoneUntil": "{until}"}}"#));
+
+    let (code, _, err) = run(&dev, &["lock"], &["-once-per=1m", "p", "true"]);
+    assert!(code == 1 && err.contains("check the clocks"), "{code}: {err}");
+}
+
+#[test]
+fn outage_of_five_seconds_ends_no_command_and_repeats_no_job() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut server = Muster::server(dir.path(), &Network::new(), 1, 1);
+    server.wait_for_leader();
+    server.wait_for_node("s1");
+    let file = |name: &str| dir.path().join(name);
+    let address = format!("-http-addr={}", server.address());
+    let start = |name: &str, flag: &str, prefix: &str| {
+        let script = format!(
+            "echo $$ >>{}; until [ -e {} ]; do sleep 0.05; done",
+            file(prefix).display(),
+            file(&format!("end-{prefix}")).display()
+        );
+        let args = ["lock", &address, flag, "-child-exit-code", prefix, &script];
+        BackgroundProcess::with_stderr_file(&args, &file(name))
+    };
+
+    // The longer delay allows for the restart of the server on a busy machine.
+    let survivor = start("survivor", "-lock-delay=1m", "long");
+    let finisher = start("finisher", ONCE, "once");
+    process_in(&file("long"));
+    process_in(&file("once"));
+    let waiter = start("waiter", ONCE, "once");
+    eventually("the waiter has a session", || {
+        let sessions = server.json("/v1/session/list");
+        if sessions[2].is_object() { Ok(()) } else { Err(sessions.to_string()) }
+    });
+
+    server.kill();
+    fs::write(file("end-once"), "").expect("written");
+    let latecomer = start("latecomer", ONCE, "once");
+    // The waiter warns after five seconds.
+    let warning = wait_for(&file("waiter"));
+    assert!(warning.starts_with("Warning, retrying: "), "{warning}");
+    server.start();
+
+    for command in [finisher, waiter, latecomer] {
+        assert_eq!(command.end(PATIENCE).0, 0);
+    }
+    assert_eq!(wait_for(&file("once")).lines().count(), 1);
+    fs::write(file("end-long"), "").expect("written");
+    assert_eq!(survivor.end(PATIENCE).0, 0);
+}
+
+#[test]
+fn waiter_whose_session_ends_gets_a_new_one() {
     let (dir, dev) = dev();
     let file = dir.path().join("holder");
-    let _holder = dev.start_command(&["lock"], &["-lock-delay=6s", "p", &sleeper(&file)]);
+    let first = dev.start_command(&["lock"], &["p", &sleeper(&file)]);
     process_in(&file);
-    let session = dev.json(&format!("/v1/session/info/{}", holder(&dev).expect("a holder")));
-    assert_eq!(session[0]["LockDelay"], 6_000_000_000_u64);
+    let waiter = dev.start_command(&["lock"], &["-queue", "p", "echo ran"]);
+    let session = eventually("the command waits", || {
+        let queue = dev.json("/v1/lock/queue/p/.lock");
+        queue["Waiters"][0].as_str().map(str::to_owned).ok_or_else(|| queue.to_string())
+    });
 
-    let lost = now();
-    take_lock_away(&dev);
-    assert_eq!(run(&dev, &["lock"], &["-timeout=13s", "p", "echo ran"]).1, "ran\n");
-    assert!(lost.elapsed() > Duration::from_secs(5), "{:?}", lost.elapsed());
+    dev.put(&format!("/v1/session/destroy/{session}"), "");
+    first.signal(libc::SIGTERM);
+    assert_eq!(waiter.end(PATIENCE), (0, "ran\n".to_owned(), String::new()));
 }
 
 #[test]
 fn flags_that_cannot_work_are_refused() {
     for (flags, said) in [
-        (&["-lock-delay=5s"][..], "must be above 5s"),
-        (&["-lock-delay=5.0001s"], "must be above 5s"),
-        (&["-lock-delay=61s"], "must be at most 60s"),
+        (&["-lock-delay=61s"][..], "must be at most 60s"),
         (&["-lock-delay=9s", "-n=2"], "a semaphore has no lock-delay"),
         (&["-once-per=1h", "-n=2"], "cannot be used with -n"),
         (&["-once-per=7h"], "divide a day"),

@@ -88,6 +88,7 @@ impl SyncLock {
             ttl: TTL,
             behavior: SessionEndBehavior::Delete,
             lock_delay: Some(Duration::from_millis(1)),
+            wants_mark: false,
             node: None,
             request_max: REQUEST_MAX,
         };
