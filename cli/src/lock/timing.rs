@@ -17,8 +17,8 @@ pub(super) const LOCK_DELAY_MIN: Duration = Duration::from_secs(10);
 /// Longest lock-delay. Servers shorten a longer one to this.
 pub(super) const LOCK_DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// Time for the guard to wake up, and for the system to remove the killed processes. It also covers the commit of
-/// the entry that takes the key away, because the servers count the lock-delay from its proposal.
+/// Time for the guard to wake up, and for the system to remove the killed processes. It also covers 200 ms in
+/// which the leader may still confirm a holder after it has proposed the entry that starts the lock-delay.
 pub(super) const REACTION_TIME: Duration = Duration::from_millis(700);
 /// The servers' clocks may run faster than ours by one part in this many.
 pub(super) const DRIFT_PARTS: u32 = 50;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{FutureExt as _, TryFutureExt as _};
+use futures_util::FutureExt as _;
 use model::backend::{BoxFuture, ByteStream};
 use model::command::{DataGrowth, Outcome};
 use model::rpc::{RaftServer, RpcError};
@@ -63,6 +63,28 @@ impl Node {
             return std::future::ready(Err(RpcError::NoLeader)).left_future();
         }
         linearize(self.core.clone(), ReadPolicy::ReadIndex.into(), self.timing_now()).right_future()
+    }
+
+    /// Waits for late entries that may take a lock from a marked session. Returns the position that a
+    /// consistent read must see, which is at least `committed`.
+    ///
+    /// A lock-delay counts from the time stamp of such an entry. If reads confirmed the holder while
+    /// the commit stalls, its program would run beyond the end of that delay.
+    async fn settle_locks(&self, committed: LogIndex) -> Result<LogIndex, RpcError> {
+        let last = self.last_position();
+        if last <= committed
+            || self.proposer.commits_promptly()
+            || !self.published.state().has_marked_sessions()
+        {
+            return Ok(committed);
+        }
+
+        wait_applied(Arc::clone(&self.published), last, self.timing_now().read_timeout()).await?;
+        Ok(last)
+    }
+
+    fn last_position(&self) -> LogIndex {
+        LogIndex(metrics::look(&self.core, |metrics| metrics.last_log_index).unwrap_or(0))
     }
 }
 
@@ -166,11 +188,13 @@ impl Consensus for Raft {
     }
 
     fn read_index(&self) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
-        let read_index = self.0.read_index.clone();
-        Box::pin(self.0.confirm_quorum().map_ok(move |last| {
-            read_index.set_if_new(last.index);
-            LogIndex(last.index)
-        }))
+        let (node, confirming) = (Arc::clone(&self.0), self.0.confirm_quorum());
+        Box::pin(async move {
+            let committed = LogIndex(confirming.await?.index);
+            let index = node.settle_locks(committed).await?;
+            node.read_index.set_if_new(index.0);
+            Ok(index)
+        })
     }
 
     fn applied(&self, index: LogIndex) -> BoxFuture<'static, Result<(), RpcError>> {
@@ -179,7 +203,7 @@ impl Consensus for Raft {
     }
 
     fn last_position(&self) -> LogIndex {
-        LogIndex(metrics::look(&self.0.core, |metrics| metrics.last_log_index).unwrap_or(0))
+        self.0.last_position()
     }
 
     fn ready(&self) -> bool {

@@ -270,6 +270,11 @@ impl State {
         self.space(namespace).sessions.on_node(&fold_str(node)).next().is_some()
     }
 
+    /// Returns whether any namespace has a marked session.
+    pub fn has_marked_sessions(&self) -> bool {
+        self.spaces.values().any(|space| !space.session_marks.is_empty())
+    }
+
     /// Returns whether more than `count` locks and prepared queries end together with a session.
     pub fn session_owns_more_than(&self, namespace: &str, id: SessionId, count: usize) -> bool {
         let space = self.space(namespace);

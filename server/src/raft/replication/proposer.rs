@@ -7,8 +7,8 @@
 //! The task runs on Raft's thread. Proposals thus do not wait behind the requests of other clients,
 //! and all that arrive while this thread is busy become one append.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use metrics::{Counter, Histogram};
@@ -53,6 +53,12 @@ const BATCH_MAX: usize = 1_024;
 /// Size in bytes of a command after which Raft's other tasks may run, so that encoding many such
 /// commands does not delay heartbeats.
 const LARGE_BYTES: usize = 64 << 10;
+
+/// See [`Proposer::commits_promptly`]. The deadlines of `muster lock` have a margin for this time.
+const PROMPT_COMMIT: Duration = Duration::from_millis(200);
+
+/// When the latest of the applied commands was proposed.
+type LastCommit = Arc<Mutex<Option<Instant>>>;
 
 /// Counts the bytes of commands in flight.
 #[derive(Debug, Clone, Default)]
@@ -138,6 +144,7 @@ impl PendingProposal {
 pub(crate) struct Proposer {
     queue: mpsc::Sender<PendingProposal>,
     in_flight: BytesInFlight,
+    last_commit: LastCommit,
     gate: VersionGate,
     disk_space: DiskSpace,
 }
@@ -169,8 +176,14 @@ impl Proposer {
         tasks: &rt::Tasks,
     ) -> Self {
         let (queue, pending) = mpsc::channel(QUEUE_MAX);
-        tasks.spawn_until_stop("raft proposer", run(stamping, pending));
-        Self { queue, in_flight: BytesInFlight::default(), gate, disk_space }
+        let last_commit = LastCommit::default();
+        tasks.spawn_until_stop("raft proposer", run(stamping, pending, Arc::clone(&last_commit)));
+        Self { queue, in_flight: BytesInFlight::default(), last_commit, gate, disk_space }
+    }
+
+    /// Whether each command with a time stamp older than [`PROMPT_COMMIT`] is known to be applied.
+    pub(crate) fn commits_promptly(&self) -> bool {
+        rt::lock(&self.last_commit).is_some_and(|at| Clock::system().now() - at < PROMPT_COMMIT)
     }
 
     /// Returns the gate, which decides which commands the log may contain.
@@ -237,7 +250,11 @@ struct TermClock {
     since: tokio::time::Instant,
 }
 
-async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingProposal>) {
+async fn run(
+    stamping: StampingContext,
+    mut pending: mpsc::Receiver<PendingProposal>,
+    last_commit: LastCommit,
+) {
     let mut current: Option<TermClock> = None;
     let (mut arrived, mut batch) = (Vec::new(), Vec::new());
     let mut backlog = ProposalBacklog::new(stamping.write_timeout);
@@ -291,7 +308,7 @@ async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingPropo
             Ok(term) => {
                 for (entry, pending) in batch.drain(..) {
                     let is_large = pending.admitted.bytes >= LARGE_BYTES;
-                    stamping.submit(pending, entry, &term, &meters).await;
+                    stamping.submit(pending, entry, &term, &meters, Arc::clone(&last_commit)).await;
                     if is_large {
                         tokio::task::yield_now().await;
                     }
@@ -315,6 +332,7 @@ impl StampingContext {
         entry: UncommittedEntry,
         term: &TermClock,
         meters: &ProposalMeters,
+        last_commit: LastCommit,
     ) {
         let PendingProposal { mut envelope, admitted, answer, .. } = pending;
         if answer.is_closed() {
@@ -337,6 +355,9 @@ impl StampingContext {
         let reply = ProposalResponder(Box::new(move |result: ClientWriteResult<TypeConfig>| {
             drop((admitted, entry));
             commit_time.record(Clock::system().now() - proposed);
+            if result.is_ok() {
+                *rt::lock(&last_commit) = Some(proposed);
+            }
             let result = result.map(|written| written.data).map_err(errors::of_write);
             let _ = answer.send(result);
         }));

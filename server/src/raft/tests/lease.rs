@@ -3,8 +3,12 @@
 
 use std::time::Duration;
 
+use model::SessionId;
+use model::command::{Command, Outcome};
+use model::row::SessionV1;
+
 use super::hub::{Hub, Server, address, cluster, leader, until};
-use crate::consensus::Consensus as _;
+use crate::consensus::{Consensus as _, Proposal};
 use crate::raft::types::log_id;
 
 #[tokio::test(start_paused = true)]
@@ -109,4 +113,32 @@ async fn the_lease_does_not_hold_until_announced_entries_are_applied() {
     assert!(raft.is_sole_leader(), "renewals need not wait");
     servers[at].set("k", "w").await.expect("written");
     until("the entry is applied", || raft.lease_holds().then_some(())).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_read_confirms_a_marked_session_while_a_commit_stalls() {
+    for is_marked in [false, true] {
+        let hub = Hub::default();
+        let servers = cluster(&hub, 3).await;
+        let at = leader(&servers).await;
+        let raft = &servers[at].raft;
+        until("it has the newest version", || (raft.state().version() >= 14).then_some(())).await;
+
+        let mut session = SessionV1::new(SessionId::from_random([1; 16]), "n".into());
+        (session.ttl_ms, session.node_checks) = (15_000, None);
+        let command = match is_marked {
+            true => Command::MarkedSessionCreateV1(session),
+            false => Command::SessionCreateV1(session),
+        };
+        let (namespace, actor, reason) = ("default".into(), "".into(), "".into());
+        let proposal = Proposal { namespace, retry: None, actor, reason, command };
+        assert_eq!(raft.propose(proposal).await.expect("committed").1, Outcome::Done);
+
+        for follower in [(at + 1) % 3, (at + 2) % 3] {
+            hub.hang(servers[follower].address);
+        }
+        let writing = tokio::time::timeout(Duration::from_millis(300), servers[at].set("k", "v"));
+        assert!(writing.await.is_err(), "the commit stalls");
+        assert_eq!(raft.read_index().await.is_ok(), !is_marked);
+    }
 }
