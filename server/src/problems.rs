@@ -49,6 +49,17 @@ pub(crate) static OPEN_PORT: ProblemKind = ProblemKind::new(
 .severe()
 .at_once();
 
+/// The subject is the address of the agent, which tries again within a minute.
+pub(crate) static OTHER_MACHINE: ProblemKind = ProblemKind::new(
+    "other-machine",
+    "admit agents on other machines, because nothing protects its RPC port",
+    "Give all agents a gossip key. Or accept the open port, and name the network of the agents in \
+     trusted_networks. Then restart the server.",
+)
+.severe()
+.at_once()
+.lapsing(120);
+
 /// The subject is the duty that proposes. Most duties try again within 30 s.
 pub(crate) static DRAIN_NOTICES: ProblemKind = ProblemKind::new(
     "drain-notices",

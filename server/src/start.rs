@@ -101,6 +101,7 @@ async fn start_server(
     pool.connect_from(address.ip());
     pool.set_policy(config.peer_policy.clone());
     let raft = start_raft(&config, boot_id, pool.clone(), clock.clone(), tasks).await?;
+    rt::block_in_place(|| open_port::close_if_alone(&config, raft.is_uninitialized(), &gossip));
     let (members, running) = (Arc::clone(&gossip), Arc::downgrade(&raft));
     pool.recognize_servers_with(move |node| {
         running.upgrade().is_some_and(|raft| is_known_server(members.as_ref(), &*raft, node))

@@ -137,7 +137,7 @@ impl Node {
                 let running = server::start(
                     server::Config {
                         tls: settings.rpc_tls,
-                        peer_policy,
+                        peer_policy: peer_policy.clone(),
                         agent_facts: agent_facts.clone(),
                         ..server
                     },
@@ -150,7 +150,8 @@ impl Node {
                 )
                 .await
                 .map_err(|error| one_line(&error))?;
-                if config.use_peers {
+                // A detour would bring other machines to the port from this one.
+                if config.use_peers && !peer_policy.is_limited_to_own_machine() {
                     detours::start(&running.pool, &gossip, &rng, server_tasks);
                 }
                 (running.backend, running.control)

@@ -150,7 +150,7 @@ pub enum HandshakeRefusal {
     /// a peer with a key can prove it.
     #[error("the server accepts only nodes that have its gossip key; set `encrypt`")]
     KeyRequired,
-    /// Nothing protects the port, and the peer has a public address. The text names the remedies.
+    /// Nothing protects the port, and the peer has an address that it does not admit. The text names the remedies.
     #[error("{0}")]
     PublicSource(String),
 }

@@ -82,7 +82,7 @@ pub use message::{
     ReceivedRequest, decode_answer, decode_any_answer, decode_request, encode_answer,
     encode_any_answer, encode_request,
 };
-pub use policy::{KeySettings, PeerPolicy};
+pub use policy::{KeySettings, OwnMachineRule, PeerPolicy};
 pub use pool::Pool;
 pub use problems::{HANDSHAKE, OLD_MEMBERS, REPLACED_LINEAGE, node_problems};
 pub use retry_pause::retry_pause;

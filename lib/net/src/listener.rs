@@ -215,7 +215,7 @@ fn log_refusal(address: SocketAddr, error: &HandshakeError) {
     };
     refused(reason);
     match error {
-        // The filter has logged this.
+        // The rule that refused it has logged this.
         HandshakeError::Refused(HandshakeRefusal::PublicSource(_)) => {}
         // Log the refusal on this side too, because the peer probably has a wrong setting and the
         // operators of both sides should see it.

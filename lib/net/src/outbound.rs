@@ -117,6 +117,8 @@ pub(crate) async fn connect(
 ) -> Result<(Arc<OutboundConnection>, Connection), NetError> {
     let ServerTarget { address, channel, .. } = target;
     let failed = |cause: io::Error| NetError::Connect { address, cause: Arc::new(cause) };
+    policy.check_machine(address.ip()).map_err(|why| failed(io::Error::other(why)))?;
+
     let mut detour = None;
     let connecting = async {
         #[cfg(any(test, feature = "sim"))]

@@ -1,6 +1,8 @@
 //! Decides what a peer must prove, and for how long its proof counts.
 
-use std::sync::Arc;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
 
 use model::gossip::members::Membership;
 use rt::Tasks;
@@ -38,6 +40,23 @@ pub struct PeerPolicy {
     key: KeySettings,
     /// The addresses from which peers may connect without any proof.
     pub(crate) sources: SourceFilter,
+    /// Shared by all clones.
+    own_machine: Arc<Mutex<Option<Arc<OwnMachineRule>>>>,
+}
+
+/// Limits the connections of a server to its own machine, in both directions. A server that connected to
+/// another machine would send it the log.
+pub struct OwnMachineRule {
+    /// The addresses of this machine, in addition to loopback.
+    pub addresses: Vec<IpAddr>,
+    /// Reports a refused address, and returns the explanation for its owner.
+    pub on_refusal: Box<dyn Fn(IpAddr) -> String + Send + Sync>,
+}
+
+impl fmt::Debug for OwnMachineRule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OwnMachineRule").field("addresses", &self.addresses).finish_non_exhaustive()
+    }
 }
 
 /// The reason for which a connection is allowed.
@@ -59,12 +78,40 @@ impl PeerPolicy {
         tasks: &Tasks,
     ) -> Self {
         tasks.spawn_until_stop("old members", old_members::report(Arc::clone(gossip), role));
-        Self { key, sources }
+        Self { key, sources, own_machine: Arc::default() }
+    }
+
+    /// Refuses new connections from and to other machines.
+    pub fn limit_to_own_machine(&self, rule: OwnMachineRule) {
+        *rt::lock(&self.own_machine) = Some(Arc::new(rule));
+    }
+
+    /// Ends [`PeerPolicy::limit_to_own_machine`].
+    pub fn admit_other_machines(&self) {
+        *rt::lock(&self.own_machine) = None;
+    }
+
+    /// Whether [`PeerPolicy::limit_to_own_machine`] applies.
+    pub fn is_limited_to_own_machine(&self) -> bool {
+        rt::lock(&self.own_machine).is_some()
+    }
+
+    /// Fails with the explanation if this address is on another machine, and these are refused.
+    pub(crate) fn check_machine(&self, address: IpAddr) -> Result<(), String> {
+        let Some(rule) = rt::lock(&self.own_machine).clone() else { return Ok(()) };
+        let address = address.to_canonical();
+        let is_own = rule.addresses.iter().any(|own| own.to_canonical() == address);
+        if is_own || address.is_loopback() { Ok(()) } else { Err((rule.on_refusal)(address)) }
+    }
+
+    /// Whether this process has a gossip key, even if peers need not prove it.
+    pub fn has_key(&self) -> bool {
+        self.keys().primary().is_some()
     }
 
     /// Whether a peer without a certificate must prove a gossip key.
     pub fn requires_key(&self) -> bool {
-        self.key.verify_incoming && self.keys().primary().is_some()
+        self.key.verify_incoming && self.has_key()
     }
 
     /// Whether the operator accepts that the nodes of some network connect without any proof.
@@ -79,7 +126,7 @@ impl PeerPolicy {
 
     /// Whether a server without a certificate must prove a gossip key.
     pub(crate) fn requires_key_of_servers(&self) -> bool {
-        self.key.verify_outgoing && self.keys().primary().is_some()
+        self.key.verify_outgoing && self.has_key()
     }
 
     /// Waits until a connection must be closed, because the key that its peer has shown was removed.

@@ -19,22 +19,37 @@ fn has_open_port(server: &Muster) -> bool {
 }
 
 #[test]
-fn a_server_alone_creates_a_cluster_only_with_a_key_or_an_accepted_network() {
-    let Some(machines) = Machines::new(2) else { return };
+fn a_server_alone_admits_only_its_machine_until_it_has_a_key_or_an_accepted_network() {
+    let Some(machines) = Machines::new(3) else { return };
     let all_addresses = "-trusted-networks=0.0.0.0/0";
+    let mut server = machines.start(1, &[&ONLY_SERVER[..], &[DENY, all_addresses]].concat());
+    server.wait_for_leader();
+    assert_eq!(server.put("/v1/kv/a", "secret"), "true");
+    assert!(!has_open_port(&server));
 
-    for (n, remedy) in [(1, KEY), (2, ACCEPT)] {
-        let mut server = machines.start(n, &[&ONLY_SERVER[..], &[DENY, all_addresses]].concat());
-        let log = server.wait_for_log("creates no new one");
-        assert!(log.contains("encrypt = ") && log.contains(r#"["10.99.0.0/24"]"#), "{log}");
-        server.wait_for_log("Node ID");
-        assert_eq!(server.get("/v1/status/leader").text().trim(), "\"\"");
+    restart(&mut server, all_addresses, all_addresses);
+    server.wait_for_leader();
+    let mut client = machines.start(2, &[DENY, all_addresses]);
+    let other_server = machines.start(3, &["-server", DENY]);
+    let report = eventually("doctor names both", || {
+        let (code, report, _) = server.command(&["doctor"], &[]);
+        let has_both = report.contains("refused n2") && report.contains("refused n3");
+        if code == 2 && has_both { Ok(report) } else { Err(report) }
+    });
+    assert!(report.contains("gossip key") && report.contains("trusted_networks"), "{report}");
+    let log = server.wait_for_log("refused an agent on another machine");
+    assert!(log.contains("encrypt = ") && log.contains(r#"["10.99.0.0/24"]"#), "{log}");
+    assert_eq!(other_server.json("/v1/status/leader"), "", "it has got no log");
+    drop(other_server);
 
-        restart(&mut server, all_addresses, remedy);
-        server.wait_for_log("created a new cluster");
-        server.wait_for_leader();
-        assert!(!has_open_port(&server));
+    restart(&mut server, all_addresses, ACCEPT);
+    client.wait_for_node("n2");
+
+    for (agent, old) in [(&mut server, ACCEPT), (&mut client, all_addresses)] {
+        restart(agent, old, KEY);
     }
+    client.wait_for_leader();
+    assert_eq!(client.get("/v1/kv/a?raw").text(), "secret");
 }
 
 #[test]

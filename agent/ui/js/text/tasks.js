@@ -44,6 +44,8 @@ export const CHINESE_TASKS = {
   'merged-clusters': ['将其集群与另一个集群分开', '两个集群已在 Gossip 中合并，Agent 可能读写其中任何一个。请保留两个集群的数据，并将它们分开：`muster docs operating/members#separate-two-clusters-that-have-merged`。'],
   'metrics-push': ['发送指标', '请启动接收方，或修正 telemetry 块中的地址。'],
   'old-members': ['与早于上一个版本的成员协作', '请将它们升级到 0.6.0 或更高版本，或停止它们。'],
+  'other-machine': ['接纳其他机器上的 Agent，因为其 RPC 端口没有任何保护', '请为所有 Agent 设置 Gossip 密钥。若接受端口开放，请在 trusted_networks 中写明 Agent 所在的网络。然后重启该 Server。'],
+  'outdated-key': ['使用 encrypt 设置中的 Gossip 密钥', '请将 `muster keyring -list-primary` 显示的密钥写入该设置，并重新加载。若要改用该设置中的密钥，请使用 `muster keyring -install`、`-use` 和 `-remove`。'],
   'open-port': ['执行访问控制，因为其 RPC 端口没有任何保护', '请为所有 Agent 设置 Gossip 密钥，或要求使用证书。若接受端口开放，请在 trusted_networks 中写明 Agent 所在的网络。'],
   'open-files': ['接受所有客户端，因为可打开的文件太少', '请调高服务的 LimitNOFILE 或 ulimit -n 并重启，或关闭空闲连接。'],
   'other-history': ['与所有 Server 组成同一个集群', '请保留双方的数据，任何一方都可能存有某次写入的唯一副本。要让一台 Server 加入另一方，请停止它并运行 `muster operator raft reset -force`，该命令会把它的数据移到别处。步骤见 `muster docs operating/disaster-recovery#servers-with-another-history`。'],

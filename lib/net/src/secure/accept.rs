@@ -100,6 +100,7 @@ pub(crate) async fn accept(
 impl AcceptRules<'_> {
     fn admit(&self, hello: &Hello, evidence: &PeerEvidence) -> Result<PeerProof, HandshakeError> {
         let Self { policy, source, .. } = *self;
+        policy.check_machine(source).map_err(HandshakeRefusal::PublicSource)?;
         self.check_certificate(hello, evidence)?;
         if is_too_old(hello.state_version) {
             return Err(WRONG_VERSION.into());
