@@ -33,8 +33,10 @@ data_dir         = "/var/lib/muster/standalone"
 # All agents of a cluster need the same gossip key, which keeps other machines out. Create it once, and
 # install the file on each machine before the agent's first start in the cluster:
 #
-#   (umask 077; echo "encrypt = \"$(muster keygen)\"" >key.hcl)
-#   sudo install -o muster -m 600 -t /etc/muster.d key.hcl
+#   muster keygen -out=gossip.key
+#   sudo install -o muster -m 600 -t /etc/muster.d gossip.key
+#
+# encrypt_file = "/etc/muster.d/gossip.key"
 
 # To join a cluster as a client, replace the four settings above by the settings below. bind_addr is
 # the address of this machine, and retry_join contains the addresses of the servers.

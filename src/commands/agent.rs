@@ -148,7 +148,7 @@ fn settings(
     let mut files = FileStamps::of_sources(given, &image);
     let mut tree = config::load_with(given, &image)?;
     tree.is_for_start = true;
-    files.add_certificates(&config::certificates(&tree));
+    files.add_certificates(&config::watched_files(&tree));
     *json = tree.bool("log_json").unwrap_or(false);
     let dir = tree.text("data_dir").filter(|dir| !dir.is_empty()).map(PathBuf::from);
     let dir = dir.as_deref();

@@ -67,6 +67,47 @@ const fn key(path: &'static str, kind: SettingType, support: SettingSupport) -> 
 
 /// Returns all settings.
 fn all() -> impl Iterator<Item = &'static SettingKey> {
+    declared().chain(SECRET_FILES.iter().map(|(_, file)| file))
+}
+
+/// The secrets, apart from the tokens of the adapters and the settings that these declare as secret.
+const SECRETS: [&str; 12] = [
+    "encrypt",
+    "acl.tokens.initial_management",
+    "acl.tokens.default",
+    "acl.tokens.agent",
+    "acl.tokens.agent_recovery",
+    "acl.tokens.replication",
+    "acl.tokens.config_file_service_registration",
+    "acl.tokens.dns",
+    "containers.token",
+    "vault.token",
+    "vault.k8s_service_account_token",
+    "zookeeper.sasl_users",
+];
+
+/// The path of each secret, with the setting for its file. A map of secrets has a map of files.
+static SECRET_FILES: LazyLock<Vec<(&str, SettingKey)>> = LazyLock::new(|| {
+    let mut secrets = Vec::from(SECRETS.map(str::to_owned));
+    for adapter in ADAPTERS {
+        let own = adapter.settings().iter().filter(|it| matches!(it.kind, SettingKind::Secret));
+        let names = own.map(|setting| setting.name).chain(["token"]);
+        secrets.extend(names.map(|name| format!("{}.{name}", adapter.protocol().name())));
+    }
+
+    let with_file = |secret: &SettingKey| {
+        (secret.path, key(format!("{}_file", secret.path).leak(), secret.kind, Built))
+    };
+    declared().filter(|key| secrets.iter().any(|path| path == key.path)).map(with_file).collect()
+});
+
+/// Returns the path of each secret, and that of the setting for its file.
+pub(super) fn secrets_with_files() -> impl Iterator<Item = (&'static str, &'static str)> {
+    SECRET_FILES.iter().map(|(secret, file)| (*secret, file.path))
+}
+
+/// Returns all settings but those for the files of secrets.
+fn declared() -> impl Iterator<Item = &'static SettingKey> {
     static OF_ADAPTERS: LazyLock<Vec<SettingKey>> = LazyLock::new(of_adapters);
     KEYS.iter().chain(OF_ADAPTERS.iter())
 }

@@ -11,6 +11,8 @@
 //! | [`unknown`] | errors about keys that are no settings |
 //! | [`value`] | conversion of values to the types of their settings |
 //! | [`sources`] | flags and files, read in Consul's order |
+//! | [`secrets`] | secrets from files of their own |
+//! | [`file_contents`] | reads files, and keeps the text of pipes for reloads |
 //! | [`image`] | the variables and folders of Consul's container image |
 //! | [`address`] | addresses, templates, and the default address to advertise |
 //! | [`data_dir`] | the lock of the data directory and the node's id |
@@ -23,12 +25,14 @@ mod address;
 mod changes;
 pub(crate) mod data_dir;
 mod definitions;
+mod file_contents;
 mod image;
 mod interface;
 mod keys;
 mod origins;
 pub(super) mod reloader;
 mod resolve;
+mod secrets;
 mod sources;
 mod stamps;
 mod templates;
@@ -46,7 +50,7 @@ pub(crate) use image::ImageSources;
 pub(crate) use model::text::shortened;
 pub(crate) use resolve::{MachineFacts, Settings, Tunables, build, host_name, listener_lifetimes};
 pub(crate) use sources::{flags, load, load_with, services};
-pub(crate) use stamps::{FileStamps, certificates};
+pub(crate) use stamps::{FileStamps, certificates, watched_files};
 pub(crate) use templates::{
     definitions as template_definitions, host as template_host, read_block, read_resource,
     read_vault,

@@ -75,6 +75,12 @@ impl SettingOrigins {
         };
     }
 
+    /// Gives the places of the setting `old` to `new`.
+    pub(super) fn rename(&mut self, old: &str, new: &'static str) {
+        let origins = self.settings.remove(old).unwrap_or_default();
+        self.settings.insert(new, origins);
+    }
+
     /// Adds the places of the settings that a message names.
     pub(super) fn locate(&self, message: String) -> String {
         self.locate_at(&self.named_in(beginning(&message)), message)

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::config::{
     self, ChangeEffect, FileStamps, ImageSources, MachineFacts, ReloadTrigger, SettingChange,
-    Settings, SettingsTree, certificates,
+    Settings, SettingsTree, certificates, watched_files,
 };
 
 /// How long to wait for further changes after the first changed file, as in Consul. Many programs
@@ -46,7 +46,8 @@ struct CurrentConfig {
 /// The state of the configuration files when they were last read.
 #[derive(Default)]
 struct Files {
-    certificates: Vec<std::path::PathBuf>,
+    /// The files with certificates or secrets.
+    watched: Vec<std::path::PathBuf>,
     stamps: FileStamps,
     /// When the first difference from `stamps` was noticed.
     changed: Option<Instant>,
@@ -76,8 +77,7 @@ pub(crate) struct StartupConfig {
 impl Reloader {
     pub(crate) fn new(started: StartupConfig, settings: &Settings) -> Self {
         let StartupConfig { given, image, machine, tree, files: stamps } = started;
-        let certificates = certificates(&tree);
-        let files = Files { certificates, stamps, changed: None };
+        let files = Files { watched: watched_files(&tree), stamps, changed: None };
         let warnings = settings.warnings.clone();
         let running = Mutex::new(CurrentConfig { tree, warnings, files });
         Self { given, image, machine, node_id: settings.agent.node_id, running }
@@ -91,10 +91,11 @@ impl Reloader {
         let loaded = config::load_with(&self.given, &self.image);
         let mut running = rt::lock(&self.running);
         if let Ok(tree) = &loaded {
-            running.files.certificates = certificates(tree);
+            running.files.watched = watched_files(tree);
         }
-        stamps.add_certificates(&running.files.certificates);
-        let renewed = stamps.changed(&running.files.stamps, &running.files.certificates);
+        stamps.add_certificates(&running.files.watched);
+        let certificates = loaded.as_ref().map(certificates).unwrap_or_default();
+        let renewed = stamps.changed(&running.files.stamps, &certificates);
         let renewed = renewed.iter().map(|path| path.display().to_string()).collect();
         running.files.stamps = stamps;
         running.files.changed = None;
@@ -160,7 +161,7 @@ impl Reloader {
     pub(crate) fn files_have_changed(&self, clock: &Clock) -> bool {
         let mut stamps = FileStamps::of_sources(&self.given, &self.image);
         let mut running = rt::lock(&self.running);
-        stamps.add_certificates(&running.files.certificates);
+        stamps.add_certificates(&running.files.watched);
         running.files.look(&stamps, clock.now())
     }
 }

@@ -8,8 +8,7 @@
 //! 6. settings of the flag `-hcl`
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
@@ -21,6 +20,7 @@ use super::block::SettingsSource;
 use super::image::{ImageSources, LOCAL_CONFIG};
 use super::text::{self, ConfigFormat};
 use super::tree::SettingsTree;
+use super::{file_contents, secrets};
 use crate::protocols::ADAPTERS;
 
 /// Maximum size of a configuration file, in bytes.
@@ -120,6 +120,7 @@ static SETTINGS: &[SettingFlag] = &[
         "Allow command checks from files and over HTTP.",
     ),
     ("encrypt", "encrypt", Text, "Gossip key from muster keygen, which protects gossip and RPC."),
+    ("encrypt-file", "encrypt_file", Text, "File with the gossip key, from muster keygen -out."),
     (
         "grpc-port",
         "ports.grpc",
@@ -332,6 +333,10 @@ pub(crate) fn load_with(given: &ParsedArgs, image: &ImageSources) -> Result<Sett
     if let Some(dir) = image.data_dir.as_deref().filter(|_| tree.filled("data_dir").is_none()) {
         tree.set("CONSUL_DATA_DIR", "data_dir", dir.into())?;
     }
+
+    secrets::read_files(&mut tree)?;
+    // Secrets are expected next to the configuration.
+    tree.warnings.retain(|text| tree.secret_files.iter().all(|file| *text != skipped(file)));
     Ok(tree)
 }
 
@@ -401,6 +406,7 @@ pub(crate) fn services(paths: &[String]) -> Result<SettingsTree, String> {
             ));
         }
     }
+    secrets::read_files(&mut tree)?;
     Ok(tree)
 }
 
@@ -448,6 +454,10 @@ fn files_at(
     format: Option<ConfigFormat>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<PathBuf>, String> {
+    if file_contents::is_kept(path) {
+        return Ok(vec![path.to_owned()]);
+    }
+
     let shown = path.display();
     let about = std::fs::metadata(path).map_err(|error| format!("cannot read {shown}: {error}"))?;
     if !about.is_dir() {
@@ -474,8 +484,7 @@ fn files_at(
             if !matches!(extension(&file).as_str(), "pem" | "keys")
                 && !file.to_string_lossy().ends_with('~')
             {
-                let text =
-                    format!("skipped {}: its name ends in neither .json nor .hcl", file.display());
+                let text = skipped(&file);
                 if !warnings.contains(&text) {
                     warnings.push(text);
                 }
@@ -485,6 +494,10 @@ fn files_at(
         wanted.push(file);
     }
     Ok(wanted)
+}
+
+fn skipped(file: &Path) -> String {
+    format!("skipped {}: its name ends in neither .json nor .hcl", file.display())
 }
 
 /// Returns whether the agent reads this file if it is in a directory of the configuration.
@@ -509,8 +522,15 @@ fn merge_file(
              -config-format"
         )
     })?;
-    let file = File::open(path).map_err(|error| format!("cannot read {shown}: {error}"))?;
-    merge_text(tree, &shown, file, format)
+    let bytes = file_contents::read(path, FILE_BYTES_MAX).map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => too_large(&shown),
+        _ => format!("cannot read {shown}: {error}"),
+    })?;
+    merge_text(tree, &shown, bytes.as_slice(), format)
+}
+
+fn too_large(shown: &str) -> String {
+    format!("{shown}: a file may have at most {FILE_BYTES_MAX} bytes")
 }
 
 /// Merges the settings of a file.
@@ -525,7 +545,7 @@ fn merge_text(
         .read_to_end(&mut bytes)
         .map_err(|error| format!("cannot read {shown}: {error}"))?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(format!("{shown}: a file may have at most {FILE_BYTES_MAX} bytes"));
+        return Err(too_large(shown));
     }
     let wrong = |error: String| format!("failed to parse {shown}: {error}");
     let text = text::decode(&bytes).map_err(wrong)?;

@@ -73,6 +73,11 @@ impl FileStamps {
     }
 }
 
+/// Returns the files with certificates or secrets that the settings name.
+pub(crate) fn watched_files(tree: &SettingsTree) -> Vec<PathBuf> {
+    [certificates(tree), tree.secret_files.clone()].concat()
+}
+
 /// Returns the files with certificates that the settings name.
 pub(crate) fn certificates(tree: &SettingsTree) -> Vec<PathBuf> {
     let keys = ["cert_file", "key_file", "ca_file", "ca_path"];

@@ -2,6 +2,7 @@
 //! lists are appended, and maps are merged.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +39,8 @@ pub(crate) struct SettingsTree {
     /// Whether an agent starts with these settings. A mistake in a template then fails only that
     /// template, because DNS and checks must not depend on it.
     pub(crate) is_for_start: bool,
+    /// The files from which secrets were read.
+    pub(super) secret_files: Vec<PathBuf>,
     /// Warnings for the operator, one line each.
     pub(crate) warnings: Vec<String>,
 }
@@ -268,6 +271,23 @@ impl SettingsTree {
             Some(value) => self.values.insert(path, value.clone()),
             None => self.values.remove(path),
         };
+    }
+
+    /// Removes the setting `old`. If there is a value, `new` gets it, and also the place of `old`.
+    pub(super) fn replace_setting(&mut self, old: &str, new: &'static str, value: Option<Value>) {
+        self.values.remove(old);
+        if let Some(value) = value {
+            self.values.insert(new, value);
+            self.origins.rename(old, new);
+        }
+    }
+
+    pub(super) fn value_mut(&mut self, path: &str) -> Option<&mut Value> {
+        self.values.get_mut(path)
+    }
+
+    pub(super) fn blocks_mut(&mut self, path: &str) -> &mut [ConfigBlock] {
+        self.blocks.get_mut(path).map_or(&mut [], Vec::as_mut_slice)
     }
 
     pub(crate) fn text(&self, path: &str) -> Option<&str> {

@@ -36,6 +36,7 @@ mod readme;
 mod rollouts;
 mod rotation;
 mod round_trips;
+mod secret_files;
 mod secure_setup;
 mod session;
 mod shell;

@@ -1,8 +1,6 @@
 """Uses the image that image.py has built in the place of Consul's."""
 
-import base64
 import json
-import os
 import shlex
 import subprocess
 from pathlib import Path
@@ -11,7 +9,6 @@ from podman import HOME, LIMITS, PODMAN, SOCKET, IsolatedPodman
 from support import PATIENCE, Machine, Program, eventually
 
 EXAMPLE = Path("docs/examples/compose.yaml").resolve()
-GOSSIP_KEY = base64.b64encode(os.urandom(32)).decode()
 NODES = ["client", "server1", "server2", "server3"]
 SERVER = "agent -server -bootstrap-expect=1 -ui"
 # Compose passes no limits, and Podman's own can be higher than this machine allows.
@@ -41,7 +38,7 @@ class ConsulScenarios(IsolatedPodman):
 
     def compose(self, words: str) -> str:
         flags = [f"--host={SOCKET}", f"--file={EXAMPLE}", "-p", "example"]
-        return self.run("env", f"GOSSIP_KEY={GOSSIP_KEY}", "docker-compose", *flags, *words.split())
+        return self.run("docker-compose", *flags, *words.split())
 
     def expect_cluster(self) -> None:
         def has_three_voters() -> bool:
@@ -59,6 +56,7 @@ class ConsulScenarios(IsolatedPodman):
         Program(self.machine, "podman", service, self.environment | {"CONTAINERS_CONF": str(defaults)})
         eventually("Podman answers", lambda: self.compose("ps"))
 
+        self.container("-v muster-key:/consul/config", "keygen -out=/consul/config/gossip.key")
         self.compose("up -d")
         self.expect_cluster()
         eventually("a write", lambda: self.podman("exec example_client_1 consul kv put colour blue"))

@@ -1,6 +1,7 @@
 //! `keygen` and `keyring`: generate and manage the gossip encryption keys.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use client::{ApiResult, BlockingClient};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
@@ -9,6 +10,8 @@ use model::gossip::keyring::GossipKey;
 use reqwest::Method;
 use rt::Rng;
 use serde::Deserialize;
+
+use crate::offline::certificates::write_new;
 
 pub(crate) const PATH: &str = "/v1/operator/keyring";
 
@@ -37,9 +40,15 @@ static KEYRING: &[Flag] = &[
 pub(crate) const COMMANDS: [Command; 2] = [
     Command {
         name: "keygen",
-        summary: "Generates a gossip encryption key, for -encrypt.",
+        summary: "Generates a gossip encryption key, for -encrypt-file or -encrypt.",
         arguments: "",
-        flags: Vec::new,
+        flags: || {
+            vec![flag(
+                "out",
+                Kind::Value,
+                "Write the key to this new file, which only you can read.",
+            )]
+        },
         client: false,
         run: keygen,
     },
@@ -56,7 +65,11 @@ pub(crate) const COMMANDS: [Command; 2] = [
 
 fn keygen(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    out::line(new_key()?);
+    let key = new_key()?;
+    match given.get("out") {
+        Some(path) => write_new(Path::new(path), &format!("{key}\n"), rt::os::PRIVATE)?,
+        None => out::line(key),
+    }
     Ok(())
 }
 

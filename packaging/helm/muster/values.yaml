@@ -152,7 +152,8 @@ tls:
   clientSecretName: ""
 
 # Secret with more configuration files (.hcl or .json) for all agents, such as the gossip key and
-# their token: encrypt = "…" and acl { tokens { agent = "…" } }. Without the key, any pod can join.
+# their token. Settings such as encrypt_file find its other files in /etc/muster-secret. Without the key,
+# any pod can join.
 configSecretName: ""
 
 # More settings for all agents, as in a configuration file. Pods have them in an annotation, so put tokens and

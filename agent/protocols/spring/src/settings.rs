@@ -24,7 +24,6 @@ pub(crate) const DECLARED: &[Setting] = &[
     Setting::new("overrides", SettingKind::TextMap),
     Setting::new("decrypt", SettingKind::Bool),
     Setting::new("encrypt_key", SettingKind::Secret),
-    Setting::new("encrypt_key_file", SettingKind::Text),
     Setting::new("namespace_key_files", SettingKind::TextMap),
     Setting::new("encrypt_salt", SettingKind::Text),
     Setting::new("encrypt_format", SettingKind::Text),
@@ -51,7 +50,7 @@ pub(crate) struct SpringSettings {
 }
 
 impl SpringSettings {
-    /// Checks the settings, and reads the file with the key.
+    /// Checks the settings, and reads the files with the keys of namespaces.
     pub(crate) fn read(settings: &AdapterSettings) -> Result<Self, String> {
         let prefix = settings.text("prefix").unwrap_or_default().split('/');
         let search_paths = settings.texts("search_paths");
@@ -105,18 +104,7 @@ fn namespace_passwords(settings: &AdapterSettings) -> Result<BTreeMap<String, St
 
 /// Returns the text from which the key is derived, which is Spring's `encrypt.key`.
 fn password(settings: &AdapterSettings) -> Result<Option<String>, String> {
-    let (setting, text) = match (settings.text("encrypt_key"), settings.text("encrypt_key_file")) {
-        (None, None) => return Ok(None),
-        (Some(text), None) => ("encrypt_key", text.to_owned()),
-        (None, Some(path)) => {
-            let failed = |cause| format!("spring_config.encrypt_key_file {path}: {cause}");
-            ("encrypt_key_file", read_key_file(path).map_err(failed)?)
-        }
-        (Some(_), Some(_)) => {
-            return Err("spring_config.encrypt_key cannot be set together with its file".into());
-        }
-    };
-    symmetric(setting, text).map(Some)
+    settings.text("encrypt_key").map(|text| symmetric("encrypt_key", text.to_owned())).transpose()
 }
 
 fn symmetric(setting: &str, text: String) -> Result<String, String> {

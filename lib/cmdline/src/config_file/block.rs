@@ -131,6 +131,11 @@ impl ConfigBlock {
         &self.value
     }
 
+    /// Returns the content for a change.
+    pub fn value_mut(&mut self) -> &mut Value {
+        &mut self.value
+    }
+
     /// Returns where the block begins, such as `a.json: line 3: service "web"`.
     pub fn origin(&self) -> String {
         self.place("", "")
