@@ -143,7 +143,8 @@ async fn start_agent(
 
     let events = Arc::new(RecentUserEvents::default());
     let facts = startup.outside.facts.clone();
-    let routes = http::node_routes(&local, &events, containers, templates, facts);
+    let mut routes = http::node_routes(&local, &events, containers, templates, facts);
+    routes.extend(http::keyring_routes(Arc::clone(&startup.outside.gossip) as _));
     let context = startup.api_context(&cluster, leaves);
     let http_connections = http::start(context, routes, http_listeners, tasks);
 

@@ -18,6 +18,7 @@
 //! | `master_keys` | the keys that encrypt the data keys of secret files |
 //! | `endpoint` | handles requests |
 //! | `open_port` | whether the RPC port lets any machine get around the ACLs |
+//! | `roster` | the voters and the running agents, which a change of the gossip key must reach |
 //! | `peers` | requests to other servers, apart from Raft messages |
 //! | `datacenters` | the interface for requests to other datacenters |
 //! | [`delays`] | what made requests slow |
@@ -69,6 +70,7 @@ pub mod planted;
 mod problems;
 mod query;
 pub mod raft;
+mod roster;
 mod search;
 #[cfg(feature = "sim")]
 pub mod sim;
@@ -85,4 +87,5 @@ pub use config::{
     RegistrationFormat, SnapshotSchedule, TokenSource, UndoConfig, ZnodeServices,
 };
 pub use master_keys::MasterKeys;
+pub use roster::{Roster, RosterSource};
 pub use start::{RunningServer, StartError, start};

@@ -20,6 +20,7 @@ use crate::leader::{self, LeaderState};
 use crate::leader_search::{LeaderSearch, SearchContext};
 use crate::peers::NetPeers;
 use crate::raft::{self, Raft, RaftConfig, RaftTransport};
+use crate::roster::RosterSource;
 use crate::{backups, bootstrap, flood_join, gauges, leaderless, open_port, undo};
 
 /// Why a server does not start. Each text is one line with the problem, the cause and a remedy.
@@ -54,6 +55,8 @@ pub struct RunningServer {
     pub control: Arc<dyn BackendControl>,
     /// The connections to other servers.
     pub pool: Pool,
+    /// The nodes that a change of the gossip key must reach.
+    pub roster: RosterSource,
 }
 
 /// Starts a server: opens its port, loads its data, serves RPC and joins or creates a cluster as
@@ -102,6 +105,7 @@ async fn start_server(
     pool.set_policy(config.peer_policy.clone());
     let raft = start_raft(&config, boot_id, pool.clone(), clock.clone(), tasks).await?;
     rt::block_in_place(|| open_port::close_if_alone(&config, raft.is_uninitialized(), &gossip));
+    let roster = RosterSource(Arc::downgrade(&raft) as _);
     let (members, running) = (Arc::clone(&gossip), Arc::downgrade(&raft));
     pool.recognize_servers_with(move |node| {
         running.upgrade().is_some_and(|raft| is_known_server(members.as_ref(), &*raft, node))
@@ -153,7 +157,12 @@ async fn start_server(
     tasks.spawn("rpc listener", async move {
         net::serve(listener, identity, handler, limits, connections, tls, &accepting).await;
     });
-    Ok(RunningServer { backend: Arc::new(backend.clone()), control: Arc::new(backend), pool })
+    Ok(RunningServer {
+        backend: Arc::new(backend.clone()),
+        control: Arc::new(backend),
+        pool,
+        roster,
+    })
 }
 
 async fn start_raft(

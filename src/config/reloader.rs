@@ -8,7 +8,6 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use cmdline::flags::ParsedArgs;
-use cmdline::input;
 use model::NodeId;
 use rt::Clock;
 use tokio::time::Instant;
@@ -106,13 +105,17 @@ impl Reloader {
         let mut settings = build(&new)?;
         let warnings = settings.warnings.clone();
 
-        let has_gossip_key = keyring_has_key(&new);
+        // A new key starts a rotation. Turning encryption on or off needs a restart.
+        let mut before = running.tree.clone();
+        if has_keyring_file(&before, self.given.is("dev")) && new.filled("encrypt").is_some() {
+            before.take_setting("encrypt", &new);
+        }
+
         let has_management = new.filled(MANAGEMENT).is_some();
-        let (tree, mut changes) = config::compare(&running.tree, new, trigger);
+        let (tree, mut changes) = config::compare(&before, new, trigger);
         if changes.iter().any(|change| change.effect != ChangeEffect::Applied) {
             settings = build(&tree)?;
         }
-        changes.retain(|change| change.path != "encrypt" || !has_gossip_key);
         // The token has been created, so the removal of its setting has nothing left to change.
         changes.retain(|change| change.path != MANAGEMENT || has_management);
         Ok(ReloadedConfig { settings, tree, changes, certificates: renewed, warnings })
@@ -166,14 +169,10 @@ impl Reloader {
     }
 }
 
-/// Whether the keyring file has the key of `encrypt`, so that a restart would change nothing.
-fn keyring_has_key(tree: &SettingsTree) -> bool {
-    let (Some(dir), Some(key)) = (tree.filled("data_dir"), tree.filled("encrypt")) else {
-        return false;
-    };
-    let file = input::file(gossip::keyring_path(Path::new(dir)), input::BYTES_MAX);
-    let keys = serde_json::from_slice::<Vec<String>>(&file.unwrap_or_default());
-    keys.is_ok_and(|keys| keys.iter().any(|stored| stored == key))
+/// Whether an agent with these settings has its gossip keys from a keyring file.
+fn has_keyring_file(tree: &SettingsTree, dev: bool) -> bool {
+    let dir = tree.filled("data_dir").filter(|_| !dev && !tree.is_on("disable_keyring_file"));
+    dir.is_some_and(|dir| gossip::keyring_path(Path::new(dir)).exists())
 }
 
 impl Files {

@@ -119,6 +119,9 @@ impl RunningProcess {
         if let Some(limits) = &self.client_limits {
             limits.set(&new.client_limit_settings);
         }
+        if let Some(key) = new.agent.gossip_security.keys.first() {
+            self.node.set_gossip_key(key.clone());
+        }
         self.master_keys.replace(&new.master_keys);
         self.live.adopt(new);
         self.metrics.rename(new.naming.clone());

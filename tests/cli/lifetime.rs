@@ -128,7 +128,7 @@ fn keys_servers_and_releases_are_replaced_and_all_servers_are_lost() {
     let mut operator = Operator { dir, source, start, servers: Vec::new() };
     operator.start_servers([&a, &b, &c], &earlier);
     operator.run("muster init -finish", &["All tokens"]);
-    let (_, mut client) = operator.start(
+    let (client_machine, mut client) = operator.start(
         "clients",
         &client_ip,
         &earlier,
@@ -170,6 +170,10 @@ fn keys_servers_and_releases_are_replaced_and_all_servers_are_lost() {
             ),
             Ok("0\n".into())
         );
+
+        // `doctor` would name an agent whose setting still has the old key.
+        client_machine.install(&dir.join("muster-cluster"), &reload.replace("server-1", "clients"));
+        operator.run(&format!("muster reload -http-addr={client_ip}:8500"), &[]);
 
         operator.run(master, &["Wrote the folders"]);
         operator.reload_servers(reload);

@@ -24,6 +24,7 @@ mod form;
 mod forwarding;
 mod handover;
 mod incidents;
+mod key_rotation;
 mod large;
 mod large_archive;
 mod leave;

@@ -20,8 +20,8 @@ use crate::context::{CoreContext, CoreRequest, DriverAction};
 use crate::events::PoolEvents;
 use crate::failure::{self, FailureDetector, LATE, checking, stream_ping};
 use crate::keyring::KeyringManager;
-use crate::keyring::query::{KeyringReply, KeyringTarget};
-use crate::keyring::ring::{KeyList, KeyringChange};
+use crate::keyring::query::{KeyringReply, KeyringRequest, KeyringTarget};
+use crate::keyring::ring::KeyList;
 use crate::lifecycle::{MemberLifecycle, reap, refute};
 use crate::members::codec;
 use crate::members::entry::MemberEntry;
@@ -407,8 +407,8 @@ impl Core {
 
     /// Starts a keyring request to all members, and returns its number. The result follows as
     /// `KeyringTask::Done` with the same number.
-    pub(crate) fn ask_keyring(&mut self, now: Duration, change: Option<KeyringChange>) -> u64 {
-        self.at(now, |core| core.keyring.ask_members(&mut core.context, change))
+    pub(crate) fn ask_keyring(&mut self, now: Duration, request: KeyringRequest) -> u64 {
+        self.at(now, |core| core.keyring.ask_members(&mut core.context, request))
     }
 
     /// Handles a keyring request that another member sent over a stream.

@@ -1,16 +1,17 @@
 //! [`Gossip`]: the handle through which the rest of the process uses the gossip thread.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use model::backend::BoxFuture;
 use model::gossip::event::GossipEvent;
 use model::gossip::inspect::PoolInspection;
-use model::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
+use model::gossip::keyring::{GossipKey, KeyringDatacenter, KeyringMember, KeyringOp};
 use model::gossip::members::{FailureKind, Member, Members, Membership, MembershipError};
 use model::row::CoordinateV1;
 use model::{Name, NodeId};
@@ -24,10 +25,13 @@ use crate::discovery::JoinEntrySource;
 use crate::events::DeliveredEvent;
 use crate::io::messages::{MemberMessage, MessageInbox};
 use crate::io::tunnel::{TunnelPlan, TunnelRequest};
+use crate::io::views::LocalServer;
 use crate::join::attempt::{AttemptResult, join_entries};
 use crate::join::former::FormerMembers;
 use crate::join::known::KnownPeers;
-use crate::keyring::ring::{KeyList, KeyringChange};
+use crate::keyring::query::KeyringRequest;
+use crate::keyring::relay::RelayRequest;
+use crate::keyring::ring::{KeyFingerprint, KeyList, KeyringChange};
 use crate::pool::PoolKind;
 use crate::timing::Timing;
 
@@ -50,6 +54,8 @@ const WRONG_KEY_TIME: Duration = Duration::from_secs(60);
 const WRONG_KEYS_MAX: usize = 16;
 /// Maximum number of addresses from `muster join` that are remembered.
 const MANUAL_ENTRIES_MAX: usize = 16;
+/// Maximum number of addresses at which another key is tried at once.
+const FAILED_CONTACTS_MAX: usize = 32;
 
 /// A running gossip pool. Its sockets are open from the start, but it answers no packets until
 /// [`Gossip::open`] is called.
@@ -75,6 +81,10 @@ pub struct Gossip {
     pub(crate) former: FormerMembers,
     /// See [`PoolSecurity::sources`](crate::PoolSecurity::sources).
     pub(crate) sources: SourceFilter,
+    /// The keyring file, if this node keeps one.
+    pub(crate) keyring_path: Option<PathBuf>,
+    /// The key of the setting `encrypt`.
+    pub(crate) configured_key: watch::Sender<Option<GossipKey>>,
     pub(crate) rng: Rng,
 }
 
@@ -113,8 +123,14 @@ pub(crate) struct SharedState {
     rpc_keys: watch::Sender<Arc<KeyTls>>,
     /// The WAN pool that uses the keys of this pool. Set only in the LAN pool of a server.
     wan: OnceLock<Arc<Gossip>>,
-    /// The queue of requests to the LAN pool of the same server. Set only in a WAN pool.
-    lan: OnceLock<mpsc::WeakSender<DriverCommand>>,
+    /// The LAN pool of the same server. Set only in a WAN pool.
+    lan: OnceLock<Weak<Gossip>>,
+    /// Set only in the LAN pool of a server.
+    pub(crate) server: OnceLock<LocalServer>,
+    /// Addresses that this node has lately failed to join. The nodes there may use another key.
+    pub(crate) failed_contacts: Mutex<VecDeque<SocketAddr>>,
+    /// Notified after each such failure.
+    pub(crate) contact_failed: Notify,
     /// Set if the agent receives messages.
     inbox: OnceLock<MessageInbox>,
     /// Set if the agent continues tunnels.
@@ -146,6 +162,14 @@ impl SharedState {
         }
     }
 
+    fn note_failed_contact(&self, address: SocketAddr) {
+        let mut all = rt::lock(&self.failed_contacts);
+        all.retain(|known| *known != address);
+        all.push_front(address);
+        all.truncate(FAILED_CONTACTS_MAX);
+        self.contact_failed.notify_one();
+    }
+
     /// Passes a member's message to the agent, or drops it if the agent receives none.
     pub(crate) fn deliver(&self, from: NodeId, body: Vec<u8>) {
         if let Some(inbox) = self.inbox.get() {
@@ -173,10 +197,10 @@ impl SharedState {
         self.wan.get().cloned()
     }
 
-    /// Returns the queue of requests to the LAN pool of the same server. `None` if this is not a
+    /// Returns the LAN pool of the same server. `None` if this is not a
     /// WAN pool, or if the LAN pool has stopped.
-    pub(crate) fn lan(&self) -> Option<mpsc::Sender<DriverCommand>> {
-        self.lan.get().and_then(mpsc::WeakSender::upgrade)
+    pub(crate) fn lan(&self) -> Option<Arc<Gossip>> {
+        self.lan.get().and_then(Weak::upgrade)
     }
 
     /// See [`Gossip::set_wan`].
@@ -206,14 +230,12 @@ pub(crate) enum DriverCommand {
     /// See [`Membership::fire_event`].
     Fire { event: GossipEvent, done: oneshot::Sender<Result<(), MembershipError>> },
     /// Send a keyring request to all members; see [`Membership::keyring`].
-    Keyring { change: Option<KeyringChange>, done: oneshot::Sender<Vec<KeyringMember>> },
+    Keyring { request: KeyringRequest, done: oneshot::Sender<Vec<KeyringMember>> },
+    /// See [`Gossip::announce_setting`].
+    SetConfiguredKey(Option<KeyFingerprint>),
     /// Send a keyring request to this member. The member passes the request on to other
     /// datacenters, or handles it for its own datacenter. The result is the frame with the reply.
-    Relay {
-        to: Arc<Member>,
-        change: Option<KeyringChange>,
-        done: oneshot::Sender<Result<Vec<u8>, String>>,
-    },
+    Relay { to: Arc<Member>, request: RelayRequest, done: oneshot::Sender<Result<Vec<u8>, String>> },
     /// See [`Gossip::send_messages`].
     Send(Vec<(NodeId, Vec<u8>)>),
     /// See [`Gossip::open_tunnel`].
@@ -264,10 +286,21 @@ impl Gossip {
     /// Connects the LAN pool of a server with the WAN pool of the same server. The WAN pool then
     /// uses the keys of the LAN pool. Must be called once, before [`Gossip::open`] of the WAN pool
     /// and before the server and the agent start.
-    pub fn set_wan(&self, wan: Arc<Gossip>) {
+    pub fn set_wan(self: &Arc<Self>, wan: Arc<Gossip>) {
         // Ignore the error, which occurs only if the pools are already connected.
-        let _ = wan.link.lan.set(self.commands.downgrade());
+        let _ = wan.link.lan.set(Arc::downgrade(self));
         self.link.set_wan(wan);
+    }
+
+    /// Connects the LAN pool of a server with that server. Must be called once, before [`Gossip::open`].
+    pub fn set_server(&self, server: LocalServer) {
+        let _ = self.link.server.set(server);
+    }
+
+    /// Sets the key that this node confirms to the servers as its setting.
+    pub(crate) async fn announce_setting(&self, key: Option<KeyFingerprint>) {
+        // If gossip has stopped, no server can ask.
+        let _ = self.commands.send(DriverCommand::SetConfiguredKey(key)).await;
     }
 
     /// Changes the timings of the protocol on this node. Other members may use different timings.
@@ -403,6 +436,9 @@ impl Gossip {
         if let Ok(AnsweringNode::Member(_)) | Err(MembershipError::IdTaken(_)) = answer {
             self.link.is_id_refused.store(answer.is_err(), Ordering::Relaxed);
         }
+        if let Err(MembershipError::Join(_)) = answer {
+            self.link.note_failed_contact(address);
+        }
         answer
     }
 
@@ -515,7 +551,7 @@ impl Membership for Gossip {
         &self,
         op: KeyringOp,
     ) -> BoxFuture<'static, Result<Vec<KeyringMember>, MembershipError>> {
-        self.ask(|done| DriverCommand::Keyring { change: KeyringChange::of(op), done })
+        self.ask(|done| DriverCommand::Keyring { request: KeyringChange::of(op).into(), done })
     }
 
     fn keyring_everywhere(
@@ -523,7 +559,9 @@ impl Membership for Gossip {
         op: KeyringOp,
     ) -> BoxFuture<'static, Result<Vec<KeyringDatacenter>, MembershipError>> {
         let gossip = self.clone();
-        Box::pin(async move { gossip.ask_everywhere(op).await })
+        Box::pin(async move {
+            Ok(gossip.ask_everywhere(KeyringChange::of(op), false).await?.datacenters)
+        })
     }
 
     fn wan(&self) -> Option<Arc<dyn Membership>> {

@@ -50,3 +50,30 @@ pub static DUPLICATE_MEMBER: ProblemKind = ProblemKind::new(
 )
 .if_repeated()
 .lapsing(300);
+
+/// The setting `encrypt` has changed, and the old key is still valid. Servers name the members that lack
+/// the new one.
+pub static KEY_ROTATION: ProblemKind = ProblemKind::new(
+    "key-rotation",
+    "finish the rotation of the gossip key",
+    "The old key is still valid. Give all agents of all datacenters the same key in encrypt, and reload \
+     them. See `muster docs operating/encryption#rotate-the-key`.",
+)
+.severe()
+.at_once();
+
+/// The keyring lacks the key of the setting `encrypt`.
+pub static OUTDATED_KEY: ProblemKind = ProblemKind::new(
+    "outdated-key",
+    "use the gossip key of its setting encrypt",
+    "Put the key from `muster keyring -list-primary` into the setting, and reload. To change to the key \
+     of the setting instead, use `muster keyring -install`, `-use` and `-remove`.",
+)
+.at_once();
+
+/// The keyring, or the record next to it.
+pub static KEY_FILES: ProblemKind = ProblemKind::new(
+    "key-files",
+    "save a change of its gossip keys",
+    "Check the free space and the permissions of its data directory.",
+);

@@ -69,6 +69,8 @@ pub async fn start(
     let path = peers_path.as_ref().filter(|_| config.pool == PoolKind::Lan);
     let former =
         FormerMembers { members: run.former, path: path.map(|path| path.with_extension("join")) };
+    let configured_key = watch::Sender::new(config.security.keys.first().cloned());
+    let keyring_path = config.keyring_path();
     config.security.keys = begin_keys(&config).await?;
 
     // The members of the last run may send packets before this node has contacted them.
@@ -124,6 +126,8 @@ pub async fn start(
         peers: run.known,
         former,
         sources,
+        keyring_path,
+        configured_key,
         rng,
     }))
 }

@@ -11,13 +11,14 @@ use agent::telemetry::Telemetry;
 use agent::{Agent, AgentDependencies};
 use cluster::acl::{TokenStorage, TokenStore};
 use gossip::join::{self, JoinExhausted};
-use gossip::{Gossip, GossipError};
+use gossip::{Gossip, GossipError, LocalServer, ServerView};
 use model::NodeId;
 use model::backend::{Backend, BackendControl, BoxFuture};
-use model::gossip::members::Membership;
+use model::gossip::keyring::GossipKey;
+use model::gossip::members::{Members, Membership};
 use net::{KeySettings, NodeRole, PeerPolicy};
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
-use server::TokenSource;
+use server::{Roster, RunningServer, TokenSource};
 use tls::{CertificateLifetime, RpcTlsSource};
 use tokio::sync::{mpsc, watch};
 
@@ -125,6 +126,8 @@ impl Node {
             gossip.set_wan(Arc::clone(wan));
         }
 
+        gossip_tasks.spawn_until_stop("gossip key", Arc::clone(&gossip).follow_configured_key());
+
         let rpc_tls = settings.rpc_tls.clone();
         let agent_facts =
             facts::source(&config, &gossip, rpc_tls, listener_lifetimes, clock.clone());
@@ -150,6 +153,7 @@ impl Node {
                 )
                 .await
                 .map_err(|error| one_line(&error))?;
+                gossip.set_server(local_server(&running));
                 // A detour would bring other machines to the port from this one.
                 if config.use_peers && !peer_policy.is_limited_to_own_machine() {
                     detours::start(&running.pool, &gossip, &rng, server_tasks);
@@ -226,6 +230,11 @@ impl Node {
         })
     }
 
+    /// Applies the setting `encrypt` of a reload. See [`Gossip::set_configured_key`].
+    pub fn set_gossip_key(&self, key: GossipKey) {
+        self.gossip.set_configured_key(key);
+    }
+
     /// Prepares for a restart: this node stays a member of the cluster, and its services stay in
     /// use. A leader gives up leadership, so that the other servers can elect a new one without
     /// waiting for a timeout.
@@ -279,6 +288,16 @@ async fn start_wan(
         }
         Err(error) => Err(one_line(&error)),
     }
+}
+
+/// Returns what gossip needs from a server to change keys safely.
+fn local_server(server: &RunningServer) -> LocalServer {
+    let source = server.roster.clone();
+    let view = move |members: &Members| {
+        let Roster { has_leader, voters, running } = source.read(members)?;
+        Some(ServerView { has_leader, voters, running })
+    };
+    LocalServer { view: Arc::new(view), control: Arc::downgrade(&server.control) }
 }
 
 /// Returns the rules for the peers of RPC, which follow those of gossip.

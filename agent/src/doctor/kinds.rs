@@ -348,8 +348,8 @@ pub(super) static DATACENTER_SILENT: FindingKind = problem(
 pub(super) static WRONG_GOSSIP_KEY: FindingKind = problem(
     ("wrong-gossip-key", Warning, "security"),
     "Agents with another gossip key have tried to join in the last minute, from: {addresses}",
-    "Give them the current key, delete serf/local.keyring in their data directories, and \
-     restart them.",
+    "Give them the current key in encrypt, and restart them. If they have it already, delete \
+     serf/local.keyring in their data directories first.",
 );
 pub(super) static CLOCK_DIFFERS: FindingKind = problem(
     ("clock-differs", Warning, "clocks"),

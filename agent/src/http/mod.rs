@@ -52,6 +52,7 @@ use self::dispatcher::HttpDispatcher;
 
 pub use self::request::options::Options;
 pub use self::request::params::QueryParams;
+pub(crate) use api::keyring::routes as keyring_routes;
 pub(crate) use api::node_routes;
 pub use api::{agent, event};
 pub use call::Call;

@@ -27,6 +27,11 @@ static KEYRING: &[Flag] = &[
         Kind::Value,
         "Remove this key from all members. None of them may encrypt with it.",
     ),
+    flag(
+        "force",
+        Kind::Bool,
+        "With -use or -remove: go on without a leader, and cut off members that cannot be reached.",
+    ),
     flag("list", Kind::Bool, "List all keys, and how many members have each."),
     flag("list-primary", Kind::Bool, "List the keys that members encrypt with."),
     flag(
@@ -122,6 +127,12 @@ fn keyring(given: &ParsedArgs) -> CommandResult {
     if given.is("local-only") {
         query.push(("local-only", "true"));
     }
+    if given.is("force") {
+        if given.get("use").or(given.get("remove")).is_none() {
+            return Err("-force needs -use or -remove".into());
+        }
+        query.push(("force", "true"));
+    }
     let agent = BlockingClient::new(given)?;
     if wants_json(given)? {
         if !lists.iter().any(|(flag, _)| given.is(flag)) {
@@ -162,7 +173,13 @@ pub(crate) fn change_key(
     query: &[(&str, &str)],
 ) -> ApiResult<()> {
     let body = serde_json::json!({ "Key": key }).to_string().into_bytes();
-    agent.ok(method, PATH, query, Some(body)).map(drop)
+    let response = agent.call(method, PATH, query, Some(body))?.accepted()?;
+    if let Some(members) = response.header("X-Muster-Unreached") {
+        out::error(format!(
+            "warning: these members were not reached, and keep their keys: {members}"
+        ));
+    }
+    Ok(())
 }
 
 fn show(pool: &Pool, primary: bool) {

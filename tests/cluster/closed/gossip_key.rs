@@ -10,7 +10,7 @@ use rt::net::SourceFilter;
 use rt::{Clock, Rng, Tasks};
 use support::process::{PATIENT, cli};
 use support::relay::Relay;
-use support::{Muster, Network, PATIENCE, http};
+use support::{Muster, Network, PATIENCE, http, within};
 use tls::{KeyTls, RpcTls};
 use tokio::sync::watch;
 
@@ -86,6 +86,30 @@ fn only_agents_with_the_key_join_read_and_write_also_while_it_is_replaced() {
 
     machines.start(5, &[KEY]).wait_for_log("wrong gossip key");
     server.wait_for_members(PATIENCE, ALIVE, &["n1", "n2"]);
+}
+
+#[test]
+fn an_agent_whose_gossip_is_blocked_is_cut_off_only_by_force() {
+    const NEW: &str = "qxycTi/SsePj/TZzCBmNXw==";
+    let Some(machines) = Machines::new(2) else { return };
+    let server = machines.start(1, &[&ONLY_SERVER[..], &[KEY]].concat());
+    let member = machines.start(2, &[KEY]);
+    member.wait_for_node("n2");
+    assert_eq!(server.command(&["keyring"], &["-install", NEW]).0, 0);
+
+    machines.namespaces.block(2, 8301);
+    within(PATIENCE * 3, "gossip calls it failed, but it stays in use", || {
+        let health = server.get("/v1/health/node/n2").text();
+        let has_failed = server.command(&["members"], &[]).1.contains("failed");
+        if health.contains("gossip port is blocked") && has_failed { Ok(()) } else { Err(health) }
+    });
+
+    let (code, _, error) = server.command(&["keyring"], &["-use", NEW]);
+    assert!(code == 1 && error.contains("n2.dc1: not reached, but it still talks"), "{error}");
+    assert_eq!(member.put("/v1/kv/a", ""), "true");
+
+    let (code, _, warning) = server.command(&["keyring"], &["-force", "-use", NEW]);
+    assert!(code == 0 && warning.contains("n2.dc1"), "{warning}");
 }
 
 #[test]

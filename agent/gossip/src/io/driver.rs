@@ -35,7 +35,7 @@ use crate::io::stream::{self, IncomingPeer, IoStepFuture, IoStepResult};
 use crate::io::tunnel::{TunnelPlan, TunnelRequest};
 use crate::join::known::KnownPeers;
 use crate::keyring::query;
-use crate::keyring::relay::{RELAY_QUESTION, decode_question};
+use crate::keyring::relay::RelayRequest;
 use crate::keyring::ring::KeyList;
 use crate::pool::PoolKind;
 use crate::problems;
@@ -349,15 +349,16 @@ impl Driver {
             }
             return;
         }
-        if let Some((&RELAY_QUESTION, question)) = hello.split_first() {
+        if hello.first().copied().is_some_and(RelayRequest::begins_with) {
             let config = &self.core.context.config;
-            let change = decode_question(&config.node_id, stream.is_sealed(), question);
-            let (Ok(change), Ok(permit)) = (change, self.relays.admit(from.address.ip())) else {
+            let request = RelayRequest::decode(&config.node_id, stream.is_sealed(), &hello);
+            let (Ok(request), Ok(permit)) = (request, self.relays.admit(from.address.ip())) else {
                 return dropped("question");
             };
             let (link, datacenter) = (Arc::clone(&self.link), config.datacenter.clone());
-            let asked = ReceivingPool { link, pool: config.pool, datacenter };
-            return self.steps.push(relay::answer(stream, from, change, asked, permit, limit));
+            let members = Arc::clone(&self.members.borrow());
+            let asked = ReceivingPool { link, pool: config.pool, datacenter, members };
+            return self.steps.push(relay::answer(stream, from, request, asked, permit, limit));
         }
         if hello.first() == Some(&frame::MESSAGE) {
             return match messages::read_header(&self.core.context, frame::MESSAGE, &hello) {
@@ -465,17 +466,18 @@ impl Driver {
             DriverCommand::Fire { event, done } => {
                 let _ = done.send(self.core.fire(now, event));
             }
-            DriverCommand::Keyring { change, done } => {
-                let token = self.core.ask_keyring(now, change);
+            DriverCommand::Keyring { request, done } => {
+                let token = self.core.ask_keyring(now, request);
                 self.keyring_requests.expect(token, done);
             }
-            DriverCommand::Relay { to, change, done } => {
+            DriverCommand::SetConfiguredKey(key) => self.core.keyring.setting = key,
+            DriverCommand::Relay { to, request, done } => {
                 // If too many streams with keyring requests are open, `done` is dropped, and the
                 // caller gets an error.
                 if let Ok(permit) = self.relays.admit(to.address.ip()) {
                     let params = handshake_params(&self.core);
                     let limit = relay::SERVER_MAX;
-                    self.steps.push(relay::ask(to, change, params, permit, limit, done));
+                    self.steps.push(relay::ask(to, request, params, permit, limit, done));
                 }
             }
             DriverCommand::Send(all) => self.core.at(now, |core| {

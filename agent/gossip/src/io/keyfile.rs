@@ -1,4 +1,5 @@
-//! `serf/local.keyring`: the gossip keys of this node, in Consul's format.
+//! `serf/local.keyring`: the gossip keys of this node, in Consul's format. Next to it,
+//! `serf/local.rotation` has the [`KeyRecord`].
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -10,6 +11,7 @@ use rt::{disk, os};
 use serde_json::Value;
 
 use crate::config::{GossipError, PoolSecurity};
+use crate::keyring::record::KeyRecord;
 use crate::keyring::ring::KeyList;
 
 /// Maximum size of the file in bytes. The 32 keys that a node can have need much less space.
@@ -32,6 +34,8 @@ pub(crate) fn begin(
     };
     let Some(keys) = load(path)? else {
         if !settings.is_empty() {
+            // Usually there is no record. One of a deleted keyring would say that its keys were removed.
+            let _ = std::fs::remove_file(record_path(path));
             match store(path, settings) {
                 Err(error) if disk::is_full(&error) => {
                     tracing::warn!(path = %path.display(), %error,
@@ -42,21 +46,40 @@ pub(crate) fn begin(
         }
         return Ok(settings.clone());
     };
-    if let Some(text) = outdated(settings, &keys) {
-        tracing::warn!(path = %path.display(), "{text}");
+    if settings.is_empty() {
+        tracing::warn!(path = %path.display(),
+            "encrypt is not set, but the keys in the keyring file are used; to turn encryption off, \
+             delete this file and restart the agent");
     }
     Ok(keys)
 }
 
-/// Returns a warning if a configured key is missing in the keyring file. This happens after a key
-/// rotation, if the configuration still contains the retired key. Installing this key again would
-/// bring it back on every member, so this node only warns.
-fn outdated(settings: &[GossipKey], keys: &[GossipKey]) -> Option<&'static str> {
-    settings.iter().any(|key| !keys.contains(key)).then_some(
-        "the gossip key in the settings (encrypt) is not in the keyring file, and the file takes \
-         precedence: put the current key into the settings, or, if they have it, delete the file and \
-         restart the agent",
-    )
+fn record_path(keyring: &Path) -> PathBuf {
+    keyring.with_extension("rotation")
+}
+
+/// Reads the record that belongs to a keyring file. A damaged one counts as missing, which starts no
+/// rotation.
+pub(crate) fn load_record(keyring: &Path) -> Option<KeyRecord> {
+    let path = record_path(keyring);
+    let read = File::open(&path)
+        .and_then(|file| Ok(serde_json::from_reader(io::BufReader::new(file.take(FILE_MAX)))?));
+    match read {
+        Ok(record) => Some(record),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        Err(error) => {
+            tracing::warn!(path = %path.display(), %error,
+                "cannot read this file, so the setting encrypt counts as unchanged");
+            None
+        }
+    }
+}
+
+/// Replaces the record that belongs to a keyring file.
+pub(crate) fn store_record(keyring: &Path, record: &KeyRecord) -> Result<(), String> {
+    let path = record_path(keyring);
+    let bytes = serde_json::to_vec_pretty(record).map_err(|error| error.to_string())?;
+    disk::replace(&path, &bytes).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Reads the keyring file; `None` if there is none. An unreadable file is an error, because without
@@ -118,6 +141,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+    use crate::keyring::ring::KeyFingerprint;
 
     fn security(n: u8) -> PoolSecurity {
         PoolSecurity {
@@ -147,11 +171,19 @@ mod tests {
     }
 
     #[test]
-    fn an_outdated_key_in_the_settings_causes_a_warning() {
-        let (old, new) = (security(1).keys, security(2).keys);
-        let text = outdated(&old, &new).expect("the file has another key");
-        assert!(text.contains("put the current key into the settings"), "{text}");
-        assert_eq!(outdated(&new, &[old, new.clone()].concat()), None);
+    fn the_record_has_no_key_and_ends_with_its_keyring() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = path(dir.path());
+        let keys = begin(Some(&path), &security(1)).expect("made");
+        let record = KeyRecord::new(keys.first(), vec![KeyFingerprint::of(&keys[0])]);
+
+        store_record(&path, &record).expect("written");
+        assert!(!fs::read_to_string(record_path(&path)).expect("text").contains("AQEB"));
+        assert_eq!(load_record(&path), Some(record));
+
+        fs::remove_file(&path).expect("removed");
+        begin(Some(&path), &security(2)).expect("made again");
+        assert_eq!(load_record(&path), None);
     }
 
     #[test]

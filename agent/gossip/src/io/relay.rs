@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::Name;
-use model::gossip::keyring::{KeyringAnswer, KeyringDatacenter, KeyringMember, KeyringOp};
-use model::gossip::members::{Member, MemberState, Membership as _, MembershipError};
+use model::gossip::keyring::{KeyringDatacenter, KeyringMember};
+use model::gossip::members::{Member, MemberState, Members, Membership as _, MembershipError};
 use rt::ConnectionPermit;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -16,8 +16,9 @@ use tokio::time::timeout;
 use crate::handle::{DriverCommand, Gossip, SharedState};
 use crate::io::channel::{HandshakeParams, PeerStream};
 use crate::io::stream::{self, IncomingPeer, IoStepFuture, IoStepResult};
-use crate::keyring::relay::{self, RELAY_REPLY};
-use crate::keyring::ring::KeyringChange;
+use crate::keyring::query::KeyringRequest;
+use crate::keyring::relay::{self, RELAY_REPLY, RelayRequest};
+use crate::keyring::unreached::DatacenterView;
 use crate::pool::PoolKind;
 use crate::wire::exchange::STATE_MAX;
 
@@ -25,21 +26,22 @@ use crate::wire::exchange::STATE_MAX;
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 /// Maximum time for the reply of another datacenter. A change takes two rounds of at most 10 s
 /// each, and longer in a datacenter with tens of thousands of agents.
-const DATACENTER_MAX: Duration = Duration::from_secs(60);
+pub(crate) const DATACENTER_MAX: Duration = Duration::from_secs(60);
 /// Maximum time for the reply of a server that asks the other datacenters. This is the slowest kind
 /// of request, so the same limit is used for all requests to a member.
 pub(crate) const SERVER_MAX: Duration = Duration::from_secs(75);
 /// Maximum number of datacenters that are asked at the same time.
-const AT_ONCE: usize = 16;
+pub(crate) const AT_ONCE: usize = 16;
 /// Name in the result that stands for all other datacenters, if no server could list them.
-const UNKNOWN: &str = "other datacenters";
-const NO_REPLY: &str = "no reply in time";
+pub(crate) const UNKNOWN: &str = "other datacenters";
+pub(crate) const NO_REPLY: &str = "no reply in time";
+pub(crate) const NO_SERVER: &str = "no server can be reached";
 
 /// Sends a request to this member over a stream, and passes the reply to `done`. `limit` is the
 /// time limit from connecting until the reply has arrived.
 pub(crate) fn ask(
     to: Arc<Member>,
-    change: Option<KeyringChange>,
+    request: RelayRequest,
     params: HandshakeParams,
     permit: ConnectionPermit,
     limit: Duration,
@@ -51,10 +53,10 @@ pub(crate) fn ask(
             let connecting = timeout(CONNECT_MAX, PeerStream::connect(to.address, &params));
             let connected = connecting.await.map_err(|_| "it does not respond".to_owned())?;
             let mut stream = connected.map_err(|error| error.to_string())?;
-            if change.is_some() && !stream.is_sealed() {
+            if request.needs_encryption() && !stream.is_sealed() {
                 return Err("gossip is not encrypted".to_owned());
             }
-            let question = relay::question(&to.id, change.as_ref());
+            let question = request.encode(&to.id);
             let sent = stream.write_frame(&question).await;
             sent.map_err(|error| error.to_string())?;
             stream.read_frame(STATE_MAX).await.map_err(|error| error.to_string())
@@ -73,6 +75,35 @@ pub(crate) struct ReceivingPool {
     pub(crate) pool: PoolKind,
     /// Datacenter of this node.
     pub(crate) datacenter: String,
+    pub(crate) members: Arc<Members>,
+}
+
+impl ReceivingPool {
+    async fn keys(&self, request: KeyringRequest) -> Vec<KeyringDatacenter> {
+        let Self { link, pool, datacenter, .. } = self;
+        match pool {
+            PoolKind::Lan => match link.wan() {
+                Some(wan) => wan.ask_datacenters(datacenter, &request).await,
+                None => Vec::new(),
+            },
+            PoolKind::Wan => {
+                let members = match link.lan() {
+                    Some(lan) => ask_members(&lan.commands, request).await,
+                    None => Err(MembershipError::Stopped),
+                };
+                let members = members.map_err(|error| error.to_string());
+                vec![KeyringDatacenter { name: datacenter.as_str().into(), members }]
+            }
+        }
+    }
+
+    async fn views(&self) -> Vec<DatacenterView> {
+        let own = Name::from(self.datacenter.as_str());
+        match self.link.lan() {
+            Some(lan) => vec![lan.link.own_view(own, lan.members()).await],
+            None => self.link.views(own, Arc::clone(&self.members)).await,
+        }
+    }
 }
 
 /// Handles the request of another member, and sends the reply on the stream on which the request
@@ -80,114 +111,54 @@ pub(crate) struct ReceivingPool {
 pub(crate) fn answer(
     stream: PeerStream,
     from: IncomingPeer,
-    change: Option<KeyringChange>,
+    request: RelayRequest,
     asked: ReceivingPool,
     permit: ConnectionPermit,
     limit: Duration,
 ) -> IoStepFuture {
     Box::pin(async move {
         let _until_done = permit;
-        let ReceivingPool { link, pool, datacenter } = asked;
-        let datacenters = match pool {
-            PoolKind::Lan => match link.wan() {
-                Some(wan) => wan.ask_datacenters(&datacenter, change.as_ref()).await,
-                None => Vec::new(),
-            },
-            PoolKind::Wan => {
-                let members = match link.lan() {
-                    Some(lan) => ask_members(&lan, change).await,
-                    None => Err(MembershipError::Stopped),
-                };
-                let members = members.map_err(|error| error.to_string());
-                vec![KeyringDatacenter { name: datacenter.into(), members }]
-            }
+        let reply = match request {
+            RelayRequest::Keys(request) => relay::reply(&asked.keys(request).await),
+            RelayRequest::Views => relay::view_reply(&asked.views().await),
         };
-        stream::answer(stream, from, vec![relay::reply(&datacenters)], limit).await
+        stream::answer(stream, from, vec![reply], limit).await
     })
 }
 
 impl Gossip {
-    /// See [`Membership::keyring_everywhere`](model::gossip::members::Membership::keyring_everywhere).
-    pub(crate) async fn ask_everywhere(
+    /// Sends a request to members of our datacenter.
+    pub(crate) async fn ask_own(
         &self,
-        op: KeyringOp,
-    ) -> Result<Vec<KeyringDatacenter>, MembershipError> {
-        let change = KeyringChange::of(op);
-        let (own, mut others) = match &change {
-            None | Some(KeyringChange::Install(_)) => {
-                let own = self.ask_own(change.clone());
-                let (own, others) = tokio::join!(own, self.ask_others(change.as_ref()));
-                (own?, others)
-            }
-            Some(change @ (KeyringChange::Use(_) | KeyringChange::Remove(_))) => {
-                self.change_if_possible(change).await?
-            }
-        };
-        if change.is_none() {
-            // Leave out the error entry that stands for the other datacenters. The list of our own
-            // datacenter's keys is useful without it.
-            others.retain(|datacenter| &*datacenter.name != UNKNOWN);
-        }
-        relay::reveal(&mut others, &self.link.ring());
-        Ok(std::iter::once(own).chain(others).collect())
-    }
-
-    /// Makes a change in all datacenters, or in none if a member cannot make it. If only some
-    /// datacenters made it, they might no longer be able to communicate with the others. Each
-    /// datacenter also checks its own members.
-    async fn change_if_possible(
-        &self,
-        change: &KeyringChange,
-    ) -> Result<(KeyringDatacenter, Vec<KeyringDatacenter>), MembershipError> {
-        let mut others = self.ask_others(None).await;
-        relay::object(&mut others, change);
-        if !others.iter().all(succeeded) {
-            let mut own = self.ask_own(None).await?;
-            relay::object(std::slice::from_mut(&mut own), change);
-            return Ok((own, others));
-        }
-        let own = self.ask_own(Some(change.clone())).await?;
-        let others = match succeeded(&own) {
-            true => self.ask_others(Some(change)).await,
-            false => Vec::new(),
-        };
-        Ok((own, others))
-    }
-
-    /// Sends a request to all members of our datacenter.
-    async fn ask_own(
-        &self,
-        change: Option<KeyringChange>,
+        request: KeyringRequest,
     ) -> Result<KeyringDatacenter, MembershipError> {
-        let members = ask_members(&self.commands, change).await?;
-        let any = self.members();
-        let first = any.list.first();
-        let name = first.map_or_else(Name::default, |member| Name::from(&*member.tag("dc")));
-        Ok(KeyringDatacenter { name, members: Ok(members) })
+        let members = ask_members(&self.commands, request).await?;
+        Ok(KeyringDatacenter { name: self.own_datacenter(), members: Ok(members) })
+    }
+
+    /// Returns the name of our datacenter. This pool must be a LAN pool.
+    pub(crate) fn own_datacenter(&self) -> Name {
+        datacenter_of(&self.members())
+    }
+
+    pub(crate) fn live_servers(&self) -> Vec<Arc<Member>> {
+        self.members().alive().filter(|member| member.is_server()).cloned().collect()
     }
 
     /// Sends a request to all members of the other datacenters. Only servers know the other
     /// datacenters, so a client agent sends the request to a server.
-    async fn ask_others(&self, change: Option<&KeyringChange>) -> Vec<KeyringDatacenter> {
-        let members = self.members();
+    pub(crate) async fn ask_others(&self, request: &KeyringRequest) -> Vec<KeyringDatacenter> {
         if let Some(wan) = self.link.wan() {
-            let own = members.list.first().map(|member| member.tag("dc"));
-            return wan.ask_datacenters(&own.unwrap_or_default(), change).await;
+            return wan.ask_datacenters(&self.own_datacenter(), request).await;
         }
-        let servers: Vec<_> =
-            members.alive().filter(|member| member.is_server()).cloned().collect();
-        let asked = timeout(SERVER_MAX, self.ask_first(&servers, change)).await;
+        let asked = timeout(SERVER_MAX, self.ask_first(&self.live_servers(), request)).await;
         asked.unwrap_or_else(|_| Err(NO_REPLY.to_owned())).unwrap_or_else(|why| {
             vec![KeyringDatacenter { name: UNKNOWN.into(), members: Err(why) }]
         })
     }
 
-    /// Sends a request to one server of each datacenter except `own`. This pool must be a WAN pool.
-    async fn ask_datacenters(
-        &self,
-        own: &str,
-        change: Option<&KeyringChange>,
-    ) -> Vec<KeyringDatacenter> {
+    /// Returns the live servers of each datacenter except `own`. This pool must be a WAN pool.
+    pub(crate) fn remote_servers(&self, own: &str) -> Vec<(Name, Vec<Arc<Member>>)> {
         let mut servers: BTreeMap<Name, Vec<Arc<Member>>> = BTreeMap::new();
         for member in &self.members().list {
             let name = member.tag("dc");
@@ -200,12 +171,16 @@ impl Gossip {
                 live.push(Arc::clone(member));
             }
         }
-        let servers: Vec<_> = servers.into_iter().collect();
+        servers.into_iter().collect()
+    }
+
+    /// Sends a request to one server of each datacenter except `own`. This pool must be a WAN pool.
+    async fn ask_datacenters(&self, own: &str, request: &KeyringRequest) -> Vec<KeyringDatacenter> {
         let mut found = Vec::new();
-        for some in servers.chunks(AT_ONCE) {
+        for some in self.remote_servers(own).chunks(AT_ONCE) {
             let mut asked = Vec::new();
             for (name, servers) in some {
-                asked.push(self.ask_datacenter(name, servers, change));
+                asked.push(self.ask_datacenter(name, servers, request));
             }
             found.extend(join_all(asked).await);
         }
@@ -217,9 +192,9 @@ impl Gossip {
         &self,
         name: &Name,
         servers: &[Arc<Member>],
-        change: Option<&KeyringChange>,
+        request: &KeyringRequest,
     ) -> KeyringDatacenter {
-        let asked = timeout(DATACENTER_MAX, self.ask_first(servers, change)).await;
+        let asked = timeout(DATACENTER_MAX, self.ask_first(servers, request)).await;
         let members = match asked.unwrap_or_else(|_| Err(NO_REPLY.to_owned())) {
             Ok(replies) => match replies.into_iter().next() {
                 Some(reply) => reply.members,
@@ -234,15 +209,11 @@ impl Gossip {
     pub(crate) async fn ask_first(
         &self,
         servers: &[Arc<Member>],
-        change: Option<&KeyringChange>,
+        request: &KeyringRequest,
     ) -> Result<Vec<KeyringDatacenter>, String> {
         let mut last = None;
         for server in servers {
-            let (done, reply) = oneshot::channel();
-            let (to, change) = (Arc::clone(server), change.cloned());
-            let sent = self.commands.send(DriverCommand::Relay { to, change, done }).await;
-            sent.map_err(|_| MembershipError::Stopped.to_string())?;
-            let reply = reply.await.unwrap_or_else(|_| Err("too many open streams".to_owned()));
+            let reply = self.ask_server(server, RelayRequest::Keys(request.clone())).await;
             match reply.as_deref().map(<[u8]>::split_first) {
                 Ok(Some((&RELAY_REPLY, reply))) => {
                     return relay::decode_reply(reply).map_err(|error| error.to_string());
@@ -251,23 +222,35 @@ impl Gossip {
                 Err(why) => last = Some(format!("{}: {why}", server.name)),
             }
         }
-        Err(last.unwrap_or_else(|| "no server can be reached".to_owned()))
+        Err(last.unwrap_or_else(|| NO_SERVER.to_owned()))
+    }
+
+    /// Sends a request to one server, and returns the frame with its reply.
+    pub(crate) async fn ask_server(
+        &self,
+        server: &Arc<Member>,
+        request: RelayRequest,
+    ) -> Result<Vec<u8>, String> {
+        let (done, reply) = oneshot::channel();
+        let command = DriverCommand::Relay { to: Arc::clone(server), request, done };
+        self.commands.send(command).await.map_err(|_| MembershipError::Stopped.to_string())?;
+        reply.await.unwrap_or_else(|_| Err("too many open streams".to_owned()))
     }
 }
 
 /// Sends a request to all members of the LAN pool. `lan` is the queue of commands for this pool.
 async fn ask_members(
     lan: &mpsc::Sender<DriverCommand>,
-    change: Option<KeyringChange>,
+    request: KeyringRequest,
 ) -> Result<Vec<KeyringMember>, MembershipError> {
     let (done, answer) = oneshot::channel();
-    let sent = lan.send(DriverCommand::Keyring { change, done }).await;
+    let sent = lan.send(DriverCommand::Keyring { request, done }).await;
     sent.map_err(|_| MembershipError::Stopped)?;
     answer.await.map_err(|_| MembershipError::Stopped)
 }
 
-/// Whether all members of the datacenter were reached and have carried out the request.
-fn succeeded(datacenter: &KeyringDatacenter) -> bool {
-    let done = |member: &KeyringMember| matches!(member.answer, KeyringAnswer::Keys(_));
-    datacenter.members.as_ref().is_ok_and(|members| members.iter().all(done))
+/// Returns the datacenter of the members of a LAN pool.
+fn datacenter_of(members: &Members) -> Name {
+    let mut names = members.list.iter().map(|member| member.tag("dc"));
+    names.find(|name| !name.is_empty()).map_or_else(Name::default, |name| Name::from(&*name))
 }

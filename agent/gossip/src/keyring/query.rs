@@ -44,6 +44,30 @@ const LIMIT: Duration = Duration::from_secs(10);
 /// Maximum number of operators' requests that are processed at the same time.
 const QUERIES_MAX: usize = 8;
 
+/// A keyring request to the members of a pool.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct KeyringRequest {
+    /// The requested change; `None` if the members only have to list their keys.
+    pub(crate) change: Option<KeyringChange>,
+    pub(crate) audience: Audience,
+}
+
+impl From<Option<KeyringChange>> for KeyringRequest {
+    fn from(change: Option<KeyringChange>) -> Self {
+        Self { change, audience: Audience::All }
+    }
+}
+
+/// The live members that a request is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Audience {
+    All,
+    /// All, but those that do not answer prevent no change.
+    Answering,
+    OtherServers,
+    Ourselves,
+}
+
 /// A keyring request to one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct KeyringQuestion {
@@ -99,6 +123,10 @@ impl KeyringChange {
                 out.put_u8(3);
                 out.put_slice(&print.0);
             }
+            Some(Self::CheckSetting(print)) => {
+                out.put_u8(4);
+                out.put_slice(&print.0);
+            }
         }
     }
 
@@ -111,6 +139,7 @@ impl KeyringChange {
             1 => Some(Self::Install(GossipKey::new(rest).map_err(|_| Malformed)?)),
             2 => Some(Self::Use(print()?)),
             3 => Some(Self::Remove(print()?)),
+            4 => Some(Self::CheckSetting(print()?)),
             _ => return Err(Malformed),
         })
     }
@@ -180,6 +209,8 @@ struct Query {
     /// True if this round only asks whether the members can make the change. If they can, the next
     /// round makes the change.
     checking: bool,
+    /// Whether the change is made even if members do not answer.
+    skips_silent: bool,
     question: KeyringQuestion,
     until: Duration,
     members: BTreeMap<NodeId, MemberProgress>,
@@ -230,21 +261,22 @@ impl KeyringManager {
     pub(crate) fn ask_members(
         &mut self,
         ctx: &mut CoreContext,
-        change: Option<KeyringChange>,
+        KeyringRequest { change, audience }: KeyringRequest,
     ) -> u64 {
         self.queries.last_token += 1;
         let token = self.queries.last_token;
-        if let Some(why) = self.refusal(ctx, change.is_some()) {
+        if let Some(why) = self.refusal(ctx, change.is_some() && audience != Audience::Ourselves) {
             let answer = KeyringAnswer::Refused(why);
             let name = Name::from(ctx.config.node_name.as_str());
             let members = vec![KeyringMember { name, wan: false, answer }];
             ctx.effects.push_back(DriverAction::Keys(KeyringTask::Done { token, members }));
             return token;
         }
-        let checking = matches!(change, Some(KeyringChange::Use(_) | KeyringChange::Remove(_)));
-        let members = members_to_ask(ctx);
+        let checking = change.as_ref().is_some_and(KeyringChange::can_cut_off);
+        let skips_silent = audience == Audience::Answering;
+        let members = members_to_ask(ctx, audience);
         let question = KeyringQuestion { at: (0, ctx.config.node_id), change: None };
-        let query = Query { change, checking, question, until: ctx.now, members };
+        let query = Query { change, checking, skips_silent, question, until: ctx.now, members };
         self.queries.open.insert(token, query);
         self.ask_all(ctx, token);
         token
@@ -393,7 +425,9 @@ impl KeyringManager {
         if let Some(change) = query.change.as_ref().filter(|_| query.checking) {
             query.checking = false;
             query.members.values_mut().for_each(|member| member.object(change));
-            if query.members.values().all(|member| matches!(member.answer, Some(Ok(_)))) {
+            let agrees =
+                |it: &MemberProgress| it.answer.as_ref().map_or(query.skips_silent, Result::is_ok);
+            if query.members.values().all(agrees) {
                 self.queries.open.insert(token, query);
                 return self.ask_all(ctx, token);
             }
@@ -423,8 +457,15 @@ impl KeyringManager {
     }
 }
 
-fn members_to_ask(ctx: &CoreContext) -> BTreeMap<NodeId, MemberProgress> {
-    let live = ctx.table.iter().filter(|(_, entry)| entry.is_live());
+fn members_to_ask(ctx: &CoreContext, audience: Audience) -> BTreeMap<NodeId, MemberProgress> {
+    let is_meant = |node: &NodeId, entry: &MemberEntry| match audience {
+        Audience::All | Audience::Answering => true,
+        Audience::OtherServers => {
+            *node != ctx.config.node_id && entry.tags().get("role").is_some_and(|it| it == "consul")
+        }
+        Audience::Ourselves => *node == ctx.config.node_id,
+    };
+    let live = ctx.table.iter().filter(|(node, entry)| entry.is_live() && is_meant(node, entry));
     live.map(|(node, entry)| {
         let member = MemberProgress {
             name: entry.name().map_or_else(|| node.to_string().into(), Name::clone),

@@ -114,6 +114,10 @@ impl KeyringManager {
         let refused = match &change {
             _ if ctx.config.pool == PoolKind::Wan => Some(WAN.to_owned()),
             None => None,
+            Some(KeyringChange::CheckSetting(key)) if self.setting != Some(*key) => {
+                Some("the setting encrypt has another key".to_owned())
+            }
+            Some(check @ KeyringChange::CheckSetting(_)) => ctx.seal.ring().changed(check).err(),
             Some(_) if ltime > ctx.lamport.now() => {
                 Some("the Lamport time of this change is too far ahead".to_owned())
             }

@@ -12,42 +12,93 @@ use bytes::BufMut;
 use model::gossip::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringMember};
 use model::{Name, NodeId};
 
+use crate::keyring::query::{Audience, KeyringRequest};
 use crate::keyring::ring::{KEYS_MAX, KeyFingerprint, KeyList, KeyringChange, MISSING, PRIMARY};
+use crate::keyring::unreached::DatacenterView;
 use crate::wire::{MEMBERS_MAX, Malformed, WireReader, put_block};
 
 /// First byte of a relayed request on a stream.
-pub(crate) const RELAY_QUESTION: u8 = 22;
+const RELAY_QUESTION: u8 = 22;
 /// First byte of the reply to a relayed request.
 pub(crate) const RELAY_REPLY: u8 = 23;
+/// Like [`RELAY_QUESTION`], for a change that leaves out the members that do not answer.
+const FORCED_QUESTION: u8 = 24;
+/// First byte of [`RelayRequest::Views`].
+const VIEW_QUESTION: u8 = 25;
+/// First byte of its reply.
+pub(crate) const VIEW_REPLY: u8 = 26;
+/// A frame that only tests a key. Every release refuses it, as it does with all unknown frames.
+pub(crate) const KEY_TRIAL: u8 = 27;
 /// Maximum number of datacenters in a reply.
 const DATACENTERS_MAX: usize = 1_024;
 /// Maximum length of a name or an error text, in bytes.
 const TEXT_MAX: usize = 1_024;
 
-/// Encodes a request to the node `to`.
-pub(crate) fn question(to: &NodeId, change: Option<&KeyringChange>) -> Vec<u8> {
-    let mut out = vec![RELAY_QUESTION];
-    out.put_slice(&to.0);
-    KeyringChange::put(change, &mut out);
+/// A request that a server passes on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum RelayRequest {
+    Keys(KeyringRequest),
+    /// Asks for the [`DatacenterView`]s.
+    Views,
+}
+
+impl RelayRequest {
+    /// Whether a frame with this first byte is such a request.
+    pub(crate) fn begins_with(kind: u8) -> bool {
+        matches!(kind, RELAY_QUESTION | FORCED_QUESTION | VIEW_QUESTION)
+    }
+
+    /// Whether the request may only be sent over an encrypted stream.
+    pub(crate) fn needs_encryption(&self) -> bool {
+        matches!(self, Self::Keys(request) if request.change.is_some())
+    }
+
+    /// Encodes the request for the node `to`.
+    pub(crate) fn encode(&self, to: &NodeId) -> Vec<u8> {
+        let (kind, change) = match self {
+            Self::Keys(KeyringRequest { change, audience: Audience::Answering }) => {
+                (FORCED_QUESTION, change.as_ref())
+            }
+            Self::Keys(request) => (RELAY_QUESTION, request.change.as_ref()),
+            Self::Views => (VIEW_QUESTION, None),
+        };
+        let mut out = vec![kind];
+        out.put_slice(&to.0);
+        KeyringChange::put(change, &mut out);
+        out
+    }
+
+    /// Decodes a request. `own` is the id of this node, and `sealed` says whether the stream is encrypted.
+    pub(crate) fn decode(own: &NodeId, sealed: bool, bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = WireReader(bytes);
+        let kind = reader.u8()?;
+        // If the request is meant for another node, an attacker may have redirected the stream. See
+        // `KeyringManager::on_stream_question`.
+        if reader.node()? != *own {
+            return Err(Malformed);
+        }
+
+        let change = KeyringChange::take(reader)?;
+        let request = match kind {
+            RELAY_QUESTION => Self::Keys(change.into()),
+            FORCED_QUESTION => Self::Keys(KeyringRequest { change, audience: Audience::Answering }),
+            VIEW_QUESTION if change.is_none() => Self::Views,
+            _ => return Err(Malformed),
+        };
+        if request.needs_encryption() && !sealed { Err(Malformed) } else { Ok(request) }
+    }
+}
+
+/// Encodes the reply to [`RelayRequest::Views`].
+pub(crate) fn view_reply(views: &[DatacenterView]) -> Vec<u8> {
+    let mut out = vec![VIEW_REPLY];
+    serde_json::to_writer(&mut out, views).expect("views have only texts and lists");
     out
 }
 
-/// Decodes a request. The caller has already removed its first byte, the type. `own` is the id of
-/// this node, and `sealed` says whether the stream is encrypted. Changes are accepted only over
-/// encrypted streams.
-pub(crate) fn decode_question(
-    own: &NodeId,
-    sealed: bool,
-    bytes: &[u8],
-) -> Result<Option<KeyringChange>, Malformed> {
-    let mut reader = WireReader(bytes);
-    // If the request is meant for another node, an attacker may have redirected the stream. See
-    // `KeyringManager::on_stream_question`.
-    if reader.node()? != *own {
-        return Err(Malformed);
-    }
-    let change = KeyringChange::take(reader)?;
-    if change.is_some() && !sealed { Err(Malformed) } else { Ok(change) }
+/// Decodes the reply to [`RelayRequest::Views`], without its first byte.
+pub(crate) fn decode_views(bytes: &[u8]) -> Result<Vec<DatacenterView>, Malformed> {
+    serde_json::from_slice(bytes).map_err(|_| Malformed)
 }
 
 /// Encodes the reply. It contains fingerprints in place of the keys.
@@ -190,6 +241,16 @@ pub(crate) fn object(datacenters: &mut [KeyringDatacenter], change: &KeyringChan
     }
 }
 
+/// Whether there are members, and all of them have answered with a keyring that lacks this key.
+pub(crate) fn all_lack(members: &[KeyringMember], print: KeyFingerprint) -> bool {
+    let mut prints = FingerprintCache::default();
+    let lacks = |member: &KeyringMember| match &member.answer {
+        KeyringAnswer::Keys(keys) => keys.iter().all(|key| prints.of(key) != Some(print)),
+        KeyringAnswer::Refused(_) | KeyringAnswer::Silent(_) => false,
+    };
+    !members.is_empty() && members.iter().all(lacks)
+}
+
 /// Replaces fingerprints with the keys themselves, if these keys are in `ring`.
 pub(crate) fn reveal(datacenters: &mut [KeyringDatacenter], ring: &KeyList) {
     let known = ring.iter().map(|key| (key.print.to_string(), Name::from(key.secret.to_base64())));
@@ -263,12 +324,17 @@ mod tests {
             Some(KeyringChange::Install(key(3))),
             Some(KeyringChange::Use(KeyFingerprint::of(&key(3)))),
             Some(KeyringChange::Remove(KeyFingerprint::of(&key(3)))),
+            Some(KeyringChange::CheckSetting(KeyFingerprint::of(&key(3)))),
         ] {
-            let bytes = question(&own, change.as_ref());
-            assert_eq!(decode_question(&own, true, &bytes[1..]), Ok(change.clone()));
-            assert_eq!(decode_question(&own, false, &bytes[1..]).is_ok(), change.is_none());
-            assert!(decode_question(&other, true, &bytes[1..]).is_err());
-            assert!(decode_question(&own, true, &bytes[1..17]).is_err());
+            for audience in [Audience::All, Audience::Answering] {
+                let request =
+                    RelayRequest::Keys(KeyringRequest { change: change.clone(), audience });
+                let bytes = request.encode(&own);
+                assert_eq!(RelayRequest::decode(&own, true, &bytes), Ok(request));
+                assert_eq!(RelayRequest::decode(&own, false, &bytes).is_ok(), change.is_none());
+                assert!(RelayRequest::decode(&other, true, &bytes).is_err());
+                assert!(RelayRequest::decode(&own, true, &bytes[..17]).is_err());
+            }
         }
     }
 

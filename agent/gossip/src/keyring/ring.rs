@@ -6,13 +6,15 @@ use std::sync::Arc;
 use aws_lc_rs::aead::{AES_256_GCM, LessSafeKey, UnboundKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
 use model::gossip::keyring::GossipKey;
+use serde::{Deserialize, Serialize};
 use tls::{KeySeed, KeyTls};
 
 /// Maximum number of keys. Replacing a key needs only two keys, and 32 keys fit into one answer.
 pub(crate) const KEYS_MAX: usize = 32;
 
 /// A fingerprint that names a key without revealing it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub(crate) struct KeyFingerprint(pub(crate) [u8; KeyFingerprint::LEN]);
 
 impl KeyFingerprint {
@@ -39,6 +41,20 @@ impl KeyFingerprint {
 impl fmt::Display for KeyFingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "id:{:032x}", u128::from_be_bytes(self.0))
+    }
+}
+
+impl From<KeyFingerprint> for String {
+    fn from(print: KeyFingerprint) -> Self {
+        print.to_string()
+    }
+}
+
+impl TryFrom<String> for KeyFingerprint {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        Self::parse(&text).ok_or("not the fingerprint of a key")
     }
 }
 
@@ -96,6 +112,16 @@ pub(crate) enum KeyringChange {
     Install(GossipKey),
     Use(KeyFingerprint),
     Remove(KeyFingerprint),
+    /// The first step of a rotation. It changes nothing, and fails unless both the keyring and the
+    /// setting `encrypt` have the key.
+    CheckSetting(KeyFingerprint),
+}
+
+impl KeyringChange {
+    /// Whether a member that misses this change can lose its cluster.
+    pub(crate) fn can_cut_off(&self) -> bool {
+        matches!(self, Self::Use(_) | Self::Remove(_))
+    }
 }
 
 /// The gossip keys, the primary key first. Without keys, gossip is not encrypted.
@@ -163,6 +189,9 @@ impl KeyList {
         let place = |print: &KeyFingerprint| self.iter().position(|key| key.print == *print);
         match change {
             KeyringChange::Install(secret) => self.with(secret),
+            KeyringChange::CheckSetting(print) => {
+                place(print).map(|_| None).ok_or_else(|| MISSING.to_owned())
+            }
             KeyringChange::Use(print) => match place(print) {
                 None => Err(MISSING.to_owned()),
                 Some(0) => Ok(None),

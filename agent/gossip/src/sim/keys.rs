@@ -30,7 +30,8 @@ impl Sim {
     /// Runs an operator's keyring request at this node, and returns the replies of all members.
     #[cfg(test)]
     pub(crate) fn keyring(&mut self, index: usize, op: KeyringOp) -> Vec<KeyringMember> {
-        let token = self.with(index, |core, now| core.ask_keyring(now, KeyringChange::of(op)));
+        let token =
+            self.with(index, |core, now| core.ask_keyring(now, KeyringChange::of(op).into()));
         self.run_until(Duration::from_secs(15), "the keyring's answer", |sim| {
             sim.nodes[index].keyrings.contains_key(&token)
         });

@@ -19,7 +19,8 @@ use crate::io::channel::{HandshakeParams, PeerStream};
 use crate::io::relay;
 use crate::io::stream::{self, IoStepResult};
 use crate::keyring::handshake::EncryptionSettings;
-use crate::keyring::relay::reply;
+use crate::keyring::query::KeyringRequest;
+use crate::keyring::relay::{RelayRequest, reply};
 use crate::sync::dial;
 use crate::wire::buckets::BucketHashes;
 use crate::wire::exchange::{FullState, HelloRefusal, RefusalKind, SyncEntry, frame};
@@ -406,7 +407,8 @@ async fn a_relayed_request_to_a_silent_member_ends() {
     let relays = ConnectionLimit::new(1, 1);
     let permit = relays.admit(member.address.ip()).expect("none is open");
     let (done, reply) = oneshot::channel();
-    let asked = relay::ask(member, None, plain(), permit, Duration::from_millis(200), done);
+    let asked =
+        relay::ask(member, RelayRequest::Views, plain(), permit, Duration::from_millis(200), done);
     // The accepted stream stays open until both futures have ended.
     let both = async { tokio::join!(asked, listener.accept()) };
     let (stepped, accepted) = tokio::time::timeout(LIMIT, both).await.expect("ends");
@@ -432,13 +434,14 @@ async fn keyring_requests_skip_servers_that_refuse_them() {
     let known = vec![KeyringDatacenter { name: "dc2".into(), members: Ok(Vec::new()) }];
     let known_reply = reply(&known);
     let servers = [first_server, second_server];
+    let list = KeyringRequest::from(None);
     let asked = async {
-        let asked = node.gossip.ask_first(&servers, None);
+        let asked = node.gossip.ask_first(&servers, &list);
         tokio::join!(asked, reply_once(&first, &refusal), reply_once(&second, &known_reply)).0
     };
     assert_eq!(tokio::time::timeout(LIMIT, asked).await, Ok(Ok(known)));
     let asked = async {
-        let asked = node.gossip.ask_first(&servers[..1], None);
+        let asked = node.gossip.ask_first(&servers[..1], &list);
         tokio::join!(asked, reply_once(&first, &refusal)).0
     };
     let refused = Err("first: it has refused the request".to_owned());

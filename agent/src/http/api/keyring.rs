@@ -2,13 +2,17 @@
 //! Consul, the parameter `dc` has no effect.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use http::Method;
+use gossip::{
+    ClusterKeyring, KeyringOutcome, KeyringReach, KeyringStatus, MemberStanding, UnreachedMember,
+};
+use http::{HeaderName, HeaderValue, Method};
 use model::Name;
 use model::api::input::ObjectReader;
 use model::api::json::{Json, ObjectWriter};
 use model::gossip::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringOp};
-use model::gossip::members::MembershipError;
+use model::gossip::members::{MemberState, MembershipError};
 
 use crate::http::call::{Call, decode_failed};
 use crate::http::context::RoutePermission;
@@ -16,19 +20,28 @@ use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::http::route::{JSON_BODY_MAX, Route};
 
-pub(crate) fn routes() -> Vec<Route> {
+/// Names the members that a request has not reached. Consul's clients expect no body after a change.
+const UNREACHED: HeaderName = HeaderName::from_static("x-muster-unreached");
+/// Maximum number of members in that header, and of reasons in an error.
+const NAMED_MAX: usize = 50;
+
+pub(crate) fn routes(keyring: Arc<dyn ClusterKeyring>) -> Vec<Route> {
     const PATH: &str = "/v1/operator/keyring";
     let write = |method, op: fn(GossipKey) -> KeyringOp| {
-        Route::new(method, PATH, move |call| change(call, op))
+        let keyring = Arc::clone(&keyring);
+        Route::new(method, PATH, move |call| change(call, Arc::clone(&keyring), op))
             .body_max(JSON_BODY_MAX)
             .needs(RoutePermission::KeyringWrite)
     };
-    vec![
-        Route::get(PATH, list).needs(RoutePermission::KeyringRead),
+    let listed = Arc::clone(&keyring);
+    let routes = vec![
+        Route::get(PATH, move |call| list(call, Arc::clone(&listed)))
+            .needs(RoutePermission::KeyringRead),
         write(Method::POST, KeyringOp::Install),
         write(Method::PUT, KeyringOp::Use),
         write(Method::DELETE, KeyringOp::Remove),
-    ]
+    ];
+    routes.into_iter().map(Route::in_any_namespace).collect()
 }
 
 /// The members of one gossip pool.
@@ -39,18 +52,26 @@ struct Pool<'a> {
     members: Vec<(Name, &'a KeyringAnswer)>,
     /// Why the datacenter did not answer.
     unreachable: Option<&'a str>,
+    /// The members that have not answered. Those that were not asked are not in `members`, because clients
+    /// of Consul wait until each key is on `NumNodes` members.
+    unreached: Vec<&'a UnreachedMember>,
 }
 
 /// Groups the members by pool: first the WAN pool, then the LAN pool of each datacenter. All pools
 /// use the same keys. So a server, which is a member of two pools, is listed with the same answer
 /// in each.
-fn pools(datacenters: &[KeyringDatacenter], local_only: bool) -> Vec<Pool<'_>> {
+fn pools<'a>(
+    datacenters: &'a [KeyringDatacenter],
+    unreached: &'a [UnreachedMember],
+    local_only: bool,
+) -> Vec<Pool<'a>> {
     let lan = datacenters.iter().map(|datacenter| {
         let members = datacenter.members.iter().flatten();
         Pool {
             datacenter: Some(&datacenter.name),
             members: members.map(|member| (Name::clone(&member.name), &member.answer)).collect(),
             unreachable: datacenter.members.as_ref().err().map(String::as_str),
+            unreached: unreached.iter().filter(|it| it.datacenter == datacenter.name).collect(),
         }
     });
     let servers = datacenters.iter().flat_map(|datacenter| {
@@ -61,36 +82,63 @@ fn pools(datacenters: &[KeyringDatacenter], local_only: bool) -> Vec<Pool<'_>> {
         })
     });
     let servers: Vec<_> = if local_only { Vec::new() } else { servers.collect() };
-    let wan = Pool { datacenter: None, members: servers, unreachable: None };
+    let wan = Pool { datacenter: None, members: servers, unreachable: None, unreached: Vec::new() };
     (!wan.members.is_empty()).then_some(wan).into_iter().chain(lan).collect()
 }
 
-async fn list(call: Call) -> Result<ApiResponse, ApiError> {
+async fn list(call: Call, keyring: Arc<dyn ClusterKeyring>) -> Result<ApiResponse, ApiError> {
     call.own_options()?;
     relay_factor(&call)?;
     let local_only = local_only(&call)?;
-    let gossip = &call.context.gossip;
-    let datacenters = if local_only {
-        let name = call.context.config.datacenter.as_str().into();
-        let members = gossip.keyring(KeyringOp::List).await.map_err(gossip_failed)?;
-        vec![KeyringDatacenter { name, members: Ok(members) }]
+    let (datacenters, unreached) = if local_only {
+        list_locally(&call).await?
     } else {
-        gossip.keyring_everywhere(KeyringOp::List).await.map_err(gossip_failed)?
+        let outcome = keyring.request(KeyringOp::List, false).await.map_err(gossip_failed)?;
+        (outcome.datacenters, outcome.reach.unreached)
     };
+
     // Members without an answer or without keys are named in `Messages`. The request fails only if
     // no member returned its keys.
     let mut members = datacenters.iter().flat_map(|datacenter| datacenter.members.iter().flatten());
     if !members.any(|member| matches!(member.answer, KeyringAnswer::Keys(_))) {
-        return Err(failed(&datacenters, local_only));
+        return Err(failed(&datacenters, &unreached, local_only));
     }
     let mut json = Json::default();
-    json.array(pools(&datacenters, local_only), |json, pool| {
+    json.array(pools(&datacenters, &unreached, local_only), |json, pool| {
         json.object(|fields| describe(fields, &call.context.config.datacenter, &pool));
     });
-    Ok(ApiResponse::json(json.into_bytes()))
+    Ok(naming(ApiResponse::json(json.into_bytes()), &datacenters, &unreached))
 }
 
-async fn change(call: Call, op: fn(GossipKey) -> KeyringOp) -> Result<ApiResponse, ApiError> {
+/// Lists the keys of this datacenter without asking a server.
+async fn list_locally(
+    call: &Call,
+) -> Result<(Vec<KeyringDatacenter>, Vec<UnreachedMember>), ApiError> {
+    let gossip = &call.context.gossip;
+    let datacenter = Name::from(call.context.config.datacenter.as_str());
+    let answers = gossip.keyring(KeyringOp::List).await.map_err(gossip_failed)?;
+
+    let members = gossip.members();
+    let failed = members.list.iter().filter(|member| member.state == MemberState::Failed);
+    let silent = answers.iter().filter(|it| matches!(it.answer, KeyringAnswer::Silent(_)));
+    let unreached = failed
+        .map(|member| (&member.name, MemberStanding::Unknown))
+        .chain(silent.map(|member| (&member.name, MemberStanding::Silent)))
+        .map(|(name, standing)| UnreachedMember {
+            datacenter: Name::clone(&datacenter),
+            name: Name::clone(name),
+            standing,
+        })
+        .collect();
+    Ok((vec![KeyringDatacenter { name: datacenter, members: Ok(answers) }], unreached))
+}
+
+async fn change(
+    call: Call,
+    keyring: Arc<dyn ClusterKeyring>,
+    op: fn(GossipKey) -> KeyringOp,
+) -> Result<ApiResponse, ApiError> {
+    let is_forced = call.params.is_on("force")?;
     // The change reaches all datacenters, so `dc` only has to be one of them.
     call.write_options()?;
     let body = call.json()?;
@@ -105,12 +153,50 @@ async fn change(call: Call, op: fn(GossipKey) -> KeyringOp) -> Result<ApiRespons
     }
     // In Consul, the members reject an invalid key one by one, which results in a 500.
     let key = key.parse::<GossipKey>().map_err(|error| ApiError::Internal(error.to_string()))?;
-    let asked = call.context.gossip.keyring_everywhere(op(key)).await;
-    let datacenters = asked.map_err(gossip_failed)?;
-    match pools(&datacenters, false).iter().all(|pool| pool.error().is_none()) {
-        true => Ok(ApiResponse::empty()),
-        false => Err(failed(&datacenters, false)),
+
+    let KeyringOutcome { datacenters, reach, status } =
+        keyring.request(op(key), is_forced).await.map_err(gossip_failed)?;
+    match status {
+        KeyringStatus::Done => Ok(naming(ApiResponse::empty(), &datacenters, &reach.unreached)),
+        KeyringStatus::NeedsForce => Err(needs_force(reach)),
+        KeyringStatus::Failed => Err(failed(&datacenters, &reach.unreached, false)),
     }
+}
+
+/// Adds the header with the members and the datacenters that have not answered.
+fn naming(
+    response: ApiResponse,
+    datacenters: &[KeyringDatacenter],
+    unreached: &[UnreachedMember],
+) -> ApiResponse {
+    let whole = datacenters.iter().filter(|it| it.members.is_err());
+    let whole = whole.map(|datacenter| format!("*.{}", datacenter.name));
+    let single = unreached.iter().map(|member| format!("{}.{}", member.name, member.datacenter));
+    let names = shortened(whole.chain(single).collect()).join(", ");
+
+    match HeaderValue::from_str(&names.escape_default().to_string()) {
+        Ok(value) if !names.is_empty() => response.header(UNREACHED, value),
+        _ => response,
+    }
+}
+
+fn shortened(mut texts: Vec<String>) -> Vec<String> {
+    if texts.len() > NAMED_MAX {
+        let more = texts.split_off(NAMED_MAX).len();
+        texts.push(format!("and {more} more"));
+    }
+    texts
+}
+
+fn needs_force(KeyringReach { unreached, mut obstacles }: KeyringReach) -> ApiError {
+    let down = unreached.iter().filter(|member| member.standing == MemberStanding::Down);
+    obstacles.extend(down.map(UnreachedMember::to_string));
+
+    let list: String = shortened(obstacles).iter().map(|line| format!("\t* {line}\n")).collect();
+    ApiError::Internal(format!(
+        "no key was changed, because that could cut off working members:\n{list}Repair this first. To \
+         cut them off, use muster keyring -force, or the parameter force"
+    ))
 }
 
 fn gossip_failed(error: MembershipError) -> ApiError {
@@ -180,7 +266,8 @@ impl Pool<'_> {
             KeyringAnswer::Keys(_) => None,
             KeyringAnswer::Refused(why) | KeyringAnswer::Silent(why) => Some((&**name, &**why)),
         });
-        said.collect()
+        let unreached = self.unreached.iter().map(|it| (&*it.name, it.standing.text()));
+        unreached.chain(said).collect()
     }
 
     /// Returns why the datacenter did not answer, or Serf's summary of the members' errors.
@@ -203,12 +290,15 @@ impl Pool<'_> {
 }
 
 /// Returns an error 500 that lists every pool and member with a failure, in Consul's format.
-fn failed(datacenters: &[KeyringDatacenter], local_only: bool) -> ApiError {
+fn failed(
+    datacenters: &[KeyringDatacenter],
+    unreached: &[UnreachedMember],
+    local_only: bool,
+) -> ApiError {
     let mut lines = Vec::new();
-    for pool in pools(datacenters, local_only) {
-        let Some(error) = pool.error() else { continue };
+    for pool in pools(datacenters, unreached, local_only) {
         let name = pool.datacenter.map_or("WAN".to_owned(), |name| format!("{name} (LAN)"));
-        lines.push(format!("{name} error: {error}"));
+        lines.extend(pool.error().map(|error| format!("{name} error: {error}")));
         lines.extend(pool.messages().into_iter().map(|(name, text)| format!("{name}: {text}")));
     }
     let errors = if lines.len() == 1 { "error" } else { "errors" };

@@ -43,7 +43,7 @@ mod health;
 mod history;
 mod key_export;
 mod key_import;
-mod keyring;
+pub(super) mod keyring;
 mod kv;
 mod lease;
 mod lock;
@@ -92,7 +92,6 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         namespaced(health::routes()),
         history::routes(),
         namespaced(key_import::routes()),
-        in_any_namespace(keyring::routes()),
         namespaced(kv::routes(config.kv_value_bytes_max)),
         namespaced(lease::routes()),
         namespaced(lock::routes()),

@@ -166,7 +166,7 @@ pub(super) fn open_on(
         metrics: Telemetry::new(Clock::system()),
         log: Arc::new(fake::FakeLog),
     };
-    start(context, more, listeners, &tasks);
+    start(context, [more, super::keyring::routes()].concat(), listeners, &tasks);
     TestServer { address, servers, tasks, reload }
 }
 

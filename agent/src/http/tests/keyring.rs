@@ -1,9 +1,15 @@
 //! Tests of `/v1/operator/keyring`.
 
+use std::sync::Arc;
+
+use gossip::{ClusterKeyring, KeyringOutcome, KeyringReach, KeyringStatus};
+use model::backend::BoxFuture;
 use model::gossip::keyring::{KeyringAnswer, KeyringDatacenter, KeyringMember, KeyringOp};
+use model::gossip::members::MembershipError;
 use model::rpc::RpcError;
 
 use super::fixture::{TestServer, open};
+use crate::http::{Route, keyring_routes};
 
 const ONE: &str = "pUqJrVyVRj5jsiYEkM/tFQ==";
 const TWO: &str = "qxycTi/SsePj/TZzCBmNXw==";
@@ -44,6 +50,30 @@ pub(super) fn datacenters(op: &KeyringOp) -> Vec<KeyringDatacenter> {
         all.push(KeyringDatacenter { name: "dc3".into(), members });
     }
     all
+}
+
+/// Answers with [`datacenters`].
+struct FakeKeyring;
+
+impl ClusterKeyring for FakeKeyring {
+    fn request(
+        &self,
+        op: KeyringOp,
+        _is_forced: bool,
+    ) -> BoxFuture<'_, Result<KeyringOutcome, MembershipError>> {
+        let is_done = cluster(&op).iter().all(|it| matches!(it.answer, KeyringAnswer::Keys(_)));
+        let status = if is_done { KeyringStatus::Done } else { KeyringStatus::Failed };
+        let outcome = KeyringOutcome {
+            datacenters: datacenters(&op),
+            reach: KeyringReach::default(),
+            status,
+        };
+        Box::pin(std::future::ready(Ok(outcome)))
+    }
+}
+
+pub(super) fn routes() -> Vec<Route> {
+    keyring_routes(Arc::new(FakeKeyring))
 }
 
 async fn server() -> TestServer {

@@ -28,6 +28,7 @@ async fn routes() -> Vec<Route> {
             Default::default(),
             Default::default(),
         ),
+        super::keyring::routes(),
         own,
     ]
     .concat()

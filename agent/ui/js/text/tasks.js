@@ -34,6 +34,8 @@ export const CHINESE_TASKS = {
   'grants': ['获取在故障期间证明其注册的授权', '请排除 Server 指出的原因，或设置 discovery.trust_peers。'],
   'join': ['加入集群', '请检查 retry_join、Gossip 密钥、节点名称，以及 8301 端口的 UDP 和 TCP。'],
   'join-wan': ['加入其他数据中心的 Server', '请检查 retry_join_wan、Gossip 密钥，以及 8302 端口的 UDP 和 TCP。'],
+  'key-files': ['保存 Gossip 密钥的变更', '请检查其数据目录的剩余空间和权限。'],
+  'key-rotation': ['完成 Gossip 密钥的轮换', '旧密钥仍然有效。请在 encrypt 中为所有数据中心的全部 Agent 配置同一个密钥，并重新加载。参见 `muster docs operating/encryption#rotate-the-key`。'],
   'leader-write': ['保存其作为 Leader 所做的更改', '请检查各 Server 的磁盘及其之间的网络。'],
   'log-output': ['写入日志', '日志行正在丢失。请检查文件的所有者和剩余空间，或 syslog 守护进程。'],
   'log-queue': ['及时写入日志', '日志行正在丢失。请检查磁盘速度或 syslog 守护进程。'],
