@@ -11,7 +11,7 @@ use std::time::Duration;
 use model::backend::BoxFuture;
 use model::gossip::event::GossipEvent;
 use model::gossip::inspect::PoolInspection;
-use model::gossip::keyring::{GossipKey, KeyringDatacenter, KeyringMember, KeyringOp};
+use model::gossip::keyring::{GossipKey, KeyringMember, KeyringOp};
 use model::gossip::members::{FailureKind, Member, Members, Membership, MembershipError};
 use model::row::CoordinateV1;
 use model::{Name, NodeId};
@@ -552,16 +552,6 @@ impl Membership for Gossip {
         op: KeyringOp,
     ) -> BoxFuture<'static, Result<Vec<KeyringMember>, MembershipError>> {
         self.ask(|done| DriverCommand::Keyring { request: KeyringChange::of(op).into(), done })
-    }
-
-    fn keyring_everywhere(
-        &self,
-        op: KeyringOp,
-    ) -> BoxFuture<'static, Result<Vec<KeyringDatacenter>, MembershipError>> {
-        let gossip = self.clone();
-        Box::pin(async move {
-            Ok(gossip.ask_everywhere(KeyringChange::of(op), false).await?.datacenters)
-        })
     }
 
     fn wan(&self) -> Option<Arc<dyn Membership>> {

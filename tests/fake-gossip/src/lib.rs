@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use model::backend::BoxFuture;
 use model::gossip::event::GossipEvent;
-use model::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
+use model::gossip::keyring::{KeyringMember, KeyringOp};
 use model::gossip::members::{
     FailureKind, Member, MemberState, Members, Membership, MembershipError,
 };
@@ -38,14 +38,8 @@ pub struct FakeMembership {
     pub busy: AtomicBool,
 }
 
-/// Functions that answer operations on the encryption keys.
-#[derive(Debug, Clone, Copy)]
-pub struct KeyringAnswers {
-    /// Answers for this datacenter.
-    pub local: fn(&KeyringOp) -> Vec<KeyringMember>,
-    /// Answers for all datacenters.
-    pub everywhere: fn(&KeyringOp) -> Vec<KeyringDatacenter>,
-}
+/// A function that answers operations on the encryption keys of this datacenter.
+pub type KeyringAnswers = fn(&KeyringOp) -> Vec<KeyringMember>;
 
 impl FakeMembership {
     /// Returns a pool with these members.
@@ -155,11 +149,7 @@ impl Membership for FakeMembership {
     }
 
     fn keyring(&self, op: KeyringOp) -> PendingResult<Vec<KeyringMember>> {
-        ready(self.keyring.map(|answers| (answers.local)(&op)).ok_or(MembershipError::Stopped))
-    }
-
-    fn keyring_everywhere(&self, op: KeyringOp) -> PendingResult<Vec<KeyringDatacenter>> {
-        ready(self.keyring.map(|answers| (answers.everywhere)(&op)).ok_or(MembershipError::Stopped))
+        ready(self.keyring.map(|answers| answers(&op)).ok_or(MembershipError::Stopped))
     }
 
     fn stats(&self) -> BTreeMap<String, String> {

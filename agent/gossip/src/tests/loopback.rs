@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::core::Core;
 use crate::io::channel::{HandshakeParams, PeerStream};
+use crate::io::everywhere::ClusterKeyring as _;
 use crate::io::relay;
 use crate::io::stream::{self, IoStepResult};
 use crate::keyring::handshake::EncryptionSettings;
@@ -352,7 +353,7 @@ async fn keys_are_changed_in_all_datacenters_or_in_none() {
             Err(_) => key.to_string(),
         };
         let mut found = Vec::new();
-        for datacenter in node.gossip.keyring_everywhere(op).await.expect("answered") {
+        for datacenter in node.gossip.request(op, false).await.expect("answered").datacenters {
             for member in datacenter.members.expect("reached") {
                 found.push(match member.answer {
                     KeyringAnswer::Keys(keys) => {

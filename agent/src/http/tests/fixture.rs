@@ -7,7 +7,7 @@ use cluster::acl::{Authorizer, TokenStore};
 use cluster::appconfig::FileFollower;
 use cluster::last_known::OutagePolicy;
 use cluster::view::{PermissionWatch, View, ViewSettings};
-use fake_gossip::{FakeMembership, KeyringAnswers};
+use fake_gossip::FakeMembership;
 use listener::{Listener, SocketFile};
 use model::LogIndex;
 use model::gossip::members::MemberState;
@@ -24,10 +24,7 @@ use crate::telemetry::Telemetry;
 
 /// Returns a pool without members. Its WAN pool has one server of the datacenter `dc2`.
 fn membership() -> Arc<FakeMembership> {
-    let pool = FakeMembership::with_keyring(KeyringAnswers {
-        local: super::keyring::cluster,
-        everywhere: super::keyring::datacenters,
-    });
+    let pool = FakeMembership::with_keyring(super::keyring::cluster);
     let mut server = Arc::unwrap_or_clone(fake::member("s1.dc2", 2, MemberState::Alive));
     server.tags = [("role".into(), "consul".into()), ("dc".into(), "dc2".into())].into();
     pool.federate(vec![Arc::new(server)]);

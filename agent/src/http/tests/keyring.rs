@@ -38,7 +38,7 @@ pub(super) fn cluster(op: &KeyringOp) -> Vec<KeyringMember> {
 /// Returns the answers of two datacenters: `dc1` with the members of [`cluster`], and `dc2` with
 /// one server. If the request is for the list of keys, the result also contains `dc3`, whose
 /// servers cannot be reached.
-pub(super) fn datacenters(op: &KeyringOp) -> Vec<KeyringDatacenter> {
+fn datacenters(op: &KeyringOp) -> Vec<KeyringDatacenter> {
     let answer = KeyringAnswer::Keys(vec![ONE.into()]);
     let server = KeyringMember { name: "s1".into(), wan: true, answer };
     let mut all = vec![

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::backend::BoxFuture;
 use crate::gossip::event::GossipEvent;
 use crate::gossip::inspect::PoolInspection;
-use crate::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
+use crate::gossip::keyring::{KeyringMember, KeyringOp};
 use crate::gossip::tags::Tags;
 use crate::id::{Name, NodeId};
 use crate::row::CoordinateV1;
@@ -98,18 +98,6 @@ pub trait Membership: Send + Sync + 'static {
         &self,
         _op: KeyringOp,
     ) -> BoxFuture<'static, Result<Vec<KeyringMember>, MembershipError>> {
-        Box::pin(std::future::ready(Err(MembershipError::Stopped)))
-    }
-
-    /// Like [`Membership::keyring`], but for the members of all datacenters. The result of this
-    /// datacenter comes first.
-    ///
-    /// Changes the primary key or removes a key only if all members of all datacenters can do so.
-    /// In rare cases, a change still fails in some of the datacenters.
-    fn keyring_everywhere(
-        &self,
-        _op: KeyringOp,
-    ) -> BoxFuture<'static, Result<Vec<KeyringDatacenter>, MembershipError>> {
         Box::pin(std::future::ready(Err(MembershipError::Stopped)))
     }
 
