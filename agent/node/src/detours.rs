@@ -17,6 +17,10 @@ pub(crate) fn start(pool: &net::Pool, gossip: &Arc<Gossip>, rng: &Rng, tasks: &T
     let (mut requests, carrier) = (gossip.tunnel_requests(), pool.clone());
     tasks.spawn_until_stop("detour requests", async move {
         while let Some(TunnelRequest { socket, server, is_from_server }) = requests.recv().await {
+            // The server would take the other agent for one on its own machine, which may be all that it admits.
+            if rt::net::is_own_address(server) {
+                continue;
+            }
             // Raft's log must not follow this server's requests through a client agent.
             let may_be_raft = is_server && is_from_server;
             let way = if may_be_raft { net::Channel::RaftControl } else { net::Channel::Rpc };

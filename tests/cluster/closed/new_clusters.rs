@@ -1,6 +1,6 @@
 //! ACLs protect nothing while the RPC port is open, so no such cluster is created by mistake.
 
-use support::{Muster, Network, PATIENCE, eventually};
+use support::{Muster, Network, PATIENCE, eventually, http};
 
 use super::{ALIVE, KEY, Machines, ONLY_SERVER};
 
@@ -50,6 +50,31 @@ fn a_server_alone_admits_only_its_machine_until_it_has_a_key_or_an_accepted_netw
     }
     client.wait_for_leader();
     assert_eq!(client.get("/v1/kv/a?raw").text(), "secret");
+}
+
+#[test]
+fn an_agent_next_to_a_lone_server_lets_no_other_machine_in() {
+    let Some(machines) = Machines::new(2) else { return };
+    let server = machines.start(1, &[&ONLY_SERVER[..], &[DENY]].concat());
+    server.wait_for_leader();
+
+    let flags = [DENY, "-serf-lan-port=8311", "-http-port=8511", "-dns-port=-1"];
+    let mut neighbour =
+        Muster::prepare_member(machines.dir.path(), &Network::apart(), 1, "neighbour", &flags)
+            .wrapped(machines.namespaces.wrap(1))
+            .argument(&format!("-retry-join={}:8301", Network::apart().ip(1)));
+    neighbour.start();
+    let address = format!("{}:8511", Network::apart().ip(1));
+    eventually("the neighbour reaches the server", || {
+        let answer = http(&address, "PUT", "/v1/kv/a", b"secret")?;
+        if answer.status == 200 { Ok(()) } else { Err(answer.text()) }
+    });
+
+    // Without a direct way, an agent asks the others for a detour.
+    machines.namespaces.block(1, 8300);
+    let stranger = machines.start(2, &[DENY]);
+    stranger.wait_for_log("member joined: name=neighbour");
+    assert_ne!(stranger.get("/v1/kv/a?raw").text(), "secret");
 }
 
 #[test]

@@ -45,6 +45,11 @@ async fn connect_bound(source: IpAddr, to: SocketAddr) -> io::Result<TcpStream> 
     socket.connect(to).await
 }
 
+/// Returns whether a connection to `to` would come from that very address, because it is one of this machine.
+pub fn is_own_address(to: SocketAddr) -> bool {
+    default_source(to).is_ok_and(|source| source == to.ip())
+}
+
 /// Returns the address from which the system would connect to `to`. Sends no packet.
 fn default_source(to: SocketAddr) -> io::Result<IpAddr> {
     let any: IpAddr =

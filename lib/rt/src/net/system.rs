@@ -9,7 +9,7 @@ pub use std::net::{
 use socket2::SockRef;
 pub use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
-pub use super::source::connect_from;
+pub use super::source::{connect_from, is_own_address};
 use super::{KeepAlive, ReceivedDatagram};
 use crate::os::{self, set_keepalive};
 

@@ -45,6 +45,10 @@ pub async fn connect_from(_source: IpAddr, to: SocketAddr) -> io::Result<TcpStre
     TcpStream::connect(to).await
 }
 
+pub fn is_own_address(_to: SocketAddr) -> bool {
+    false
+}
+
 pub fn listen_detached(address: SocketAddr) -> io::Result<DetachedListener> {
     network()?.listen(address, None).map(TcpListener)
 }
