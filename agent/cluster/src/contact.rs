@@ -152,6 +152,15 @@ impl Contact {
         }
     }
 
+    /// Like [`Contact::leaderless`], but does not begin again when the agent finds or loses a server that
+    /// has no leader.
+    pub(crate) fn unconfirmed_time(&self) -> Duration {
+        let status = self.status();
+        let is_cut_off = status.phase.is_outage() && !status.link.leader_known;
+        let outage = if is_cut_off { self.elapsed(status.since) } else { Duration::ZERO };
+        outage.max(self.leaderless())
+    }
+
     /// Returns the time since the agent last found or lost the servers or their leader.
     pub fn link_age(&self) -> Duration {
         self.elapsed(self.status().link_since)

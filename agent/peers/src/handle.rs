@@ -43,6 +43,8 @@ pub struct PeerHandle {
 struct SharedState {
     core: PeerCore,
     subjects: BTreeMap<DiscoverySubject, FollowedSubject>,
+    /// The id of the latest subscription.
+    last_id: u64,
 }
 
 /// What the subscriptions to one subject share.
@@ -50,8 +52,21 @@ struct SharedState {
 struct FollowedSubject {
     subscriptions: usize,
     changes: watch::Sender<()>,
-    /// The newest rows of the servers that one of them has, with their index.
-    rows: (LogIndex, Arc<[CatalogInstance]>),
+    /// The newest rows of the servers that one of them has.
+    rows: SharedRows,
+    /// The [`Subscription::id`] of the one that keeps these rows current.
+    sharer: u64,
+}
+
+/// Rows of the servers that one subscription has given to the others.
+#[derive(Debug, Clone, Default)]
+pub struct SharedRows {
+    /// The rows have all changes up to this index; 0 if none were shared.
+    pub index: LogIndex,
+    /// All instances of the service. The list is empty if the last one has left.
+    pub instances: Arc<[CatalogInstance]>,
+    /// For rows that no leader has confirmed: when they were shared, and their age at that time.
+    unconfirmed: Option<(Instant, Duration)>,
 }
 
 /// Follows a subject until it is dropped. Subscriptions to the same subject share their messages.
@@ -61,6 +76,8 @@ struct FollowedSubject {
 #[derive(Debug)]
 pub struct Subscription {
     peers: Arc<PeerHandle>,
+    /// Differs between all subscriptions, and is above 0.
+    id: u64,
     subject: DiscoverySubject,
     changes: watch::Receiver<()>,
     /// The index of the subscriber's own rows at the last call of [`Self::shared_rows`].
@@ -70,7 +87,8 @@ pub struct Subscription {
 impl PeerHandle {
     /// Creates the handle and its core, in the normal mode.
     pub fn new(settings: PeerSettings, clock: Clock, rng: Rng) -> Arc<Self> {
-        let state = SharedState { core: PeerCore::new(settings, rng), subjects: BTreeMap::new() };
+        let core = PeerCore::new(settings, rng);
+        let state = SharedState { core, subjects: BTreeMap::new(), last_id: 0 };
         Arc::new(Self {
             state: Mutex::new(state),
             mode: AtomicU8::new(DiscoveryMode::Normal as u8),
@@ -101,16 +119,17 @@ impl PeerHandle {
     /// Begins to follow a subject. `None` if the agent follows 65,536 already, or if the name is
     /// longer than 1,024 bytes.
     pub fn subscribe(self: &Arc<Self>, subject: DiscoverySubject) -> Option<Subscription> {
-        let changes = self.change(|state| {
+        let (id, changes) = self.change(|state| {
             if !state.subjects.contains_key(&subject) && !state.core.watch(&subject) {
                 return None;
             }
             let followed = state.subjects.entry(subject.clone()).or_default();
             followed.subscriptions += 1;
-            Some(followed.changes.subscribe())
+            state.last_id += 1;
+            Some((state.last_id, followed.changes.subscribe()))
         })?;
         self.all_changes.send_replace(());
-        Some(Subscription { peers: Arc::clone(self), subject, changes, own_index: 0.into() })
+        Some(Subscription { peers: Arc::clone(self), id, subject, changes, own_index: 0.into() })
     }
 
     /// Replaces what clients of Nacos and Eureka have changed in a service through this agent. The
@@ -227,17 +246,36 @@ impl Subscription {
     }
 
     /// Gives the servers' rows to the other subscriptions to the subject, unless these have newer ones.
-    pub fn share_rows(&self, index: LogIndex, rows: &[CatalogInstance]) {
+    /// The caller must do so after each change, also if no rows are left. `age` is that of rows that no
+    /// leader has confirmed.
+    pub fn share_rows(&self, index: LogIndex, rows: &[CatalogInstance], age: Option<Duration>) {
         let subjects = &mut rt::lock(&self.peers.state).subjects;
-        if let Some(followed) = subjects.get_mut(&self.subject).filter(|it| it.rows.0 < index) {
-            followed.rows = (index, rows.into());
+        let Some(followed) = subjects.get_mut(&self.subject) else { return };
+        let shared = &mut followed.rows;
+        if index < shared.index || index == LogIndex::ZERO {
+            return;
         }
+
+        // Eureka's copy can get the index of a change before it gets the change.
+        if index > shared.index || *shared.instances != *rows {
+            let unconfirmed = age.map(|age| (self.peers.clock.now(), age));
+            *shared = SharedRows { index, instances: rows.into(), unconfirmed };
+        } else if age.is_none() {
+            shared.unconfirmed = None;
+        }
+        followed.sharer = self.id;
     }
 
-    /// Returns the newest rows that any subscription to the subject has shared, with their index.
+    /// Returns the age of shared rows; zero if a leader has confirmed them until the agent lost it.
+    pub fn age_of(&self, rows: &SharedRows) -> Duration {
+        let now = self.peers.clock.now();
+        rows.unconfirmed.map_or(Duration::ZERO, |(at, age)| age + now.saturating_duration_since(at))
+    }
+
+    /// Returns the newest rows that any subscription to the subject has shared.
     /// `own_index` is that of the caller's own rows. If it has gone back, the servers have been
     /// replaced, and the shared rows are dropped: their index cannot be compared with new ones.
-    pub fn shared_rows(&self, own_index: LogIndex) -> (LogIndex, Arc<[CatalogInstance]>) {
+    pub fn shared_rows(&self, own_index: LogIndex) -> SharedRows {
         let subjects = &mut rt::lock(&self.peers.state).subjects;
         let Some(followed) = subjects.get_mut(&self.subject) else { return Default::default() };
         if own_index.0 < self.own_index.swap(own_index.0, Ordering::Relaxed) {
@@ -263,6 +301,9 @@ impl Drop for Subscription {
             if followed.subscriptions == 0 {
                 state.subjects.remove(&self.subject);
                 state.core.unwatch(&self.subject);
+            } else if followed.sharer == self.id && state.core.mode() != DiscoveryMode::Outage {
+                // The catalog goes on changing, and nothing would update these rows.
+                followed.rows = SharedRows::default();
             }
         });
     }

@@ -41,7 +41,7 @@ mod wire;
 
 pub use self::core::{PeerCore, PeerSettings, PeerStats};
 pub use self::evidence::GrantKeys;
-pub use self::handle::{PeerHandle, Subscription};
+pub use self::handle::{PeerHandle, SharedRows, Subscription};
 pub use self::mode::DiscoveryMode;
 pub use self::offer::{ClientOffer, LocalOffer, LocalService, PeerBackup, RemovedInstance};
 pub use self::report::{InstanceSummary, PeerReport, node_status};

@@ -1,6 +1,7 @@
 //! Outages of the servers together with a second circumstance, as clients of all protocols see them.
 
 mod consul;
+mod departed;
 mod permissions;
 mod queries;
 mod restarts;

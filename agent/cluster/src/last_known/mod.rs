@@ -11,6 +11,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `app_files` | finds files in the answers about their apps, and removes secrets (no I/O) |
+//! | `departed`, `listings` | leave out the instances that later answers lack (the second has no I/O) |
 //! | `erasure` | decides when the contents of files that have become secret leave the disk (no I/O) |
 //! | `lost_rows` | adds the rows of a replaced cluster to lists (no I/O) |
 //! | `premature` | recognises wrong answers just after an outage (no I/O) |
@@ -25,8 +26,10 @@
 //! | `writer` | the task that writes the file |
 
 mod app_files;
+mod departed;
 mod erasure;
 mod file;
+mod listings;
 mod lost_rows;
 mod on_server;
 mod premature;
@@ -61,7 +64,7 @@ use model::rpc::{
 use model::{LogIndex, Name};
 use peers::TAG;
 use rt::{Clock, Tasks};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
 pub use self::app_files::STREAM_CONTENT_BYTES_MAX;
@@ -170,6 +173,8 @@ pub struct LastKnown {
     restored_ms: AtomicU64,
     /// Whether the answers of earlier runs have been read from disk.
     loaded: watch::Sender<bool>,
+    /// Lets one read at a time load a listing from disk.
+    listing_turn: Semaphore,
     /// Wakes the writer.
     unsaved: Notify,
 }
@@ -219,6 +224,7 @@ impl OutagePolicy {
             recreated: Mutex::default(),
             restored_ms: AtomicU64::new(0),
             loaded: watch::Sender::new(false),
+            listing_turn: Semaphore::new(1),
             unsaved: Notify::new(),
         });
         tasks.spawn("last-known", writer::run(Arc::clone(&last_known), tasks.token()));
@@ -377,7 +383,7 @@ impl LastKnown {
         let is_news = |(known, _): (AnswerInfo, _)| index.is_some_and(|index| index > known.index);
         let may_store = reply.meta.known_leader
             || replaced.is_some()
-            || rows > 0 && answers.get(&read.bytes, self.clock.wall_ms()).is_none_or(is_news);
+            || answers.get(&read.bytes, self.clock.wall_ms()).map_or(rows > 0, is_news);
         if !may_store
             || may_lag && answers.has_newer(&read.bytes, index, now_ms)
             || answers.confirm(&read.bytes, index, rows, now_ms)
@@ -599,7 +605,9 @@ impl LastKnown {
                 consistency: Consistency::Stale,
                 filtered: info.filtered && key == read.bytes,
             };
-            return Some(Reply { meta, body });
+            let mut reply = Reply { meta, body };
+            self.remove_departed(&key, info, &mut reply).await;
+            return Some(reply);
         }
         None
     }

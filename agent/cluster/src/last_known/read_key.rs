@@ -109,10 +109,25 @@ pub(super) fn namespace_of(key: &[u8]) -> Option<String> {
 
 /// Returns the datacenter and the namespace in a key. They are empty for ours and for `default`.
 pub(super) fn scope_of(key: &[u8]) -> Option<(String, String)> {
-    let read = key.get(AnswerBudget::of_key(key).prefix().len()..)?;
-    let ((_, dc, _), rest) =
-        wire::decode_start::<([u8; 32], String, Op)>(WireKind::AgentRecord, read).ok()?;
-    Some((dc, str::from_utf8(rest).ok()?.to_owned()))
+    DecodedRead::of(key).map(|read| (read.dc, read.namespace))
+}
+
+/// The parts of a key. The datacenter and the namespace are empty for ours and for `default`.
+pub(super) struct DecodedRead {
+    /// All zeros without access control.
+    pub(super) token_hash: [u8; 32],
+    pub(super) dc: String,
+    pub(super) op: Op,
+    pub(super) namespace: String,
+}
+
+impl DecodedRead {
+    pub(super) fn of(key: &[u8]) -> Option<Self> {
+        let read = key.get(AnswerBudget::of_key(key).prefix().len()..)?;
+        let ((token_hash, dc, op), rest) =
+            wire::decode_start::<([u8; 32], String, Op)>(WireKind::AgentRecord, read).ok()?;
+        Some(Self { token_hash, dc, op, namespace: str::from_utf8(rest).ok()?.to_owned() })
+    }
 }
 
 #[cfg(test)]

@@ -1,14 +1,15 @@
 //! Decides which answers are stored, written and deleted (no I/O).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use model::LogIndex;
 use model::rpc::Body;
+use model::{LogIndex, Name};
 use serde::{Deserialize, Serialize};
 
-use super::read_key::ReadKey;
+use super::listings::{ListingIndex, ListingKind};
+use super::read_key::{DecodedRead, ReadKey};
 use crate::settings::AnswerLimits;
 
 /// Memory that one row stands for, in bytes. Nodes, instances and checks take about this much. Keys
@@ -112,6 +113,7 @@ pub(super) struct StoredAnswers {
     age_max_ms: u64,
     limits: AnswerLimits,
     answers: BTreeMap<Arc<[u8]>, StoredAnswer>,
+    listings: ListingIndex,
     /// Answers to write, with the oldest first.
     queue: VecDeque<ReadKey>,
     /// Keys to delete from the disk.
@@ -132,6 +134,7 @@ impl StoredAnswers {
             age_max_ms,
             limits,
             answers: BTreeMap::new(),
+            listings: ListingIndex::default(),
             queue: VecDeque::new(),
             removed: Vec::new(),
             bytes: 0,
@@ -165,7 +168,7 @@ impl StoredAnswers {
         for (key, info) in found {
             self.bytes += u64::from(info.bytes);
             self.contact_ms = self.contact_ms.max(info.confirmed_ms);
-            let answer = self.answers.entry(key).or_insert_with(|| StoredAnswer::new(info));
+            let answer = self.entry(key, info);
             (answer.info.bytes, answer.info.checksum) = (info.bytes, info.checksum);
         }
         self.expire(now_ms);
@@ -239,8 +242,7 @@ impl StoredAnswers {
             return;
         }
         self.rows = self.rows - replaced + rows;
-        let key = Arc::clone(&read.bytes);
-        let answer = self.answers.entry(key).or_insert_with(|| StoredAnswer::new(info));
+        let answer = self.entry(Arc::clone(&read.bytes), info);
         let AnswerInfo { expires_ms, bytes, checksum, .. } = answer.info;
         answer.info = AnswerInfo { expires_ms, bytes, checksum, ..info };
         answer.body = Some(body);
@@ -250,6 +252,43 @@ impl StoredAnswers {
             self.queue.push_back(read.clone());
         }
         self.make_room();
+    }
+
+    /// Returns the answer with this key. If there is none, adds one with this information.
+    fn entry(&mut self, key: Arc<[u8]>, info: AnswerInfo) -> &mut StoredAnswer {
+        self.answers.entry(key).or_insert_with_key(|key| {
+            self.listings.insert(key);
+            StoredAnswer::new(info)
+        })
+    }
+
+    /// Returns the key of the newest listing of each kind that can show which instances of `services`
+    /// have left since the `earlier` answer to a read.
+    pub(super) fn later_listings(
+        &self,
+        read: &DecodedRead,
+        services: BTreeSet<Name>,
+        earlier: AnswerInfo,
+    ) -> BTreeMap<ListingKind, Arc<[u8]>> {
+        let mut later = Vec::new();
+        for (key, listing) in self.listings.about(read, services) {
+            let Some(StoredAnswer { info, .. }) = self.answers.get(key) else { continue };
+            // After a restore, the higher index can be the older one.
+            let is_later = info.index > earlier.index && info.confirmed_ms >= earlier.confirmed_ms;
+            if is_later && listing.sees_all_of(read, info.filtered) {
+                later.push((info.index, listing.kind.clone(), Arc::clone(key)));
+            }
+        }
+
+        later.sort_unstable_by_key(|(index, ..)| *index);
+        let mut newest = BTreeMap::new();
+        newest.extend(later.into_iter().map(|(_, kind, key)| (kind, key)));
+        newest
+    }
+
+    /// Like [`StoredAnswers::get`], also if clients may no longer get the answer.
+    pub(super) fn of_any_age(&self, key: &[u8]) -> Option<(AnswerInfo, Option<Arc<Body>>)> {
+        self.answers.get(key).map(|answer| (answer.info, answer.body.clone()))
     }
 
     /// Returns an answer, and its rows if they are in memory. `None` if there is no answer, if it
@@ -389,6 +428,7 @@ impl StoredAnswers {
     /// Removes an answer.
     pub(super) fn remove(&mut self, key: &[u8]) {
         if let Some((key, answer)) = self.answers.remove_entry(key) {
+            self.listings.remove(&key);
             self.rows -= answer.rows_in_memory();
             self.bytes -= u64::from(answer.info.bytes);
             if answer.info.bytes > 0 {

@@ -22,6 +22,7 @@ mod rows;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::acl::DownPolicy;
 use model::catalog::protection::HealthyThreshold;
@@ -40,6 +41,7 @@ use self::asked_services::AskedServices;
 use self::correction_store::CorrectionStore;
 pub(crate) use self::correction_store::FILE as CORRECTIONS_FILE;
 pub(crate) use self::query::{QueryRerun, definition_for, keep_listed};
+pub use self::rows::unconfirmed_age;
 pub(crate) use self::rows::{MergedBody, is_empty, is_mergeable};
 use crate::acl::{AclError, Authorizer, Caller};
 use crate::contact::Contact;
@@ -231,14 +233,16 @@ impl PeerReader {
 
     /// Returns the current instances of the service and its proxies, as far as they are `known` or
     /// the caller may read them. Also returns whether waiting longer would add none. The known rows
-    /// have all changes up to `known_index`.
+    /// have all changes up to `known_index`, and `known_age` is their [`unconfirmed_age`].
     pub fn instances(
         &self,
         known: &[CatalogInstance],
         known_index: LogIndex,
+        known_age: Option<Duration>,
         caller: Option<&Caller>,
     ) -> (Vec<CatalogInstance>, bool) {
         let mut merger = rows::RowMerger::new(self, known_index, caller);
+        merger.known_age = known_age;
         (merger.instances(known, true), merger.report.is_settled)
     }
 

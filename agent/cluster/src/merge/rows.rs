@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::acl::{Access, Resource};
 use model::catalog::maintenance::is_drain;
@@ -14,7 +15,7 @@ use model::catalog::protection::in_maintenance;
 use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
 use model::query::has_meta;
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
-use model::rpc::{Body, Instance, Op, Reply};
+use model::rpc::{Body, Instance, Meta, Op, Reply};
 use model::text::case;
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use peers::{DiscoverySubject, PeerReport, node_status};
@@ -91,6 +92,8 @@ pub(crate) struct MergedBody {
     pub(crate) has_server_rows: bool,
     /// See [`PeerReport::has_just_found_server`].
     pub(crate) has_just_found_server: bool,
+    /// If the merge began with the rows of another question: their age, as in [`peers::Subscription::age_of`].
+    pub(crate) shared_age: Option<Duration>,
 }
 
 impl MergedBody {
@@ -103,6 +106,7 @@ impl MergedBody {
             is_settled: true,
             has_server_rows: true,
             has_just_found_server: false,
+            shared_age: None,
         }
     }
 }
@@ -116,8 +120,10 @@ impl PeerReader {
         caller: Option<&Caller>,
     ) -> MergedBody {
         let known_index = known.map_or(LogIndex::ZERO, |reply| reply.meta.index);
-        let (mut merger, known) =
-            (RowMerger::new(self, known_index, caller), known.map(|it| &it.body));
+        let mut merger = RowMerger::new(self, known_index, caller);
+        merger.known_age = known.and_then(|reply| unconfirmed_age(&reply.meta));
+
+        let known = known.map(|it| &it.body);
         let mut body = merger.body(op.unordered(), known);
         if let (Op::Nearest { .. }, Body::Instances(rows), Some(Body::Instances(known))) =
             (op, &mut body, known)
@@ -128,10 +134,18 @@ impl PeerReader {
     }
 }
 
+/// Returns the age of an answer that no leader has confirmed, such as one from disk.
+pub fn unconfirmed_age(meta: &Meta) -> Option<Duration> {
+    (!meta.known_leader).then(|| Duration::from_millis(meta.last_contact_ms))
+}
+
 /// Merges the rows of one read.
 pub(super) struct RowMerger<'a> {
     reader: &'a PeerReader,
     known_index: LogIndex,
+    /// The [`unconfirmed_age`] of the known rows.
+    pub(super) known_age: Option<Duration>,
+    shared_age: Option<Duration>,
     caller: Option<&'a Caller>,
     /// The report that the last merge has used.
     pub(super) report: PeerReport,
@@ -144,7 +158,15 @@ impl<'a> RowMerger<'a> {
         known_index: LogIndex,
         caller: Option<&'a Caller>,
     ) -> Self {
-        Self { reader, known_index, caller, report: PeerReport::default(), is_filtered: false }
+        Self {
+            reader,
+            known_index,
+            known_age: None,
+            shared_age: None,
+            caller,
+            report: PeerReport::default(),
+            is_filtered: false,
+        }
     }
 
     /// Returns a merged body together with what the last merge has found.
@@ -156,6 +178,7 @@ impl<'a> RowMerger<'a> {
             is_settled: self.report.is_settled,
             has_server_rows: self.report.known_index > LogIndex::ZERO,
             has_just_found_server: self.report.has_just_found_server,
+            shared_age: self.shared_age,
         }
     }
 
@@ -246,18 +269,19 @@ impl<'a> RowMerger<'a> {
     ) -> Vec<CatalogInstance> {
         let mut merged;
         let subscription = &self.reader.subscription;
-        let sees_all = |caller: &Caller| caller.authority().allows_read_all(Resource::Node);
-        if has_details && !known.is_empty() && self.caller.is_some_and(sees_all) {
-            subscription.share_rows(self.known_index, known);
+        if has_details && self.sees_all(known) {
+            subscription.share_rows(self.known_index, known, self.known_age);
         }
+
         // Another question about the service may have got rows that no server has now.
-        let (index, shared) = subscription.shared_rows(self.known_index);
-        (self.report, merged) = if shared.iter().any(|it| it.rows.latest_index() > self.known_index)
-        {
-            self.reader.correct(&shared, index)
-        } else {
-            self.reader.correct(known, self.known_index)
+        let shared = subscription.shared_rows(self.known_index);
+        let is_newer = shared.instances.iter().any(|it| it.rows.latest_index() > self.known_index);
+        self.shared_age = is_newer.then(|| subscription.age_of(&shared));
+        (self.report, merged) = match is_newer {
+            true => self.reader.correct(&shared.instances, shared.index),
+            false => self.reader.correct(known, self.known_index),
         };
+
         let by_id: BTreeMap<_, _> = known.iter().map(|it| (id_of(&it.rows), it)).collect();
         merged.retain_mut(|new| {
             let Some(old) = by_id.get(&id_of(&new.rows)) else {
@@ -295,6 +319,16 @@ impl<'a> RowMerger<'a> {
                 .collect();
         }
         merged
+    }
+
+    /// Whether the servers have hidden no instance of the service from the token that has read `known`.
+    fn sees_all(&self, known: &[CatalogInstance]) -> bool {
+        let Some(caller) = self.caller else { return false };
+        let subject = &self.reader.subject;
+        let may_read = |name: Name| caller.allows(Resource::Service, Access::Read, &name);
+
+        caller.authority().allows_read_all(Resource::Node)
+            && (!known.is_empty() || subject.service_in(subject.namespace()).is_some_and(may_read))
     }
 
     fn node(&mut self, known: Option<&FullNode>) -> Option<FullNode> {

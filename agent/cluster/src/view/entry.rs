@@ -268,6 +268,11 @@ impl CacheEntry {
         self.broken_ms.load(Ordering::Acquire) != WORKS
     }
 
+    /// Returns the time since that of [`CacheEntry::set_broken`], in milliseconds; 0 if a server answers.
+    pub(super) fn broken_for_ms(&self, table: &EntryTable) -> u64 {
+        table.now_ms().saturating_sub(self.broken_ms.load(Ordering::Acquire))
+    }
+
     /// Ends the entry with an error, which replaces its answer.
     pub(super) fn fail(&self, error: ViewError) {
         self.version.store(ENDED, Ordering::Release);

@@ -213,7 +213,13 @@ impl CacheEntry {
         let known_index = known.map_or(LogIndex::ZERO, |known| known.meta.index);
         let old_index = before.map_or(LogIndex::ZERO, |before| before.meta.index);
         let index = LogIndex(old_index.0.saturating_add(is_changed.into())).max(known_index);
-        let answer = table.merged_answer(known, merged, index);
+        let shared_age = merged.shared_age.filter(|_| known.is_none());
+        let mut answer = table.merged_answer(known, merged, index);
+        if let Some(age) = shared_age {
+            // These rows are older than the entry, which adds its own time without servers.
+            let age_ms = rt::millis(age.max(table.contact.unconfirmed_time()));
+            answer.reply.meta.last_contact_ms = age_ms.saturating_sub(self.broken_for_ms(table));
+        }
         debug_assert!(
             shown.as_ref().is_none_or(|shown| answer.follows(shown)),
             "the index of an entry with an overlay never falls, and rises with each change"

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::acl::Caller;
 use cluster::merge::PeerReader;
@@ -28,6 +29,8 @@ pub(super) struct CatalogRows {
     has_unfollowed: bool,
     /// The index of the latest rows.
     pub(super) index: LogIndex,
+    /// The age of the rows when they were loaded, unless a leader has confirmed them.
+    pub(super) age: Option<Duration>,
     /// Decides which new instances are shown.
     caller: Option<Arc<Caller>>,
 }
@@ -146,7 +149,7 @@ impl CatalogRows {
             let Some(service) = self.followed.get_mut(&name) else { continue };
             let known: Vec<_> = service.known_in(&self.rows);
             let (mut merged, is_settled) =
-                service.reader.instances(&known, self.index, self.caller.as_deref());
+                service.reader.instances(&known, self.index, self.age, self.caller.as_deref());
             merged.retain(|instance| service_of(instance) == name);
             service.is_settled = is_settled;
             service.show(merged, &mut updates);

@@ -11,6 +11,7 @@ use std::time::Duration;
 use adapter::{AdapterContext, Sender};
 use cluster::acl::Caller;
 use cluster::feed::{ChangeSubscription, FeedUpdate};
+use cluster::merge::unconfirmed_age;
 use cluster::problems::SERVER_REQUESTS;
 use cluster::view::{ViewAnswer, ViewQuery};
 use model::acl::{AclRead, AclReply, Resource};
@@ -266,7 +267,7 @@ impl CatalogFollower {
         let writes = self.copy.take_written(&mut BTreeSet::new());
         let mut unseen = BTreeSet::from_iter(rt::lock(&self.rows).keys(&InstanceKeyV1::default()));
         let was_loaded = self.has_catalog();
-        let (mut after, mut is_confirmed) = (None, true);
+        let (mut after, mut is_confirmed, mut age) = (None, true, None);
         loop {
             let answer = self.page(after, consistency).await?;
             is_confirmed &= answer.reply.meta.known_leader;
@@ -275,6 +276,9 @@ impl CatalogFollower {
                 return Err(RpcError::NoLeader);
             }
             let page = InstanceReply::of(&answer.reply.body)?;
+            age = age.max(unconfirmed_age(&answer.reply.meta));
+            rt::lock(&self.rows).age = age;
+
             after = page.next.clone();
             if after.is_none() {
                 self.replace(unseen, &page.instances, answer.reply.meta.index);
