@@ -1,13 +1,14 @@
 //! Asks the agent what an edit would do to the namespaces of tokens. A program whose token moves loses its
 //! services, keys and locks, and one of its locks can get a second holder.
 //!
-//! The agent has the rules. It needs `acl:read` for them; without that, an edit is not checked.
+//! The agent has the rules. It needs `acl:read` for them; without that, only the servers check an edit. They
+//! refuse it while a lock is held in the old namespace, unless the request has a confirmation.
 
 use client::{ApiResult, BlockingClient};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{input, out};
 use model::DEFAULT_NAMESPACE;
-use model::acl::HomePolicy;
+use model::acl::{HomePolicy, MOVE_TOKENS};
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -19,6 +20,9 @@ use super::{Failure, accounts, permissions};
 pub(super) const YES: Flag =
     flag("yes", Kind::Bool, "Go on if tokens move to a namespace in which they may lock.");
 
+/// The query of a request whose edit may move tokens.
+const CONFIRMATION: &[(&str, &str)] = &[(MOVE_TOKENS, "")];
+
 /// What an edit does to the namespaces of tokens.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -28,6 +32,9 @@ pub(super) struct EditPreview {
     is_partial: bool,
     /// Name of the policy with the mark that a new account should get; empty if there is none.
     home_policy: String,
+    /// Whether the user has agreed to moves.
+    #[serde(skip)]
+    is_confirmed: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -43,6 +50,11 @@ struct TokenMove {
 /// Describes an edit of the object with this id. `object` is what will be written, and null for a deletion.
 pub(super) fn edit(kind: &str, id: &str, object: Value) -> Value {
     json!({"Kind": kind, "ID": id, "Object": object})
+}
+
+/// Returns the query for an edit without a preview: the confirmation, if [`YES`] is given.
+pub(super) fn query_of(given: &ParsedArgs) -> &'static [(&'static str, &'static str)] {
+    if given.is(YES.name) { CONFIRMATION } else { &[] }
 }
 
 /// Adds a team's mark to a new token or user, if it is an account of that team's programs.
@@ -87,12 +99,17 @@ impl EditPreview {
         if input::user_declines("Move them?") {
             return Err("nothing was changed".into());
         }
-        Ok(preview)
+        Ok(Self { is_confirmed: true, ..preview })
     }
 
     /// Returns the effect of edits that nothing may hold up. It is empty if the agent cannot tell.
     pub(super) fn for_warning(agent: &BlockingClient, edits: &[Value]) -> Self {
-        Self::ask(agent, edits).unwrap_or_default()
+        Self { is_confirmed: true, ..Self::ask(agent, edits).unwrap_or_default() }
+    }
+
+    /// Returns the query that passes the user's confirmation on to the servers, if there is one.
+    pub(super) fn query(&self) -> &'static [(&'static str, &'static str)] {
+        if self.is_confirmed { CONFIRMATION } else { &[] }
     }
 
     /// Leaves out the tokens that are about to be deleted.

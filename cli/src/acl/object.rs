@@ -153,7 +153,10 @@ impl ObjectKind {
     ) -> Result<Vec<u8>, Failure> {
         let edit = moves::edit(self.word, self.id_of(&object), object.clone().into());
         let preview = EditPreview::confirmed(agent, given, edit)?;
-        self.write(agent, object).inspect(|_| preview.warn())
+
+        let written = agent.put(&self.path(self.id_of(&object)), preview.query(), body(object))?;
+        preview.warn();
+        Ok(written)
     }
 
     fn id_of<'a>(&self, object: &'a Map<String, Value>) -> &'a str {
@@ -187,7 +190,7 @@ impl ObjectKind {
             false => EditPreview::default(),
         };
 
-        agent.ok(Method::DELETE, &self.path(id), &[], None)?;
+        agent.ok(Method::DELETE, &self.path(id), preview.query(), None)?;
         preview.warn();
         out::line(format!("{} \"{id}\" deleted successfully", self.title));
         Ok(())

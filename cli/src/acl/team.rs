@@ -129,7 +129,8 @@ fn grant(given: &ParsedArgs) -> CommandResult {
     let namespace = agent.run(agent.namespace_for(only(given, "NAME")?))?;
 
     let preview = EditPreview::confirmed(&agent, given, member_edit(&namespace, user, role))?;
-    send(given, &agent, &namespace, Method::PUT, &[], Some(&json!({"User": user, "Role": role})))?;
+    let member = json!({"User": user, "Role": role});
+    send(given, &agent, &namespace, Method::PUT, preview.query(), Some(&member))?;
     preview.warn();
     Ok(())
 }
@@ -145,7 +146,8 @@ fn revoke(given: &ParsedArgs) -> CommandResult {
     let namespace = agent.run(agent.namespace_for(only(given, "NAME")?))?;
 
     let preview = EditPreview::for_warning(&agent, &[member_edit(&namespace, user, "")]);
-    let members = send(given, &agent, &namespace, Method::DELETE, &[("user", user)], None)?;
+    let query = [&[("user", user)], preview.query()].concat();
+    let members = send(given, &agent, &namespace, Method::DELETE, &query, None)?;
     if members.iter().any(|it| text(it, "User").to_lowercase() == user.to_lowercase()) {
         return Err(format!("{user} is still an owner: removing one needs acl:write").into());
     }
@@ -176,7 +178,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     for (path, object) in missing {
         create_object(&agent, path, &object)?;
     }
-    roles.iter().try_for_each(|role| role.complete(&agent, &name))?;
+    roles.iter().try_for_each(|role| role.complete(&agent, given, &name))?;
 
     complete_home(&agent, HomePolicy { namespace: &name })?;
 
@@ -186,7 +188,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
         false => EditPreview::confirmed(&agent, given, member_edit(&name, user, role))?,
     };
     let owner = json!({"User": user, "Role": role}).to_string();
-    agent.put(&client::path(MEMBERS, &name), &[], Some(owner.into_bytes()))?;
+    agent.put(&client::path(MEMBERS, &name), preview.query(), Some(owner.into_bytes()))?;
     preview.warn();
 
     if !leftovers.is_empty() {
@@ -307,7 +309,12 @@ impl StoredRole {
     }
 
     /// Creates what is missing, and updates a policy of an earlier edition.
-    fn complete(&self, agent: &BlockingClient, namespace: &str) -> CommandResult {
+    fn complete(
+        &self,
+        agent: &BlockingClient,
+        given: &ParsedArgs,
+        namespace: &str,
+    ) -> CommandResult {
         let name = self.role.name(namespace);
         let rules = self.role.rules(namespace, TeamEdition::CURRENT);
         let description = format!("For the {}s of the team {namespace}", self.role.word());
@@ -321,7 +328,7 @@ impl StoredRole {
                 let policy =
                     json!({"Name": old["Name"], "Description": old["Description"], "Rules": rules});
                 let path = client::path(POLICY.one, text(old, "ID"));
-                agent.put(&path, &[], Some(policy.to_string().into_bytes()))?;
+                agent.put(&path, moves::query_of(given), Some(policy.to_string().into_bytes()))?;
                 out::line(format!("Updated policy {name}"));
             }
             Some(_) => {}

@@ -75,7 +75,7 @@ pub(super) fn delete(agent: &BlockingClient, given: &ParsedArgs, name: &str) -> 
 
     let preview = facts.preview(agent, &plan);
     for Removal { object, path } in &plan.removals {
-        let deleted = agent.ok(Method::DELETE, path, &[], None);
+        let deleted = agent.ok(Method::DELETE, path, preview.query(), None);
         deleted.map_err(|error| format!("cannot delete the {object}: {error}"))?;
         out::line(format!("Deleted {object}"));
     }

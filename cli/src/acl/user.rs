@@ -149,7 +149,8 @@ fn write_update(
 
         user.extend(password.map(|text| ("Password".to_owned(), Value::from(text))));
         // The owner of a namespace may give or take a role in the meantime.
-        let answer = agent.call(Method::PUT, path, &[("if-roles", &roles)], body(user))?;
+        let query = [&[("if-roles", &*roles)], preview.query()].concat();
+        let answer = agent.call(Method::PUT, path, &query, body(user))?;
         if answer.status != StatusCode::CONFLICT {
             let written = answer.accepted()?.body;
             preview.warn();

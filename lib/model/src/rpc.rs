@@ -95,7 +95,7 @@ pub struct Request {
     pub dc: Name,
     /// Namespace of the request, in lower case.
     pub namespace: Name,
-    /// Consistency mode of a read.
+    /// Consistency mode of a read. For an edit of access control, see [`Request::confirms_moves`].
     pub consistency: Consistency,
     /// For a blocking read: the read waits until the index of its data is higher than this index. 0
     /// means that the read does not wait.

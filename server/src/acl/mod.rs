@@ -16,6 +16,7 @@
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
+//! | `moves` | refuses edits that move a token away from its locks |
 //! | `recheck` | tells an agent which of the tokens and namespaces that it knows have changed |
 //! | `grants` | certifies for an agent which services a token may register |
 //! | `signed_change` | lets an agent write a change that a failed one has accepted |
@@ -37,6 +38,7 @@ mod expansion;
 mod filter;
 mod grants;
 pub(crate) mod login;
+mod moves;
 mod names;
 mod need;
 mod password;
@@ -68,6 +70,7 @@ pub(crate) use self::clients::ClientPermissions;
 pub(crate) use self::filter::{deciding_keys, filter, has_acl_prefix, needs_whole_keys};
 pub(crate) use self::grants::sign_grants;
 pub(crate) use self::login::{LoginClient, OidcLogins, try_directories, verify};
+pub(crate) use self::moves::MoveCheck;
 pub(crate) use self::need::RequiredPermission;
 pub(crate) use self::password::{PasswordChecker, login_refused};
 pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present, signing_token};

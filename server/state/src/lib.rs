@@ -39,6 +39,7 @@ mod instances;
 mod intern;
 mod invariant;
 mod kv_row;
+mod locked_keys;
 mod memory;
 mod person;
 mod query;

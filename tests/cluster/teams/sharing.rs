@@ -161,6 +161,56 @@ fn a_script_needs_a_flag_to_move_a_token_to_other_locks() {
 }
 
 #[test]
+fn the_servers_refuse_to_move_a_token_away_from_a_held_lock() {
+    let cluster = start_cluster();
+    let job = Caller::new(&cluster.server, &cluster.create_user("job", &["shop-app"]));
+    let empty = cluster.root.put("/v1/acl/policy", json!({"Name": "empty"})).json()["ID"].take();
+    cluster.manage("acl user update", "-name=job -policy-name=empty");
+    let session = job.put("/v1/session/create", "{}").json()["ID"].take();
+    job.put(&format!("/v1/kv/jobs/report?acquire={}", session.as_str().expect("an id")), "");
+
+    let user = "/v1/acl/user/job";
+    let with =
+        |policy: &str| json!({"Roles": [{"Name": "shop-app"}], "Policies": [{"Name": policy}]});
+    let policy = format!("/v1/acl/policy/{}", empty.as_str().expect("an id"));
+    let admin = cluster.caller_with("admin", r#"acl = "write""#);
+    for (path, body) in
+        [(user, with("old")), (&*policy, json!({"Name": "empty", "Rules": OLD_RULES}))]
+    {
+        for (caller, sees_key) in [(&cluster.root, true), (&admin, false)] {
+            let refused = caller.send("PUT", path, &body);
+            let text = refused.text();
+            assert_eq!(refused.status, 400, "{text}");
+            for part in
+                [r#""job" from the namespace "shop" to "default""#, "home = true", "?move-tokens"]
+            {
+                assert_contains(&text, part);
+            }
+            assert_eq!(text.contains("jobs/report"), sees_key, "{text}");
+        }
+    }
+    for value in ["false", "perhaps"] {
+        let path = format!("{user}?move-tokens={value}");
+        assert_eq!(cluster.root.send("PUT", &path, with("old")).status, 400);
+    }
+
+    // The token could not lock in `default`, so the command itself asks nothing.
+    let rules = r#"key_prefix "" { policy = "read" }"#;
+    cluster.root.put("/v1/acl/policy", json!({"Name": "reads", "Rules": rules}));
+    let refused = cluster.command(ROOT, "acl user update", "-name=job -policy-name=reads");
+    assert_contains(&refused.stderr, "the command with -yes");
+    assert_eq!(job.get(HOME).json()["Namespace"], "shop");
+
+    cluster.manage("acl user update", "-yes -name=job -policy-name=reads");
+    assert_eq!(job.get(HOME).json()["Namespace"], "default");
+    // No key is locked in `default`.
+    cluster.root.put(user, with("empty"));
+    // This only takes rights away.
+    cluster.root.put(user, json!({}));
+    assert_eq!(job.get(HOME).json()["Namespace"], "default");
+}
+
+#[test]
 fn new_accounts_for_the_programs_of_a_team_get_its_mark() {
     let cluster = start_cluster();
     let password = cluster.dir.path().join("password");

@@ -14,7 +14,7 @@ import { account } from '../session.js';
 import { say as access } from '../text/access.js';
 import { say as common } from '../text/shell.js';
 import { say, teamRights, teamRoles } from '../text/users.js';
-import { confirmMoves } from './access/moves.js';
+import { MOVES_CONFIRMED, confirmMoves } from './access/moves.js';
 
 /** @param {import('../page.js').Page} page */
 export default function members(page) {
@@ -60,8 +60,8 @@ export default function members(page) {
    */
   async function prepareGrant(User, Role, blamed) {
     // An owner cannot read the rules of others, and can give no role that moves a token to other locks.
-    if (page.may('acl')) await confirmMoves(page, { Kind: 'member', ID: User, Object: { Namespace: name, Role } });
-    return (/** @type {import('../components/edit.js').Condition} */ query) => page.put('/v1/acl/members/', { name, query, body: { User, Role } }).catch((error) => {
+    const moves = page.may('acl') ? await confirmMoves(page, { Kind: 'member', ID: User, Object: { Namespace: name, Role } }) : {};
+    return (/** @type {import('../components/edit.js').Condition} */ query) => page.put('/v1/acl/members/', { name, query: { ...query, ...moves }, body: { User, Role } }).catch((error) => {
       throw error instanceof ApiError && error.status === 404 ? new FieldError(blamed, say.unknownMember) : error;
     });
   }
@@ -101,7 +101,7 @@ export default function members(page) {
 
   /** @param {string} user */
   async function remove(user) {
-    const run = () => page.remove('/v1/acl/members/', { name, query: { user } });
+    const run = () => page.remove('/v1/acl/members/', { name, query: { user, ...MOVES_CONFIRMED } });
     const also = isLastOwner(user) && notice(say.lastOwner);
     if (await confirm(page, { title: say.removeMemberTitle(user), text: say.removeMemberText, also, action: say.removeMember, run })) list.refresh();
   }

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use client::batch::batches;
 use client::{ApiError, per_object};
 use model::Name;
+use model::acl::MOVE_TOKENS;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -84,7 +85,14 @@ async fn object(cluster: &ClusterClient, write: &ObjectWrite) -> Result<(), ApiE
             return cluster.write(Method::PUT, "/v1/config", &write.body).await;
         }
     };
+    let may_move_tokens =
+        matches!(write.kind, ObjectType::Policy | ObjectType::Role | ObjectType::Token);
     match &write.existing {
+        // The source has made this edit already, and the copy must follow it.
+        Some(id) if may_move_tokens => {
+            let (path, body) = (client::path(folder, id), write.body.to_string().into_bytes());
+            cluster.write_bytes(Method::PUT, &path, &[(MOVE_TOKENS, "")], body).await
+        }
         Some(id) => cluster.write(Method::PUT, &client::path(folder, id), &write.body).await,
         None if write.kind == ObjectType::Query => {
             cluster.write(Method::POST, folder, &write.body).await

@@ -6,6 +6,7 @@
 //! | `item` | values in rules, from HCL or JSON |
 //! | `authority` | combines policies and decides what they allow |
 //! | `home` | chooses the namespace for a token's requests that name none |
+//! | `moves` | decides which changes of that namespace need a confirmation |
 //! | `layer`, `shared` | parsed policies, which tokens share |
 //! | `table` | finds the rule for a name |
 //! | `builtin` | policies and templates that every cluster has |
@@ -26,6 +27,7 @@ mod home;
 mod item;
 mod known_rules;
 mod layer;
+mod moves;
 mod recheck;
 mod request;
 mod rules;
@@ -49,6 +51,7 @@ pub use down_policy::DownPolicy;
 pub use grant::{GrantReply, GrantRequest, GrantTerms, NamePattern, PublicKey, SignedGrant};
 pub use home::TokenHome;
 pub use known_rules::KnownRules;
+pub use moves::{HomeChange, MOVE_TOKENS, MOVES_CONFIRMED, TokenRights};
 pub use recheck::{
     RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint, TokenVerdict, secret_hash,
 };

@@ -50,7 +50,7 @@ use model::{AclId, DEFAULT_NAMESPACE, LogIndex, Name, NodeId, SessionId};
 use super::family::acl::actor;
 use super::table::need;
 use super::{Caller, Endpoint, WriteResult, rejected};
-use crate::acl::{self, AclSubject, RequiredPermission};
+use crate::acl::{self, AclSubject, MoveCheck, RequiredPermission};
 use crate::consensus::Proposal;
 
 /// Maximum number of operations in a batch.
@@ -64,6 +64,8 @@ pub(super) struct WriteScope<'a> {
     pub(super) retry: Option<RetryV1>,
     /// The condition of the write; see [`Command::IfIndexV1`].
     if_index: Option<LogIndex>,
+    /// Whether this is an edit of access control that needs a [`MoveCheck`].
+    checks_moves: bool,
     /// If an agent sent the write, the id of its node.
     agent: Option<NodeId>,
     /// What the agent has reported about this write.
@@ -101,6 +103,7 @@ impl Endpoint {
             subject: &subject,
             retry: request.retry,
             if_index: request.if_index,
+            checks_moves: matches!(request.op, Op::AclWrite(_)) && !request.confirms_moves(),
             agent: None,
             action: None,
             is_remote: !request.dc.is_empty(),
@@ -339,6 +342,10 @@ impl Endpoint {
             Some(seen) => Self::with_condition(seen, command)?,
             None => command,
         };
+        if frame.checks_moves {
+            Box::pin(self.check_moves(frame, &command)).await?;
+        }
+
         let (actor, reason) = match frame.action {
             Some(AgentAction { accessor, cause, .. }) => {
                 (accessor.map(|id| id.to_string().into()).unwrap_or_default(), cause.name().into())
@@ -350,6 +357,19 @@ impl Endpoint {
         let (index, outcome) = self.parts.consensus.propose(proposal).await?;
         frame.last_entry.fetch_max(index.0, Ordering::Relaxed);
         Ok((index, body_of(outcome)?))
+    }
+
+    /// Fails if a command would move a token to another namespace while it may hold a lock.
+    async fn check_moves(&self, frame: &WriteScope<'_>, command: &Command) -> Result<(), RpcError> {
+        let state = self.parts.consensus.state();
+        if frame.retry.is_some_and(|retry| state.was_applied(&retry)) {
+            return Ok(());
+        }
+        let Some(check) = MoveCheck::new(command, state, &self.parts.config) else { return Ok(()) };
+
+        let now_ms = self.parts.clock.wall_ms();
+        let blocked = rt::large_work(move || check.run(now_ms)).await;
+        blocked.map_or(Ok(()), |blocked| Err(blocked.refusal(frame.subject)))
     }
 
     /// Adds the condition to a command that stores what an operator has edited.

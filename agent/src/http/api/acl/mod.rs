@@ -38,10 +38,10 @@ mod user;
 
 use std::sync::Arc;
 
-use model::acl::{AclRead, AclReply, AclWrite};
+use model::acl::{AclRead, AclReply, AclWrite, MOVE_TOKENS, MOVES_CONFIRMED};
 use model::api::acl::encode;
 use model::api::input::{self, InputError};
-use model::rpc::{Meta, Op};
+use model::rpc::{Consistency, Meta, Op};
 use model::{AclId, Name};
 use serde_json::Value;
 
@@ -146,7 +146,14 @@ async fn read(call: &Call, read: AclRead) -> Result<(AclReply, Meta), ApiError> 
 
 /// Sends a write to the servers.
 async fn write(call: &Call, options: &Options, write: AclWrite) -> Result<AclReply, ApiError> {
-    call.send_for(options, Op::AclWrite(Box::new(write))).await
+    call.send_for(&with_confirmation(call, options)?, Op::AclWrite(Box::new(write))).await
+}
+
+/// Returns the options for a write, which say whether the client lets it move tokens to another namespace.
+fn with_confirmation(call: &Call, options: &Options) -> Result<Options, ApiError> {
+    let is_confirmed = call.params.is_on(MOVE_TOKENS)?;
+    let consistency = if is_confirmed { MOVES_CONFIRMED } else { Consistency::Default };
+    Ok(Options { consistency, ..options.clone() })
 }
 
 /// Deletes an object. If there is none, returns the error 404 with the text `missing`.

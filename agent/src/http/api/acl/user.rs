@@ -5,7 +5,7 @@ use model::acl::{AclRead, AclWrite};
 use model::api::acl::decode;
 use model::rpc::{Body, Op};
 
-use super::{body, delete, found, listing, only_object, written};
+use super::{body, delete, found, listing, only_object, with_confirmation, written};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -50,7 +50,8 @@ async fn update(call: Call) -> Result<ApiResponse, ApiError> {
     };
     if let Some(roles) = call.params.parsed("if-roles", "ids with commas between them", ids)? {
         let write = Op::AclWrite(Box::new(AclWrite::UserUpdateIf { input: user.clone(), roles }));
-        return match call.send(&call.write_options()?, write).await?.body {
+        let options = with_confirmation(&call, &call.write_options()?)?;
+        return match call.send(&options, write).await?.body {
             Body::Acl(reply) => only_object(&reply),
             Body::Bool(false) => {
                 let changed = ApiResponse::text("The user has changed: read it again");

@@ -13,6 +13,9 @@ import { say } from '../../text/access.js';
 /** Maximum number of tokens that a question names for each move. */
 const NAMED_MAX = 10;
 
+/** The parameter of a write that may move tokens. Without it, the servers refuse one that endangers a held lock. */
+export const MOVES_CONFIRMED = { 'move-tokens': 'true' };
+
 /**
  * Returns the effect of an edit. After a refusal there is none: the token may not read, or the edit is invalid,
  * which its own request reports better.
@@ -36,10 +39,11 @@ async function preview(page, edit) {
  *
  * @param {Page} page
  * @param {AclEdit} edit
+ * @returns {Promise<Record<string, string>>} the parameters that pass the answer on to the servers
  */
 export async function confirmMoves(page, edit) {
   const moves = (await preview(page, edit))?.Moves ?? [];
-  if (moves.length === 0) return;
+  if (moves.length === 0) return {};
 
   const text = moves.map(({ From, To, Tokens }) => {
     const names = Tokens.slice(0, NAMED_MAX).map(titleOf).join(', ') + (Tokens.length > NAMED_MAX ? ', …' : '');
@@ -49,6 +53,7 @@ export async function confirmMoves(page, edit) {
     title: say.moveTitle, text: [text, moves.some((move) => move.NeedsConfirmation) ? say.moveRisk : say.moveEffect], action: say.move, run: async () => undefined,
   });
   if (!isConfirmed) throw new ApiError(409, say.notMoved);
+  return MOVES_CONFIRMED;
 }
 
 /**

@@ -78,8 +78,8 @@ function showPolicy(page) {
       action: say.remove,
       typed: usage.isUsed(Name) ? Name : undefined,
       run: async () => {
-        await confirmMoves(page, { Kind: 'policy', ID: id });
-        await page.remove('/v1/acl/policy/', { name: id });
+        const query = await confirmMoves(page, { Kind: 'policy', ID: id });
+        await page.remove('/v1/acl/policy/', { name: id, query });
       },
     });
     if (!isDone) return;

@@ -1,8 +1,8 @@
-//! Finds the tokens that edits move to another namespace, and decides which moves need a confirmation.
+//! Finds the tokens that edits move to another namespace.
 
 use std::collections::BTreeMap;
 
-use model::acl::{ANONYMOUS_ACCESSOR, Access, Authority, ParsedPolicyCache, Resource, TokenHome};
+use model::acl::{ANONYMOUS_ACCESSOR, HomeChange, ParsedPolicyCache, TokenHome, TokenRights};
 use model::{AclId, Name};
 
 use super::objects::{AclObjects, TokenPolicies};
@@ -53,7 +53,7 @@ impl TokenMoves {
                     continue;
                 }
                 let moved =
-                    TokenMove::of(before.compile(old, &cache)?, after.compile(new, &cache)?);
+                    TokenMove::of(&before.compile(old, &cache)?, &after.compile(new, &cache)?);
                 compared.insert(key.clone(), moved);
             }
             if let Some(Some(moved)) = compared.get(&key) {
@@ -66,27 +66,10 @@ impl TokenMoves {
 
 impl TokenMove {
     /// Compares the home and the permissions of a token before and after an edit.
-    fn of(
-        (old_home, old): (TokenHome, Authority),
-        (new_home, new): (TokenHome, Authority),
-    ) -> Option<Self> {
-        let from = Name::from(old_home.namespace());
-        let to = Name::from(new_home.namespace());
-        if from == to {
-            return None;
-        }
-
-        let there = new.in_namespace(&to);
-        let may_write = |resource| there.allows_some(resource, Access::Write);
-        let may_lock = may_write(Resource::Session) && may_write(Resource::Key);
-        // No program can have used a namespace in which its token may do nothing.
-        let leaves_something = old.in_namespace(&from).allows_reading_something();
-
-        // Access must be revocable at once.
-        let only_takes_away = || old.allows_more_than(&new) && !new.allows_more_than(&old);
-
-        let needs_confirmation = may_lock && leaves_something && !only_takes_away();
-        let is_marked = matches!(new_home, TokenHome::Marked(_));
-        Some(Self { from, to, is_marked, needs_confirmation })
+    fn of(old: &TokenRights, new: &TokenRights) -> Option<Self> {
+        let change = HomeChange::between(old, new)?;
+        let needs_confirmation = change.needs_confirmation();
+        let is_marked = matches!(new.home, TokenHome::Marked(_));
+        Some(Self { from: change.from, to: change.to, is_marked, needs_confirmation })
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::acl::{
-    AclIdentity, AclLink, AclPolicyInput, AclRoleInput, AclTokenInput, Authority, HomePolicy,
-    ParsedPolicyCache, TeamRole, TokenHome, synthetic_policies,
+    AclIdentity, AclLink, AclPolicyInput, AclRoleInput, AclTokenInput, HomePolicy,
+    ParsedPolicyCache, TeamRole, TokenHome, TokenRights, synthetic_policies,
 };
 use model::row::{
     AclPolicyV1, AclRoleV1, AclTokenV1, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1,
@@ -143,7 +143,7 @@ impl AclObjects {
     /// The accounts of people get none. They may join further teams, and then name the namespace.
     pub(super) fn home_policy_for(&self, input: &AclTokenInput) -> Result<Option<String>, String> {
         let account = self.token_of(input)?;
-        let (home, _) = self.compile(self.expand(&account), &ParsedPolicyCache::default())?;
+        let home = self.compile(self.expand(&account), &ParsedPolicyCache::default())?.home;
         let TokenHome::Derived(namespace) = home else { return Ok(None) };
 
         let app = self.role_named(&TeamRole::App.name(&namespace));
@@ -176,16 +176,15 @@ impl AclObjects {
         &self,
         policies: TokenPolicies,
         cache: &ParsedPolicyCache,
-    ) -> Result<(TokenHome, Authority), String> {
-        let mut identity = AclIdentity {
+    ) -> Result<TokenRights, String> {
+        let identity = AclIdentity {
             accessor: AclId([0xff; 16]),
             policies,
             default_allow: self.default_allow,
             expires_ms: 0,
             local: false,
         };
-        let authority = cache.compile(&mut identity).map_err(|error| error.to_string())?;
-        Ok((TokenHome::of(&identity, &authority), authority))
+        TokenRights::of(identity, cache).map_err(|error| error.to_string())
     }
 
     fn expand(&self, token: &GrantHolder) -> TokenPolicies {

@@ -59,9 +59,9 @@ export function policyEditor(page, id, finish) {
       Rules: draft.rules,
       Datacenters: itemsOf(draft.datacenters),
     };
-    if (id) await confirmMoves(page, { Kind: 'policy', ID: id, Object: body });
+    const moves = id ? await confirmMoves(page, { Kind: 'policy', ID: id, Object: body }) : {};
     const saved = await (guard
-      ? guard.write((_, query) => page.put('/v1/acl/policy/', { name: id, query, body }))
+      ? guard.write((_, query) => page.put('/v1/acl/policy/', { name: id, query: { ...query, ...moves }, body }))
       : page.put('/v1/acl/policy', { body }));
     dropDraft(page, id);
     toast(access.saved);

@@ -41,8 +41,8 @@ export async function editRole(page, { ID: name, Name }, watch) {
     fields: (form, known) => [teamNotice(known.Name), roleFields(form, grants, known)],
     submit: async (values, write) => {
       const body = readRole(values, grants);
-      await confirmMoves(page, { Kind: 'role', ID: name, Object: body });
-      await write((_, query) => page.put('/v1/acl/role/', { name, query, body }));
+      const moves = await confirmMoves(page, { Kind: 'role', ID: name, Object: body });
+      await write((_, query) => page.put('/v1/acl/role/', { name, query: { ...query, ...moves }, body }));
     },
   });
   if (!isDone) return;
@@ -86,8 +86,8 @@ export async function deleteRole(page, { ID, Name }, usage) {
     action: say.remove,
     typed: isUsed ? Name : undefined,
     run: async () => {
-      await confirmMoves(page, { Kind: 'role', ID });
-      await page.remove('/v1/acl/role/', { name: ID });
+      const query = await confirmMoves(page, { Kind: 'role', ID });
+      await page.remove('/v1/acl/role/', { name: ID, query });
     },
   });
   if (!isDone) return;

@@ -58,8 +58,8 @@ export async function editToken(page, token, watch) {
     ],
     submit: async ({ description: Description = '' }, write) => {
       const body = { AccessorID, Description, Local, ...fieldsOf(grants.finish()) };
-      await confirmMoves(page, { Kind: 'token', ID: AccessorID, Object: body });
-      await write((_, query) => page.put('/v1/acl/token/', { name: AccessorID, query, body }));
+      const moves = await confirmMoves(page, { Kind: 'token', ID: AccessorID, Object: body });
+      await write((_, query) => page.put('/v1/acl/token/', { name: AccessorID, query: { ...query, ...moves }, body }));
     },
   });
   if (!isDone) return;

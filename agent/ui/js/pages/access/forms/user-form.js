@@ -56,9 +56,9 @@ export async function editUser(page, { Name, AccessorID }) {
     submit: async (values, write) => {
       Password = readNewPassword(values);
       const permissions = fieldsOf(grants.finish());
-      await confirmMoves(page, { Kind: 'user', ID: Name, Object: permissions });
+      const moves = await confirmMoves(page, { Kind: 'user', ID: Name, Object: permissions });
       const body = { Name, Description: values.description ?? '', Password, ...permissions };
-      await write((_, query) => page.put('/v1/acl/user/', { name: Name, query, body }));
+      await write((_, query) => page.put('/v1/acl/user/', { name: Name, query: { ...query, ...moves }, body }));
     },
   });
   if (!isDone) return;
