@@ -102,7 +102,6 @@ impl LocalRegistry {
         let mut confirmations = Vec::new();
 
         let ticket = self.change(|state| {
-            state.wants_requests = false;
             let mut edits = Vec::new();
             for request in checks {
                 if !state.must_follow(request) {
@@ -160,10 +159,13 @@ impl LocalState {
     }
 
     /// Whether the next push must wait for a look at the requests, because it could overwrite one.
-    pub(super) fn needs_requests(&self) -> bool {
-        self.wants_requests
-            || self.unsynced.has_check_from(NODE_MAINTENANCE)
-            || self.unsynced.has_check_from(SERVICE_MAINTENANCE)
+    /// `has_compared` says whether a comparison has just ended.
+    pub(super) fn needs_requests(&self, has_compared: bool) -> bool {
+        let has_unsent = || {
+            self.unsynced.has_check_from(NODE_MAINTENANCE)
+                || self.unsynced.has_check_from(SERVICE_MAINTENANCE)
+        };
+        self.wants_requests || !has_compared && has_unsent()
     }
 
     /// Returns the token for a maintenance check of this service, or of the node if the id is empty. That of

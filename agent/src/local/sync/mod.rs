@@ -203,7 +203,7 @@ impl CatalogSyncer {
             return;
         }
         self.pushed = version;
-        let needs_requests = !is_full && self.local.state().needs_requests();
+        let needs_requests = self.local.state().needs_requests(is_full);
         let compared = if needs_requests { self.compare().await } else { Ok(()) };
         let pushed = match compared {
             Err(error) if stops_all_pushes(&error) => Err(error),

@@ -20,7 +20,11 @@ impl CatalogSyncer {
         let mut attempted = BTreeSet::new();
         let mut reads = 0;
         loop {
-            let mut catalog = self.read_catalog().await?;
+            // Only a read that begins after the wish for requests can fulfil it.
+            let was_wanted = std::mem::take(&mut self.local.state().wants_requests);
+            let read = self.read_catalog().await;
+            let mut catalog =
+                read.inspect_err(|_| self.local.state().wants_requests |= was_wanted)?;
             reads += 1;
             // The requests for a machine that has replaced this one are not ours to confirm.
             if catalog.node.as_ref().and_then(|node| node.id).is_some_and(|id| id != self.node_id) {
