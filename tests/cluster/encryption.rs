@@ -26,8 +26,13 @@ fn encrypted() -> Cluster {
 }
 
 /// Runs `muster keyring` on this server.
+/// Runs the command, and repeats it while an election holds it up.
 fn keyring(server: &Muster, args: &[&str]) -> (i32, String, String) {
-    cli(&[&["keyring", &format!("-http-addr={}", server.address())], args].concat())
+    let address = format!("-http-addr={}", server.address());
+    eventually("a leader", || match cli(&[&["keyring", &address], args].concat()) {
+        (_, _, error) if error.contains("has no leader") => Err(error),
+        result => Ok(result),
+    })
 }
 
 /// Returns the members that this server has reported as failed so far.
