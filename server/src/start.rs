@@ -104,7 +104,7 @@ async fn start_server(
     pool.connect_from(address.ip());
     pool.set_policy(config.peer_policy.clone());
     let raft = start_raft(&config, boot_id, pool.clone(), clock.clone(), tasks).await?;
-    rt::block_in_place(|| open_port::close_if_alone(&config, raft.is_uninitialized(), &gossip));
+    open_port::close_if_alone(&config, raft.is_uninitialized(), &gossip);
     let roster = RosterSource(Arc::downgrade(&raft) as _);
     let (members, running) = (Arc::clone(&gossip), Arc::downgrade(&raft));
     pool.recognize_servers_with(move |node| {
