@@ -221,7 +221,8 @@ fn write(given: &ParsedArgs) -> CommandResult {
         let name = command.name();
         out::error(format!("warning: clients of Nacos find this namespace only under {name}"));
     }
-    let (path, body) = (path(command.name()), block.value().to_string());
+    let path = path(command.name());
+    let body = block.value().to_string();
     print(given, &BlockingClient::new(given)?.put(&path, &[], Some(body.into_bytes()))?)
 }
 

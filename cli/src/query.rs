@@ -402,7 +402,8 @@ fn execute(given: &ParsedArgs) -> CommandResult {
     }
     let head = ["Node", "Service ID", "Address", "Port", "DC"];
     let rows = outcome.nodes.into_iter().map(|HealthEntry { node, service, .. }| {
-        let (address, port) = (service.host(&node), service.port.to_string());
+        let address = service.host(&node);
+        let port = service.port.to_string();
         [&*node.name, &service.id, address, &port, &outcome.datacenter].map(str::to_owned).into()
     });
     out::print_table(&head, rows.collect());

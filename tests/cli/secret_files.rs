@@ -54,7 +54,8 @@ fn a_reload_reads_the_file_of_a_token_again() {
 
 #[test]
 fn a_reload_keeps_the_settings_from_a_pipe() {
-    let (dir, ip) = (tempfile::tempdir().expect("a directory"), Network::new().ip(1));
+    let dir = tempfile::tempdir().expect("a directory");
+    let ip = Network::new().ip(1);
     let flags = ["-dev", &format!("-bind={ip}"), &format!("-client={ip}"), "-config-format=hcl"];
     let script = r#"exec "$@" -config-file=<(echo 'service { name = "web" }')"#;
     let mut dev = Muster::prepare(dir.path(), &ip, "dev", flags.map(str::to_owned).to_vec())

@@ -37,13 +37,15 @@ fn wait_for_finding(agent: &Muster, text: &str) -> i32 {
 
 #[test]
 fn changing_encrypt_everywhere_rotates_the_key() {
-    let (folder, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let folder = tempfile::tempdir().expect("a directory");
+    let network = Network::new();
     let dir = folder.path();
     let start = |n, name, flags: &[&str]| {
         Muster::member(dir, &network, n, name, &[&[&*configure(dir, name, OLD)], flags].concat())
     };
     let mut server = start(1, "s1", &["-server", "-bootstrap-expect=1"]);
-    let (reloaded, mut absent) = (start(2, "c2", &[]), start(3, "c3", &[]));
+    let reloaded = start(2, "c2", &[]);
+    let mut absent = start(3, "c3", &[]);
     ["c2", "c3"].into_iter().for_each(|name| server.wait_for_node(name));
     absent.signal(libc::SIGTERM);
     absent.wait(PATIENCE);
@@ -79,7 +81,8 @@ fn a_minority_of_servers_changes_keys_only_by_force() {
     cluster.servers[0].wait_for_members(PATIENCE, ALIVE, &["s1", "s2", "s3"]);
     assert_eq!(cluster.servers[0].command(&["keyring"], &["-install", NEW]).0, 0);
     cluster.servers[1..].iter_mut().for_each(Muster::kill);
-    let (dir, server) = (cluster.dir.path(), &cluster.servers[0]);
+    let dir = cluster.dir.path();
+    let server = &cluster.servers[0];
     server.wait_for_members(PATIENCE, ALIVE, &["s1"]);
 
     eventually("there is no leader", || {
@@ -102,7 +105,8 @@ fn a_minority_of_servers_changes_keys_only_by_force() {
 
 #[test]
 fn a_keyring_file_that_keeps_encryption_on_is_named() {
-    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let dir = tempfile::tempdir().expect("a directory");
+    let network = Network::new();
     let mut agent =
         Muster::member(dir.path(), &network, 1, "c1", &[&configure(dir.path(), "c1", OLD)]);
     agent.wait_for_log("Node ID");

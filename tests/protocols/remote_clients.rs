@@ -123,7 +123,8 @@ fn lost_locks_are_hidden_from_other_machines_only_without_acls() {
         enable_logins(&if settings.is_empty() { etcd } else { etcd.with("Authorization", ROOT) });
 
         let shows_lock = |ip: &str| {
-            let (address, token) = (format!("{ip}:8500"), [("X-Consul-Token", ROOT)]);
+            let address = format!("{ip}:8500");
+            let token = [("X-Consul-Token", ROOT)];
             let answer = request(&address, "GET", "/v1/catalog/history", &token, b"", PATIENCE);
             answer.expect("a response").json().to_string().contains("jobs/leader")
         };

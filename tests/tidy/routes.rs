@@ -76,7 +76,8 @@ fn check(folders: &[&str], extension: &str) -> usize {
     }
 
     let routes = routes();
-    let (mut count, mut wrong) = (0, Vec::new());
+    let mut count = 0;
+    let mut wrong = Vec::new();
     for file in &files {
         let name = file.strip_prefix(root()).expect("below the root");
         let is_skipped = name.iter().any(|it| it == "tests" || it == "tests.rs" || it == "vendor");

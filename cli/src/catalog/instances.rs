@@ -42,7 +42,8 @@ fn health(instance: &HealthEntry) -> Status {
 
 /// Returns the address at which clients reach the instance.
 fn address(HealthEntry { node, service, .. }: &HealthEntry) -> String {
-    let (host, port) = (service.host(node), service.port);
+    let host = service.host(node);
+    let port = service.port;
     match (host.parse(), port.try_into()) {
         _ if !service.socket_path.is_empty() => service.socket_path.to_string(),
         _ if port == 0 => host.to_string(),

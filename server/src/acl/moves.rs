@@ -59,7 +59,8 @@ impl MoveCheck {
 
     /// Returns the first move that needs a confirmation. This can compile the policies of all tokens.
     pub(crate) fn run(self, now_ms: u64) -> Option<BlockedMove> {
-        let (before, after) = (self.state.acl(), self.edited_tables());
+        let before = self.state.acl();
+        let after = self.edited_tables();
         let tokens = match &self.tokens {
             ConcernedTokens::All => before.tokens(),
             ConcernedTokens::These(ids) => ids.iter().filter_map(|id| before.token(*id)).collect(),

@@ -188,7 +188,8 @@ impl Consensus for Raft {
     }
 
     fn read_index(&self) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
-        let (node, confirming) = (Arc::clone(&self.0), self.0.confirm_quorum());
+        let node = Arc::clone(&self.0);
+        let confirming = self.0.confirm_quorum();
         Box::pin(async move {
             let committed = LogIndex(confirming.await?.index);
             let index = node.settle_locks(committed).await?;

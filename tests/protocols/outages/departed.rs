@@ -32,7 +32,8 @@ fn listed(text: &str) -> String {
 /// server again. Also returns for how long it has been stopped.
 fn second_outage() -> (ServerAndClient, Duration) {
     let mut agents = ServerAndClient::start(PORTS);
-    let (server, eureka) = (admin(&agents.server), PortClient::of(&agents.client, 8761));
+    let server = admin(&agents.server);
+    let eureka = PortClient::of(&agents.client, 8761);
     let registry = || listed(&eureka.get("/eureka/apps").text());
     register_external(&server, "gone", 71);
     register_external(&server, "kept", 72);
@@ -78,7 +79,8 @@ fn the_first_answer_in_an_outage_is_as_old_as_its_rows() {
 #[test]
 fn stored_answers_lose_the_instances_that_later_answers_lack() {
     let mut agents = ServerAndClient::start(PORTS);
-    let (server, api) = (admin(&agents.server), admin(&agents.client));
+    let server = admin(&agents.server);
+    let api = admin(&agents.client);
     for (service, n) in [("gone", 71), ("web", 72), ("web", 73)] {
         register_external(&server, service, n);
     }

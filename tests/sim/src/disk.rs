@@ -102,7 +102,8 @@ impl Disk {
     pub(crate) fn image(&self) -> Self {
         let image = Self::new();
         {
-            let (mut copy, inner) = (image.inner(), self.inner());
+            let mut copy = image.inner();
+            let inner = self.inner();
             copy.log.clone_from(&inner.log);
             copy.tree.clone_from(&inner.tree);
             copy.witness.clone_from(&inner.witness);

@@ -264,7 +264,8 @@ mod tests {
     /// Returns instances of `web` on these nodes, written at the index 5.
     fn rows(nodes: &[&str]) -> Vec<Instance> {
         let row = |node: &&str| {
-            let (node, name) = (Name::from(*node), Name::from("Web"));
+            let node = Name::from(*node);
+            let name = Name::from("Web");
             let service = ServiceV1 { node, name, modify_index: LogIndex(5), ..Default::default() };
             Instance { node: Arc::default(), service: Arc::new(service), checks: Vec::new() }
         };

@@ -68,7 +68,8 @@ impl Gossip {
             return;
         }
 
-        let (mut keys, mut setting) = (self.rpc_keys(), self.configured_key.subscribe());
+        let mut keys = self.rpc_keys();
+        let mut setting = self.configured_key.subscribe();
         let mut rotation = KeyRotation::load(&self).await;
         let mut next_round = Instant::now() + ROUND_PAUSE;
         loop {
@@ -308,7 +309,8 @@ impl<'a> KeyRotation<'a> {
             verify_incoming: true,
             verify_outgoing: true,
         };
-        let (nonce, source) = (self.gossip.rng.bytes16(), self.gossip.address.ip());
+        let nonce = self.gossip.rng.bytes16();
+        let source = self.gossip.address.ip();
         let params = HandshakeParams { terms, nonce, source };
         let trial = async {
             let mut stream = PeerStream::connect(address, &params).await?;

@@ -109,7 +109,8 @@ pub(crate) fn judge(answers: &[KeyringDatacenter], views: &[DatacenterView]) -> 
                 .filter(|it| matches!(it.answer, KeyringAnswer::Silent(_)) == is_silent);
             matching.map(|member| &member.name).collect()
         };
-        let (answered, silent) = (names(false), names(true));
+        let answered = names(false);
+        let silent = names(true);
 
         let view = views.iter().find(|view| view.name == *datacenter);
         let servers = view.and_then(|view| match &view.servers {

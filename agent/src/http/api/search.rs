@@ -26,7 +26,8 @@ async fn search(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 fn query(call: &Call) -> Result<SearchQuery, ApiError> {
-    let (label, only_public) = (call.params.text("label"), call.params.is_on("public")?);
+    let label = call.params.text("label");
+    let only_public = call.params.is_on("public")?;
     let (services, files) = match &*call.params.text("kind") {
         "" => (label.is_empty() && !only_public, true),
         "services" => (true, false),

@@ -90,7 +90,8 @@ async fn object(cluster: &ClusterClient, write: &ObjectWrite) -> Result<(), ApiE
     match &write.existing {
         // The source has made this edit already, and the copy must follow it.
         Some(id) if may_move_tokens => {
-            let (path, body) = (client::path(folder, id), write.body.to_string().into_bytes());
+            let path = client::path(folder, id);
+            let body = write.body.to_string().into_bytes();
             cluster.write_bytes(Method::PUT, &path, &[(MOVE_TOKENS, "")], body).await
         }
         Some(id) => cluster.write(Method::PUT, &client::path(folder, id), &write.body).await,

@@ -73,7 +73,8 @@ impl<'a> HomeChange<'a> {
 
     /// Such an edit is never held up, because access must be revocable at once.
     fn only_takes_away(&self) -> bool {
-        let (old, new) = (&self.old.authority, &self.new.authority);
+        let old = &self.old.authority;
+        let new = &self.new.authority;
         old.allows_more_than(new) && !new.allows_more_than(old)
     }
 }

@@ -81,7 +81,8 @@ impl AppliedTermsV1 {
 
     /// Returns the span that now ends with the entry, or `None` if the entry was recorded before.
     fn extend_to(&mut self, id: LogId) -> Option<&mut TermSpanV1> {
-        let (term, index) = (id.leader_id.term, id.index);
+        let term = id.leader_id.term;
+        let index = id.index;
         let before = self.0.last().copied();
         if before.is_some_and(|span| span.last >= index) {
             return None;

@@ -130,7 +130,9 @@ async fn no_read_confirms_a_marked_session_while_a_commit_stalls() {
             true => Command::MarkedSessionCreateV1(session),
             false => Command::SessionCreateV1(session),
         };
-        let (namespace, actor, reason) = ("default".into(), "".into(), "".into());
+        let namespace = "default".into();
+        let actor = "".into();
+        let reason = "".into();
         let proposal = Proposal { namespace, retry: None, actor, reason, command };
         assert_eq!(raft.propose(proposal).await.expect("committed").1, Outcome::Done);
 

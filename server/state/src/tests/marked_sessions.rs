@@ -26,7 +26,7 @@ fn namespace(command: NamespaceCommandV1) -> Command {
     Command::NamespaceV1(Box::new(command))
 }
 
-/// Returns a state in which the session 1 holds the key.
+/// Returns a state in which a new session holds the key.
 fn holding(name: &str, create: fn(SessionV1) -> Command) -> Machine {
     let mut machine = Machine::with_undo();
     machine.run(namespace(NamespaceCommandV1::Create(settings(SHOP))));

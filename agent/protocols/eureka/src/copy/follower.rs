@@ -267,7 +267,9 @@ impl CatalogFollower {
         let writes = self.copy.take_written(&mut BTreeSet::new());
         let mut unseen = BTreeSet::from_iter(rt::lock(&self.rows).keys(&InstanceKeyV1::default()));
         let was_loaded = self.has_catalog();
-        let (mut after, mut is_confirmed, mut age) = (None, true, None);
+        let mut after = None;
+        let mut is_confirmed = true;
+        let mut age = None;
         loop {
             let answer = self.page(after, consistency).await?;
             is_confirmed &= answer.reply.meta.known_leader;

@@ -18,7 +18,8 @@ pub(super) fn routes() -> Vec<Route> {
 
 async fn check(call: Call) -> Result<ApiResponse, ApiError> {
     call.caller().await?;
-    let (body, is_stored) = (call.bytes()?, call.params.is_on("stored")?);
+    let body = call.bytes()?;
+    let is_stored = call.params.is_on("stored")?;
     let json = call.computed(move || {
         encoding::decode(&body).map(|text| checked(&text, is_stored)).map_err(ApiError::BadRequest)
     });

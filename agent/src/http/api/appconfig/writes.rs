@@ -182,7 +182,8 @@ pub(super) async fn publish(call: Call) -> Result<ApiResponse, ApiError> {
         secret: call.params.boolean("secret")?,
         adapter_data: labels.transpose().map_err(ApiError::BadRequest)?,
     };
-    let (force, cas) = (call.params.is_on("force")?, call.params.number("cas")?);
+    let force = call.params.is_on("force")?;
+    let cas = call.params.number("cas")?;
     let content = PlainText(call.bytes()?);
     let edit = match call.params.number("draft")? {
         None => FileEditV1::Publish { content, attributes, import: false, force, cas },
@@ -222,7 +223,8 @@ pub(super) async fn save_draft(call: Call) -> Result<ApiResponse, ApiError> {
     if edit.content().is_some_and(|content| !content.0.is_empty()) {
         return Err(request::bad("a request that proposes a deletion cannot have a body"));
     }
-    let (file, cas) = (request::file(&call)?, call.params.number("cas")?);
+    let file = request::file(&call)?;
+    let cas = call.params.number("cas")?;
     change_file(&call, ReviewChangeV1::ProposeDeletion { file, cas }.into(), render).await
 }
 
@@ -313,7 +315,8 @@ pub(super) async fn delete_tag(call: Call) -> Result<ApiResponse, ApiError> {
 
 pub(super) async fn batch(call: Call) -> Result<ApiResponse, ApiError> {
     let variant = request::variant(&call)?.unwrap_or_default();
-    let (force, import) = (call.params.is_on("force")?, call.params.is_on("import")?);
+    let force = call.params.is_on("force")?;
+    let import = call.params.is_on("import")?;
     let changes = body::decode::<BatchBody>(&call).await?.into_changes(&variant, force, import)?;
     match send(&call, write_of(&call, changes)?).await {
         Ok(result) => Ok(released_many(&result)),

@@ -215,7 +215,8 @@ impl<'a> KeyCopier<'a> {
         self.send_transaction(vec![self.mark(&row.key, 0)]).await?;
         let value = row.bytes().unwrap_or_default();
         let [flags, cas] = [row.flags, change.index.unwrap_or(0)].map(|number| number.to_string());
-        let (path, query) = (kv::path(&row.key), [("flags", &*flags), ("cas", &*cas)]);
+        let path = kv::path(&row.key);
+        let query = [("flags", &*flags), ("cas", &*cas)];
         match request(&self.driver.muster, Method::PUT, &path)
             .query(&query)
             .body(value)
