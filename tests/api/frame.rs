@@ -46,7 +46,7 @@ fn every_route_has_its_methods_and_no_others() {
              session/destroy/x session/renew/x txn acl/bootstrap acl/token acl/policy acl/role \
              acl/user acl/auth-method acl/binding-rule config appconfig/batch appconfig/rollback/x \
              appconfig/approve/x appconfig/reject/x \
-             catalog/override appconfig/promote/x operator/history/x",
+             catalog/drain catalog/override appconfig/promote/x operator/history/x",
         ),
         (
             "POST",

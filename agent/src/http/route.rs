@@ -30,6 +30,7 @@ const OWN_PATTERNS: &[&str] = &[
     "/v1/agent/profile",
     "/v1/agent/templates",
     "/v1/appconfig/",
+    "/v1/catalog/drain",
     "/v1/catalog/history",
     "/v1/catalog/instances/",
     "/v1/catalog/lease/",

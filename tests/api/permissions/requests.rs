@@ -159,6 +159,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/catalog/lease/keepalive/<id>", "$lease", ""),
     ("PUT /v1/catalog/lease/renew/<id>", "$lease", ""),
     ("PUT /v1/catalog/lease/revoke/<id>", "$lease", ""),
+    ("PUT /v1/catalog/drain", "", DRAIN),
     ("PUT /v1/catalog/override", "", OVERRIDE),
     ("GET /v1/catalog/instances/<service>", "orders", ""),
     ("PUT /v1/catalog/metadata/<service>", "orders", r#"{"team": "shop"}"#),
@@ -322,13 +323,14 @@ pub(crate) const ONLY_REFUSED: [(&str, &str); 9] = [
 
 /// Statuses that do not follow from the permission, for the valid tokens from the least to the most
 /// powerful.
-pub(crate) const STATUSES: [(&str, [u16; 5]); 17] = [
+pub(crate) const STATUSES: [(&str, [u16; 5]); 18] = [
     // An agent without a data directory has no snapshots.
     ("PUT /v1/snapshot/scheduled/<name>", [403, 403, 403, 403, 400]),
     // If a token may not read an object, the response is the same as for an object that does not
     // exist.
     ("GET /v1/coordinate/node/<node>", [404, 404, 200, 200, 200]),
     ("GET /v1/internal/ui/node/<node>", [404, 404, 200, 200, 200]),
+    ("PUT /v1/catalog/drain", [404, 404, 403, 200, 200]),
     ("GET /v1/namespace/<name>", [404, 404, 200, 200, 200]),
     ("GET /v1/kv/<prefix>?keys", [404, 404, 200, 200, 200]),
     ("GET /v1/kv/<prefix>?recurse", [404, 404, 200, 200, 200]),
@@ -363,6 +365,8 @@ pub(super) const SILENT: [&str; 3] =
 pub(super) const EUREKA_INSTANCE: &str = r#"{"instance": {"instanceId": "h7:orders:80",
     "app": "ORDERS", "hostName": "h7", "ipAddr": "10.0.0.7", "dataCenterInfo": {"name": "MyOwn"},
     "leaseInfo": {"durationInSecs": 3600}}}"#;
+const DRAIN: &str = r#"{"Node": "external-10-0-0-7", "ServiceID": "h7:orders:80",
+    "Enable": true, "Reason": "disk"}"#;
 const OVERRIDE: &str = r#"{"Node": "external-10-0-0-7", "ServiceID": "h7:orders:80",
     "TakenOut": true, "Weight": 0.5}"#;
 const NACOS_SETTINGS: &str = r#"{"PutSettings": {"name": "orders", "protection_threshold": "",

@@ -50,7 +50,7 @@ impl SmallCluster {
         });
     }
 
-    /// Begins or ends the node's maintenance as the web UI does, without waiting for the agent.
+    /// Begins or ends the node's maintenance with a check in the catalog, without waiting for the agent.
     fn request(&self, status: &str) {
         let check = json!({"CheckID": "_node_maintenance", "Name": "m", "Status": status});
         let body = json!({"Node": "c2", "SkipNodeUpdate": true, "Check": check});

@@ -5,10 +5,12 @@
 //! | `agents` | nodes and instances with an agent, which restarts, fails or is cut off |
 //! | `protocols` | instances of Nacos and Eureka |
 //! | `evacuation` | a datacenter behind HAProxy |
+//! | `route` | any target over HTTP, also in another datacenter |
 
 mod agents;
 mod evacuation;
 mod protocols;
+mod route;
 
 use support::{Muster, PATIENCE, eventually, http};
 

@@ -74,6 +74,16 @@ fn instances_are_drained_whatever_their_clients_report() {
     assert!(dev.command(&["doctor"], &["orders"]).1.contains("has taken itself out"));
     nacos(&dev, "POST", "&enabled=true");
     wait_for_counts(&dev, "orders", (2, 2));
+
+    // The web UI also overrules that status, and a later command leaves this as it is.
+    nacos(&dev, "POST", "&enabled=false");
+    wait_for_counts(&dev, "orders", (2, 1));
+    let id = &dev.json("/v1/health/state/critical")[0]["ServiceID"];
+    let end =
+        json!({"Node": ADDRESS_NODE, "ServiceID": id, "Enable": false, "OverruleClient": true});
+    dev.put("/v1/catalog/drain", end.to_string());
+    maint(&dev, &["-disable", "-service-name=orders"]);
+    assert_eq!(counts(&dev, "orders"), Ok((2, 2)));
 }
 
 #[test]

@@ -20,6 +20,7 @@ use serde_json::Value;
 
 use crate::http::call::{Call, decode_failed, unexpected_reply};
 use crate::http::error::ApiError;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -71,10 +72,21 @@ async fn instances(call: Call) -> Result<ApiResponse, ApiError> {
 async fn put_override(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
     let (key, edits) = override_edits(&call.json()?)?;
+    edit_instance(&call, &options, key, edits).await?;
+    Ok(ApiResponse::bool(true))
+}
+
+/// Edits an instance of another protocol, as an operator.
+pub(super) async fn edit_instance(
+    call: &Call,
+    options: &Options,
+    key: InstanceKeyV1,
+    edits: Vec<InstanceEditV1>,
+) -> Result<(), ApiError> {
     let op = InstanceOp::Write(None, vec![InstanceChangeV1::Edit(key, edits)]);
-    let reply = call.send(&options, op.into()).await?;
+    let reply = call.send(options, op.into()).await?;
     match only_result(reply.body)? {
-        Body::Bool(true) => Ok(ApiResponse::bool(true)),
+        Body::Bool(true) => Ok(()),
         _ => Err(ApiError::NotFound("The node has no instance with this ServiceID".into())),
     }
 }

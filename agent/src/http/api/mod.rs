@@ -3,7 +3,7 @@
 //! | family | file |
 //! |---|---|
 //! | `/v1/kv`, `/v1/session`, `/v1/txn` | `kv`, `key_export`, `session`, `txn` |
-//! | `/v1/catalog`, `/v1/health` | `catalog`, `lease`, `health`, common parts in `discovery` |
+//! | `/v1/catalog`, `/v1/health` | `catalog`, `drain`, `lease`, `health`, common parts in `discovery` |
 //! | `/v1/status`, `/v1/acl` | `status`, `acl` |
 //! | `/v1/operator` | `operator`, `autopilot`, `keyring`, `history`, `key_import` |
 //! | `/v1/agent` | `agent` |
@@ -38,6 +38,7 @@ mod coordinate;
 mod discovery;
 mod discovery_chain;
 mod doctor;
+mod drain;
 pub mod event;
 mod health;
 mod history;
@@ -89,6 +90,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         connect::routes(),
         coordinate::routes(),
         discovery_chain::routes(),
+        namespaced(drain::routes()),
         namespaced(health::routes()),
         history::routes(),
         namespaced(key_import::routes()),
