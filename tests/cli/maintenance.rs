@@ -1,5 +1,7 @@
 //! Tests the commands for the maintenance of a node: `maint`, `monitor` and `debug`.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
 use std::process::Command;
 use std::time::Duration;
 
@@ -63,6 +65,31 @@ fn node_and_service_are_out_of_use_during_maintenance() {
     instances(1);
     let (code, _, error) = maint(&["-enable", "-service=none"]);
     assert!(code == 1 && error.starts_with("Error enabling service maintenance: "), "{error}");
+}
+
+#[test]
+fn agent_without_the_route_for_drains_must_be_upgraded() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = format!("-http-addr={}", listener.local_addr().expect("bound"));
+    support::thread(move || {
+        for mut socket in listener.incoming().flatten() {
+            let mut start = [0; 26];
+            let _ = socket.read_exact(&mut start);
+            let (status, body) = if &start == b"GET /v1/catalog/instances/" {
+                (200, r#"[{"Node": "a", "ServiceID": "web"}, {"Node": "b", "ServiceID": "web"}]"#)
+            } else {
+                (404, "Invalid URL path: not a recognized HTTP API endpoint\n")
+            };
+
+            let head = format!("Connection: close\r\nContent-Length: {}", body.len());
+            let _ = write!(socket, "HTTP/1.1 {status} \r\n{head}\r\n\r\n{body}");
+            // Closing a socket with unread bytes would reset the connection.
+            let _ = socket.read_to_end(&mut Vec::new());
+        }
+    });
+
+    let (code, out, error) = cli(&["maint", &address, "-enable", "-service-name=web"]);
+    assert_eq!((code, &*out, error.matches("upgrade this agent").count()), (1, "", 1), "{error}");
 }
 
 #[test]

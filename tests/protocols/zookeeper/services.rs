@@ -50,6 +50,8 @@ fn registrations_are_in_dns_for_as_long_as_their_session() {
     let orders = &dev.json("/v1/catalog/instances/org-shop-orders")[0];
     let shown = json!([orders["Protocol"], orders["Port"], orders["Meta"]]);
     assert_eq!(shown, json!(["zookeeper", 20880, {"application": "shop"}]));
+    let (code, _, error) = dev.command(&["maint"], &["-enable", "-service-name=org-shop-orders"]);
+    assert!(code == 1 && error.contains("ZooKeeper would still call"), "{error}");
 
     client.ok(&[set("/services/web/1", &instance(80, false))]);
     wait_for_addresses(&dev, "zk-web", &[]);

@@ -7,6 +7,7 @@ use client::{ApiResult, BlockingClient};
 use model::catalog::maintenance::{check_id, is_request};
 use model::row::{CheckV1, SERF_HEALTH, Status};
 use model::text::duration::quote;
+use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 /// Longest wait for the agents. One that runs needs less than two seconds.
@@ -14,11 +15,13 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// Pause between two reads.
 const READ_PAUSE: Duration = Duration::from_millis(100);
 
-/// A node, or an instance on it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// A node, or an instance on it. Its fields are named as in `/v1/catalog/instances`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(super) struct DrainTarget {
+    #[serde(rename = "Node")]
     pub(super) node: String,
     /// Empty for the node itself.
+    #[serde(rename = "ServiceID")]
     pub(super) service_id: String,
 }
 
@@ -41,11 +44,6 @@ pub(super) enum RequestState {
 }
 
 impl DrainTarget {
-    pub(super) fn has_agent(&self, checks: &[CheckV1]) -> bool {
-        // The service of a server is the leader's, and not its agent's.
-        self.service_id != "consul" && checks.iter().any(|check| &*check.id == SERF_HEALTH)
-    }
-
     /// Names the target within a sentence.
     pub(super) fn described(&self) -> String {
         match &*self.service_id {

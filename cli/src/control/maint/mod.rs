@@ -2,7 +2,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `remote` | changes any node or instance through the catalog |
+//! | `remote` | finds the nodes and instances that the flags name, and reports their changes |
+//! | `request` | asks the agent to change one of them |
 //! | `confirmation` | waits until their agents have confirmed that |
 //! | `drains` | lists the drains of the cluster |
 //! | `catalog` | the reads that these share |
@@ -11,6 +12,7 @@ mod catalog;
 mod confirmation;
 mod drains;
 mod remote;
+mod request;
 
 use std::collections::BTreeMap;
 
@@ -23,7 +25,8 @@ use model::text::duration::quote;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use self::remote::{InstanceChoice, MaintenanceChange};
+use self::remote::InstanceChoice;
+use self::request::MaintenanceChange;
 use crate::node_namespaces;
 
 static FLAGS: &[Flag] = &[

@@ -1,4 +1,4 @@
-//! Begins and ends the maintenance of any node or instance, through the catalog.
+//! Finds the nodes and instances that the flags name, has the agent change them, and reports the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,44 +6,25 @@ use client::catalog::NodeServices;
 use client::health::HealthEntry;
 use client::{ApiResult, BlockingClient};
 use cmdline::{CommandResult, Failure, out};
-use model::catalog::maintenance::{check_id, drained_with};
+use model::catalog::maintenance::drained_with;
 use model::catalog::protection::is_maintenance_check;
 use model::instance::names::node_name;
-use model::row::{CheckV1, ClientKindV1, InstanceStatusV1, Status};
+use model::row::{CheckV1, Status};
 use model::text::duration::quote;
 use reqwest::Method;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::catalog;
 use super::confirmation::{self, DrainTarget, RequestState, TargetChecks};
 use super::drains;
+use super::request::{ChangeError, MaintenanceChange};
 
 /// Exit code if a change holds in the catalog, but an agent has not confirmed it.
 const UNCONFIRMED: u8 = 2;
-
-/// What the command shall do.
-pub(super) struct MaintenanceChange<'a> {
-    pub(super) enable: bool,
-    pub(super) reason: &'a str,
-}
 
 /// Chooses among the instances of a service.
 pub(super) struct InstanceChoice<'a> {
     pub(super) node: Option<&'a str>,
     pub(super) id: Option<&'a str>,
-}
-
-/// An instance as `/v1/catalog/instances` returns it.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct ListedInstance {
-    node: String,
-    #[serde(rename = "ServiceID")]
-    service_id: String,
-    protocol: String,
-    #[serde(default)]
-    r#override: Value,
 }
 
 impl MaintenanceChange<'_> {
@@ -57,10 +38,8 @@ impl MaintenanceChange<'_> {
             Ok(TargetChecks::from([(target.clone(), checks)]))
         };
 
-        let has_agent = target.has_agent(&catalog::checks_of_node(agent, name, None)?);
-        self.write_check(agent, &target, has_agent)?;
-
-        let awaited = Vec::from_iter(has_agent.then(|| target.clone()));
+        let stored = self.send(agent, &target)?;
+        let awaited = Vec::from_iter(stored.awaits_agent.then(|| target.clone()));
         let states = confirmation::wait(agent, awaited, self.enable, read);
         let result = self.report(std::slice::from_ref(&target), &states);
         if self.enable && !matches!(result, Err(Failure::Code(1))) {
@@ -80,7 +59,7 @@ impl MaintenanceChange<'_> {
             nodes.find(|node| node.eq_ignore_ascii_case(name)).ok_or_else(|| no_node(name))?;
 
         let target = DrainTarget { node, service_id: String::new() };
-        self.write_check(agent, &target, false)?;
+        self.send(agent, &target)?;
         self.report(&[target], &BTreeMap::new())
     }
 
@@ -107,36 +86,28 @@ impl MaintenanceChange<'_> {
         name: &str,
         choice: &InstanceChoice<'_>,
     ) -> CommandResult {
-        let instances = choice.instances(agent, name)?;
+        let targets = choice.instances(agent, name)?;
         let read = || checks_of_instances(agent, name);
-        let checks = read()?;
 
         let mut changed = Vec::new();
         let mut awaited = Vec::new();
         let mut has_failed = false;
-        for instance in instances {
-            let target = DrainTarget {
-                node: instance.node.clone(),
-                service_id: instance.service_id.clone(),
-            };
-            let has_agent = checks.get(&target).is_some_and(|checks| target.has_agent(checks));
-            if self.enable && instance.protocol == ClientKindV1::ZooKeeper.name() {
-                let reason = "the clients of ZooKeeper would still call it";
-                out::error(format!("Not changed: {}: {reason}", target.described()));
-                has_failed = true;
-                continue;
-            }
-            if let Err(error) = self.write_instance(agent, &instance, &target, has_agent) {
-                out::error(format!("Not changed: {}: {error}", target.described()));
-                has_failed = true;
-                if error.is_outage() {
-                    out::error("The remaining instances were not tried.");
-                    break;
+        for target in targets {
+            match self.send(agent, &target) {
+                Ok(stored) => {
+                    awaited.extend(stored.awaits_agent.then(|| target.clone()));
+                    changed.push(target);
                 }
-                continue;
+                Err(error @ ChangeError::OldAgent) => return Err(error.into()),
+                Err(ChangeError::Api(error)) => {
+                    out::error(format!("Not changed: {}: {error}", target.described()));
+                    has_failed = true;
+                    if error.is_outage() {
+                        out::error("The remaining instances were not tried.");
+                        break;
+                    }
+                }
             }
-            awaited.extend(has_agent.then(|| target.clone()));
-            changed.push(target);
         }
 
         let states = confirmation::wait(agent, awaited, self.enable, read);
@@ -145,50 +116,6 @@ impl MaintenanceChange<'_> {
             mention_other_causes(&changed, &read().unwrap_or_default());
         }
         if has_failed { Err(Failure::Code(1)) } else { result }
-    }
-
-    fn write_instance(
-        &self,
-        agent: &BlockingClient,
-        instance: &ListedInstance,
-        target: &DrainTarget,
-        has_agent: bool,
-    ) -> ApiResult<()> {
-        if instance.protocol == "consul" {
-            return self.write_check(agent, target, has_agent);
-        }
-
-        // The check holds the reason. The override outlasts a restart of a client of Nacos, and
-        // removing it also removes the check.
-        let taken_out = if self.enable {
-            self.write_check(agent, target, false)?;
-            Some(true)
-        } else {
-            (instance.r#override["Status"] == InstanceStatusV1::Up.name()).then_some(false)
-        };
-        let body =
-            json!({"Node": target.node, "ServiceID": target.service_id, "TakenOut": taken_out});
-        put(agent, "/v1/catalog/override", &body)
-    }
-
-    /// Writes the maintenance check. An agent takes it as a request, and removes it if it is passing.
-    fn write_check(
-        &self,
-        agent: &BlockingClient,
-        target: &DrainTarget,
-        has_agent: bool,
-    ) -> ApiResult<()> {
-        let DrainTarget { node, service_id } = target;
-        let id = check_id(service_id);
-        if !self.enable && !has_agent {
-            return put(agent, "/v1/catalog/deregister", &json!({"Node": node, "CheckID": id}));
-        }
-
-        let status = if self.enable { Status::Critical } else { Status::Passing };
-        let check = json!({"CheckID": id, "Name": format!("{} Maintenance Mode", kind_of(target)),
-            "ServiceID": service_id, "Status": status.as_str(), "Notes": self.reason});
-        let body = json!({"Node": node, "SkipNodeUpdate": true, "Check": check});
-        put(agent, "/v1/catalog/register", &body)
     }
 
     /// Prints what has become of each target. `states` has those with an agent.
@@ -232,7 +159,7 @@ impl InstanceChoice<'_> {
         &self,
         agent: &BlockingClient,
         service: &str,
-    ) -> Result<Vec<ListedInstance>, Failure> {
+    ) -> Result<Vec<DrainTarget>, Failure> {
         let mut query: Vec<(&str, &str)> = catalog::current_query(agent);
         query.extend(self.node.map(|node| ("node", node)));
         query.extend(self.id.map(|id| ("id", id)));
@@ -242,7 +169,7 @@ impl InstanceChoice<'_> {
         if response.is_filtered() && self.id.is_none() {
             out::error("The token may not read all instances, and the others stay as they are.");
         }
-        let instances: Vec<ListedInstance> = response.json()?;
+        let instances: Vec<DrainTarget> = response.json()?;
         if instances.is_empty() {
             return Err(format!("the token sees no such instance of {}", quote(service)).into());
         }
@@ -304,10 +231,6 @@ fn mention_other_causes(targets: &[DrainTarget], checks: &TargetChecks) {
         };
         out::error(format!("{} stays out of use: {cause}", target.described()));
     }
-}
-
-fn put(agent: &BlockingClient, path: &str, body: &Value) -> ApiResult<()> {
-    agent.put(path, &[], Some(body.to_string().into_bytes())).map(drop)
 }
 
 fn kind_of(target: &DrainTarget) -> &'static str {
