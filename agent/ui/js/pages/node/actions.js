@@ -1,11 +1,8 @@
 /**
  * What an operator can do with a node. As with services, the way depends on who manages the node:
  *
- * - The node of our agent is changed with the agent's own API.
- * - Another agent can only be reached through the catalog. It follows a maintenance check that
- *   somebody else has written there: a critical check starts the maintenance, and a passing check
- *   ends it.
- * - A node without an agent exists only in the catalog.
+ * - The node of our agent is changed with the agent's own API, which needs no server.
+ * - All other nodes are changed through the catalog, and their agents follow it.
  *
  * Live agents register their nodes themselves, so only other nodes can be removed.
  */
@@ -98,16 +95,10 @@ async function endMaintenance(page, full, watch) {
  * @param {string} reason
  */
 function setMaintenance(page, full, enable, reason) {
-  const { Node } = full;
-  const manager = managerOf(page, full);
-  if (manager === 'our agent') {
+  if (managerOf(page, full) === 'our agent') {
     return page.put('/v1/agent/maintenance', { query: { enable, reason: reason || undefined } });
   }
-  const CheckID = '_node_maintenance';
-  if (manager === 'catalog' && !enable) return page.put('/v1/catalog/deregister', { body: { Node, CheckID } });
-  const Status = enable ? 'critical' : 'passing';
-  const Check = /** @type {const} */ ({ CheckID, Name: 'Node Maintenance Mode', Status, Notes: reason });
-  return page.put('/v1/catalog/register', { body: { Node, SkipNodeUpdate: true, Check } });
+  return page.put('/v1/catalog/drain', { body: { Node: full.Node, Enable: enable, Reason: reason } });
 }
 
 /**

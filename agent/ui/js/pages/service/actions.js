@@ -1,12 +1,9 @@
 /**
  * What an operator can do with an instance. The way depends on who manages the instance:
  *
- * - An instance of our agent is changed with the agent's own API.
- * - Another agent can only be reached through the catalog. It follows a deregistration with
- *   `?everywhere`. It also follows a maintenance check that somebody else has written there: a
- *   critical check starts the maintenance, and a passing check ends it. The catalog itself changes
- *   at once.
- * - An instance without an agent exists only in the catalog. Its maintenance uses the same check.
+ * - An instance of our agent is changed with the agent's own API, which needs no server.
+ * - All other instances are changed through the catalog. Their agents follow a drain there, and a
+ *   deregistration with `?everywhere`.
  */
 
 import { agent } from '../../agent.js';
@@ -53,6 +50,19 @@ export async function startMaintenance(page, instance, watch) {
 }
 
 /**
+ * Starts the maintenance without asking for a reason.
+ *
+ * @param {Page} page
+ * @param {ServiceInstance} instance
+ * @param {InstanceWatch} watch
+ */
+export async function takeOut(page, instance, watch) {
+  await setMaintenance(page, instance, true, '');
+  toast(say.maintenanceStarted);
+  watch.refresh();
+}
+
+/**
  * @param {Page} page
  * @param {ServiceInstance} instance
  * @param {InstanceWatch} watch
@@ -71,15 +81,11 @@ export async function endMaintenance(page, instance, watch) {
  */
 function setMaintenance(page, instance, enable, reason) {
   const { Node: { Node }, Service: { ID } } = instance;
-  const manager = managerOf(page, instance);
-  if (manager === 'our agent') {
+  if (managerOf(page, instance) === 'our agent') {
     return page.put('/v1/agent/service/maintenance/', { name: ID, query: { enable, reason: reason || undefined } });
   }
-  const CheckID = `_service_maintenance:${ID}`;
-  if (manager === 'catalog' && !enable) return page.put('/v1/catalog/deregister', { body: { Node, CheckID } });
-  const Status = enable ? 'critical' : 'passing';
-  const Check = /** @type {const} */ ({ CheckID, ServiceID: ID, Name: 'Service Maintenance Mode', Status, Notes: reason });
-  return page.put('/v1/catalog/register', { body: { Node, SkipNodeUpdate: true, Check } });
+  // The page also shows an instance as in maintenance if its own client has taken it out.
+  return page.put('/v1/catalog/drain', { body: { Node, ServiceID: ID, Enable: enable, Reason: reason, OverruleClient: !enable } });
 }
 
 /**

@@ -11,9 +11,9 @@ import { tags } from '../../components/tags.js';
 import { h } from '../../dom.js';
 import { translated } from '../../text/reported.js';
 import { say } from '../../text/services.js';
-import { deregister, endMaintenance, managerOf, startMaintenance } from './actions.js';
+import { deregister, endMaintenance, managerOf, startMaintenance, takeOut } from './actions.js';
 import { editInstance } from './edit.js';
-import { changeMetadata, changeWeight, instanceBadge, registrationDetails, takeOut } from './registration.js';
+import { changeMetadata, changeWeight, instanceBadge, registrationDetails } from './registration.js';
 
 /** The service that the leader registers for each server. It comes back if somebody removes it. */
 export const SERVERS = 'consul';
@@ -72,14 +72,14 @@ export function addressOf({ Node, Service }) {
  * @param {RegisteredInstance | null} registered
  */
 function actions(page, instance, watch, inMaintenance, registered) {
-  const change = () => (registered
-    ? takeOut(page, registered, watch, !inMaintenance)
-    : (inMaintenance ? endMaintenance : startMaintenance)(page, instance, watch));
+  const start = registered ? takeOut : startMaintenance;
+  const change = () => (inMaintenance ? endMaintenance : start)(page, instance, watch);
+  const mayChange = inMaintenance || registered?.Protocol !== 'zookeeper';
   const mayWrite = page.may('service', instance.Service.Service);
   // The permission for a node is sufficient to remove anything on it.
   const mayRemove = page.may('node', instance.Node.Node) || mayWrite;
   return [
-    mayWrite && h('button', { type: 'button', onclick: change },
+    mayWrite && mayChange && h('button', { type: 'button', onclick: change },
       inMaintenance ? say.endMaintenance : say.startMaintenance),
     mayRemove && menu({ name: 'instance', label: say.more, class: 'square', button: icon('more') }, [
       mayWrite && registered && action(`${say.changeWeight}…`, () => changeWeight(page, registered, watch)),

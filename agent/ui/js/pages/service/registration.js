@@ -84,23 +84,6 @@ export function registrationDetails({ Protocol, Registration, Override }) {
 }
 
 /**
- * Takes an instance out, or puts it back.
- *
- * @param {Page} page
- * @param {RegisteredInstance} instance
- * @param {InstanceWatch} watch
- * @param {boolean} isOut
- */
-export async function takeOut(page, { Node, ServiceID, Protocol, Registration }, watch, isOut) {
-  // Putting an instance back needs an override only if its client has taken it out.
-  const TakenOut = isOut || Registration?.Status === 'OUT_OF_SERVICE' ? isOut : null;
-  await page.put('/v1/catalog/override', { body: { Node, ServiceID, TakenOut } });
-  const started = Protocol === 'zookeeper' ? say.znodesIgnoreOverrides : say.maintenanceStarted;
-  toast(isOut ? started : say.maintenanceEnded);
-  watch.refresh();
-}
-
-/**
  * @param {Page} page
  * @param {RegisteredInstance} instance
  * @param {InstanceWatch} watch
