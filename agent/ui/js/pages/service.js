@@ -17,6 +17,7 @@ import { timeline } from '../components/timeline.js';
 import { cached, h } from '../dom.js';
 import { compareNames } from '../i18n.js';
 import { say } from '../text/services.js';
+import { healthByDatacenter } from './service/datacenters.js';
 import { addressOf, instanceDetails } from './service/instance.js';
 import { serviceMetadata } from './service/metadata.js';
 import { registerService } from './service/register.js';
@@ -37,6 +38,7 @@ export default function service(page) {
   const metadata = serviceMetadata(page, name);
   const threshold = serviceThreshold(page, name);
   const events = timeline(page, { service: name });
+  const datacenters = healthByDatacenter(page, name, instances);
   const isOfNacos = (/** @type {ServiceInstance} */ instance) => registrationOf(instance)?.Protocol === 'nacos';
 
   /** The node of an instance of Nacos only repeats its address. @param {ServiceInstance} instance */
@@ -104,6 +106,7 @@ export default function service(page) {
     loaded(instances, (all) => (all.length > 0
       ? view(all)
       : emptyList(instances, 'service:read', empty(say.noInstances, say.noInstancesText(name))))),
+    datacenters(),
     instances.answer && events(),
   ];
 }

@@ -1,6 +1,6 @@
 /** Texts of the page about datacenters. */
 
-import { texts } from '../i18n.js';
+import { number, texts } from '../i18n.js';
 
 export const say = texts({
   title: { en: 'Datacenters', zh: '数据中心' },
@@ -18,4 +18,14 @@ export const say = texts({
   },
   distances: { en: 'Round-trip times', zh: '往返时延' },
   unknown: { en: 'Cannot be checked from here', zh: '无法从此处检查' },
+
+  // The health of a service in each datacenter
+  everywhere: { en: 'In all datacenters', zh: '各数据中心的情况' },
+  thisPage: { en: 'This page', zh: '当前页面' },
+  noInstances: { en: 'No instances', zh: '没有实例' },
+  refused: { en: 'Your token may not read this service there', zh: '您的令牌无权读取该数据中心的此服务' },
+  unknownToken: { en: 'Your token is not valid there', zh: '您的令牌在该数据中心无效' },
+  partlyHidden: { en: 'Your token may not see all instances', zh: '您的令牌无法查看全部实例' },
+  noNamespace: { en: 'This namespace does not exist there', zh: '该数据中心没有此命名空间' },
+  silent: (/** @type {number} */ seconds) => ({ en: `No answer within ${number(seconds)} s`, zh: `${number(seconds)} 秒内没有响应` }),
 });
