@@ -50,7 +50,10 @@ fn equal_blocking_reads_wait_in_the_namespaces_of_their_tokens() {
         for (token, namespace) in [(ROOT, "default"), (SHOP, "shop"), (PAY, "pay")] {
             let caller = Caller::new(&cluster.agent, token);
             let path = format!("{KEY}&index={index}&wait=5m{mode}");
-            waiters.push((namespace, support::thread(move || caller.get(&path).text())));
+            // The index is too high for two of the keys, so an agent that has just started ends their wait.
+            let mut answers = std::iter::repeat_with(move || caller.get(&path).text());
+            let waiter = support::thread(move || answers.find(|text| text != "old"));
+            waiters.push((namespace, waiter));
         }
     }
     // While this read waits in vain, the others arrive.
@@ -59,7 +62,7 @@ fn equal_blocking_reads_wait_in_the_namespaces_of_their_tokens() {
 
     write_names(&cluster);
     for (namespace, waiter) in waiters {
-        assert_eq!(waiter.join().expect("no panic"), namespace);
+        assert_eq!(waiter.join().expect("no panic").as_deref(), Some(namespace));
     }
 }
 
