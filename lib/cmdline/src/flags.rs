@@ -24,7 +24,8 @@ pub struct Flag {
 pub enum Kind {
     /// `-name`, or `-name=true` / `-name=false`.
     Bool,
-    /// One value. If the flag is repeated, the last value counts.
+    /// One value. If the flag is repeated, the last value counts, except that a repeated datacenter is
+    /// an error.
     Value,
     /// May be repeated. All values are kept.
     List,
@@ -63,6 +64,9 @@ const SYNONYMS: [(&str, &str); 5] = [
     ("address", "http-addr"),
 ];
 
+/// Flags that must not be repeated. A user who names two datacenters expects an effect in both.
+const ONLY_ONCE: [&str; 3] = ["datacenter", "datacenters", "from-datacenter"];
+
 /// A command line that cannot be parsed. The texts have the wording of Go's `flag` package.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FlagError {
@@ -81,6 +85,9 @@ pub enum FlagError {
     /// The flag is the last argument, but needs a value.
     #[error("flag needs an argument: -{0}")]
     MissingValue(&'static str),
+    /// The flag is given several times, and all but one of its values would be ignored.
+    #[error("flag may be given only once: -{0}")]
+    Repeated(&'static str),
 }
 
 impl From<FlagError> for String {
@@ -130,6 +137,9 @@ pub fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, FlagError
             },
         };
         let values = given.values.entry(flag.name).or_default();
+        if !values.is_empty() && ONLY_ONCE.contains(&flag.name) {
+            return Err(FlagError::Repeated(flag.name));
+        }
         if flag.kind != Kind::List {
             values.clear();
         }
