@@ -2,6 +2,8 @@
 
 use std::io;
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cmdline::flags::ParsedArgs;
@@ -17,6 +19,9 @@ use super::{ApiClient, ApiResponse, ApiResult, Read, ReadOutcome, ResponseStream
 /// Maximum number of requests that a command has under way at once. Each may need a connection, of which
 /// an agent allows each client 200 by default.
 pub const CONCURRENT_MAX: usize = 32;
+
+/// Longest wait for the agent's verdict about a permission.
+const VERDICT_MAX: Duration = Duration::from_secs(30);
 
 /// Runs the whole work of an asynchronous command on the calling thread.
 pub fn run<T, E: From<String>>(work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
@@ -35,14 +40,35 @@ type ReadPermissions<'a> = &'a [(&'a str, &'a str)];
 /// limit, and must not be called from asynchronous code.
 pub struct BlockingClient {
     client: ApiClient,
-    runtime: Runtime,
+    /// Clients that share connections must share the runtime that drives them.
+    runtime: Arc<Runtime>,
+    /// Whether the command uses other datacenters too, so that warnings must name this one.
+    is_one_of_several: bool,
 }
 
 impl BlockingClient {
     /// Creates a client from the flags and the environment.
     pub fn new(given: &ParsedArgs) -> Result<Self, String> {
-        let runtime = runtime()?;
-        Ok(Self { client: runtime.block_on(ApiClient::new(given))?, runtime })
+        let runtime = Arc::new(runtime()?);
+        let client = runtime.block_on(ApiClient::new(given))?;
+        Ok(Self { client, runtime, is_one_of_several: false })
+    }
+
+    /// Returns a client for one of the datacenters of a command that uses several. It has the same
+    /// connections and token, and may be used on another thread.
+    pub fn in_datacenter(&self, name: &str) -> Self {
+        let mut client = self.client.clone();
+        client.enter_datacenter(name);
+        client.name_missing_namespace();
+        Self { client, runtime: Arc::clone(&self.runtime), is_one_of_several: true }
+    }
+
+    /// Prints a warning about a response.
+    pub fn warn(&self, text: &str) {
+        out::error(match self.named_datacenter().filter(|_| self.is_one_of_several) {
+            Some(datacenter) => format!("warning: {datacenter}: {text}"),
+            None => format!("warning: {text}"),
+        });
     }
 
     /// Runs a request, or any future, to completion on the calling thread.
@@ -154,7 +180,7 @@ impl BlockingClient {
             && needs.iter().any(lacks);
 
         if response.is_filtered() || may_be_hidden {
-            out::error(format!("warning: {}", self.explanation_of_hidden()));
+            self.warn(self.explanation_of_hidden());
         }
     }
 
@@ -179,7 +205,7 @@ impl ApiClient {
         query: &[(&str, &str)],
     ) -> ApiResult<bool> {
         let question = json!([{"Resource": resource, "Segment": name, "Access": "read"}]);
-        let request = self.request(Method::POST, "/v1/internal/acl/authorize");
+        let request = self.request(Method::POST, "/v1/internal/acl/authorize").within(VERDICT_MAX);
         let response = request.query(query).json(&question).await?;
 
         let answers: Value = serde_json::from_slice(&response.body).unwrap_or_default();

@@ -7,6 +7,7 @@
 //! | `read` | a request whose response has a type |
 //! | [`agent`], [`catalog`], [`health`], [`kv`], [`namespace`], `session`, `transaction` | the parts of the API that several commands share |
 //! | `address`, `connections`, `https`, `credential` | where requests go, and what proves who sends them |
+//! | `datacenter` | the datacenter that requests name, and whether it answers |
 //! | `variables` | reads the environment variables |
 //! | `namespace_id`, `token_namespace` | the namespace that a user means, and the one that a token chooses |
 //! | `blocking` | the same client for commands that send one request after the other |
@@ -20,6 +21,7 @@ mod blocking;
 pub mod catalog;
 mod connections;
 mod credential;
+mod datacenter;
 mod error;
 pub mod fields;
 pub mod health;
@@ -51,6 +53,7 @@ use rustls::ClientConfig;
 pub use self::blocking::{BlockingClient, BodyReader, CONCURRENT_MAX, run};
 use self::connections::AgentConnections;
 pub use self::credential::Credential;
+pub use self::datacenter::means_all_datacenters;
 pub use self::error::{ApiError, ApiResult, per_object};
 pub use self::read::{Read, ReadOutcome};
 pub use self::request::ApiRequest;
@@ -128,6 +131,8 @@ pub struct ApiClient {
     headers: Vec<(&'static str, String)>,
     /// Whether a request that changes an agent itself may go to another than the first.
     changes_any_agent: bool,
+    /// Whether the error for a missing namespace says so, where the agent sends Consul's text.
+    names_missing_namespace: bool,
 }
 
 impl ApiClient {
@@ -143,9 +148,6 @@ impl ApiClient {
     ) -> Result<Self, String> {
         let connections = Arc::new(AgentConnections::new(given, environment).await?);
         let mut query = Vec::new();
-        if let Some(dc) = given.get("datacenter") {
-            query.push(("dc".to_owned(), dc.to_owned()));
-        }
         if given.is("stale") {
             query.push(("stale".to_owned(), String::new()));
         }
@@ -157,9 +159,20 @@ impl ApiClient {
             (user.to_owned(), Credential::fixed(password))
         });
         let token = Credential::token(given, environment)?;
-        let headers = Vec::new();
-        let mut client =
-            Self { connections, token, login, query, headers, changes_any_agent: false };
+        let mut client = Self {
+            connections,
+            token,
+            login,
+            query,
+            headers: Vec::new(),
+            changes_any_agent: false,
+            names_missing_namespace: false,
+        };
+
+        if let Some(datacenter) = given.get("datacenter") {
+            client.refuse_all_datacenters(datacenter).await?;
+            client.enter_datacenter(datacenter);
+        }
         if let Some(namespace) = value("namespace", "NAMESPACE") {
             let name = client.namespace_for(&namespace).await?;
             client.enter_namespace(&name);
@@ -181,6 +194,7 @@ impl ApiClient {
             query: Vec::new(),
             headers: Vec::new(),
             changes_any_agent: false,
+            names_missing_namespace: false,
         })
     }
 
@@ -192,6 +206,12 @@ impl ApiClient {
     /// Returns whether the user has named more than one agent.
     pub fn has_several_addresses(&self) -> bool {
         self.connections.count() > 1
+    }
+
+    /// Returns whether the user has named the agent with this base URL.
+    pub fn has_address(&self, base: &str) -> bool {
+        let mut agents = 0..self.connections.count();
+        agents.any(|agent| self.connections.base(agent).eq_ignore_ascii_case(base))
     }
 
     /// Returns the URL of the agent that gets the next request.
@@ -226,17 +246,10 @@ impl ApiClient {
         self.query.retain(|(parameter, _)| parameter != "ns");
     }
 
-    /// Sends the following requests without the values of `-datacenter` and `-stale`.
-    pub fn leave_datacenter(&mut self) {
-        self.query.retain(|(parameter, _)| parameter != "dc" && parameter != "stale");
-    }
-
-    /// Returns the datacenter that the requests name.
-    pub fn named_datacenter(&self) -> Option<&str> {
-        self.query
-            .iter()
-            .find(|(name, value)| name == "dc" && !value.is_empty())
-            .map(|(_, value)| &**value)
+    /// Lets the error for a missing namespace name it. While a cluster has only `default`, its agents
+    /// say that namespaces are an enterprise feature, which only scripts for Consul's commands expect.
+    pub fn name_missing_namespace(&mut self) {
+        self.names_missing_namespace = true;
     }
 
     /// Returns whether requests have the value of `-stale`.
@@ -253,6 +266,11 @@ impl ApiClient {
     /// Returns whether requests carry a token.
     pub fn has_token(&self) -> bool {
         self.token.value().is_some()
+    }
+
+    /// Returns the token of the requests.
+    pub fn token(&self) -> &Credential {
+        &self.token
     }
 
     /// Sets the token of the following requests, and returns the previous one.

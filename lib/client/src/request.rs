@@ -267,7 +267,12 @@ impl<'a> ApiRequest<'a> {
             return Err(ApiError::Refused(StatusCode::BAD_REQUEST, why));
         }
 
-        let response = ApiResponse::new(response.status(), response.headers().clone(), body);
+        let mut response = ApiResponse::new(response.status(), response.headers().clone(), body);
+        if self.client.names_missing_namespace
+            && let Some(namespace) = self.client.named_namespace()
+        {
+            response.name_missing_namespace(namespace);
+        }
         if response.is_unavailable() {
             connections.leave(agent);
         }

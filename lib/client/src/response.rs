@@ -1,5 +1,6 @@
 //! A response that has arrived whole.
 
+use model::command::Rejection;
 use model::rpc::{FailureKind, RpcError};
 use reqwest::StatusCode;
 use reqwest::header::{self, HeaderMap};
@@ -21,6 +22,9 @@ const BROKEN_TEXTS: [&str; 9] = [
     "connection reset by peer",
     "broken pipe",
 ];
+
+/// Part of the text with which Consul, and a cluster without namespaces, refuse a namespace.
+const NO_NAMESPACES: &str = "Namespaces are a Consul Enterprise feature";
 
 /// Response of the agent, with its whole body.
 pub struct ApiResponse {
@@ -107,12 +111,22 @@ impl ApiResponse {
     pub fn advice(&self) -> &'static str {
         let text = String::from_utf8_lossy(&self.body);
 
-        if text.contains("Namespaces are a Consul Enterprise feature") {
+        if text.contains(NO_NAMESPACES) {
             "; create it with muster namespace create"
         } else if text.trim() == RpcError::AclNotFound.to_string() {
             "; give the SecretID of a current token, not its AccessorID"
         } else {
             ""
+        }
+    }
+
+    /// Replaces Consul's refusal of all namespaces by the text for a missing one.
+    pub(super) fn name_missing_namespace(&mut self, namespace: &str) {
+        if self.status == StatusCode::BAD_REQUEST
+            && String::from_utf8_lossy(&self.body).contains(NO_NAMESPACES)
+        {
+            let error = RpcError::Rejected(Rejection::missing_namespace(namespace));
+            self.body = error.to_string().into_bytes();
         }
     }
 

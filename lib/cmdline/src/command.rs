@@ -37,6 +37,16 @@ pub enum Failure {
     Code(u8),
 }
 
+impl Failure {
+    /// Returns the reason as a text, for a message that contains it.
+    pub fn into_text(self) -> String {
+        match self {
+            Failure::Message(text) | Failure::Verbatim(text) => text,
+            Failure::Code(code) => format!("exit code {code}"),
+        }
+    }
+}
+
 impl From<FlagError> for Failure {
     fn from(error: FlagError) -> Self {
         Failure::Message(error.to_string())
