@@ -20,6 +20,9 @@ pub(crate) static CREDENTIAL_FLAGS: &[Flag] = &[
     flag("from-tls-server-name", Kind::Value, "Like -tls-server-name, for the other system."),
 ];
 
+/// The end of an error about a source that hides its data from a reader without a token.
+pub(crate) const TOKEN_ADVICE: &str = "give a token with -from-token-file";
+
 /// Flags that only make sense with TLS, so that they turn it on.
 const TLS_FLAGS: [&str; 5] = ["ca-file", "ca-path", "client-cert", "client-key", "tls-server-name"];
 
@@ -42,7 +45,7 @@ impl SourceAddress {
     ) -> Result<Option<Self>, String> {
         let Some((written, rest)) = address.split_once("://") else { return Ok(None) };
         let is_secure = match written.strip_prefix(scheme) {
-            Some("") => TLS_FLAGS.iter().any(|flag| given.get(&format!("from-{flag}")).is_some()),
+            Some("") => has_tls_flags(given),
             Some("+https") => true,
             _ => return Ok(None),
         };
@@ -79,6 +82,33 @@ impl SourceAddress {
         Ok(agent)
     }
 
+    /// Like [`SourceAddress::client`], for a system with Muster's API. `own` is the command's client.
+    ///
+    /// If the address is that of the command's own agent, its token and TLS settings are the defaults.
+    /// No other address ever gets that token.
+    pub(crate) async fn cluster_client(
+        &self,
+        given: &ParsedArgs,
+        name: &str,
+        own: &ApiClient,
+    ) -> Result<ApiClient, String> {
+        let has_token = given.get("from-token").or(given.get("from-token-file")).is_some();
+        let is_own = own.has_address(&self.base) && self.login.is_none();
+        if !is_own || has_tls_flags(given) {
+            let mut agent = self.client(given, name, &self.base).await?;
+            if is_own && !has_token {
+                agent.replace_token(own.token().clone());
+            }
+            return Ok(agent);
+        }
+
+        let mut agent = own.clone();
+        if has_token {
+            agent.replace_token(source_token(given).map_err(|why| about_source(name, &why))?);
+        }
+        at_source(agent, given).await.map_err(|why| about_source(name, &why))
+    }
+
     /// Returns the user and the current password.
     pub(crate) fn user_and_password(&self) -> Option<(String, String)> {
         let (user, password) = self.login.as_ref()?;
@@ -90,6 +120,25 @@ impl SourceAddress {
         let has_path = self.base.matches('/').count() > 2;
         format!("{}{}", self.base, if has_path { "" } else { path })
     }
+}
+
+fn has_tls_flags(given: &ParsedArgs) -> bool {
+    TLS_FLAGS.iter().any(|flag| given.get(&format!("from-{flag}")).is_some())
+}
+
+/// Sends the requests of a client to `-from-datacenter` and `-from-namespace`.
+async fn at_source(mut agent: ApiClient, given: &ParsedArgs) -> Result<ApiClient, String> {
+    if let Some(datacenter) = given.get("from-datacenter") {
+        agent.refuse_all_datacenters(datacenter).await?;
+        agent.enter_datacenter(datacenter);
+    }
+
+    agent.leave_namespace();
+    if let Some(namespace) = given.get("from-namespace") {
+        let name = agent.namespace_for(namespace).await?;
+        agent.enter_namespace(&name);
+    }
+    Ok(agent)
 }
 
 /// Returns an address as it may be shown and stored: without login, query and fragment.

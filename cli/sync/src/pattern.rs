@@ -22,6 +22,17 @@ impl NamePatterns {
         Self(renamed.map(|pattern| pattern.to_lowercase().replace(STAR, "*")).collect())
     }
 
+    /// Returns each pattern by itself, with the text that all its `NAME/` begin with.
+    pub(crate) fn each_with_prefix(&self) -> impl Iterator<Item = (Self, String)> {
+        self.0.iter().filter(|pattern| !pattern.is_empty()).map(|pattern| {
+            let prefix = match pattern.split_once('*') {
+                Some((beginning, _)) => beginning.to_owned(),
+                None => format!("{pattern}/"),
+            };
+            (Self(vec![pattern.clone()]), prefix)
+        })
+    }
+
     /// Whether any of the patterns matches the whole name.
     pub(crate) fn matches(&self, name: &str) -> bool {
         let name = name.to_lowercase();

@@ -154,6 +154,7 @@ impl SyncDriver {
         }
         let (is_dry_run, is_cleanup) = (given.is("dry-run"), given.is("cleanup"));
         let mut muster = ApiClient::new(given).await?;
+        muster.name_missing_namespace();
         let is_once =
             is_dry_run || is_cleanup || given.is("once") || given.get("cleanup-id").is_some();
         pin_namespace(&mut muster, is_once).await?;

@@ -30,6 +30,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let is_json = wants_json(given)?;
     let syncs = client::run(async {
         let mut muster = ApiClient::new(given).await?;
+        muster.name_missing_namespace();
         muster.pin_namespace().await?;
         let mut home = muster.clone();
         home.enter_namespace(model::DEFAULT_NAMESPACE);

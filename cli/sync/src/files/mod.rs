@@ -32,7 +32,8 @@ pub(crate) const COMMAND: Command = Command {
     summary: "Keeps copies of the configuration files of a git repository or of another cluster.
 
 The address is git+https://HOST/PATH, git+ssh://USER@HOST/PATH, git+file:///PATH or muster://HOST:PORT.
-In a repository, the first folder of a path is the app, and files at the top belong to the app application.",
+In a repository, the first folder of a path is the app, and files at the top belong to the app application.
+If the address is that of -http-addr, as with -from-datacenter, the source gets the token of the command.",
     arguments: "ADDRESS",
     flags: || driver::flags(&[FLAGS, git::FLAGS, cluster::FLAGS].concat()),
     client: true,

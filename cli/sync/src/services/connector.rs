@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use client::ApiClient;
 use cmdline::flags::{Flag, ParsedArgs};
 use futures_util::future::LocalBoxFuture;
 use model::Name;
@@ -39,6 +40,8 @@ pub(crate) struct ConnectOptions<'a> {
     pub(crate) given: &'a ParsedArgs,
     /// The address as the user has written it, possibly with a password.
     pub(crate) address: &'a str,
+    /// The client of the cluster in which the sync runs.
+    pub(crate) muster: &'a ApiClient,
 }
 
 impl ConnectOptions<'_> {

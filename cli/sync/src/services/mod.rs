@@ -57,6 +57,7 @@ pub(crate) const COMMAND: Command = Command {
 The address is consul://…, eureka://… or nacos://…, each with [user:password@]host:port,
 and with +https after the scheme for TLS. Or it is kubernetes://[context], which uses
 KUBECONFIG or the account of the pod. A direction without a pattern is off.
+If consul://… names the agent of -http-addr, it gets the token of the command.
 
     muster sync services -name=old -import='*' -export='shop-*' eureka://eureka1:8761
     muster sync services -import='*' -from-token-file=consul.token consul://consul1:8500
@@ -100,7 +101,7 @@ async fn run(given: &ParsedArgs) -> CommandResult {
     if imports.is_empty() && exports.is_empty() && !removes_copies(given) {
         return Err("name services with -import or -export, such as -import='*'".into());
     }
-    let other = (scheme.connect)(ConnectOptions { given, address }).await?;
+    let other = (scheme.connect)(ConnectOptions { given, address, muster: &driver.muster }).await?;
     let muster = CatalogConnector::of_sync(&driver);
     let mode = match (driver.is_dry_run, driver.is_once) {
         (true, _) => RunMode::Plan,

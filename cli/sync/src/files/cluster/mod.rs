@@ -3,6 +3,7 @@
 //! The source's streams only say what to read again. So a lost event does no harm: after each
 //! interval, the indexes of both sides show whether anything is left to compare.
 
+mod access;
 mod changes;
 mod keys;
 
@@ -15,6 +16,7 @@ use cmdline::CommandResult;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use rt::Clock;
 
+use self::access::SourceSelection;
 use self::changes::{ChangeWatcher, SourceChanges};
 use self::keys::KeyCopier;
 use super::SharedOptions;
@@ -29,6 +31,9 @@ use crate::pattern::NamePatterns;
 
 /// Begins the errors of the other cluster.
 const SOURCE: &str = "source";
+
+/// Longest time without asking whether the source still answers. Its streams do not show that.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 pub(super) static FLAGS: &[Flag] = &[
     flag(
@@ -59,9 +64,10 @@ pub(super) async fn run(given: &ParsedArgs, address: &str, shared: SharedOptions
         SyncDescription { kind: "files", address: &title, selectors: &["app", "prefix"] },
     )
     .await?;
-    let namespace = given.get("from-namespace").or(driver.muster.pinned_namespace());
+    let namespace = given.get("from-namespace").or(driver.muster.named_namespace());
     let flags = namespace.map_or_else(|| given.clone(), |it| given.with("from-namespace", it));
-    let agent = parsed.client(&flags, SOURCE, &parsed.base).await?;
+    let mut agent = parsed.cluster_client(&flags, SOURCE, &driver.muster).await?;
+    agent.name_missing_namespace();
     let apps = given.list("app");
     let apps = if apps.is_empty() { NamePatterns::new(&["*"]) } else { NamePatterns::new(apps) };
     let mark = SyncMark { sync: driver.name.clone(), source: SourceKind::Cluster };
@@ -107,29 +113,47 @@ impl ClusterSync<'_> {
     async fn follow(&mut self, interval: Duration) -> Result<(), String> {
         let mut watcher =
             ChangeWatcher::new(self.source.agent, self.source.chosen, self.keys.prefixes());
-        let (clock, mut changes) = (Clock::system(), SourceChanges::default());
+        let clock = Clock::system();
+        let mut changes = SourceChanges::default();
         let mut next_round = clock.now();
+        let mut next_probe = clock.now();
         loop {
             let is_due = clock.now() >= next_round;
-            let result =
-                if is_due { self.round(&changes).await } else { self.apply(&changes).await };
+            let probes = is_due || clock.now() >= next_probe;
+            let result = match is_due {
+                true => self.round(&changes).await,
+                false => self.apply(&changes, probes).await,
+            };
             if let Err(why) = result {
                 self.driver.report.fail(why);
                 tokio::time::sleep(interval.min(RETRY.longest)).await;
-                (next_round, self.index) = (clock.now(), None);
+                next_round = clock.now();
+                self.index = None;
                 continue;
             }
+
             if is_due {
                 next_round = clock.now() + interval;
             }
+            if probes {
+                next_probe = clock.now() + SILENCE_MAX;
+            }
             watcher.follow_files(self.source.variants());
-            changes = watcher.wait(next_round).await;
+            changes = watcher.wait(next_round.min(next_probe)).await;
         }
     }
 
     /// Compares everything that may have changed on either side.
     async fn round(&mut self, changes: &SourceChanges) -> Result<(), String> {
-        let (listed, index) = ConfigCentre(self.source.agent).apps().await.map_err(of_source)?;
+        let agent = self.source.agent;
+        agent.require_live_datacenter().await.map_err(of_source)?;
+        let (listed, index) = ConfigCentre(agent).apps().await.map_err(of_source)?;
+        if self.index.is_none() {
+            let selection =
+                SourceSelection { apps: self.source.chosen, key_prefixes: self.keys.prefixes() };
+            selection.require_access(agent, &listed).await.map_err(of_source)?;
+        }
+
         let mut changed = changes.apps.clone();
         if self.index.take() != Some(index) {
             changed.extend(
@@ -144,8 +168,11 @@ impl ClusterSync<'_> {
         Ok(())
     }
 
-    /// Compares only what the streams have named.
-    async fn apply(&mut self, changes: &SourceChanges) -> Result<(), String> {
+    /// Compares only what the streams have named. With `probes`, it first asks whether the source answers.
+    async fn apply(&mut self, changes: &SourceChanges, probes: bool) -> Result<(), String> {
+        if probes {
+            self.source.agent.require_live_datacenter().await.map_err(of_source)?;
+        }
         self.target.update(&mut self.source, changes.apps.clone()).await?;
         self.keys.update(&changes.keys, &changes.deleted_keys).await?;
         self.succeed();

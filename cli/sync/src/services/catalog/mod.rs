@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 pub(crate) use self::rows::{CopyLayout, node_and_id};
 use super::connector::{ConnectOptions, Connector, ConnectorScheme, InstanceSource, Observer};
 use super::record::{Instance, ServiceChange};
-use crate::address::{about_source, public_form};
+use crate::address::{TOKEN_ADVICE, about_source, public_form};
 use crate::driver::SyncDriver;
 
 pub(super) const SCHEME: ConnectorScheme = ConnectorScheme {
@@ -35,7 +35,7 @@ pub(super) const SCHEME: ConnectorScheme = ConnectorScheme {
 
 async fn connect(options: ConnectOptions<'_>) -> Result<Box<dyn Connector>, String> {
     let address = options.server(SCHEME.name, 8500)?;
-    let agent = address.client(options.given, "Consul", &address.base).await?;
+    let agent = address.cluster_client(options.given, "Consul", options.muster).await?;
     let places =
         ["from-datacenter", "from-namespace"].iter().filter_map(|flag| options.given.get(flag));
     let origin =
@@ -76,6 +76,22 @@ impl<'a> CatalogConnector<'a> {
         Self::new("Muster", agent, origin, layout)
     }
 
+    /// Fails if there is no token, and the catalog hides instances from such a reader. Its responses
+    /// say so only to readers with a token.
+    async fn require_anonymous_reads(&self) -> Result<(), String> {
+        if self.agent.has_token() {
+            return Ok(());
+        }
+
+        for resource in ["service", "node"] {
+            if self.agent.is_read_denied(resource, "", &[]).await? {
+                let advice = if self.name == "Muster" { "see -token" } else { TOKEN_ADVICE };
+                return Err(format!("{}; {advice}", watch::FILTERED));
+            }
+        }
+        Ok(())
+    }
+
     fn explain(&self, error: String) -> String {
         if self.name == "Muster" {
             format!("Muster: {error}")
@@ -92,6 +108,7 @@ impl InstanceSource for CatalogConnector<'_> {
 
     fn watch<'a>(&'a self, observer: &'a dyn Observer) -> LocalBoxFuture<'a, Result<!, String>> {
         Box::pin(async move {
+            self.require_anonymous_reads().await.map_err(|it| self.explain(it))?;
             watch::follow(&self.agent, observer).await.map_err(|it| self.explain(it))
         })
     }

@@ -25,11 +25,13 @@ const LINES_AT_ONCE: usize = 256;
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Longest wait for a change of the whole catalog.
 const WAIT: Duration = Duration::from_secs(20);
-/// Pause between two reads of the details of instances, whose changes no stream reports.
+/// Pause between two reads of what no stream reports: the details of instances, and whether another
+/// datacenter still answers.
 const DETAILS_INTERVAL: Duration = Duration::from_secs(5);
 /// Shortest pause between two reads of the whole catalog.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
-const FILTERED: &str = "the token needs service:read and node:read for all services and nodes";
+pub(super) const FILTERED: &str =
+    "the token needs service:read and node:read for all services and nodes";
 
 type Listing = BTreeMap<Name, ObservedInstances>;
 
@@ -105,6 +107,9 @@ impl ServiceReader<'_> {
                 patience = Duration::from_millis(1);
             }
             if clock.now() >= details_due {
+                if is_listed && self.agent.named_datacenter().is_some() {
+                    self.agent.require_live_datacenter().await?;
+                }
                 changed.append(&mut self.detailed);
                 details_due = clock.now() + DETAILS_INTERVAL;
             }
