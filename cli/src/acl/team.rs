@@ -163,7 +163,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     }
     // Find all objections, and ask for the password, before the first change.
     let mut missing: Vec<(&str, Value)> = Vec::new();
-    let is_new = find(&agent, &USER.path(user))?.is_none();
+    let is_new = find_replicated(&agent, &USER.path(user))?.is_none();
     let is_new_here = find(&agent, &client::path(NAMESPACE, &name))?.is_none();
     if is_new_here {
         missing.push((NAMESPACE, json!({"Name": name, "Meta": meta})));
@@ -243,7 +243,7 @@ fn leftovers(
 /// Creates the policy with the team's mark if it is missing. Warns if another policy has its name.
 fn complete_home(agent: &BlockingClient, home: HomePolicy<'_>) -> CommandResult {
     let name = home.name();
-    if let Some(found) = find(agent, &format!("{}/name/{name}", POLICY.one))? {
+    if let Some(found) = find_replicated(agent, &format!("{}/name/{name}", POLICY.one))? {
         let is_teams = home.has_rules(text(&found, "Rules")) && is_empty(&found["Datacenters"]);
         if !is_teams {
             out::error(format!(
@@ -293,8 +293,9 @@ impl StoredRole {
             let edition = edition.filter(|_| is_empty(&found["Datacenters"]));
             edition.map(|edition| (found, edition)).ok_or_else(|| differs("policy"))
         };
-        let policy =
-            find(agent, &format!("{}/name/{name}", POLICY.one))?.map(with_edition).transpose()?;
+        let policy = find_replicated(agent, &format!("{}/name/{name}", POLICY.one))?
+            .map(with_edition)
+            .transpose()?;
 
         let is_unchanged = |found: &Value| {
             let others = ["ServiceIdentities", "NodeIdentities", "TemplatedPolicies"];
@@ -302,7 +303,7 @@ impl StoredRole {
                 && found["Policies"][1].is_null()
                 && others.into_iter().all(|field| is_empty(&found[field]))
         };
-        match find(agent, &format!("{}/name/{name}", ROLE.one))? {
+        match find_replicated(agent, &format!("{}/name/{name}", ROLE.one))? {
             Some(found) if !is_unchanged(&found) => Err(differs("role")),
             found => Ok(Self { role, policy, exists: found.is_some() }),
         }
@@ -346,4 +347,18 @@ impl StoredRole {
 /// Reads an object, if it exists.
 fn find(agent: &BlockingClient, path: &str) -> Result<Option<Value>, String> {
     agent.call(Method::GET, path, &[], None)?.found()?.map(parse).transpose()
+}
+
+/// Like [`find`], for an object of access control. A secondary datacenter may not have its copy yet, so
+/// only the primary one knows that it is missing.
+fn find_replicated(agent: &BlockingClient, path: &str) -> Result<Option<Value>, String> {
+    if let Some(copy) = find(agent, path)? {
+        return Ok(Some(copy));
+    }
+
+    let replication: Value = agent.get("/v1/acl/replication", &[])?;
+    match text(&replication, "SourceDatacenter") {
+        "" => Ok(None),
+        primary => find(&agent.in_datacenter(primary), path),
+    }
 }
