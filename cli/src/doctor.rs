@@ -10,11 +10,14 @@ use cmdline::{Command, CommandResult, FORMAT, Failure, out, wants_json};
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 
+use crate::all_datacenters::{self, DatacenterResults, TableRows};
 use crate::traffic;
 
 pub(crate) const CLUSTER: &str = "/v1/doctor/cluster";
 /// The agent gives up on the servers well before this time.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
+/// Exit code if a finding is a failure.
+const FAILURE: u8 = 2;
 
 pub(super) const COMMAND: Command = Command {
     name: "doctor",
@@ -24,6 +27,7 @@ one, run it on the caller's machine, with the caller's token and namespace.
 
     muster doctor
     muster doctor -from=web db
+    muster doctor -datacenter=all db
     muster doctor web.query.consul
 
 Exit code: 2 for a failure, 1 for a warning or if something could not be checked, and else 0.",
@@ -113,7 +117,7 @@ impl DoctorReport {
         Self { level, findings: vec![finding] }
     }
 
-    fn print(&self) {
+    fn rows(&self) -> TableRows {
         let below = |text: String| vec![String::new(), String::new(), text];
         let mut topics = BTreeSet::from([""]);
         let mut rows = Vec::new();
@@ -128,7 +132,15 @@ impl DoctorReport {
                 rows.push(below(format!("More: muster docs {}", it.manual)));
             }
         }
-        out::lines(out::table(&rows));
+        rows
+    }
+
+    fn exit_code(&self) -> u8 {
+        match self.level.as_str() {
+            "ok" => 0,
+            "failure" => FAILURE,
+            _ => 1,
+        }
     }
 }
 
@@ -146,16 +158,41 @@ fn run(given: &ParsedArgs) -> CommandResult {
         [service] if !service.is_empty() => client::path("/v1/doctor/service", service),
         _ => return Err("name one service, or none to check the cluster".into()),
     };
-    let report = DoctorReport::read(&BlockingClient::new(given)?, &path, &query);
-    match json {
-        true => out::value(&serde_json::to_value(&report).map_err(|error| error.to_string())?),
-        false => report.print(),
-    }
+
+    let code = if all_datacenters::are_wanted(given) && !given.rest.is_empty() {
+        check_all_datacenters(given, &path, &query)?
+    } else {
+        let report = DoctorReport::read(&BlockingClient::new(given)?, &path, &query);
+        match json {
+            true => out::value(&serde_json::to_value(&report).map_err(|error| error.to_string())?),
+            false => out::lines(out::table(&report.rows())),
+        }
+        report.exit_code()
+    };
+
     out::written()?;
-    match report.level.as_str() {
-        "ok" => Ok(()),
-        "failure" => Err(Failure::Code(2)),
-        _ => Err(Failure::Code(1)),
+    if code == 0 { Ok(()) } else { Err(Failure::Code(code)) }
+}
+
+/// Prints the findings of each datacenter, and returns the worst exit code. Silence is a failure.
+fn check_all_datacenters(
+    given: &ParsedArgs,
+    path: &str,
+    query: &[(&str, &str)],
+) -> Result<u8, Failure> {
+    let read = |agent| Ok(DoctorReport::read(&agent, path, query));
+    let checked = DatacenterResults::read(given, read).and_then(|all| {
+        all.print(&["Level", "Subject", "Finding"], DoctorReport::rows)?;
+        all.require_all()?;
+        Ok(all.answers().map(|(_, report)| report.exit_code()).max().unwrap_or(0))
+    });
+
+    match checked {
+        Err(Failure::Message(why)) => {
+            out::error(format!("error: {why}"));
+            Ok(FAILURE)
+        }
+        result => result,
     }
 }
 

@@ -4,6 +4,7 @@
 //! The binary adds the other commands in `src/commands/`, and chooses the one to run.
 
 mod acl;
+mod all_datacenters;
 mod appconfig;
 mod catalog;
 mod config_entry;

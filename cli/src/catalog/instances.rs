@@ -7,9 +7,11 @@ use client::{BlockingClient, ReadOutcome, parse};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, Failure, out, wants_json};
 use model::row::Status;
-use serde_json::{Map, Value};
+use serde::Serialize;
+use serde_json::{Map, Value, json};
 
 use super::meta_pairs;
+use crate::all_datacenters::{self, DatacenterResults, TableRows};
 use crate::session::{only, or_hyphen};
 
 static FLAGS: &[Flag] = &[
@@ -28,6 +30,7 @@ entries of /v1/health/service, each with its health as AggregatedStatus.
 
     muster catalog instances web
     muster catalog instances -passing -tag=v2 -format=json web
+    muster catalog instances -datacenter=all web
 
 Exit code: 0; 1 after an error; 2 if there is no instance to show.",
     arguments: "<service>",
@@ -35,6 +38,35 @@ Exit code: 0; 1 after an error; 2 if there is no instance to show.",
     client: true,
     run,
 };
+
+const TITLES: [&str; 6] = ["Node", "Service ID", "Address", "Health", "Tags", "Failing checks"];
+
+/// The instances of a service in one datacenter, for JSON and for a table.
+#[derive(Serialize)]
+#[serde(transparent)]
+struct InstanceList {
+    entries: Vec<Map<String, Value>>,
+    #[serde(skip)]
+    rows: TableRows,
+}
+
+impl InstanceList {
+    fn read(
+        agent: &BlockingClient,
+        service: &str,
+        query: &[(&str, &str)],
+    ) -> Result<Self, Failure> {
+        let needs = [("service", service), ("node", "")];
+        let ReadOutcome { value: instances, response } =
+            agent.read_list(&needs, agent.instances(service).query(query))?;
+
+        let mut entries: Vec<Map<String, Value>> = parse(&response.body)?;
+        for (entry, instance) in entries.iter_mut().zip(&instances) {
+            entry.insert("AggregatedStatus".to_owned(), health(instance).as_str().into());
+        }
+        Ok(Self { entries, rows: instances.iter().map(row).collect() })
+    }
+}
 
 fn health(instance: &HealthEntry) -> Status {
     instance.checks.iter().map(Check::health).max().unwrap_or(Status::Passing)
@@ -73,21 +105,24 @@ fn run(given: &ParsedArgs) -> CommandResult {
     query.extend(given.list("tag").iter().map(|tag| ("tag", tag.as_str())));
     query.extend(["near", "filter"].into_iter().filter_map(|name| Some((name, given.get(name)?))));
     query.extend(given.is("passing").then_some(("passing", "")));
-    let needs = [("service", service), ("node", "")];
-    let agent = BlockingClient::new(given)?;
-    let ReadOutcome { value: instances, response } =
-        agent.read_list(&needs, agent.instances(service).query(&query))?;
-    if json {
-        let mut entries: Vec<Map<String, Value>> = parse(&response.body)?;
-        for (entry, instance) in entries.iter_mut().zip(&instances) {
-            entry.insert("AggregatedStatus".to_owned(), health(instance).as_str().into());
+
+    let is_empty = if all_datacenters::are_wanted(given) {
+        let all =
+            DatacenterResults::read(given, |agent| InstanceList::read(&agent, service, &query))?;
+        all.print(&TITLES, |list| list.rows.clone())?;
+        all.require_all()?;
+        all.answers().all(|(_, list)| list.entries.is_empty())
+    } else {
+        let list = InstanceList::read(&BlockingClient::new(given)?, service, &query)?;
+        if json {
+            out::value(&json!(list));
+        } else if !list.rows.is_empty() {
+            out::print_table(&TITLES, list.rows);
         }
-        out::value(&Value::from(entries));
-    } else if !instances.is_empty() {
-        let head = ["Node", "Service ID", "Address", "Health", "Tags", "Failing checks"];
-        out::print_table(&head, instances.iter().map(row).collect());
-    }
-    if instances.is_empty() {
+        list.entries.is_empty()
+    };
+
+    if is_empty {
         out::error(format!("no instance of \"{service}\" matches, or your token may not read it"));
         return Err(Failure::Code(2));
     }
@@ -96,8 +131,6 @@ fn run(given: &ParsedArgs) -> CommandResult {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use client::{ApiResponse, ApiResult, BlockingClient, ReadOutcome};
+use cmdline::flags::ParsedArgs;
 use cmdline::{CommandResult, out};
 use model::catalog::maintenance::{drained_with, is_drain, request_ms};
 use model::row::{CheckV1, Status};
@@ -10,7 +11,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::catalog;
+use crate::all_datacenters::{self, DatacenterResults};
 use crate::session::or_hyphen;
+
+const TITLES: [&str; 6] = ["Namespace", "Node", "Instance", "Service", "State", "Reason"];
 
 /// A drained node or instance.
 #[derive(Serialize)]
@@ -63,13 +67,18 @@ pub(super) fn all(agent: &BlockingClient) -> ApiResult<Vec<Drain>> {
     Ok(drains)
 }
 
-pub(super) fn list(agent: &BlockingClient, json: bool) -> CommandResult {
-    let drains = all(agent)?;
+pub(super) fn list(given: &ParsedArgs, json: bool) -> CommandResult {
+    if all_datacenters::are_wanted(given) {
+        let results = DatacenterResults::read(given, |agent| Ok(all(&agent)?))?;
+        results.print(&TITLES, |drains| drains.iter().map(Drain::row).collect())?;
+        return results.require_all();
+    }
+
+    let drains = all(&BlockingClient::new(given)?)?;
     if json {
         out::value(&json!(drains));
     } else if !drains.is_empty() {
-        let titles = ["Namespace", "Node", "Instance", "Service", "State", "Reason"];
-        out::print_table(&titles, drains.into_iter().map(Drain::into_row).collect());
+        out::print_table(&TITLES, drains.iter().map(Drain::row).collect());
     }
     Ok(())
 }
@@ -87,14 +96,20 @@ impl Drain {
         }
     }
 
-    fn into_row(self) -> Vec<String> {
-        let state = match self.drained_with {
+    fn row(&self) -> Vec<String> {
+        let state = match &self.drained_with {
             Some(node) => format!("with {node}"),
             None if self.confirmed => "drained".to_owned(),
             None => "unconfirmed".to_owned(),
         };
-        let cells =
-            [self.namespace, self.node, self.service_id, self.service_name, state, self.notes];
-        cells.map(or_hyphen).into()
+        let cells = [
+            &self.namespace,
+            &self.node,
+            &self.service_id,
+            &self.service_name,
+            &state,
+            &self.notes,
+        ];
+        cells.map(|cell| or_hyphen(cell.clone())).into()
     }
 }

@@ -78,7 +78,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let json = wants_json(given)?;
 
     if given.is("list") {
-        return drains::list(&BlockingClient::new(given)?, json);
+        return drains::list(given, json);
     }
     let change = MaintenanceChange { enable, reason };
     let choice = InstanceChoice { node: given.get("node"), id: service };
