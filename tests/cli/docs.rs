@@ -346,7 +346,7 @@ fn the_page_on_members_is_true() {
 
 #[test]
 fn the_page_on_datacenters_is_true() {
-    follow("docs/operating/datacenters.md", 12);
+    follow("docs/operating/datacenters.md", 14);
 }
 
 #[test]

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use archives::FileName;
 use client::{ApiClient, ApiRequest, ApiResponse, BlockingClient, CONCURRENT_MAX, parse};
+use cmdline::Failure;
 use cmdline::escape::quoted;
 use cmdline::flags::ParsedArgs;
-use cmdline::{Failure, out};
 use model::appconfig::attributes::FileAttributes;
 use model::text::suggest;
 use percent_encoding::percent_decode_str;
@@ -81,13 +81,11 @@ pub(super) struct AppConfigApi<'a> {
 
 impl<'a> AppConfigApi<'a> {
     pub(super) fn new(given: &'a ParsedArgs) -> Result<Self, Failure> {
-        let agent = BlockingClient::new(given)?;
-        Ok(Self {
-            agent,
-            given,
-            is_filtered: Cell::default(),
-            response_time_max: RESPONSE_TIME_MAX,
-        })
+        Ok(Self::with_agent(given, BlockingClient::new(given)?))
+    }
+
+    pub(super) fn with_agent(given: &'a ParsedArgs, agent: BlockingClient) -> Self {
+        Self { agent, given, is_filtered: Cell::default(), response_time_max: RESPONSE_TIME_MAX }
     }
 
     /// Sends a request to `/v1/appconfig/<kind>/<object>`, and returns a response of any status.
@@ -254,7 +252,7 @@ impl<'a> AppConfigApi<'a> {
             };
             if !self.is_filtered.get() && self.may_be_filtered(&response, app)? {
                 self.is_filtered.set(true);
-                out::error("warning: files that the token may not read are left out; see -token");
+                self.agent.warn("files that the token may not read are left out; see -token");
             }
             Ok(response)
         })
@@ -295,6 +293,17 @@ impl<'a> AppConfigApi<'a> {
     /// Returns the whole history of a file, newest first.
     pub(super) fn history(&self, file: &FileName) -> Result<Vec<Value>, Failure> {
         all_pages("before", |page| self.call_file(Method::GET, ("history", file), page, None))
+    }
+
+    /// Returns the entry of the history for a release, unless it has been removed.
+    pub(super) fn release(&self, file: &FileName, number: u64) -> Result<Option<Value>, Failure> {
+        let query = [("before", &*number.saturating_add(1).to_string()), ("limit", "1")];
+        let response = self.call_file(Method::GET, ("history", file), &query, None)?;
+        if response.status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let page: Vec<Value> = json(response)?;
+        Ok(page.into_iter().find(|entry| entry["Release"] == number))
     }
 
     /// Like [`AppConfigApi::history`], with the fields that commands decide on.
@@ -355,12 +364,9 @@ pub(super) fn body(response: ApiResponse) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Returns the text of a failure.
-pub(super) fn reason(failure: Failure) -> String {
-    match failure {
-        Failure::Message(text) | Failure::Verbatim(text) => text,
-        Failure::Code(code) => format!("exit code {code}"),
-    }
+/// Whether a write has certainly not taken effect, and would fail again.
+pub(super) fn is_refusal(response: &ApiResponse) -> bool {
+    response.status.is_client_error() && response.status != StatusCode::TOO_MANY_REQUESTS
 }
 
 /// Like [`body`], and parses it.

@@ -5,7 +5,11 @@ use cmdline::flags::ParsedArgs;
 use cmdline::{CommandResult, out, wants_json};
 use serde_json::Value;
 
+use crate::all_datacenters::TableRows;
 use crate::session::or_hyphen;
+
+/// Number of digits of a hash in a table.
+const HASH_DIGITS: usize = 12;
 
 /// Returns a value for people: a text without quotes, and the items of a list with commas.
 pub(super) fn text(value: &Value) -> String {
@@ -35,21 +39,37 @@ pub(super) fn count(number: usize, noun: &str) -> String {
 /// has added or changed fields of the item.
 pub(super) fn list(
     given: &ParsedArgs,
-    mut items: Vec<Value>,
+    items: Vec<Value>,
     columns: &[&str],
     adapt: fn(&mut Value),
 ) -> CommandResult {
     if wants_json(given)? {
         out::value(&Value::Array(items));
     } else if !items.is_empty() {
-        let mut rows = Vec::new();
-        for item in items.iter_mut().filter(|item| item.is_object()) {
-            adapt(item);
-            rows.push(columns.iter().map(|field| or_hyphen(text(&item[*field]))).collect());
-        }
-        out::print_table(columns, rows);
+        out::print_table(columns, rows(&items, columns, adapt));
     }
     Ok(())
+}
+
+/// Returns the rows of the table that [`list`] prints.
+pub(super) fn rows(items: &[Value], columns: &[&str], adapt: fn(&mut Value)) -> TableRows {
+    let row = |mut item: Value| {
+        adapt(&mut item);
+        columns.iter().map(|field| or_hyphen(text(&item[*field]))).collect()
+    };
+    items.iter().filter(|item| item.is_object()).cloned().map(row).collect()
+}
+
+/// Returns the hash of a file or a release, if datacenters can be compared by it. That of a secret
+/// depends on a key of the servers.
+pub(super) fn comparable_hash(entry: &Value) -> Option<&str> {
+    let has_none = entry["Secret"] == true || entry["Deleted"] == true || entry["Kind"] == "delete";
+    entry["Hash"].as_str().filter(|hash| !has_none && hash.contains(|digit| digit != '0'))
+}
+
+/// Shortens the field `Hash` of an item for a table.
+pub(super) fn shorten_hash(item: &mut Value) {
+    item["Hash"] = comparable_hash(item).and_then(|hash| hash.get(..HASH_DIGITS)).into();
 }
 
 /// Prints the fields of an object, one in each line.

@@ -1,21 +1,22 @@
-//! `appconfig list|get|check|publish|delete`.
+//! `appconfig get|check|publish|delete`.
 
 use std::path::Path;
 
 use archives::FileName;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
-use cmdline::{Command, CommandResult, FORMAT, Failure, input, out};
+use cmdline::{Command, CommandResult, Failure, input, out};
 use model::row::AppFormatV1;
 use reqwest::Method;
 
 use super::api::{self, AppConfigApi};
 use super::arguments::{ContentArgument, FILE, arguments_and_optional, file_argument, only_file};
 use super::draft::{self, Draft};
+use super::publication::{Publication, PublicationEffect};
 use super::subscribers::TIMEOUT;
-use super::wait::{ALLOW_NO_CLIENTS, AwaitedClients};
+use super::wait::ALLOW_NO_CLIENTS;
 use super::watch::{self, CLIENT};
 use super::{
-    CAS, COMMENT, OVERRIDE, TYPE, VARIANT, YES, approval, confirm, display, rollout, secret,
+    CAS, COMMENT, OVERRIDE, TYPE, VARIANT, YES, approval, confirm, datacenters, display, rollout,
     will_ask,
 };
 
@@ -28,6 +29,7 @@ static GET: &[Flag] = &[
 static PUBLISH: &[Flag] = &[
     COMMENT,
     CAS,
+    datacenters::FLAG,
     TYPE,
     flag("description", Kind::Value, "Says what the file is for."),
     flag("labels", Kind::Value, "Replaces the labels of the file. Separate them with commas."),
@@ -46,15 +48,7 @@ static PUBLISH: &[Flag] = &[
     YES,
 ];
 
-pub(super) const COMMANDS: [Command; 5] = [
-    Command {
-        name: "appconfig list",
-        summary: "Lists the apps, or the files of one app.",
-        arguments: "[<app>]",
-        flags: || vec![flag("deleted", Kind::Bool, "Also list deleted files."), FORMAT],
-        client: true,
-        run: list,
-    },
+pub(super) const COMMANDS: [Command; 4] = [
     Command {
         name: "appconfig get",
         summary: "Prints a file, byte for byte.
@@ -83,9 +77,11 @@ It needs no agent.",
 Without a content, it publishes the draft. On a terminal, it then shows the difference and asks.
 With -rollout, a few addresses get the content first, and lose it again if it harms them.
 With -wait, the exit code is 2 if no client follows the file.
+With -datacenters, it checks all of them first, and then publishes in one after the other, until one fails.
 
     muster appconfig publish -comment='larger pool' shop/db.yml @db.yml
     muster appconfig publish -wait shop/db.yml
+    muster appconfig publish -wait -datacenters=dc3,dc2,dc1 shop/db.yml @db.yml
     muster appconfig publish -rollout=1,25%,100% -service=cart -probe=/ping shop/cart.yml @cart.yml",
         arguments: "<app>/<name> [<content>]",
         flags: || [PUBLISH, rollout::FLAGS].concat(),
@@ -105,25 +101,6 @@ With -wait, the exit code is 2 if no client follows the file.
         run: delete,
     },
 ];
-
-fn list(given: &ParsedArgs) -> CommandResult {
-    let api = AppConfigApi::new(given)?;
-    let ([], Some(app)) = arguments_and_optional(given, [])? else {
-        return display::list(given, api.list("apps", "")?, &["Name", "Files"], |_| {});
-    };
-    let files = api.list("files", app.trim_end_matches('/'))?;
-    let columns = ["Name", "Variant", "Format", "Release", "Size", "Time", "State"];
-    display::list(given, files, &columns, |file| {
-        let states = [
-            ("deleted", file["Deleted"] == true),
-            ("secret", file["Secret"] == true),
-            ("public", file["Public"] == true),
-            ("draft", file["Draft"] != 0),
-            ("grey", !file["Rules"][0].is_null()),
-        ];
-        file["State"] = states.iter().filter(|(_, is)| *is).map(|(state, _)| *state).collect();
-    })
-}
 
 fn get(given: &ParsedArgs) -> CommandResult {
     let file = only_file(given)?;
@@ -184,37 +161,29 @@ fn check(given: &ParsedArgs) -> CommandResult {
 fn publish(given: &ParsedArgs) -> CommandResult {
     let ([file], content) = arguments_and_optional(given, [FILE])?;
     let file = file_argument(given, file)?;
+    let datacenters = datacenters::names(given)?;
     let content = content.map(ContentArgument::read).transpose()?;
     content.iter().try_for_each(|content| content.confirm_if_doubtful(given))?;
-    if let Some(options) = rollout::RolloutOptions::read(given)? {
-        return rollout::run(AppConfigApi::new(given)?, &file, content, &options);
+    let rollout = rollout::RolloutOptions::read(given)?;
+
+    if let Some(names) = datacenters {
+        let why = "-datacenters needs a content, because each datacenter has its own draft; give it \
+                   as @file, or - for stdin";
+        return datacenters::publish(given, &names, &file, &content.ok_or(why)?, rollout.as_ref());
+    }
+    let mut api = AppConfigApi::new(given)?;
+    if let Some(options) = rollout {
+        return rollout::run(&mut api, &file, content.as_ref(), &options);
     }
 
-    let api = AppConfigApi::new(given)?;
-    let mut query =
-        api.flags(&["cas", "type", "description", "labels", "public", "secret", "force"]);
-    let deletes = content.is_none() && approval::proposal(&api, &file)["Delete"] == true;
-    let revision;
-    let (label, body) = match content {
-        Some(content) => (content.label(&file), content.bytes),
+    let publication = match &content {
+        Some(content) => Publication::Content(content),
         None => {
-            revision = confirm_draft(&api, &file, deletes)?.to_string();
-            query.push(("draft", &revision));
-            (file.to_string(), Vec::new())
+            let deletes = approval::proposal(&api, &file)["Delete"] == true;
+            Publication::Draft { revision: confirm_draft(&api, &file, deletes)?, deletes }
         }
     };
-    let awaited = given.is("wait").then(|| AwaitedClients::note(&api, &file)).transpose()?;
-    let response = api.call_file(Method::PUT, ("file", &file), &query, Some(body))?;
-    let outcome = api.outcome(response, &file, &label)?;
-    let done = if deletes { "Deleted" } else { "Published" };
-    display::outcome(&file, &outcome, &format!("{done} {file}"));
-    if given.is("secret") {
-        // The release exists, also if the token may not read the history.
-        if let Err(Failure::Message(error)) = secret::offer_removal(&api, &file) {
-            out::error(format!("warning: earlier releases may be unencrypted: {error}"));
-        }
-    }
-    awaited.map_or(Ok(()), |awaited| awaited.wait(&api, &file))
+    publication.send(&api, &file, &mut PublicationEffect::default())
 }
 
 /// Returns the revision of the draft, once it is certain that it should replace the current release.

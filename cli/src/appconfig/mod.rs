@@ -5,7 +5,10 @@
 //! | `arguments` | names of files and contents, as users write them |
 //! | `api` | requests, and the explanations of refusals |
 //! | `display` | prints lists, differences, problems and outcomes |
-//! | `files` | `list`, `get`, `check`, `publish`, `delete` |
+//! | `list` | `list` |
+//! | `files` | `get`, `check`, `publish`, `delete` |
+//! | `publication` | one publication for all clients of a datacenter |
+//! | `datacenters` | `publish -datacenters` |
 //! | `draft` | `edit`, `draft save`, `draft drop` |
 //! | `approval` | `approvals`, `approve`, `reject` |
 //! | `history` | `history`, `diff` and `rollback`, also those of `kv` |
@@ -21,12 +24,15 @@
 mod api;
 mod approval;
 pub(crate) mod arguments;
+mod datacenters;
 mod display;
 mod draft;
 mod files;
 mod grey;
 mod history;
+mod list;
 mod policy;
+mod publication;
 mod rollout;
 mod secret;
 mod subscribers;
@@ -66,7 +72,7 @@ pub(super) fn commands() -> Vec<Command> {
     commands.extend(secret::COMMANDS);
     commands.extend(tag::COMMANDS);
     commands.extend(transfer::COMMANDS);
-    commands.extend([subscribers::COMMAND, watch::COMMAND]);
+    commands.extend([list::COMMAND, subscribers::COMMAND, watch::COMMAND]);
     commands
 }
 

@@ -1,6 +1,6 @@
 //! `appconfig subscribers`, and the list of a file's clients for other commands.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -11,12 +11,13 @@ use cmdline::{Command, CommandResult, FORMAT, Failure, out};
 use model::appconfig::limits::REPORT_LIFETIME;
 use reqwest::Method;
 use rt::Clock;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::api::{self, AppConfigApi};
 use super::arguments::{FILE, only_file};
 use super::{VARIANT, display};
+use crate::all_datacenters::{self, DatacenterResults};
 
 /// Pause between two looks at the list. Agents report changes after a second.
 pub(super) const LOOK_PAUSE: Duration = Duration::from_millis(500);
@@ -34,7 +35,8 @@ pub(super) const COMMAND: Command = Command {
     name: "appconfig subscribers",
     summary: "Lists the clients and templates that follow a file, with the release that each has.
 
-    muster appconfig subscribers -behind shop/db.yml",
+    muster appconfig subscribers -behind shop/db.yml
+    muster appconfig subscribers -datacenter=all shop/db.yml",
     arguments: FILE,
     flags: || {
         let help = "Only list those that are not known to have their release.";
@@ -197,24 +199,86 @@ pub(super) fn timeout(given: &ParsedArgs) -> Result<Duration, Failure> {
     Ok(given.duration("timeout")?.unwrap_or(Duration::from_secs(60)))
 }
 
+/// The clients of a file in one datacenter, as the command prints them.
+#[derive(Serialize)]
+#[serde(transparent)]
+struct ShownClients {
+    clients: Vec<Value>,
+    #[serde(skip)]
+    gap: Option<String>,
+}
+
+impl ShownClients {
+    fn read(api: &AppConfigApi, file: &FileName) -> Result<Self, Failure> {
+        let response = api.call_file(Method::GET, ("subscribers", file), &[], None)?;
+        let gap = gap_of(&response);
+
+        let mut clients: Vec<Value> = api::json(response)?;
+        clients.retain(|client| !api.given.is("behind") || client["State"] != "current");
+        Ok(Self { clients, gap })
+    }
+
+    /// Adds the hash of each client's release, because each datacenter has its own numbers.
+    fn with_hashes(mut self, api: &AppConfigApi, file: &FileName) -> Result<Self, Failure> {
+        let numbers = self.clients.iter().filter_map(|client| client["Release"].as_u64());
+        for number in BTreeSet::from_iter(numbers.filter(|number| *number > 0)) {
+            let entry = api.release(file, number)?.unwrap_or_default();
+            let Some(hash) = display::comparable_hash(&entry) else { continue };
+            for client in self.clients.iter_mut().filter(|client| client["Release"] == number) {
+                client["Hash"] = hash.into();
+            }
+        }
+        Ok(self)
+    }
+}
+
 fn list(given: &ParsedArgs) -> CommandResult {
     let file = only_file(given)?;
-    let api = AppConfigApi::new(given)?;
-    let response = api.call_file(Method::GET, ("subscribers", &file), &[], None)?;
-    let gap = gap_of(&response);
+    if all_datacenters::are_wanted(given) {
+        return list_everywhere(given, &file);
+    }
 
-    let mut clients: Vec<Value> = api::json(response)?;
-    clients.retain(|client| !given.is("behind") || client["State"] != "current");
+    let ShownClients { clients, gap } = ShownClients::read(&AppConfigApi::new(given)?, &file)?;
+    let columns = columns(&Vec::from_iter(&clients), &["Release"]);
+    display::list(given, clients, &columns, |_| {})?;
+    report_gaps(given, gap.as_slice())
+}
+
+fn list_everywhere(given: &ParsedArgs, file: &FileName) -> CommandResult {
+    let all = DatacenterResults::read(given, |agent| {
+        let api = AppConfigApi::with_agent(given, agent);
+        ShownClients::read(&api, file)?.with_hashes(&api, file)
+    })?;
+
+    let clients = Vec::from_iter(all.answers().flat_map(|(_, list)| &list.clients));
+    let columns = columns(&clients, &["Release", "Hash"]);
+    all.print(&columns, |list| display::rows(&list.clients, &columns, display::shorten_hash))?;
+
+    let gaps = all.answers().filter_map(|(name, it)| Some(format!("{name}: {}", it.gap.as_ref()?)));
+    let complete = report_gaps(given, &Vec::from_iter(gaps));
+    all.require_all().and(complete)
+}
+
+/// Returns the columns for these clients. Those in `content` say what a client has.
+fn columns(clients: &[&Value], content: &[&'static str]) -> Vec<&'static str> {
     let mut columns =
-        vec!["ID", "App", "Address", "Node", "Release", "Rule", "Since", "Labels", "State"];
+        [&["ID", "App", "Address", "Node"], content, &["Rule", "Since", "Labels", "State"]]
+            .concat();
     let is_used = |column: &&str| clients.iter().any(|client| client[column].is_string());
     columns.extend(["Doubt", "Error"].into_iter().filter(is_used));
-    display::list(given, clients, &columns, |_| {})?;
+    columns
+}
 
-    let Some(gap) = gap else { return Ok(()) };
-    if given.is("behind") {
-        return Err(format!("clients may be missing: {gap}").into());
+/// Warns if clients may be missing. With `-behind` it fails, because an empty list would mean success.
+fn report_gaps(given: &ParsedArgs, gaps: &[String]) -> CommandResult {
+    if gaps.is_empty() {
+        return Ok(());
     }
-    out::error(format!("warning: clients may be missing: {gap}"));
+
+    let text = format!("clients may be missing: {}", gaps.join("; "));
+    if given.is("behind") {
+        return Err(text.into());
+    }
+    out::error(format!("warning: {text}"));
     Ok(())
 }

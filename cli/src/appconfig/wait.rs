@@ -8,7 +8,7 @@ use cmdline::flags::{Flag, Kind, flag};
 use cmdline::{CommandResult, Failure, out};
 use rt::Clock;
 
-use super::api::{self, AppConfigApi};
+use super::api::AppConfigApi;
 use super::display::count;
 use super::subscribers::{
     self, ClientDoubt, ClientIdentity, ClientState, LOOK_PAUSE, Subscriber, Subscribers,
@@ -43,7 +43,7 @@ impl AwaitedClients {
         let reasons = loop {
             let reasons = match Subscribers::read(api, file) {
                 Ok(list) => self.on_list(&list),
-                Err(error) => vec![format!("the clients cannot be listed: {}", api::reason(error))],
+                Err(error) => vec![format!("the clients cannot be listed: {}", error.into_text())],
             };
             if reasons.is_empty() {
                 return self.report(file, api.given.is(ALLOW_NO_CLIENTS.name));

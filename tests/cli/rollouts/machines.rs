@@ -19,7 +19,7 @@ pub(super) const ADDRESSES: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
 /// also comes from it.
 pub(super) struct Machines {
     pub(super) agent: Muster,
-    _dir: TempDir,
+    dir: TempDir,
     _namespaces: Namespaces,
 }
 
@@ -40,7 +40,18 @@ impl Machines {
             Muster::prepare(dir.path(), "127.0.0.1", "dev", args.map(str::to_owned).into());
         agent.start();
         agent.wait_for_leader();
-        Some(Self { agent, _dir: dir, _namespaces: namespaces })
+        Some(Self { agent, dir, _namespaces: namespaces })
+    }
+
+    /// Starts a datacenter without clients. Its name `all` has a second meaning for some commands.
+    pub(super) fn start_second_datacenter(&self) -> Muster {
+        let args = "-dev -datacenter=all -node=m -bind=10.0.0.1 -client=127.0.0.1 -server-port=9300 \
+                    -serf-lan-port=9301 -serf-wan-port=9302 -http-port=9500 -dns-port=-1 \
+                    -retry-join-wan=10.0.0.3:8302";
+        let args = args.split(' ').map(str::to_owned).collect();
+        let mut server = Muster::prepare(self.dir.path(), "127.0.0.1", "all", args);
+        server.start();
+        server
     }
 }
 

@@ -29,6 +29,7 @@ fn the_page_on_rollouts_is_true_for_apollo_nacos_and_a_template() {
     );
     let Some(machines) = Machines::start(&settings) else { return };
     let agent = &machines.agent;
+    let _standby = machines.start_second_datacenter();
     let api = AppClient::of(agent);
     api.wait_until_ready();
     api.put(&format!("file/{FILE}"), "pool: 10");
@@ -56,6 +57,21 @@ fn the_page_on_rollouts_is_true_for_apollo_nacos_and_a_template() {
         assert!(error.contains(said), "{judge}: {error}");
         assert_eq!(api.get(&format!("grey/{FILE}")).json(), json!([]));
     }
+
+    // The second datacenter has no clients, so it gets the content without a rollout.
+    wait_for_clients(&api, FILE, 3);
+    let in_both =
+        |order, content| [&rollout[..], &["-probe=/cart/ping", order, FILE, content]].concat();
+    let (code, out, err) =
+        agent.command(&["appconfig", "publish"], &in_both("-datacenters=dc1,all", "pool: 0"));
+    assert!(code == 1 && out.ends_with("\nNot changed: dc1, all\n"), "{out}{err}");
+    assert!(err.contains("stopped in dc1: the rollout of shop/cart.yml was taken back"), "{err}");
+    assert_eq!(api.get(&format!("file/{FILE}?dc=all")).status, 404);
+
+    wait_for_clients(&api, FILE, 3);
+    let out = done(agent, PUBLISH, &in_both("-datacenters=all,dc1", "pool: 7"));
+    assert!(out.contains("for all clients") && out.ends_with("Changed: all, dc1\n"), "{out}");
+    assert_eq!(done(agent, "appconfig get", &["-datacenter=all", FILE]), "pool: 7");
 
     // A check that the agent runs is enough to judge.
     let check = json!({"Name": "ping", "ServiceID": "10.0.0.2", "Status": "passing",

@@ -10,7 +10,7 @@ use client::ApiResponse;
 use client::health::{Check, HealthEntry};
 use cmdline::Failure;
 use model::appconfig::rollout;
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use rt::Clock;
 use serde_json::{Value, json};
 
@@ -51,13 +51,8 @@ impl RolloutCluster<'_> {
     }
 
     fn promoted_from(&self, release: u64) -> Result<Option<u64>, Failure> {
-        let query = [("before", &*(release + 1).to_string()), ("limit", "1")];
-        let response = self.api.call_file(Method::GET, ("history", self.file), &query, None)?;
-        if response.status == StatusCode::NOT_FOUND {
-            return Ok(None);
-        }
-        let history: Value = api::json(response)?;
-        Ok(history[0]["Base"].as_u64().filter(|_| history[0]["Kind"] == "promote"))
+        let entry = self.api.release(self.file, release)?.unwrap_or_default();
+        Ok(entry["Base"].as_u64().filter(|_| entry["Kind"] == "promote"))
     }
 
     fn instances(&self) -> Result<Vec<Instance>, Failure> {
@@ -121,18 +116,13 @@ impl RolloutCluster<'_> {
         body: Option<Vec<u8>>,
     ) -> RolloutEvent {
         let response = self.api.call_file(method, (kind, self.file), query, body);
-        let is_refused = response.as_ref().is_ok_and(is_refusal);
-        match response.and_then(api::body).map_err(api::reason) {
+        let is_refused = response.as_ref().is_ok_and(api::is_refusal);
+        match response.and_then(api::body).map_err(Failure::into_text) {
             Ok(_) => RolloutEvent::Written,
             Err(why) if is_refused => RolloutEvent::Refused(why),
             Err(why) => RolloutEvent::Unanswered(why),
         }
     }
-}
-
-/// Whether a write has certainly not taken effect, and would fail again.
-pub(super) fn is_refusal(response: &ApiResponse) -> bool {
-    response.status.is_client_error() && response.status != StatusCode::TOO_MANY_REQUESTS
 }
 
 /// Returns `None` if the instance has a name instead of an address.

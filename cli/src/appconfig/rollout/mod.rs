@@ -37,7 +37,7 @@ use model::appconfig::rollout::RULE_PREFIX;
 use reqwest::{Method, StatusCode};
 use rt::{Clock, Rng};
 
-use self::cluster::{RESPONSE_TIME_MAX, RolloutCluster, is_refusal};
+use self::cluster::{RESPONSE_TIME_MAX, RolloutCluster};
 use self::core::{
     Rollout, RolloutAction, RolloutEvent, RolloutOutcome, RolloutRule, RolloutStatus,
 };
@@ -47,11 +47,14 @@ use self::plan::{ClusterView, Host, Reach, RolloutPlan, some_of};
 use self::report::ProgressLines;
 use super::api::{self, AppConfigApi};
 use super::arguments::ContentArgument;
+use super::publication::PublicationEffect;
 use super::subscribers::{LOOK_PAUSE, SettledClients, Subscribers};
 use super::{approval, confirm, display, files};
 
 /// Pause between two samples.
 const SAMPLE_PAUSE: Duration = Duration::from_secs(1);
+
+const STOPPED: &str = "the command was stopped";
 
 /// The content of a rollout.
 struct NewContent {
@@ -62,49 +65,113 @@ struct NewContent {
     draft: Option<u64>,
 }
 
+impl NewContent {
+    fn of(content: &ContentArgument, file: &FileName) -> Self {
+        Self { bytes: content.bytes.clone(), label: content.label(file), draft: None }
+    }
+}
+
 /// Rolls out a content, or else the draft.
 pub(super) fn run(
-    mut api: AppConfigApi,
+    api: &mut AppConfigApi,
     file: &FileName,
-    content: Option<ContentArgument>,
+    content: Option<&ContentArgument>,
     options: &RolloutOptions,
 ) -> CommandResult {
     let content = match content {
-        Some(content) => {
-            NewContent { label: content.label(file), bytes: content.bytes, draft: None }
-        }
-        None => read_draft(&api, file)?,
+        Some(content) => NewContent::of(content, file),
+        None => read_draft(api, file)?,
     };
-    let base = api.describe(file)?.unwrap_or_default().live_release();
-    if !would_change(&api, file, &content)? {
-        out::line(format!("Nothing changed: {file} stays at release {base}"));
+    let Some(mut planned) = PlannedRollout::new(api, file, content, options)? else {
         return Ok(());
-    }
+    };
 
-    Subscribers::read_complete(&api, file)?;
-    api.response_time_max = RESPONSE_TIME_MAX;
-    let cluster = RolloutCluster { api: &api, file, options };
-    let (mut view, mut plan) = make_plan(&cluster, base)?;
-    report::print_plan(&file.to_string(), options, &view, &plan);
+    let api = planned.cluster.api;
     if api.given.is("dry-run") {
         return Ok(());
     }
     if super::will_ask(api.given) {
         confirm(api.given, "Start the rollout?")?;
-        (view, plan) = make_plan(&cluster, base)?;
+        (planned.view, planned.plan) = make_plan(&planned.cluster, planned.base)?;
     }
 
-    let judges = Judges::new(options)?;
-    let first = plan.steps.swap_remove(0);
-    check_health(&api, &judges, &view, &Vec::from_iter(first.iter().copied()))?;
-
     // From here on, a signal ends the rule before it ends the command.
-    let signals = api.agent.run(async { Signals::listen() })?;
-    let (rule, first_event) = create_rule(&cluster, base, &Reach::Addresses(first), &content)?;
-    let mut rollout = Rollout::new(options.clone(), rule.clone(), &view);
-    let outcome =
-        RolloutDriver { cluster, judges, signals, rule: &rule }.run(&mut rollout, first_event);
-    finish(&api, file, &rule, &content, outcome, rollout.reach())
+    let mut signals = api.agent.run(async { Signals::listen() })?;
+    planned.start(&mut signals, &mut PublicationEffect::default())
+}
+
+/// A rollout in one datacenter that the servers would accept, and that has not changed anything yet.
+pub(super) struct PlannedRollout<'a> {
+    cluster: RolloutCluster<'a>,
+    content: NewContent,
+    /// The file's release at the start.
+    base: u64,
+    view: ClusterView,
+    plan: RolloutPlan,
+}
+
+impl<'a> PlannedRollout<'a> {
+    /// Prints the plan. Returns `None` if the file has this content already.
+    pub(super) fn of_content(
+        api: &'a mut AppConfigApi,
+        file: &'a FileName,
+        content: &ContentArgument,
+        options: &'a RolloutOptions,
+    ) -> Result<Option<Self>, Failure> {
+        Self::new(api, file, NewContent::of(content, file), options)
+    }
+
+    fn new(
+        api: &'a mut AppConfigApi,
+        file: &'a FileName,
+        content: NewContent,
+        options: &'a RolloutOptions,
+    ) -> Result<Option<Self>, Failure> {
+        let base = api.describe(file)?.unwrap_or_default().live_release();
+        if !would_change(api, file, &content)? {
+            out::line(format!("Nothing changed: {file} stays at release {base}"));
+            return Ok(None);
+        }
+
+        Subscribers::read_complete(api, file)?;
+        api.response_time_max = RESPONSE_TIME_MAX;
+        let cluster = RolloutCluster { api, file, options };
+        let (view, plan) = make_plan(&cluster, base)?;
+        report::print_plan(&file.to_string(), options, &view, &plan);
+        Ok(Some(Self { cluster, content, base, view, plan }))
+    }
+
+    /// Runs the rollout to its end. Sets `effect` also if it fails.
+    pub(super) fn start(
+        self,
+        signals: &mut Signals,
+        effect: &mut PublicationEffect,
+    ) -> CommandResult {
+        let Self { cluster, content, base, view, mut plan } = self;
+        let RolloutCluster { api, file, options } = cluster;
+
+        let judges = Judges::new(options)?;
+        let first = plan.steps.swap_remove(0);
+        let addresses = Vec::from_iter(first.iter().copied());
+        unless_stopped(api, signals, check_health(&judges, &view, &addresses)).ok_or(STOPPED)??;
+
+        let (rule, first_event) = create_rule(&cluster, base, &Reach::Addresses(first), &content)?;
+        let mut rollout = Rollout::new(options.clone(), rule.clone(), &view);
+        let outcome =
+            RolloutDriver { cluster, judges, signals, rule: &rule }.run(&mut rollout, first_event);
+
+        *effect = match outcome {
+            RolloutOutcome::Promoted => PublicationEffect::Changed,
+            RolloutOutcome::TakenBack(_) => PublicationEffect::Unchanged,
+            RolloutOutcome::RuleRemains(_) => PublicationEffect::Uncertain,
+        };
+        finish(api, file, &rule, &content, outcome, rollout.reach())
+    }
+}
+
+/// Fails if a signal has asked the command to stop.
+pub(super) fn require_no_stop(api: &AppConfigApi, signals: &mut Signals) -> CommandResult {
+    Ok(unless_stopped(api, signals, tokio::task::yield_now()).ok_or(STOPPED)?)
 }
 
 /// The servers cannot make a rule from a draft, so the command sends its content.
@@ -183,17 +250,12 @@ fn settled_view(cluster: &RolloutCluster, base: u64) -> Result<ClusterView, Fail
 }
 
 /// Fails if the judges object before anything has changed. They could then not show harm.
-fn check_health(
-    api: &AppConfigApi,
-    judges: &Judges,
-    view: &ClusterView,
-    first: &[IpAddr],
-) -> CommandResult {
+async fn check_health(judges: &Judges<'_>, view: &ClusterView, first: &[IpAddr]) -> CommandResult {
     let hosts = view.hosts();
     let instances = hosts.values().flat_map(Host::healthy_instances);
     let instances: Vec<SocketAddr> = instances.map(|instance| instance.address).collect();
 
-    let verdicts = api.agent.run(judges.verdicts(&instances, first));
+    let verdicts = judges.verdicts(&instances, first).await;
     let failures = Vec::from_iter(verdicts.into_iter().filter_map(|verdict| verdict.failure));
     match failures.is_empty() {
         true => Ok(()),
@@ -214,7 +276,7 @@ fn create_rule(
     // With a fixed id, a second rollout would replace the content of this one.
     let id = format!("{RULE_PREFIX}{:08x}", Rng::from_os().u64() >> 32);
     let response = cluster.create_rule(&id, reach, &content.bytes);
-    let is_refused = response.as_ref().is_ok_and(is_refusal);
+    let is_refused = response.as_ref().is_ok_and(api::is_refusal);
 
     match response.and_then(|response| cluster.api.outcome(response, cluster.file, &content.label))
     {
@@ -225,7 +287,7 @@ fn create_rule(
         }
         Err(error) if is_refused => Err(error),
         Err(error) => {
-            let why = format!("the rule could not be created: {}", api::reason(error));
+            let why = format!("the rule could not be created: {}", error.into_text());
             Ok((RolloutRule { id, release: 0, base }, RolloutEvent::Stopped(why)))
         }
     }
@@ -235,7 +297,7 @@ fn create_rule(
 struct RolloutDriver<'a> {
     cluster: RolloutCluster<'a>,
     judges: Judges<'a>,
-    signals: Signals,
+    signals: &'a mut Signals,
     rule: &'a RolloutRule,
 }
 
@@ -267,18 +329,17 @@ impl RolloutDriver<'_> {
                 _ => self.judges.verdicts(&rollout.watched_instances(), &rollout.exposed()).await,
             }
         };
-        let stopped = || RolloutEvent::Stopped("the command was stopped".to_owned());
+        let stopped = || RolloutEvent::Stopped(STOPPED.to_owned());
         let judging = stopwatch::without_gaps(judging);
-        let Some((verdicts, watched)) =
-            unless_stopped(self.cluster.api, &mut self.signals, judging)
+        let Some((verdicts, watched)) = unless_stopped(self.cluster.api, self.signals, judging)
         else {
             return stopped();
         };
-        let view = self.cluster.view(self.rule.base).map_err(api::reason);
+        let view = self.cluster.view(self.rule.base).map_err(Failure::into_text);
 
         // A signal that has arrived during the requests must prevent the next step.
         let sampled = async { RolloutEvent::Sampled { view, verdicts, watched } };
-        unless_stopped(self.cluster.api, &mut self.signals, sampled).unwrap_or_else(stopped)
+        unless_stopped(self.cluster.api, self.signals, sampled).unwrap_or_else(stopped)
     }
 }
 
