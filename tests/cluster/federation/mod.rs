@@ -7,12 +7,14 @@
 //! | `restarts` | the leader of a datacenter, then all of its servers |
 //! | `addresses` | a server, which returns with another address |
 //! | `failover` | the instances of a service, in one datacenter after the other; a server that is asked for them |
+//! | `commands` | a datacenter that commands for several of them use, and that syncs read |
 //! | `locks` | the link to the datacenter of a lock |
 //! | `templates` | the local instances of a prepared query; a datacenter that a template reads |
 //! | `writes` | nothing: writes must reach the datacenter that they name |
 
 mod addresses;
 mod clients;
+mod commands;
 mod cut_off;
 mod failover;
 mod locks;
@@ -25,6 +27,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 use support::http::Answer;
 use support::{Muster, Network, PATIENCE, eventually, http, within};
+
+use crate::secondary::ROOT;
 
 /// Consul's error text for a known datacenter without a reachable server.
 const UNREACHABLE: &str = "Remote DC has no server currently reachable";
@@ -86,11 +90,12 @@ impl Federation {
     fn wait_until_joined(&self) {
         self.client.wait_for_leader();
         let count = self.servers.iter().flatten().count();
+        // Only datacenters with access control need the token.
+        let path = format!("/v1/agent/members?wan=1&token={ROOT}");
         for server in self.servers.iter().flatten() {
             server.wait_for_leader();
             within(2 * PATIENCE, "all servers are in the WAN pool", || {
-                let members =
-                    http(&server.address(), "GET", "/v1/agent/members?wan=1", b"")?.try_json()?;
+                let members = http(&server.address(), "GET", &path, b"")?.try_json()?;
                 let alive = |member: &&Value| member["Status"] == 1;
                 let found = members.as_array().map_or(0, |all| all.iter().filter(alive).count());
                 if found == count { Ok(()) } else { Err(members.to_string()) }
