@@ -38,7 +38,7 @@ impl ExactWeights {
         is_healthy: bool,
     ) -> RoutingCandidate<'a> {
         match self.0.get(&key(rows)) {
-            Some(&weight) => RoutingCandidate { rows, is_healthy, weight },
+            Some(&weight) => RoutingCandidate::new(rows, is_healthy).with_weight(weight),
             None => RoutingCandidate::new(rows, is_healthy),
         }
     }

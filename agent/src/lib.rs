@@ -30,7 +30,6 @@
 //! | [`telemetry`] | metrics and profiles of the process |
 //! | `token_backend` | asks the servers about tokens before the agent has a certificate |
 //! | `exact_weights` | the weights that routing uses for instances of other protocols |
-//! | `wan_address` | replaces the addresses in answers about other datacenters |
 //! | `file_shares` | divides the open files among the parts of the agent |
 
 mod checks;
@@ -60,7 +59,6 @@ mod run;
 pub mod telemetry;
 pub mod templates;
 mod token_backend;
-mod wan_address;
 mod wan_pool;
 
 pub use checks::InstanceProbes;

@@ -31,6 +31,7 @@
 //! | [`consensus`] | the interface to Raft |
 //! | [`raft`] | Raft |
 //! | `query` | prepared queries: templates, selection of instances, failover |
+//! | `remote_catalog` | reads services in other datacenters for failovers, once for all callers |
 //! | `search` | the search over services and files |
 //! | `expression` | the expressions in templates of prepared queries and in binding rules |
 //! | [`tree_captures`] | the znodes as they were between pipelined writes |
@@ -70,6 +71,7 @@ pub mod planted;
 mod problems;
 mod query;
 pub mod raft;
+mod remote_catalog;
 mod roster;
 mod search;
 #[cfg(feature = "sim")]

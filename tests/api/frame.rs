@@ -57,7 +57,7 @@ fn every_route_has_its_methods_and_no_others() {
         ),
         ("GET", "traffic/rules traffic/explain/x traffic/breakers doctor/cluster doctor/service/x"),
         ("PUT", "traffic/report/x traffic/quota/x"),
-        ("GET,PUT,DELETE", "traffic/rules/x"),
+        ("GET,PUT,DELETE", "traffic/rules/x traffic/drain"),
         ("GET", "internal/nacos/instances/x"),
         ("PUT", "internal/nacos/instances operator/keys"),
         ("PUT", "acl/password"),

@@ -26,6 +26,7 @@
 //! | `shared_limit` | keeps a reserve of watches for the tokens that hold few |
 //! | `waiter_limit` | keeps waiting requests from taking all connections and streams |
 //! | `recent_writes` | the configuration files that clients have just changed |
+//! | [`wan_address`] | replaces the addresses in answers about other datacenters |
 //! | [`record`] | encodes the records in the agent's files |
 //! | `settings` | the settings that these modules need |
 //! | `fake` | fake servers and members for tests; other crates need the feature `fake` |
@@ -55,6 +56,7 @@ mod shared_limit;
 pub mod traffic;
 pub mod view;
 mod waiter_limit;
+pub mod wan_address;
 
 pub use deadline::Deadline;
 pub use dismissal::ClientDismissal;

@@ -38,6 +38,16 @@ pub static SUBSCRIBER_LIMIT: ProblemKind = ProblemKind::new(
 )
 .at_once();
 
+/// A target of a failover that refuses the caller's token. The subject is the service and the datacenter.
+pub static FAILOVER_REFUSED: ProblemKind = ProblemKind::new(
+    "failover-refused",
+    "read a service in another datacenter",
+    "Its callers cannot fail over there. Give their token service:read and node:read in that \
+     datacenter. A local token needs the same primary datacenter and default policy in both.",
+)
+.severe()
+.at_once();
+
 /// A stream of xDS that was refused.
 pub static XDS_STREAM: ProblemKind = ProblemKind::new(
     "xds-stream",

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use model::Name;
 use model::acl::DownPolicy;
 
 /// Time between two checks of a token on a server, where a check needs no network.
@@ -17,6 +18,10 @@ const RECHECK_MIN: Duration = Duration::from_millis(250);
 pub struct ClusterSettings {
     /// Name of the node.
     pub node_name: String,
+    /// Name of the datacenter, in lower case.
+    pub datacenter: Name,
+    /// Whether instances of other datacenters are called at their addresses for the WAN.
+    pub translate_wan_addrs: bool,
     /// Whether this process also runs a server.
     pub server: bool,
     /// Data directory; `None` if the agent stores nothing on disk.

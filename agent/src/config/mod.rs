@@ -174,6 +174,8 @@ impl Config {
     pub(crate) fn cluster(&self) -> ClusterSettings {
         ClusterSettings {
             node_name: self.node_name.clone(),
+            datacenter: model::rpc::datacenter_name(&self.datacenter),
+            translate_wan_addrs: self.federation.translate_wan_addrs,
             server: self.server,
             data_dir: self.data_dir.clone(),
             last_known_good_max_age: self.last_known_good_max_age,

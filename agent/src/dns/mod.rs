@@ -20,6 +20,7 @@ mod cache;
 mod fake;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod inputs;
 mod message;
 mod recursor;
 mod responder;

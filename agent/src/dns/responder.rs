@@ -8,28 +8,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Deadline;
-use cluster::traffic::{RoutingWatch, Traffic, TrafficScope};
-use cluster::view::{ASK_HOLD, EntryHandle, View, ViewAnswer, ViewError, ViewQuery};
+use cluster::traffic::{Traffic, TrafficScope};
+use cluster::view::{ASK_HOLD, View, ViewAnswer, ViewError, ViewQuery};
 use futures_util::future::join_all;
 use model::Name;
 use model::instance::InstanceRead;
-use model::rpc::{Body, Consistency, Op, RpcError};
+use model::rpc::{Body, Consistency, Op};
 use rt::{Clock, Rng};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::timeout;
 
 use super::answer::order::FastRng;
 use super::answer::resolver::resolve;
-use super::answer::row_cache::{HostLookup, RowCache};
-use super::cache::{ResponseCache, RowVersions};
+use super::cache::ResponseCache;
 use super::failure;
+use super::inputs::{Inputs, ReadResult};
 use super::message::query::{DnsClient, DnsQuery, DnsTransport, ScreenedPacket, screen};
-use super::message::record::{DnsRecord, DnsResponse};
+use super::message::record::DnsResponse;
 use super::message::render::{EncodingBuffers, SendOptions, render};
 use super::message::write;
 use super::recursor::Recursors;
 use super::settings::AnswerSettings;
-use crate::problems;
 
 /// Time limit for an answer. After this time, resolvers have already tried another server.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
@@ -274,6 +273,9 @@ impl DnsResponder {
             }
             let response = resolve(query, client, settings, &mut inputs.row_cache, seed);
             let missing = inputs.row_cache.take_missing();
+            if inputs.row_cache.awaits_remote {
+                return None;
+            }
             if missing.is_empty() {
                 return Some(self.keep(settings, query, response, inputs));
             }
@@ -301,20 +303,39 @@ impl DnsResponder {
         query: &DnsQuery<'_>,
         client: IpAddr,
     ) -> Arc<DnsResponse> {
-        let (mut inputs, seed) = (Inputs::default(), self.rng.u64());
         let deadline = Deadline::of_dns(self.clock.now(), ASK_HOLD);
+        loop {
+            match self.resolve_with_reads(settings, query, client, deadline).await {
+                Ok(response) => return response,
+                Err(inputs) => inputs.until_routing_changes().await,
+            }
+        }
+    }
+
+    /// Returns the inputs instead if the response must wait for another datacenter.
+    async fn resolve_with_reads(
+        &self,
+        settings: &Arc<AnswerSettings>,
+        query: &DnsQuery<'_>,
+        client: IpAddr,
+        deadline: Deadline,
+    ) -> Result<Arc<DnsResponse>, Box<Inputs>> {
+        let (mut inputs, seed) = (Inputs::default(), self.rng.u64());
         for _ in 0..ROUNDS_MAX {
             let mut turn = None;
             if inputs.rows > ROWS_AT_ONCE {
                 turn = self.cache.turn().await;
                 if let Some(kept) = self.cache.get(settings, query) {
-                    return kept;
+                    return Ok(kept);
                 }
             }
             let response = resolve(query, client, settings, &mut inputs.row_cache, seed);
             let missing = inputs.row_cache.take_missing();
+            if inputs.row_cache.awaits_remote {
+                return Err(Box::new(inputs));
+            }
             if missing.is_empty() {
-                return self.keep(settings, query, response, inputs);
+                return Ok(self.keep(settings, query, response, inputs));
             }
             drop(turn);
             let rows = missing.questions.into_iter().map(|question| async {
@@ -339,7 +360,7 @@ impl DnsResponder {
                 inputs.insert_host(host, records);
             }
         }
-        Arc::new(failure())
+        Ok(Arc::new(failure()))
     }
 
     /// Begins to read the traffic rules for a service that the agent has answered before. If no server
@@ -432,67 +453,17 @@ impl DnsResponder {
     }
 }
 
-/// Returns the service whose instances an answer lists, unless it has none. So a mistyped name never
-/// waits for traffic rules.
+/// Returns the service whose instances an answer lists. One without instances may have a failover.
 fn service_of<'a>(
     question: &'a ViewQuery,
     answer: &ViewAnswer,
 ) -> Option<(TrafficScope, &'a Name)> {
     match (&question.op, &answer.reply.body) {
-        (Op::HealthService { service, .. }, Body::Instances(rows)) if !rows.is_empty() => {
+        (Op::HealthService { service, .. }, Body::Instances(rows))
+            if !rows.is_empty() || question.dc.is_empty() =>
+        {
             Some((TrafficScope::of(question), service))
         }
         _ => None,
-    }
-}
-
-type ReadResult = Result<(Option<EntryHandle>, Arc<ViewAnswer>), ViewError>;
-
-/// The data from which one response is built.
-#[derive(Default)]
-struct Inputs {
-    row_cache: RowCache,
-    from: RowVersions,
-    /// Number of instances among the rows.
-    rows: usize,
-    /// True if some of the rows can change without a notice from the view. The response must not be
-    /// cached then.
-    unkept: bool,
-    /// True if the data contains records of host names outside our domains.
-    hosts: bool,
-}
-
-impl Inputs {
-    fn insert(&mut self, question: ViewQuery, result: ReadResult, routing: Option<RoutingWatch>) {
-        let result = match result {
-            Ok((handle, answer)) => {
-                if let Some(routing) = routing.as_ref().and_then(RoutingWatch::routing) {
-                    self.row_cache.insert_routing(&answer, routing.clone());
-                }
-                if let Body::Instances(instances) = &answer.reply.body {
-                    self.rows += instances.len();
-                }
-                match handle.and_then(|handle| handle.version_of(&answer).map(|v| (handle, v))) {
-                    Some((handle, version)) => self.from.push((handle, version, routing)),
-                    None => self.unkept = true,
-                }
-                Ok(answer)
-            }
-            Err(error) => {
-                if let ViewError::Rpc(cause @ RpcError::AclNotFound) = &error {
-                    problems::DNS_TOKEN.fail("", cause);
-                }
-                self.unkept = true;
-                Err(error)
-            }
-        };
-        self.row_cache.insert(question, result);
-    }
-
-    /// Adds the records of a host name outside our domains. The agent is not notified when such
-    /// records change, so a response that contains them is cached only briefly.
-    fn insert_host(&mut self, host: HostLookup, records: Arc<[DnsRecord]>) {
-        self.hosts = true;
-        self.row_cache.insert_host(host, records);
     }
 }

@@ -214,7 +214,10 @@ fn problem(instance: &InstanceEvidence, evidence: &ServiceEvidence) -> Option<Fi
         return Some(about(&WEIGHT_ZERO));
     }
     match instance.exclusion? {
-        ExclusionReason::Unhealthy | ExclusionReason::NoWeight => None,
+        ExclusionReason::Unhealthy
+        | ExclusionReason::NoWeight
+        | ExclusionReason::Drained
+        | ExclusionReason::NotBorrowed => None,
         ExclusionReason::BreakerOpen => Some(about(&BREAKER_OPEN)),
         ExclusionReason::NotInRoute => Some(unrouted("it is in no group")),
         ExclusionReason::Isolated => Some(unrouted("its group has the weight 0")),

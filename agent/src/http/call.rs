@@ -17,6 +17,7 @@ use model::rpc::{
     Body, Consistency, Op, Reply, Request, RpcError, RpcResult, datacenter_name,
     is_restricted_client,
 };
+use model::traffic::remote::borrowed_from;
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -30,7 +31,6 @@ use super::request::namespace::{self, NamespaceUse};
 use super::request::options::{self, Options};
 use super::request::params::QueryParams;
 use super::response::ApiResponse;
-use crate::wan_address;
 
 /// A request: the decoded input of the client, and what the handler needs to answer it.
 pub struct Call {
@@ -336,7 +336,12 @@ impl Call {
             _ => !options.dc.is_empty(),
         };
         if config.federation.translate_wan_addrs && other_datacenter {
-            wan_address::translate(&mut reply.body);
+            cluster::wan_address::translate(&mut reply.body);
+        } else if config.federation.translate_wan_addrs
+            && let Body::PreparedQueryOutcome(found) = &mut reply.body
+        {
+            let borrowed = found.instances.iter_mut().filter(|it| borrowed_from(it).is_some());
+            borrowed.for_each(cluster::wan_address::translate_instance);
         }
         reply
     }

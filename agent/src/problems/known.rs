@@ -37,6 +37,7 @@ static KINDS: &[&ProblemKind] = &[
     &process::CERTIFICATE,
     &cluster::problems::SERVER_REQUESTS,
     &cluster::problems::OUTAGE_FILES,
+    &cluster::problems::FAILOVER_REFUSED,
     &cluster::problems::SUBSCRIBERS,
     &cluster::problems::SUBSCRIBER_LIMIT,
     &cluster::problems::XDS_STREAM,

@@ -19,7 +19,6 @@ use tokio::time::sleep;
 use super::local_reads::read_locally;
 use super::vault::VaultSession;
 use crate::leaves::Leaves;
-use crate::wan_address;
 
 /// Pause between two looks at a local file, as in consul-template.
 const FILE_PAUSE: Duration = Duration::from_secs(2);
@@ -304,7 +303,7 @@ impl ReadFollower {
         let has_failed_over =
             matches!(&rows, Body::PreparedQueryOutcome(outcome) if outcome.failovers > 0);
         if self.translates_addresses && (has_failed_over || !question.dc.is_empty()) {
-            wan_address::translate(&mut rows);
+            cluster::wan_address::translate(&mut rows);
         }
         DataAnswer::of_rows(rows, reply.meta.filtered)
     }

@@ -8,7 +8,7 @@ use client::BlockingClient;
 use client::catalog::{Locality, OptionalPairs};
 use client::health::HealthEntry;
 use cmdline::out;
-use model::row::{InstanceGroupV1, LabelConditionV1, TrafficRouteV1, TrafficRulesV1};
+use model::row::{InstanceGroupV2, LabelConditionV1, TrafficRouteV2, TrafficRulesV2};
 use serde_json::Value;
 
 use super::{items, text};
@@ -16,7 +16,7 @@ use crate::unmatched;
 
 /// The instances of a service, against which rules are tried.
 pub(super) struct RulesPreview<'a> {
-    rules: &'a TrafficRulesV1,
+    rules: &'a TrafficRulesV2,
     instances: Vec<PreviewInstance>,
 }
 
@@ -27,7 +27,7 @@ struct PreviewInstance {
 }
 
 impl<'a> RulesPreview<'a> {
-    pub(super) fn read(agent: &BlockingClient, rules: &'a TrafficRulesV1) -> Result<Self, String> {
+    pub(super) fn read(agent: &BlockingClient, rules: &'a TrafficRulesV2) -> Result<Self, String> {
         let entries = agent.read(agent.instances(&rules.service))?;
         // These two steps come before the stored rules, and know the weights of all protocols.
         let explained: Value =
@@ -84,12 +84,12 @@ impl<'a> RulesPreview<'a> {
     }
 
     /// Divides the calls among the groups with the best priority that have usable instances.
-    fn rows(&self, route: &TrafficRouteV1) -> Vec<Vec<String>> {
+    fn rows(&self, route: &TrafficRouteV2) -> Vec<Vec<String>> {
         let usable = || self.instances.iter().filter(|it| it.is_usable);
-        let count = |group: &InstanceGroupV1| usable().filter(|it| it.belongs(group)).count();
-        let is_open = |group: &&InstanceGroupV1| group.weight > 0 && count(group) > 0;
+        let count = |group: &InstanceGroupV2| usable().filter(|it| it.belongs(group)).count();
+        let is_open = |group: &&InstanceGroupV2| group.weight > 0 && count(group) > 0;
         let best = route.to.iter().filter(is_open).map(|group| group.priority).min();
-        let weight = |group: &InstanceGroupV1| match Some(group.priority) == best {
+        let weight = |group: &InstanceGroupV2| match Some(group.priority) == best {
             true if is_open(&group) => f64::from(group.weight),
             _ => 0.0,
         };
@@ -99,7 +99,7 @@ impl<'a> RulesPreview<'a> {
             vec![route.name.to_string(), group, count.to_string(), share]
         };
         let of_group =
-            |it: &InstanceGroupV1| row(title(it), count(it), weight(it) / total.max(1.0));
+            |it: &InstanceGroupV2| row(title(it), count(it), weight(it) / total.max(1.0));
         let mut rows: Vec<Vec<String>> = route.to.iter().map(of_group).collect();
         let others = usable().filter(|it| !route.to.iter().any(|group| it.belongs(group))).count();
         if others > 0 {
@@ -114,7 +114,7 @@ impl<'a> RulesPreview<'a> {
     }
 
     /// Suggests a key for the first one of a group that no instance has.
-    fn meant(&self, group: &InstanceGroupV1) -> String {
+    fn meant(&self, group: &InstanceGroupV2) -> String {
         let maps =
             self.instances.iter().flat_map(|it| [&it.entry.service.meta, &it.entry.node.meta]);
         let known: BTreeSet<&str> = maps.flatten().flatten().map(|(key, _)| &**key).collect();
@@ -131,7 +131,7 @@ impl PreviewInstance {
             .or_else(|| property(key, &node.meta, node.locality.as_deref()))
     }
 
-    fn belongs(&self, group: &InstanceGroupV1) -> bool {
+    fn belongs(&self, group: &InstanceGroupV2) -> bool {
         group.meta.iter().all(|(key, value)| self.property(key) == Some(&**value))
     }
 }
@@ -158,7 +158,7 @@ fn covers(wide: &LabelConditionV1, narrow: &LabelConditionV1) -> bool {
     })
 }
 
-fn title(group: &InstanceGroupV1) -> String {
+fn title(group: &InstanceGroupV2) -> String {
     let pairs: Vec<String> =
         group.meta.iter().map(|(key, value)| format!("{key}={value}")).collect();
     if pairs.is_empty() { "(all)".to_owned() } else { pairs.join(",") }

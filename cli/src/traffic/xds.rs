@@ -1,11 +1,11 @@
 //! Says where traffic rules have another effect for clients of xDS than for other callers.
 
-use model::row::{CircuitBreakerV1, TrafficRouteV1, TrafficRulesV1};
+use model::row::{CircuitBreakerV1, TrafficRouteV2, TrafficRulesV2};
 use model::traffic::xds::{EXCLUDED_MAX, OVERRIDDEN_LABELS_MAX, header_name};
 
 /// Returns one sentence for each part of the rules that these clients cannot follow. It begins with the
 /// path of the field.
-pub(super) fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
+pub(super) fn warnings(rules: &TrafficRulesV2) -> Vec<String> {
     let mut found = Vec::new();
     for (at, route) in rules.routes.iter().enumerate() {
         found.extend(of_condition(route).iter().map(|text| format!("Routes[{at}].When: {text}")));
@@ -15,7 +15,7 @@ pub(super) fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
         found.push("Limits: clients of xDS do not apply them".to_owned());
     }
 
-    let has_standby = |it: &TrafficRouteV1| it.to.iter().any(|group| group.priority > 0);
+    let has_standby = |it: &TrafficRouteV2| it.to.iter().any(|group| group.priority > 0);
     if let Some(breaker) = rules.breaker {
         found.extend(of_breaker(rules, breaker).into_iter().map(str::to_owned));
     } else if rules.nearby.is_some() || rules.routes.iter().any(has_standby) {
@@ -26,7 +26,7 @@ pub(super) fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
     found
 }
 
-fn of_condition(route: &TrafficRouteV1) -> Vec<String> {
+fn of_condition(route: &TrafficRouteV2) -> Vec<String> {
     let (headers, labels): (Vec<_>, Vec<_>) =
         route.when.keys().partition(|key| header_name(key).is_some());
 
@@ -44,7 +44,7 @@ fn of_condition(route: &TrafficRouteV1) -> Vec<String> {
     found
 }
 
-fn of_breaker(rules: &TrafficRulesV1, breaker: CircuitBreakerV1) -> Vec<&'static str> {
+fn of_breaker(rules: &TrafficRulesV2, breaker: CircuitBreakerV1) -> Vec<&'static str> {
     let mut found = vec!["Breaker: over xDS, gRPC for Java does not get it"];
     if breaker.consecutive > 0 {
         found.push(

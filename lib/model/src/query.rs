@@ -111,7 +111,7 @@ pub fn failover_targets(failover: &QueryFailoverV1, nearest: &[Name]) -> Vec<Fai
     // A set finds repeated places quickly, even if a definition lists thousands of places.
     let mut seen: BTreeSet<FailoverTarget> = places.iter().cloned().collect();
     let datacenters = failover.datacenters.iter().flatten();
-    let targets = failover.targets.iter().flatten();
+    let targets = failover.places().into_iter().flatten();
     let listed = datacenters.map(|dc| ("", &**dc));
     let listed = listed.chain(targets.map(|target| (&*target.peer, &*target.datacenter)));
     for (peer, dc) in listed {
@@ -175,12 +175,13 @@ pub struct QueryOutcome {
     pub instances: Vec<Instance>,
     /// See [`PreparedQueryV1::dns_ttl`].
     pub dns_ttl: Name,
-    /// Datacenter of the instances. If no instance was found, this is the last datacenter that
-    /// responded.
+    /// Datacenter of the instances that are not [marked](crate::traffic::remote::borrowed_from) with
+    /// another one. If no instance was found, this is the last datacenter that responded.
     pub datacenter: Name,
     /// Peer from which the instances were imported; empty if none.
     pub peer: Name,
-    /// Number of other datacenters and peers that were tried, including those that failed.
+    /// Number of other datacenters and peers that were tried, including those that failed. In the reply to
+    /// a [`RemoteExecution`], it is 1 if the datacenter is drained, and 0 otherwise.
     pub failovers: u32,
     /// Whether the instances include unhealthy ones, because too few are healthy (see
     /// [`crate::catalog::protection`]). Like [`Meta::filtered`](crate::rpc::Meta::filtered), the field is

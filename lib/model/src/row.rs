@@ -17,6 +17,7 @@ mod lock_waiter;
 mod namespace;
 mod node_copy;
 mod prepared_query;
+mod regional;
 mod registration;
 mod removed_service;
 mod service_ca;
@@ -53,6 +54,9 @@ pub use namespace::{NamespaceLimitsV1, NamespaceV1};
 pub use node_copy::{DeletedNamespaceV1, NodeCopyV1};
 pub use prepared_query::{
     PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1,
+};
+pub use regional::{
+    DatacenterDrainV1, FailoverV1, InstanceGroupV2, TrafficRouteV2, TrafficRulesV2, UsableMinimumV1,
 };
 pub use registration::{RegistrationSubjectV1, RegistrationVersionV1};
 pub use removed_service::RemovedServiceV1;

@@ -131,6 +131,10 @@ pub struct Request {
     /// like `client`.
     #[serde(skip)]
     pub if_index: Option<LogIndex>,
+    /// Whether this read was a [`TrafficOp::ForServer`] that this server has accepted, and so needs no
+    /// token. It is never sent.
+    #[serde(skip)]
+    pub is_for_server: bool,
 }
 
 impl Request {
@@ -153,6 +157,7 @@ impl Request {
             known: None,
             agent: None,
             if_index: None,
+            is_for_server: false,
         }
     }
 

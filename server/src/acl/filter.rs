@@ -11,6 +11,7 @@ use model::catalog::delta::ListRows;
 use model::config_entry::ConfigEntryRead;
 use model::etcd_auth::EtcdAuthReply;
 use model::history::HistoryOp;
+use model::row::TrafficRulesV2;
 use model::row::{CheckV1, PreparedQueryV1, SecretV1};
 use model::rpc::{AddressOwner, Body, Instance, Op, RpcError};
 use model::txn::TxnResultV1;
@@ -143,6 +144,15 @@ pub(crate) fn filter(
         Body::TrafficRules(rows) => retain(subject, &[Resource::Service], rows, |row| {
             subject.reads(Resource::Service, &row.service)
         }),
+        Body::RuleList(list) => {
+            // The default of the namespace applies to all callers.
+            let reads = |service: &str| {
+                service == TrafficRulesV2::NAMESPACE_DEFAULT
+                    || subject.reads(Resource::Service, service)
+            };
+            retain(subject, &[Resource::Service], &mut list.regional, |row| reads(&row.service))
+                | retain(subject, &[Resource::Service], &mut list.local, |row| reads(&row.service))
+        }
         Body::PreparedQueries(rows) => filter_queries(subject, op, rows)?,
         // As in Consul, the permission for its first service is sufficient for a whole chain.
         Body::ConfigEntries(_) if matches!(op, Op::ConfigEntryRead(ConfigEntryRead::Chain(_))) => {
@@ -177,8 +187,11 @@ pub(crate) fn filter(
         Body::Undo(_) => false,
         // Only the agent of the node may ask, and it must see all that it has registered.
         Body::NodeCopies(_) => false,
-        // Lists are shortened and summed up after they were filtered.
-        Body::RetiredInstanceDelta(_) | Body::ListDelta(_) | Body::CatalogSummary(_) => {
+        // Lists are shortened, summed up and lent after they were filtered.
+        Body::RetiredInstanceDelta(_)
+        | Body::ListDelta(_)
+        | Body::CatalogSummary(_)
+        | Body::RemoteService(_) => {
             return Err(RpcError::unexpected_reply());
         }
         Body::EtcdAuth(reply) => {

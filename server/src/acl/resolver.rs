@@ -9,6 +9,7 @@ use model::acl::{
 use model::etcd_auth::EtcdCaller;
 use model::row::AclTokenV1;
 use model::rpc::RpcError;
+use model::traffic::remote::AclDomain;
 use model::{AclId, LogIndex, Name};
 use rt::{BoundedCache, Clock, MemoryGauge, MemoryShare, Tasks};
 use state::AclTables;
@@ -118,6 +119,32 @@ impl TokenResolver {
         found
     }
 
+    /// Returns the settings that decide what tokens mean here. `None` if ACLs are disabled.
+    pub(crate) fn domain(&self) -> Option<AclDomain> {
+        let config = &self.0.as_ref()?.config;
+        let primary =
+            primary_datacenter(config).unwrap_or_else(|| config.datacenter.as_str().into());
+        let primary = model::rpc::datacenter_name(&primary);
+        Some(AclDomain { primary, default_allow: config.acl.default_allow })
+    }
+
+    /// Returns what a token may do in another datacenter, if that has the same domain, which it returns too.
+    /// `None` if ACLs are disabled, or if only the primary datacenter has the token.
+    pub(crate) fn resolve_in(
+        &self,
+        secret: &str,
+        datacenter: &str,
+    ) -> Result<Option<(AclDomain, AclSubject)>, RpcError> {
+        let Some((enabled, domain)) = self.0.as_ref().zip(self.domain()) else { return Ok(None) };
+        let tables = enabled.consensus.state().acl();
+        let Some(token) = tables.acting_token(secret_in(secret)) else { return Ok(None) };
+
+        let identity = enabled.identity_in(&token, &tables, datacenter);
+        let subject =
+            AclSubject::new(identity, &enabled.rules, enabled.config.acl.key_list_policy)?;
+        Ok(Some((domain, subject)))
+    }
+
     /// Returns the tokens of the primary datacenter, if this is a secondary one.
     pub(super) fn remote(&self) -> Option<&RemoteTokens> {
         self.0.as_ref()?.remote.as_ref()
@@ -158,15 +185,7 @@ impl EnabledResolver {
             if is_expired(&token, self.clock.wall_ms()) {
                 return Some(Err(RpcError::AclNotFound));
             }
-            let mut policies = TokenExpansion::of(&token, &tables).policies;
-            clear_foreign_rules(&mut policies, &self.config.datacenter);
-            let identity = AclIdentity {
-                accessor: token.accessor,
-                policies,
-                default_allow: self.config.acl.default_allow,
-                expires_ms: token.expires_ms,
-                local: token.local,
-            };
+            let identity = self.identity_in(&token, &tables, &self.config.datacenter);
             return Some(self.remember(secret, identity, Some(index)));
         }
         match &self.remote {
@@ -179,6 +198,19 @@ impl EnabledResolver {
                 Some(Err(RpcError::NotReady))
             }
             None => Some(Err(unknown(&tables))),
+        }
+    }
+
+    /// Returns a token with the rules that hold in a datacenter.
+    fn identity_in(&self, token: &AclTokenV1, tables: &AclTables, datacenter: &str) -> AclIdentity {
+        let mut policies = TokenExpansion::of(token, tables).policies;
+        clear_foreign_rules(&mut policies, datacenter);
+        AclIdentity {
+            accessor: token.accessor,
+            policies,
+            default_allow: self.config.acl.default_allow,
+            expires_ms: token.expires_ms,
+            local: token.local,
         }
     }
 

@@ -194,7 +194,7 @@ impl AclSubject {
     }
 
     /// Fails unless the token may write all objects whose names begin with this prefix.
-    pub(super) fn require_write_below(
+    pub(crate) fn require_write_below(
         &self,
         resource: Resource,
         prefix: &[u8],

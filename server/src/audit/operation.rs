@@ -165,10 +165,23 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         Op::AppConfig(op) => appconfig::describe(op),
         Op::Traffic(op) => {
             let (name, service) = match &**op {
-                TrafficOp::List => return ("traffic.read", Vec::new()),
-                TrafficOp::Read(service) => ("traffic.read", service),
-                TrafficOp::Write(TrafficCommandV1::Put(row, _)) => ("traffic.write", &row.service),
-                TrafficOp::Write(command) => ("traffic.delete", command.service()),
+                TrafficOp::List
+                | TrafficOp::Rules(None)
+                | TrafficOp::Drain
+                | TrafficOp::ForServer(..) => {
+                    return ("traffic.read", Vec::new());
+                }
+                TrafficOp::Read(service) | TrafficOp::Rules(Some(service)) => {
+                    ("traffic.read", service)
+                }
+                TrafficOp::Remote(read) => ("traffic.read", &read.service),
+                TrafficOp::Write(command) => match command {
+                    TrafficCommandV1::Put(row, _) => ("traffic.write", &row.service),
+                    TrafficCommandV1::PutV2(row, _) => ("traffic.write", &row.service),
+                    TrafficCommandV1::Delete(service, _) => ("traffic.delete", service),
+                    TrafficCommandV1::Drain(Some(_)) => return ("datacenter.drain", Vec::new()),
+                    TrafficCommandV1::Drain(None) => return ("datacenter.undrain", Vec::new()),
+                },
                 TrafficOp::Borrow(service, _) => ("traffic.quota", service),
             };
             (name, vec![object("service", &**service)])

@@ -97,6 +97,10 @@ impl HandlerState {
                     Err(RpcError::Busy)
                 } else if let Some(error) = self.refusal(&request, caller, id) {
                     Err(error)
+                } else if let Err(error) =
+                    self.endpoint.accept_for_server(&mut request, sender.role)
+                {
+                    Err(error)
                 } else {
                     if caller == Caller::Client {
                         request.agent = Some(id);

@@ -47,6 +47,7 @@ use model::gossip::members::Membership;
 use model::rpc::{
     Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult, datacenter_name,
 };
+use model::traffic::TrafficOp;
 use model::{LogIndex, Name};
 use net::retry_pause;
 use rt::{Clock, RateLimit, Rng, Tasks};
@@ -75,6 +76,7 @@ use crate::leader::LeaderState;
 use crate::leader_search::LeaderSearch;
 use crate::peers::Peers;
 use crate::query::RegexCache;
+use crate::remote_catalog::RemoteCatalog;
 use crate::search::SearchQueue;
 use crate::watched::ValueReceiver;
 
@@ -120,6 +122,7 @@ pub(crate) struct Endpoint {
     /// Regular expressions of prepared queries.
     patterns: RegexCache,
     global_buckets: GlobalBuckets,
+    remote_catalog: RemoteCatalog,
     oidc_logins: OidcLogins,
     passwords: PasswordChecker,
     recent_facts: RecentFacts,
@@ -158,6 +161,7 @@ impl Endpoint {
         let (started, leadership) = (parts.clock.now(), parts.consensus.leadership());
         let EndpointParts { config, consensus, datacenters, clock, tasks, .. } = &parts;
         let resolver = TokenResolver::new(config, consensus, datacenters, clock, tasks);
+        let remote_catalog = RemoteCatalog::new(datacenters, clock, tasks);
         let delays = parts.consensus.delays();
         let (passwords, process) = (PasswordChecker::new(clock.clone()), parts.rng.u64());
         Arc::new(Self {
@@ -172,6 +176,7 @@ impl Endpoint {
             delays,
             patterns: RegexCache::default(),
             global_buckets: GlobalBuckets::default(),
+            remote_catalog,
             oidc_logins: OidcLogins::default(),
             passwords,
             recent_facts: RecentFacts::default(),
@@ -275,6 +280,11 @@ impl Endpoint {
     ) -> RpcResult {
         if request.min_index > LogIndex::ZERO {
             entered.park()?;
+        }
+        if let Op::Traffic(op) = &request.op
+            && let TrafficOp::Remote(read) = &**op
+        {
+            return Box::pin(self.read_remote(request, datacenter, read)).await;
         }
         self.meters.other_datacenter.increment(1);
         self.parts.datacenters.ask(datacenter, request.clone()).await

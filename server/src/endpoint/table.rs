@@ -266,7 +266,12 @@ pub(crate) fn rule(op: &Op) -> OpRule {
             ZnodeOp::Read(_) => OpRule::read(),
         },
         Op::Traffic(op) => match **op {
-            TrafficOp::List | TrafficOp::Read(_) => OpRule::read(),
+            TrafficOp::List
+            | TrafficOp::Read(_)
+            | TrafficOp::Rules(_)
+            | TrafficOp::Drain
+            | TrafficOp::Remote(_)
+            | TrafficOp::ForServer(..) => OpRule::read(),
             TrafficOp::Write(_) => OpRule::write(),
             // Only the leader has the buckets. Without a response, agents would stop limiting.
             TrafficOp::Borrow(..) => {
@@ -418,9 +423,25 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::SnapshotSave | Op::SnapshotRestore => RequiredPermission::MANAGEMENT,
         Op::Traffic(op) => {
             let (access, service) = match &**op {
-                TrafficOp::List => return RequiredPermission::ValidToken,
-                TrafficOp::Read(service) | TrafficOp::Borrow(service, _) => (Access::Read, service),
-                TrafficOp::Write(command) => (Access::Write, command.service()),
+                TrafficOp::List | TrafficOp::Rules(None) | TrafficOp::Remote(_) => {
+                    return RequiredPermission::ValidToken;
+                }
+                TrafficOp::Drain => return RequiredPermission::Nothing,
+                // The handler replaces this operation if it accepts it.
+                TrafficOp::ForServer(..) => return RequiredPermission::MANAGEMENT,
+                TrafficOp::Read(service)
+                | TrafficOp::Rules(Some(service))
+                | TrafficOp::Borrow(service, _) => (Access::Read, service),
+                TrafficOp::Write(command) => match command.service() {
+                    Some(service) => (Access::Write, service),
+                    None => {
+                        return RequiredPermission::Permission(
+                            Resource::Operator,
+                            Access::Write,
+                            b"",
+                        );
+                    }
+                },
             };
             RequiredPermission::Permission(Resource::Service, access, service.as_bytes())
         }

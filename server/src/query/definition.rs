@@ -60,9 +60,12 @@ fn check_fields(query: &PreparedQueryV1) -> Result<(), String> {
     }
     let failover = &service.failover;
     let filled = |list: Option<&[_]>| list.is_some_and(|list| !list.is_empty());
-    let targets = failover.targets.as_ref().is_some_and(|targets| !targets.is_empty());
+    let targets = failover.places().is_some_and(|targets| !targets.is_empty());
     if targets && (failover.nearest_n > 0 || filled(failover.datacenters.as_deref())) {
         return Err("Targets cannot be populated with NearestN or Datacenters".to_owned());
+    }
+    if failover.has_minimum() && !failover.has_places() {
+        return Err("MinHealthy and MinInstances need NearestN, Datacenters or Targets".to_owned());
     }
     if let Some(meta) = &service.node_meta {
         let pairs = meta.iter().map(|(key, value)| (&**key, &**value));

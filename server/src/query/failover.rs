@@ -11,6 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use model::Name;
 use model::query::{FailoverTarget, QueryOutcome, RemoteExecution, failover_targets};
 use model::rpc::{Body, Consistency, Op, Request, RpcError, RpcResult};
+use model::traffic::remote::refusal;
 use rt::Clock;
 use tokio::time::{Instant, timeout};
 
@@ -27,7 +28,10 @@ const ONE_BY_ONE: Duration = Duration::from_millis(250);
 /// What a datacenter has answered.
 struct RemoteResult {
     outcome: QueryOutcome,
+    /// Whether it has healthy instances, and is not drained.
     has_healthy: bool,
+    /// Whether it has healthy instances, but is drained.
+    is_drained: bool,
     /// Whether it has left out instances that the token may not read.
     filtered: bool,
 }
@@ -37,8 +41,8 @@ struct RemoteResult {
 ///
 /// Because of the protection threshold of the service, a datacenter may return unhealthy instances
 /// although it has no healthy ones. If no datacenter has healthy instances, `outcome` keeps the
-/// first such result. Fails if there is no result at all while a datacenter is silent: clients would
-/// drop instances that may well be running.
+/// first such result, unless a drained datacenter has healthy ones. Fails if there is no result at all
+/// while a datacenter is silent or refuses the token: clients would drop instances that may well be running.
 pub(super) async fn run(
     datacenters: &dyn Datacenters,
     clock: &Clock,
@@ -54,6 +58,8 @@ pub(super) async fn run(
 
     let mut filtered = false;
     let mut silent = Vec::new();
+    let mut refused = None;
+    let mut has_drained = false;
     for place in &places {
         outcome.failovers = outcome.failovers.saturating_add(1);
         let Some(dc) = datacenter_of(place) else { continue };
@@ -61,7 +67,9 @@ pub(super) async fn run(
         match answers.next().flatten().unwrap_or_else(|| Err(too_late())) {
             Ok(found) => {
                 filtered |= found.filtered;
-                if found.has_healthy || outcome.instances.is_empty() {
+                let is_first_drained = found.is_drained && !has_drained;
+                has_drained |= found.is_drained;
+                if found.has_healthy || is_first_drained || outcome.instances.is_empty() {
                     *outcome = QueryOutcome { failovers: outcome.failovers, ..found.outcome };
                 }
                 if found.has_healthy {
@@ -72,6 +80,12 @@ pub(super) async fn run(
             Err(error) if error.is_missing_namespace() => {}
             Err(error) => {
                 silent.extend(is_silent(&error).then_some(&**dc));
+                if matches!(
+                    error,
+                    RpcError::AclNotFound | RpcError::PermissionDenied(_) | RpcError::Forbidden(_)
+                ) {
+                    refused.get_or_insert_with(|| refusal(dc, &error.to_string()));
+                }
                 let service = &remote.service.service;
                 tracing::warn!(%dc, %service, %error,
                     "prepared query: failover to a datacenter failed; trying the next one, if any");
@@ -79,7 +93,9 @@ pub(super) async fn run(
         }
     }
 
-    if silent.is_empty() || !outcome.instances.is_empty() {
+    if let Some(error) = refused.filter(|_| outcome.instances.is_empty()) {
+        Err(error)
+    } else if silent.is_empty() || !outcome.instances.is_empty() {
         Ok(filtered)
     } else if silent.len() == names.len() {
         Err(RpcError::remote_outage())
@@ -150,7 +166,14 @@ impl Failover<'_> {
         };
 
         let has_healthy = outcome.instances.iter().any(|it| self.remote.service.is_healthy(it));
-        Ok(RemoteResult { outcome: *outcome, has_healthy, filtered: reply.meta.filtered })
+        let is_drained = has_healthy && outcome.failovers > 0;
+        let has_healthy = has_healthy && !is_drained;
+        Ok(RemoteResult {
+            outcome: *outcome,
+            has_healthy,
+            is_drained,
+            filtered: reply.meta.filtered,
+        })
     }
 
     /// If the leader of a datacenter does not answer in the usual time, any of its servers may answer

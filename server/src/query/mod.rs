@@ -11,11 +11,13 @@
 //! | `definition` | checks definitions |
 //! | `template` | renders templates, with [`crate::expression`] |
 //! | `select` | finds, filters and sorts instances (pure) |
-//! | `failover` | asks other datacenters |
+//! | `failover` | asks other datacenters to run the query |
+//! | `spill_over` | adds their instances to the local ones |
 
 mod definition;
 mod failover;
 mod select;
+mod spill_over;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -28,14 +30,17 @@ use model::catalog::protection::HealthyThreshold;
 use model::query::{QueryExecution, QueryOutcome, RemoteExecution};
 use model::row::{PreparedQueryV1, QueryServiceV1};
 use model::rpc::{Body, Op, Request, RpcError};
+use model::traffic::{LocalSupply, Shortfall};
 use model::{Name, QueryId};
 use rt::{Clock, Rng};
 use state::State;
 use tokio::time::Instant;
 
+use self::spill_over::SpillOver;
 use crate::acl::{AclSubject, TokenResolver, check_size, filter, rejected};
 use crate::datacenters::Datacenters;
 use crate::lists::ListContext;
+use crate::remote_catalog::RemoteCatalog;
 
 pub(crate) use self::definition::check;
 pub(crate) use self::template::RegexCache;
@@ -54,6 +59,7 @@ pub(crate) struct QueryRunner<'a> {
     /// Name of this datacenter.
     pub(crate) datacenter: &'a str,
     pub(crate) datacenters: &'a dyn Datacenters,
+    pub(crate) remote_catalog: &'a RemoteCatalog,
     /// The permissions of the request's token.
     pub(crate) subject: AclSubject,
     /// Resolves the tokens that queries contain.
@@ -84,6 +90,7 @@ impl QueryRunner<'_> {
                 let (mut outcome, filtered) =
                     self.select(request, &remote.service, &remote.dns_ttl)?;
                 outcome.instances.truncate(limit(remote.limit));
+                outcome.failovers = self.state.datacenter_drain().is_some().into();
                 Ok((Body::PreparedQueryOutcome(Box::new(outcome)), filtered))
             }
             _ => Err(rejected("this operation does not run a prepared query")),
@@ -134,8 +141,25 @@ impl QueryRunner<'_> {
             select::sort(&self.state, &to, &mut outcome.instances);
             order = ListOrder::Given(Vec::new());
         }
-        let is_healthy = |instance| service.is_healthy(instance);
-        let some_healthy = outcome.instances.iter().any(is_healthy);
+        let usable = outcome.instances.iter().filter(|it| service.is_healthy(it)).count();
+        let some_healthy = usable > 0;
+        if let Some(shortfall) = self.shortfall(&request, &service, usable) {
+            let Self { state, remote_catalog: catalog, resolver, rng, end, .. } = self;
+            drop(state);
+            let nearest = self.datacenters.nearest_first();
+            let spill_over = SpillOver {
+                catalog,
+                resolver,
+                request: &request,
+                wanted: &service,
+                nearest,
+                rng,
+                end,
+            };
+            spill_over.run(shortfall, &mut outcome).await?;
+            outcome.instances.truncate(limit(execution.limit));
+            return Ok((Body::PreparedQueryOutcome(Box::new(outcome)), filtered));
+        }
         outcome.instances.truncate(limit(execution.limit));
         let context =
             ListContext { state: &self.state, subject: &self.subject, process: self.process };
@@ -161,6 +185,33 @@ impl QueryRunner<'_> {
                 failover::run(datacenters, clock, &request, &remote, end, &mut outcome).await?;
         }
         Ok((Body::PreparedQueryOutcome(Box::new(outcome)), filtered))
+    }
+
+    /// Returns what the local instances lack, if a [`SpillOver`] must add it. A plain failover needs none: it
+    /// lets other datacenters run the query, with the caller's token and consistency mode.
+    fn shortfall(
+        &self,
+        request: &Request,
+        service: &QueryServiceV1,
+        usable: usize,
+    ) -> Option<Shortfall> {
+        let failover = &service.failover;
+        if !failover.has_places() || !service.peer.is_empty() {
+            return None;
+        }
+        let is_drained = self.state.datacenter_drain().is_some();
+        let has_local_token = self.subject.identity().is_some_and(|identity| identity.local);
+        if !(failover.has_minimum() || is_drained || has_local_token) {
+            return None;
+        }
+
+        let minimum = failover.minimum();
+        let registered = match minimum.share {
+            0 => usable,
+            _ => select::registered(&self.state, &request.namespace, service),
+        };
+        let shortfall = Shortfall::new(minimum, LocalSupply { registered, usable, is_drained });
+        shortfall.is_open().then_some(shortfall)
     }
 
     /// Returns the matching instances of this datacenter in random order. Leaves out instances that

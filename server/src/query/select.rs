@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
+use model::catalog::protection::{HealthyThreshold, ProtectionDecision, in_maintenance};
 use model::gossip::coordinate::distance;
 use model::query::{InstanceSelector, NEAR_AGENT, NEAR_CLIENT, QueryExecution};
 use model::row::{NameMap, QueryServiceV1};
@@ -28,18 +28,7 @@ pub(super) fn instances(
     if !wanted.peer.is_empty() {
         return Arc::default();
     }
-    let on_nodes = |meta: NameMap| {
-        let op = Op::HealthService {
-            service: Name::clone(&wanted.service),
-            tags: Vec::new(),
-            meta,
-            connect: wanted.connect,
-        };
-        match state::query(state, namespace, &op).map(|found| found.body) {
-            Some(Body::Instances(found)) => found,
-            _ => Arc::default(),
-        }
-    };
+    let on_nodes = |meta| on_nodes(state, namespace, wanted, meta);
     let node_meta = wanted.node_meta.clone().unwrap_or_default();
     let is_whole = node_meta.is_empty();
     let found = on_nodes(node_meta);
@@ -59,6 +48,28 @@ pub(super) fn instances(
         return found;
     }
     found.iter().filter(|instance| is_wanted(instance)).cloned().collect()
+}
+
+/// Counts the instances that match in any health, without those in maintenance mode.
+pub(super) fn registered(state: &State, namespace: &str, wanted: &QueryServiceV1) -> usize {
+    let found = on_nodes(state, namespace, wanted, wanted.node_meta.clone().unwrap_or_default());
+    let selector = InstanceSelector::new(wanted);
+    found.iter().filter(|it| selector.matches(it) && !in_maintenance(it)).count()
+}
+
+/// Returns all instances of the service on the nodes with this metadata.
+fn on_nodes(
+    state: &State,
+    namespace: &str,
+    wanted: &QueryServiceV1,
+    meta: NameMap,
+) -> Arc<[Instance]> {
+    let service = Name::clone(&wanted.service);
+    let op = Op::HealthService { service, tags: Vec::new(), meta, connect: wanted.connect };
+    match state::query(state, namespace, &op).map(|found| found.body) {
+        Some(Body::Instances(found)) => found,
+        _ => Arc::default(),
+    }
 }
 
 /// Returns the node from which the distances of the results are measured. Returns `None` if there

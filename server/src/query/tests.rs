@@ -76,11 +76,13 @@ impl Datacenter {
     }
 
     async fn run(&self, request: Request, others: &dyn Datacenters) -> Result<Body, RpcError> {
+        let unused: Arc<dyn Datacenters> = Arc::new(Others::default());
         let runner = QueryRunner {
             process: 0,
             state: self.consensus.state(),
             datacenter: &self.name,
             datacenters: others,
+            remote_catalog: &RemoteCatalog::new(&unused, &Clock::system(), &rt::Tasks::new()),
             subject: AclSubject::unlimited(),
             resolver: &TokenResolver::default(),
             patterns: &RegexCache::default(),

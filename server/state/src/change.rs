@@ -197,6 +197,10 @@ tables! {
     SessionMarks: SessionMark(Arc<model::row::SessionMarkV1>),
     /// Lock-delays of marked sessions. Their removal is not listed as a change.
     MarkedDelays: MarkedDelay(Arc<model::row::MarkedDelayV1>),
+    /// The traffic rules that name other datacenters. Their local parts are in `TrafficRules`.
+    RegionalRules: RegionalRules(Arc<model::row::TrafficRulesV2>),
+    /// The drain of the whole datacenter.
+    DatacenterDrain: DatacenterDrain(Arc<model::row::DatacenterDrainV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -112,6 +112,9 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
         r#"[{"Address": "10.0.0.1", "Port": 5432, "OK": true}]"#,
     ),
     ("GET /v1/traffic/breakers", "", ""),
+    ("PUT /v1/traffic/drain", "", ""),
+    ("GET /v1/traffic/drain", "", ""),
+    ("DELETE /v1/traffic/drain", "", ""),
     ("DELETE /v1/traffic/rules/<service>", "db", ""),
     // Config entries.
     ("PUT /v1/config", "", r#"{"Kind": "service-defaults", "Name": "new$n"}"#),

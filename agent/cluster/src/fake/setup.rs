@@ -28,6 +28,8 @@ use crate::view::View;
 pub fn settings() -> ClusterSettings {
     ClusterSettings {
         node_name: "n1".into(),
+        datacenter: "dc1".into(),
+        translate_wan_addrs: false,
         server: true,
         data_dir: None,
         last_known_good_max_age: Duration::from_secs(72 * 3600),

@@ -46,6 +46,13 @@ impl RecreatedRows {
             (Body::TrafficRules(new), Body::TrafficRules(old)) => {
                 self.add(new, old, |it| it.service.clone())
             }
+            (Body::RuleList(new), Body::RuleList(old)) => {
+                // The names of regional rules are among the local ones, so these decide for both.
+                let present: BTreeSet<_> = new.local.iter().map(|it| it.service.clone()).collect();
+                let lost = old.regional.iter().filter(|it| !present.contains(&it.service));
+                new.regional.extend(lost.cloned());
+                self.add(&mut new.local, &old.local, |it| it.service.clone())
+            }
             (Body::KvEntries(new), Body::KvEntries(old)) => self.add(new, old, |it| it.key.clone()),
             (Body::Keys(new), Body::Keys(old)) => self.add(new, old, Clone::clone),
             (Body::AppConfig(new), Body::AppConfig(old)) => match (&mut **new, &**old) {

@@ -663,6 +663,8 @@ fn rows(body: &Body) -> Option<usize> {
         Body::Instances(rows) => rows.len(),
         Body::ClientInstances(reply) => reply.instances.len() + reply.names.len(),
         Body::TrafficRules(rows) => rows.len(),
+        Body::RuleList(list) => list.local.len() + usize::from(list.drain.is_some()),
+        Body::RemoteService(service) => service.instances.as_ref()?.len(),
         Body::Checks(rows) => rows.len(),
         Body::Names(rows) => rows.len(),
         Body::PreparedQueries(rows) => rows.len(),

@@ -13,6 +13,11 @@ pub(crate) fn names_hash(body: &Body) -> u64 {
         Body::Nodes(rows) => sum(rows.iter().map(|node| &node.name)),
         Body::Services(rows) => sum(rows.iter().map(|(name, _)| name)),
         Body::TrafficRules(rows) => sum(rows.iter().map(|row| &row.service)),
+        Body::RuleList(list) => sum(list.local.iter().map(|row| &row.service)),
+        Body::RemoteService(service) => {
+            let rows = service.instances.iter().flatten().map(|it| &it.rows);
+            sum(rows.map(|row| (&row.node.name, &row.service.id)))
+        }
         Body::Names(rows) => sum(rows),
         Body::KvEntries(rows) => sum(rows.iter().map(|row| &row.key)),
         Body::Keys(keys) => sum(keys),

@@ -7,6 +7,7 @@ use model::Name;
 use model::row::{CircuitBreakerV1, TrafficRulesV1};
 use model::rpc::Instance;
 use model::traffic::CallReport;
+use model::traffic::remote::borrowed_from;
 
 /// Number of successes in a row that close a breaker that is half open.
 const SUCCESSES_TO_CLOSE: u32 = 3;
@@ -23,8 +24,13 @@ pub(super) type InstanceKey = (Name, Name);
 /// The breakers of a service that are not closed, each with the time of its last change.
 pub(super) type TrippedBreakers = BTreeMap<InstanceKey, (BreakerState, Duration)>;
 
+/// The node of a borrowed instance is named as in the WAN pool, because both datacenters may use its name.
 pub(super) fn instance_key(instance: &Instance) -> InstanceKey {
-    (Name::clone(&instance.node.name), Name::clone(&instance.service.id))
+    let node = match borrowed_from(instance) {
+        Some(datacenter) => format!("{}.{datacenter}", instance.node.name).into(),
+        None => Name::clone(&instance.node.name),
+    };
+    (node, Name::clone(&instance.service.id))
 }
 
 /// Whether an instance gets calls.

@@ -5,6 +5,9 @@
 //! |---|---|
 //! | `labels` | describes a caller (no I/O) |
 //! | `routing` | turns instances into a weighted list (no I/O) |
+//! | `failover` | adds instances of other datacenters to it (no I/O) |
+//! | `router`, `sequence` | the inputs of both for one service; spreads answers over shares |
+//! | `remote_services` | follows the instances in other datacenters that routing asks for |
 //! | `report`, `breaker` | the targets of calls, and the breaker of one instance (no I/O) |
 //! | `quota`, `borrowed` | decides about calls, and keeps the tokens of global limits (no I/O) |
 //! | `rule_feeds` | follows all rules of a namespace with one read |
@@ -16,15 +19,19 @@
 mod borrowed;
 mod breaker;
 mod breakers;
+mod failover;
 mod labels;
 mod limiter;
 mod quota;
 mod refusals;
 mod rejections;
+mod remote_services;
 mod report;
+mod router;
 mod routing;
 mod routing_watch;
 mod rule_feeds;
+mod sequence;
 #[cfg(test)]
 mod tests;
 
@@ -42,19 +49,22 @@ use tokio::sync::watch;
 pub use self::breaker::BreakerState;
 pub use self::breakers::BreakerStatus;
 use self::breakers::Breakers;
+pub use self::failover::{ConsultedTarget, RemoteSelection, RoutingGap};
 pub use self::labels::{CallerLabels, LABELS_MAX, parse_label};
 use self::limiter::QuotaLimiter;
 pub use self::quota::QuotaDecision;
 pub use self::refusals::{StreamInterest, StreamRefusals};
 pub use self::rejections::{ClientRejection, ClientRejections};
+use self::remote_services::RemoteServices;
+pub use self::router::{RoutingVersion, ServiceRouter};
 pub use self::routing::{
-    EvenSequence, ExclusionReason, RouteChoice, RoutedList, RoutingCandidate, RoutingDecision,
-    property,
+    ExclusionReason, RouteChoice, RoutedList, RoutingCandidate, RoutingDecision, property,
 };
-use self::routing_watch::LocalRoutingInputs;
-pub use self::routing_watch::{RoutingVersion, RoutingWatch, ServiceRouter};
+pub use self::routing_watch::{FailoverListWatch, RoutingWatch};
+use self::routing_watch::{LocalRoutingInputs, RoutingSources};
 use self::rule_feeds::RuleFeeds;
 pub use self::rule_feeds::TrafficScope;
+pub use self::sequence::EvenSequence;
 use crate::settings::ClusterSettings;
 use crate::view::View;
 
@@ -62,7 +72,7 @@ use crate::view::View;
 pub struct Traffic {
     view: Arc<View>,
     feeds: Arc<RuleFeeds>,
-    local: watch::Sender<LocalRoutingInputs>,
+    sources: RoutingSources,
     breakers: Arc<Breakers>,
     limiter: Arc<QuotaLimiter>,
     rejections: ClientRejections,
@@ -88,7 +98,11 @@ impl Traffic {
             limiter: QuotaLimiter::new(backend, clock, rng, tasks),
             rejections: ClientRejections::default(),
             refusals: StreamRefusals::default(),
-            local,
+            sources: RoutingSources {
+                datacenter: Name::clone(&config.datacenter),
+                local,
+                remote_services: RemoteServices::new(view, config.translate_wan_addrs, tasks),
+            },
         })
     }
 
@@ -96,12 +110,12 @@ impl Traffic {
     pub fn set_node_labels(&self, meta: &BTreeMap<String, String>) {
         let pairs = meta.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into()));
         let labels: NameMap = pairs.collect();
-        self.local.send_if_modified(|local| local.set_labels(labels));
+        self.sources.local.send_if_modified(|local| local.set_labels(labels));
     }
 
     /// Returns the labels that all callers of this agent have.
     pub fn node_labels(&self) -> Arc<NameMap> {
-        self.local.borrow().labels()
+        self.sources.local.borrow().labels()
     }
 
     /// Follows the routing of a service. The first call in a scope waits up to a second for the
@@ -110,18 +124,26 @@ impl Traffic {
         let mut rules = self.feeds.subscribe(scope);
         // Fails only if the agent stops.
         let _ = rules.wait_for(Option::is_some).await;
-        RoutingWatch::new(service, rules, self.local.subscribe())
+        RoutingWatch::new(scope, service, rules, &self.sources)
     }
 
     /// Like [`Traffic::watch`], but returns `None` instead of waiting.
     pub fn watch_now(&self, scope: &TrafficScope, service: &Name) -> Option<RoutingWatch> {
         let rules = self.feeds.subscribe(scope);
         let is_known = rules.borrow().is_some();
-        is_known.then(|| RoutingWatch::new(service, rules, self.local.subscribe()))
+        is_known.then(|| RoutingWatch::new(scope, service, rules, &self.sources))
     }
 
-    /// Returns the rules of a service, whether or not they select instances, and the labels of the
-    /// node.
+    /// Follows which services of a scope have a failover of their own. Waits like [`Traffic::watch`].
+    pub async fn watch_failovers(&self, scope: &TrafficScope) -> FailoverListWatch {
+        let mut rules = self.feeds.subscribe(scope);
+        // Fails only if the agent stops.
+        let _ = rules.wait_for(Option::is_some).await;
+        FailoverListWatch(rules)
+    }
+
+    /// Returns the local part of a service's rules, whether or not they select instances, and the labels of
+    /// the node.
     pub async fn rules(
         &self,
         scope: &TrafficScope,
@@ -129,13 +151,13 @@ impl Traffic {
     ) -> (Option<Arc<TrafficRulesV1>>, Arc<NameMap>) {
         let _watch = self.watch(scope, service).await;
         let rules = self.feeds.find(scope, service).map(|rules| Arc::clone(&rules.row));
-        (rules, self.local.borrow().labels())
+        (rules, self.sources.local.borrow().labels())
     }
 
     /// Counts the results of calls to the instances of a service, or to their proxies. The caller
     /// must have checked that the token may read the service.
     pub async fn report(&self, scope: &TrafficScope, service: &Name, reports: &[CallReport]) {
-        let _watch = self.watch(scope, service).await;
+        let watch = self.watch(scope, service).await;
         let Some(rules) = self.feeds.find(scope, service) else { return };
         let Some(settings) = rules.row.breaker else { return };
         let mut unmatched: Vec<&CallReport> = reports.iter().collect();
@@ -150,6 +172,11 @@ impl Traffic {
             {
                 unmatched = self.breakers.report(&rules, settings, instances, unmatched);
             }
+        }
+        if let Some((_, snapshot)) = watch.routing().and_then(|it| it.remote.as_ref()) {
+            let borrowed = snapshot.targets.values().flat_map(|it| it.instances.iter().flatten());
+            let instances: Vec<_> = borrowed.map(|instance| instance.rows.clone()).collect();
+            unmatched = self.breakers.report(&rules, settings, &instances, unmatched);
         }
         metrics::counter!("muster.traffic.reports.ignored").increment(unmatched.len() as u64);
     }
@@ -181,7 +208,7 @@ impl Traffic {
         count: u32,
     ) -> Option<QuotaDecision> {
         let rules = self.feeds.find(scope, service).filter(|_| !self.view.is_withheld())?;
-        let node = self.local.borrow().labels();
+        let node = self.sources.local.borrow().labels();
         Some(self.limiter.take(
             &rules,
             &scope.token,

@@ -1,15 +1,18 @@
 //! Turns instances, rules, the place of the caller and the breakers into a weighted list (no I/O).
 
+use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::Name;
 use model::catalog::protection::in_maintenance;
-use model::row::{InstanceGroupV1, LocalityV1, NearbyRoutingV1, Status, TrafficRulesV1, WeightsV1};
+use model::instance::CatalogInstance;
+use model::row::{InstanceGroupV2, LocalityV1, NearbyRoutingV1, Status, TrafficRulesV2, WeightsV1};
 use model::rpc::Instance;
 
 use super::breaker::{BreakerState, TrippedBreakers, instance_key};
+use super::failover::ConsultedTarget;
 use super::labels::{CallerLabels, stable_hash};
+use super::sequence::fraction;
 
 /// The part of its weight that an instance has while its breaker is half open.
 const TRIAL_PART: f64 = 0.1;
@@ -24,8 +27,12 @@ pub struct RoutingCandidate<'a> {
     pub rows: &'a Instance,
     /// Whether an answer without rules would contain it.
     pub is_healthy: bool,
+    /// Whether such an answer would contain it only for lack of better ones. A failover does not count it.
+    pub is_last_resort: bool,
     /// Its own weight.
     pub weight: f64,
+    /// The whole instance, if it belongs to another datacenter.
+    pub borrowed: Option<&'a CatalogInstance>,
 }
 
 impl<'a> RoutingCandidate<'a> {
@@ -33,7 +40,21 @@ impl<'a> RoutingCandidate<'a> {
     pub fn new(rows: &'a Instance, is_healthy: bool) -> Self {
         let WeightsV1 { passing, warning } = rows.service.weights;
         let has_warning = rows.checks.iter().any(|check| check.status == Status::Warning);
-        Self { rows, is_healthy, weight: f64::from(if has_warning { warning } else { passing }) }
+        let weight = f64::from(if has_warning { warning } else { passing });
+        Self { rows, is_healthy, is_last_resort: false, weight, borrowed: None }
+    }
+
+    /// Replaces the weight.
+    #[must_use]
+    pub fn with_weight(self, weight: f64) -> Self {
+        Self { weight, ..self }
+    }
+
+    /// Applies the protection threshold. `is_admitted` says whether that lets an answer contain the instance.
+    #[must_use]
+    pub fn admitted(self, is_admitted: bool) -> Self {
+        let is_last_resort = is_admitted && !self.is_healthy;
+        Self { is_healthy: self.is_healthy || is_admitted, is_last_resort, ..self }
     }
 }
 
@@ -47,7 +68,7 @@ pub struct RouteChoice {
 }
 
 impl RouteChoice {
-    pub(super) fn new(rules: &TrafficRulesV1, labels: CallerLabels<'_>) -> Self {
+    pub(super) fn new(rules: &TrafficRulesV2, labels: CallerLabels<'_>) -> Self {
         let levels = rules.nearby.iter().flat_map(|nearby| &nearby.levels);
         let label = |key: &Name| labels.get(key).filter(|value| !value.is_empty()).cloned();
         Self {
@@ -74,6 +95,10 @@ pub enum ExclusionReason {
     LowerPriority,
     /// It is too far from the caller.
     NotNearby,
+    /// This datacenter is drained, and others have enough instances.
+    Drained,
+    /// It belongs to another datacenter, which is not needed or cannot take calls.
+    NotBorrowed,
 }
 
 /// The decision of routing about an instance.
@@ -96,23 +121,63 @@ pub struct RoutingDecision {
 /// The result of routing.
 #[derive(Debug, Clone)]
 pub struct RoutedList<'a> {
-    /// All candidates in their order, also those that are left out.
+    /// All candidates in their order, also those that are left out. Those of other datacenters follow.
     pub entries: Vec<(RoutingCandidate<'a>, RoutingDecision)>,
+    /// The other datacenters at which routing has looked, in that order.
+    pub targets: Vec<ConsultedTarget>,
+    /// Whether routing needs the order of the datacenters, and lacks it.
+    pub(super) lacks_nearest: bool,
+    local_count: usize,
 }
 
 /// A group of the route, or else all instances.
-struct GroupMembers {
+pub(super) struct GroupMembers {
     position: Option<usize>,
     weight: f64,
     priority: u32,
-    all: Vec<usize>,
+    /// The local members.
+    local: Vec<usize>,
     /// The members that get calls if the group does.
-    kept: Vec<usize>,
+    pub(super) kept: Vec<usize>,
+}
+
+/// A group whose members are being chosen.
+pub(super) struct GroupDraft<'g> {
+    /// Empty for this datacenter with its failover.
+    pub(super) datacenter: &'g str,
+    /// Its local members. There are none if it names another datacenter.
+    pub(super) local: Vec<usize>,
+    /// False if a group with a better priority has instances.
+    pub(super) is_wanted: bool,
+    pub(super) is_member: &'g dyn Fn(&Instance) -> bool,
+}
+
+/// The result of nearby routing in a group.
+pub(super) struct NearestMembers {
+    pub(super) members: Vec<usize>,
+    /// All members in the place that was chosen, also unusable ones. `None` if calls go everywhere.
+    pub(super) place: Option<Vec<usize>>,
 }
 
 impl<'a> RoutedList<'a> {
+    /// Routes among local instances. `home` is the name of their datacenter.
     pub(super) fn new(
-        rules: &TrafficRulesV1,
+        rules: &TrafficRulesV2,
+        (choice, home): (&RouteChoice, &str),
+        tripped: Option<&TrippedBreakers>,
+        candidates: &mut dyn Iterator<Item = RoutingCandidate<'a>>,
+    ) -> Self {
+        let mut list = Self::of_candidates(rules, choice, tripped, candidates);
+        let groups = list.groups(rules, choice, home, &mut |list, group| {
+            list.nearest(&group.local, rules.nearby.as_ref(), &choice.place).members
+        });
+        list.distribute(&groups, false);
+        list
+    }
+
+    /// Takes the steps that come before the groups.
+    pub(super) fn of_candidates(
+        rules: &TrafficRulesV2,
         choice: &RouteChoice,
         tripped: Option<&TrippedBreakers>,
         candidates: &mut dyn Iterator<Item = RoutingCandidate<'a>>,
@@ -123,14 +188,49 @@ impl<'a> RoutedList<'a> {
             let level = shared_level(candidate.rows, levels, &choice.place);
             (candidate, RoutingDecision { exclusion, level, ..RoutingDecision::default() })
         };
-        let mut list = Self { entries: candidates.map(entry).collect() };
+        let entries: Vec<_> = candidates.map(entry).collect();
+        let local_count = entries.len();
+
+        let mut list = Self { entries, targets: Vec::new(), lacks_nearest: false, local_count };
         list.exclude_weightless();
         if let (Some(rule), Some(tripped)) = (rules.breaker, tripped) {
-            list.exclude_open(tripped, rule.excluded_max);
+            list.exclude_open(0, tripped, rule.excluded_max);
         }
-        let groups = list.groups(rules, choice);
-        list.distribute(&groups);
         list
+    }
+
+    /// Adds the instances of another datacenter, and returns their positions.
+    pub(super) fn append(
+        &mut self,
+        rules: &TrafficRulesV2,
+        tripped: Option<&TrippedBreakers>,
+        candidates: impl Iterator<Item = RoutingCandidate<'a>>,
+    ) -> Range<usize> {
+        let start = self.entries.len();
+        self.entries.extend(candidates.map(|candidate| {
+            let exclusion = match candidate.is_healthy {
+                true => (candidate.weight <= 0.0).then_some(ExclusionReason::NoWeight),
+                false => Some(ExclusionReason::Unhealthy),
+            };
+            (candidate, RoutingDecision { exclusion, ..RoutingDecision::default() })
+        }));
+
+        if let (Some(rule), Some(tripped)) = (rules.breaker, tripped) {
+            self.exclude_open(start, tripped, rule.excluded_max);
+        }
+        start..self.entries.len()
+    }
+
+    /// Whether a failover counts an entry as one that takes calls.
+    pub(super) fn is_usable(&self, at: usize) -> bool {
+        let (candidate, placement) = &self.entries[at];
+        placement.exclusion.is_none() && !candidate.is_last_resort
+    }
+
+    /// Whether no operator has taken out an entry. Those that were say nothing about the health of a place.
+    pub(super) fn is_registered(&self, at: usize) -> bool {
+        let (candidate, placement) = &self.entries[at];
+        placement.exclusion != Some(ExclusionReason::NoWeight) && !in_maintenance(candidate.rows)
     }
 
     /// Returns the entries that are in the answer.
@@ -157,8 +257,8 @@ impl<'a> RoutedList<'a> {
     /// most keys keep theirs (weighted rendezvous hashing).
     pub fn pick_by_key(&self, key: &str) -> Option<Instance> {
         let scored = self.included().map(|entry| {
-            let rows = entry.0.rows;
-            let hash = stable_hash(&[key, &rows.node.name, &rows.service.id]);
+            let (node, id) = instance_key(entry.0.rows);
+            let hash = stable_hash(&[key, &node, &id]);
             (fraction(hash).ln() / entry.1.share, entry)
         });
         scored.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, entry)| with_weight(entry))
@@ -170,105 +270,160 @@ impl<'a> RoutedList<'a> {
         for (candidate, placement) in &mut self.entries {
             if !has_weights {
                 candidate.weight = 1.0;
+                candidate.is_last_resort = true;
             } else if candidate.weight <= 0.0 {
                 placement.exclusion.get_or_insert(ExclusionReason::NoWeight);
             }
         }
     }
 
-    /// Leaves out instances with an open breaker, the oldest first, as far as the limit allows.
-    fn exclude_open(&mut self, tripped: &TrippedBreakers, excluded_max: u32) {
-        let usable = self.included().count();
+    /// Leaves out the instances from `start` on that have an open breaker, the oldest first, as far as the
+    /// limit allows.
+    fn exclude_open(&mut self, start: usize, tripped: &TrippedBreakers, excluded_max: u32) {
+        let entries = &mut self.entries[start..];
+        let usable = entries.iter().filter(|(_, placement)| placement.exclusion.is_none()).count();
         let mut open = Vec::new();
-        for (candidate, placement) in &mut self.entries {
+        for (candidate, placement) in entries {
             let Some((state, since)) = tripped.get(&instance_key(candidate.rows)) else { continue };
             placement.breaker = *state;
             if *state == BreakerState::Open && placement.exclusion.is_none() {
+                candidate.is_last_resort = true;
                 open.push((*since, placement));
             }
         }
+
         open.sort_by_key(|(since, _)| *since);
-        let most = usable as u64 * u64::from(excluded_max) / u64::from(TrafficRulesV1::WHOLE);
+        let most = usable as u64 * u64::from(excluded_max) / u64::from(TrafficRulesV2::WHOLE);
         for (_, placement) in open.into_iter().take((most as usize).min(usable.saturating_sub(1))) {
             placement.exclusion = Some(ExclusionReason::BreakerOpen);
         }
     }
 
     /// Returns the groups of the route. Adds a group of the remaining instances if there is no
-    /// route, or if its groups have no instances.
-    fn groups(&self, rules: &TrafficRulesV1, choice: &RouteChoice) -> Vec<GroupMembers> {
+    /// route, or if its groups have no instances. `fill` chooses the members that get a group's calls.
+    pub(super) fn groups(
+        &mut self,
+        rules: &TrafficRulesV2,
+        choice: &RouteChoice,
+        home: &str,
+        fill: &mut dyn FnMut(&mut Self, &GroupDraft<'_>) -> Vec<usize>,
+    ) -> Vec<GroupMembers> {
         let route = choice.route.and_then(|at| rules.routes.get(at));
         let to = route.map_or(&[][..], |route| &route.to);
-        let members = |position, weight: u32, priority, is_member: &dyn Fn(&Instance) -> bool| {
-            let all = self.entries.iter().enumerate().filter(|(_, (it, _))| is_member(it.rows));
-            let all: Vec<usize> = all.map(|(at, _)| at).collect();
-            let kept = match weight {
-                0 => Vec::new(),
-                _ => self.nearest(&all, rules.nearby.as_ref(), &choice.place),
+        let mut by_priority: Vec<_> = to.iter().enumerate().collect();
+        by_priority.sort_by_key(|(_, group)| group.priority);
+
+        let mut groups: Vec<GroupMembers> = Vec::with_capacity(to.len() + 1);
+        for (at, group) in by_priority {
+            let is_member = |rows: &Instance| belongs(rows, group);
+            let draft = GroupDraft {
+                datacenter: &group.datacenter,
+                local: if is_local(group, home) {
+                    self.local_members(&is_member)
+                } else {
+                    Vec::new()
+                },
+                is_wanted: groups
+                    .iter()
+                    .all(|it| it.kept.is_empty() || it.priority == group.priority),
+                is_member: &is_member,
             };
-            GroupMembers { position, weight: weight.into(), priority, all, kept }
-        };
-        let mut groups = Vec::with_capacity(to.len() + 1);
-        for (at, group) in to.iter().enumerate() {
-            groups.push(members(Some(at), group.weight, group.priority, &|it| belongs(it, group)));
+            let kept = if group.weight == 0 { Vec::new() } else { fill(self, &draft) };
+            let InstanceGroupV2 { weight, priority, .. } = *group;
+            groups.push(GroupMembers {
+                position: Some(at),
+                weight: weight.into(),
+                priority,
+                local: draft.local,
+                kept,
+            });
         }
+        groups.sort_by_key(|group| group.position);
+
         if groups.iter().all(|it| it.kept.is_empty()) && route.is_none_or(|it| !it.is_strict) {
-            let is_free =
-                |rows: &Instance| !to.iter().any(|it| it.weight == 0 && belongs(rows, it));
-            groups.push(members(None, 1, 0, &is_free));
+            let isolated = || to.iter().filter(|it| it.weight == 0 && is_local(it, home));
+            let is_member = |rows: &Instance| !isolated().any(|it| belongs(rows, it));
+            let local = self.local_members(&is_member);
+            let draft =
+                GroupDraft { datacenter: "", local, is_wanted: true, is_member: &is_member };
+            let kept = fill(self, &draft);
+            groups.push(GroupMembers {
+                position: None,
+                weight: 1.0,
+                priority: 0,
+                local: draft.local,
+                kept,
+            });
         }
         groups
     }
 
+    fn local_members(&self, is_member: &dyn Fn(&Instance) -> bool) -> Vec<usize> {
+        (0..self.local_count).filter(|at| is_member(self.entries[*at].0.rows)).collect()
+    }
+
     /// Returns the usable members of the narrowest place that is healthy enough.
-    fn nearest(
+    pub(super) fn nearest(
         &self,
         members: &[usize],
         nearby: Option<&NearbyRoutingV1>,
         place: &[Option<Name>],
-    ) -> Vec<usize> {
-        let is_usable = |at: &usize| self.entries[*at].1.exclusion.is_none();
-        let everywhere = || members.iter().copied().filter(is_usable).collect::<Vec<_>>();
+    ) -> NearestMembers {
+        let usable = |members: &[usize]| -> Vec<usize> {
+            members.iter().copied().filter(|at| self.entries[*at].1.exclusion.is_none()).collect()
+        };
+        let everywhere = || NearestMembers { members: usable(members), place: None };
         let Some(nearby) = nearby else { return everywhere() };
+
         let mut widest = None;
         for level in (0..place.len()).filter(|level| place[*level].is_some()) {
             let is_here = |at: &usize| self.entries[*at].1.level.is_some_and(|own| own <= level);
-            let here = members.iter().copied().filter(is_here);
-            let usable: Vec<usize> = here.clone().filter(is_usable).collect();
-            // An instance that an operator has taken out says nothing about the health of its place.
-            let all = here.filter(|at| {
-                let (candidate, placement) = &self.entries[*at];
-                placement.exclusion != Some(ExclusionReason::NoWeight)
-                    && !in_maintenance(candidate.rows)
-            });
-            let needed = all.count() as u64 * u64::from(nearby.healthy_min);
-            if usable.len() as u64 * u64::from(TrafficRulesV1::WHOLE) >= needed.max(1) {
-                return usable;
+            let here: Vec<usize> = members.iter().copied().filter(is_here).collect();
+            let registered = here.iter().filter(|at| self.is_registered(**at)).count();
+            let found = NearestMembers { members: usable(&here), place: Some(here) };
+
+            let needed = registered as u64 * u64::from(nearby.healthy_min);
+            if found.members.len() as u64 * u64::from(TrafficRulesV2::WHOLE) >= needed.max(1) {
+                return found;
             }
-            widest = Some(usable);
+            widest = Some(found);
         }
         widest.filter(|_| nearby.is_strict).unwrap_or_else(everywhere)
     }
 
     /// Divides the calls among the groups with the best priority, and within each of them.
-    fn distribute(&mut self, groups: &[GroupMembers]) {
+    pub(super) fn distribute(&mut self, groups: &[GroupMembers], is_drained: bool) {
         let best = groups.iter().filter(|it| !it.kept.is_empty()).map(|it| it.priority).min();
-        let mut reasons = vec![ExclusionReason::NotInRoute; self.entries.len()];
+        let mut reasons = vec![ExclusionReason::NotInRoute; self.local_count];
+        reasons.resize(self.entries.len(), ExclusionReason::NotBorrowed);
         let mut total = 0.0;
         for group in groups {
             let is_worse = best.is_some_and(|best| group.priority > best);
+            let has_left = group.kept.iter().all(|at| *at >= self.local_count);
             let reason = if group.weight <= 0.0 {
                 ExclusionReason::Isolated
             } else if is_worse && !group.kept.is_empty() {
                 ExclusionReason::LowerPriority
+            } else if is_drained && has_left {
+                ExclusionReason::Drained
             } else {
                 ExclusionReason::NotNearby
             };
-            group.all.iter().for_each(|at| reasons[*at] = reason);
+
+            let has_borrowed = group.kept.iter().any(|at| *at >= self.local_count);
+            for at in &group.local {
+                let (candidate, placement) = &self.entries[*at];
+                reasons[*at] = match placement.breaker {
+                    _ if !(has_borrowed && candidate.is_last_resort) => reason,
+                    BreakerState::Open => ExclusionReason::BreakerOpen,
+                    _ => ExclusionReason::Unhealthy,
+                };
+            }
             if !is_worse && !group.kept.is_empty() {
                 total += self.give(group);
             }
         }
+
         let (mut count, mut largest) = (0.0, 0.0_f64);
         for ((_, placement), reason) in self.entries.iter_mut().zip(reasons) {
             if placement.share > 0.0 {
@@ -309,7 +464,12 @@ fn with_weight((candidate, placement): &(RoutingCandidate<'_>, RoutingDecision))
     instance
 }
 
-fn belongs(instance: &Instance, group: &InstanceGroupV1) -> bool {
+/// Whether a group has instances of the datacenter `home`.
+pub(super) fn is_local(group: &InstanceGroupV2, home: &str) -> bool {
+    group.datacenter.is_empty() || *group.datacenter == *home
+}
+
+fn belongs(instance: &Instance, group: &InstanceGroupV2) -> bool {
     group.meta.iter().all(|(key, value)| property(instance, key) == Some(value))
 }
 
@@ -339,33 +499,4 @@ pub fn property<'a>(instance: &'a Instance, key: &str) -> Option<&'a Name> {
         .or_else(|| of_locality(service.locality.as_deref()))
         .or_else(|| node.meta.as_ref()?.get(key))
         .or_else(|| of_locality(node.locality.as_deref()))
-}
-
-/// Maps a number to the range from 0 to just below 1.
-fn fraction(number: u64) -> f64 {
-    (number >> 11) as f64 / (1_u64 << 53) as f64
-}
-
-/// Yields numbers from 0 to 1 that cover this range evenly, in steps of the golden ratio. So shares
-/// are exact to a few answers, also for a client that gets only every second or third one. Clones
-/// share the position.
-#[derive(Debug, Clone, Default)]
-pub struct EvenSequence(Arc<AtomicU64>);
-
-impl PartialEq for EvenSequence {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
-    }
-}
-
-impl EvenSequence {
-    /// Starts at a position. It should be random, because some agents give only a few answers.
-    pub(super) fn new(start: u64) -> Self {
-        Self(Arc::new(AtomicU64::new(start)))
-    }
-
-    /// Returns the next number.
-    pub fn turn(&self) -> f64 {
-        fraction(self.0.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed))
-    }
 }

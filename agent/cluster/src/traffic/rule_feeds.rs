@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use metrics::Counter;
 use model::Name;
-use model::row::TrafficRulesV1;
-use model::rpc::{Body, Op, RpcError};
-use model::traffic::TrafficOp;
+use model::row::{FailoverV1, TrafficRulesV1, TrafficRulesV2};
+use model::rpc::{FailureKind, Op, RpcError};
+use model::traffic::{RuleList, TrafficOp};
 use rt::{Rng, Tasks};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::labels::stable_hash;
-use super::routing::EvenSequence;
+use super::sequence::EvenSequence;
 use crate::problems::SERVER_REQUESTS;
 use crate::view::{ASK_HOLD, IDLE_MAX, View, ViewQuery, ViewSubscription};
 
@@ -28,6 +28,9 @@ const FIRST_WAIT: Duration = Duration::from_secs(1);
 
 /// Pause after a failed read.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// Time after which a feed that has only the local parts of the rules asks for the whole rules again.
+const UPGRADE_PAUSE: Duration = Duration::from_secs(10);
 
 /// How many times [`IDLE_MAX`] a feed with rules stays without use: a day, which is the longest
 /// period of a limit. Otherwise rare calls would find no rules, and would never be counted.
@@ -81,15 +84,22 @@ impl ServiceKey {
 #[derive(Default)]
 pub(super) struct ServiceRules {
     pub(super) key: ServiceKey,
+    /// The local part of `whole`.
     pub(super) row: Arc<TrafficRulesV1>,
+    pub(super) whole: Arc<TrafficRulesV2>,
     pub(super) rotation: EvenSequence,
     /// Counts the requests for quota that were allowed, and those that were refused.
     pub(super) quota_counters: OnceLock<[Counter; 2]>,
 }
 
-/// The rules of a scope, by the lower-case names of their services.
+/// The rules of a scope.
 #[derive(Default)]
-pub(super) struct RuleSet(HashMap<Name, Arc<ServiceRules>>);
+pub(super) struct RuleSet {
+    /// By the lower-case names of their services.
+    services: HashMap<Name, Arc<ServiceRules>>,
+    /// The beginning of the datacenter's drain in Unix milliseconds, if there is one.
+    pub(super) drained_ms: Option<u64>,
+}
 
 /// `None` until the first answer.
 pub(super) type LatestRuleSet = Option<RuleSet>;
@@ -97,9 +107,28 @@ pub(super) type LatestRuleSet = Option<RuleSet>;
 impl RuleSet {
     pub(super) fn get(&self, service: &str) -> Option<Arc<ServiceRules>> {
         match service.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase()) {
-            true => self.0.get(service).cloned(),
-            false => self.0.get(service.to_lowercase().as_str()).cloned(),
+            true => self.services.get(service).cloned(),
+            false => self.services.get(service.to_lowercase().as_str()).cloned(),
         }
+    }
+
+    /// Returns the rules that are the default of the namespace, if they have a failover for this service.
+    pub(super) fn default_for(&self, service: &str) -> Option<&Arc<ServiceRules>> {
+        let rules = self.services.get(TrafficRulesV2::NAMESPACE_DEFAULT)?;
+        let has_targets = rules.whole.failover.as_ref().is_some_and(FailoverV1::has_targets);
+        (has_targets && !service.eq_ignore_ascii_case("consul")).then_some(rules)
+    }
+
+    /// Returns the names of the services whose own rules have a failover, in order.
+    pub(super) fn with_failover(&self) -> Vec<Name> {
+        let rules = self.services.values().map(|rules| &rules.whole);
+        let own = rules.filter(|rules| &*rules.service != TrafficRulesV2::NAMESPACE_DEFAULT);
+        let mut names: Vec<Name> = own
+            .filter(|rules| rules.failover.as_ref().is_some_and(FailoverV1::has_targets))
+            .map(|rules| Name::clone(&rules.service))
+            .collect();
+        names.sort();
+        names
     }
 }
 
@@ -213,9 +242,19 @@ impl RuleFeeds {
     /// Keeps the rules current. Never returns.
     async fn follow(&self, scope: &TrafficScope, rules: &watch::Sender<LatestRuleSet>) {
         loop {
-            let Err(error) = self.publish_answers(scope, rules).await;
+            let Err(mut error) = self.publish_answers(scope, TrafficOp::Rules(None), rules).await;
+
+            // Servers of the previous release have only local parts, and so have the answers that an
+            // agent of that release has stored.
+            let is_stored = || self.view.may_be_stored(&scope.question(TrafficOp::List.into()));
+            if error.kind() == FailureKind::Protocol || error.kind().is_outage() && is_stored() {
+                let following = self.publish_answers(scope, TrafficOp::List, rules);
+                let Ok(Err(other)) = timeout(UPGRADE_PAUSE, following).await else { continue };
+                error = other;
+            }
+
             if error.is_denied() || error.is_missing_namespace() {
-                self.publish(scope, &[], rules);
+                self.publish(scope, &RuleList::default(), rules);
             } else {
                 SERVER_REQUESTS.fail("traffic rules", &error);
             }
@@ -227,51 +266,50 @@ impl RuleFeeds {
     async fn publish_answers(
         &self,
         scope: &TrafficScope,
+        op: TrafficOp,
         rules: &watch::Sender<LatestRuleSet>,
     ) -> Result<!, RpcError> {
-        let question = scope.question(TrafficOp::List.into());
-        let mut subscription = ViewSubscription::new(&self.view, question, ASK_HOLD)?;
+        let mut subscription =
+            ViewSubscription::new(&self.view, scope.question(op.into()), ASK_HOLD)?;
         loop {
             let answer = subscription.answer().await?;
-            let Body::TrafficRules(rows) = &answer.reply.body else {
-                return Err(RpcError::unexpected_reply());
-            };
-            self.publish(scope, rows, rules);
+            self.publish(scope, &RuleList::of(&answer.reply.body)?, rules);
         }
     }
 
     /// Replaces the rules, unless they are the same. Unchanged services keep their rotation.
-    fn publish(
-        &self,
-        scope: &TrafficScope,
-        rows: &[Arc<TrafficRulesV1>],
-        rules: &watch::Sender<LatestRuleSet>,
-    ) {
-        let mut set = HashMap::with_capacity(rows.len());
+    fn publish(&self, scope: &TrafficScope, list: &RuleList, rules: &watch::Sender<LatestRuleSet>) {
+        let drained_ms = list.drain.as_ref().map(|drain| drain.since_ms);
+        let mut services = HashMap::with_capacity(list.local.len());
         let known = rules.borrow();
-        let mut is_same = known.as_ref().is_some_and(|known| known.0.len() == rows.len());
-        for row in rows {
+        let mut is_same = known.as_ref().is_some_and(|known| {
+            known.services.len() == list.local.len() && known.drained_ms == drained_ms
+        });
+
+        for (row, whole) in list.rules() {
             let old = known.as_ref().and_then(|known| known.get(&row.service));
-            let service = old.filter(|old| old.row == *row).unwrap_or_else(|| {
+            let service = old.filter(|old| old.whole == whole).unwrap_or_else(|| {
                 is_same = false;
                 Arc::new(ServiceRules {
                     key: ServiceKey::new(scope, &row.service),
                     row: Arc::clone(row),
+                    whole,
                     rotation: EvenSequence::new(self.rng.u64()),
                     quota_counters: OnceLock::new(),
                 })
             });
-            set.insert(Name::clone(&service.key.name), service);
+            services.insert(Name::clone(&service.key.name), service);
         }
+
         drop(known);
         if !is_same {
-            rules.send_replace(Some(RuleSet(set)));
+            rules.send_replace(Some(RuleSet { services, drained_ms }));
         }
     }
 }
 
 fn has_rules(rules: &watch::Sender<LatestRuleSet>) -> bool {
-    rules.borrow().as_ref().is_some_and(|set| !set.0.is_empty())
+    rules.borrow().as_ref().is_some_and(|set| !set.services.is_empty())
 }
 
 /// Lets answers go on without rules, unless these have arrived.

@@ -2,6 +2,7 @@
 
 mod breakers;
 mod documents;
+mod failover;
 mod limits;
 mod routing;
 
@@ -9,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::row::{CheckV1, NodeV1, ServiceV1, Status, TrafficRulesV1};
+use model::row::{CheckV1, NodeV1, ServiceV1, Status, TrafficRulesV1, TrafficRulesV2};
 use model::rpc::{Body, Consistency, Instance, Meta, Op, Reply, Request, RpcError, RpcResult};
 use model::traffic::{QuotaBucket, QuotaRate, QuotaRequest, TrafficOp, document};
 use model::{LogIndex, Name};
@@ -51,7 +52,7 @@ fn instance(word: &str) -> Instance {
     Instance { node: node.into(), service: service.into(), checks }
 }
 
-fn rules(document: &Value) -> TrafficRulesV1 {
+fn rules(document: &Value) -> TrafficRulesV2 {
     document::parse("web", document).unwrap_or_else(|error| panic!("{document}: {error}"))
 }
 
@@ -133,7 +134,8 @@ impl TestServers {
     fn put_rules(&self, document: &Value) {
         self.change(|state| {
             let modify_index = LogIndex(state.index);
-            state.rules = Some(Arc::new(TrafficRulesV1 { modify_index, ..rules(document) }));
+            state.rules =
+                Some(Arc::new(TrafficRulesV1 { modify_index, ..rules(document).local_part() }));
         });
     }
 

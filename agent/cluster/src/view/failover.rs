@@ -24,7 +24,7 @@ impl View {
         outcome: &mut QueryOutcome,
     ) -> Result<(), ViewError> {
         let failover = &wanted.failover;
-        let targets = failover.targets.iter().flatten().map(|target| &target.datacenter);
+        let targets = failover.places().into_iter().flatten().map(|target| &target.datacenter);
         let listed: Vec<Name> =
             failover.datacenters.iter().flatten().chain(targets).cloned().collect();
         if listed.is_empty() && failover.nearest_n == 0 {

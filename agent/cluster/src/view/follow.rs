@@ -198,6 +198,7 @@ fn is_missing(body: &Body) -> bool {
     match body {
         Body::Instances(rows) => rows.is_empty(),
         Body::ClientInstances(reply) => reply.instances.is_empty() && reply.names.is_empty(),
+        Body::RemoteService(service) => service.instances.as_ref().is_some_and(Vec::is_empty),
         Body::Node(found) => found.is_none(),
         _ => false,
     }

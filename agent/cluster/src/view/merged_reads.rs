@@ -8,6 +8,7 @@ use model::backend::BoxFuture;
 use model::query::{QueryExecution, QueryOutcome};
 use model::row::{NameMap, PreparedQueryV1};
 use model::rpc::{Body, Consistency, Op, Reply, RpcError};
+use model::traffic::remote::borrowed_from;
 use model::{LogIndex, Name, QueryId};
 use tokio::time::Instant;
 
@@ -268,6 +269,16 @@ impl View {
             }
             if !is_local && (found.instances.is_empty() || found.protected) {
                 return Ok(ViewAnswer::of_servers(known));
+            }
+            // The servers have found too few local instances, and peers know of no others.
+            let borrowed = outcome.instances.iter().filter(|it| borrowed_from(it).is_some());
+            let local_count = found.instances.len();
+            found.instances.extend(borrowed.filter(|_| !is_local).cloned());
+            if found.instances.len() > local_count {
+                self.table.rng.shuffle(&mut found.instances);
+                if execution.limit > 0 {
+                    found.instances.truncate(execution.limit as usize);
+                }
             }
             if !has_order && !known.meta.known_leader {
                 self.table.rng.shuffle(&mut found.instances);

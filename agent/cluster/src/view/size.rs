@@ -16,6 +16,12 @@ pub(super) const ENTRY_BYTES: usize = 4 << 10;
 /// its own allocation, so they take more memory than their encoding.
 const TEXT_FACTOR: usize = 4;
 
+/// Memory of an instance with details, without its strings.
+const CATALOG_INSTANCE: usize = size_of::<NodeV1>()
+    + size_of::<ServiceV1>()
+    + size_of::<CheckV1>()
+    + size_of::<InstanceDetailsV1>();
+
 /// Returns the size of the encoded rows, and the memory that they take, both in bytes.
 pub(crate) fn measured(rows: &Body) -> (usize, usize) {
     let size = usize::try_from(wire::size(rows)).unwrap_or(usize::MAX);
@@ -27,16 +33,19 @@ pub(super) fn memory(rows: &Body, encoded: usize) -> usize {
     let structs = match rows {
         Body::Instances(rows) => instance_structs(rows),
         Body::PreparedQueryOutcome(outcome) => instance_structs(&outcome.instances),
-        Body::ClientInstances(reply) => {
-            let catalog = size_of::<NodeV1>() + size_of::<ServiceV1>() + size_of::<CheckV1>();
-            reply.instances.len() * (catalog + size_of::<InstanceDetailsV1>())
-        }
+        Body::ClientInstances(reply) => reply.instances.len() * CATALOG_INSTANCE,
         Body::Node(Some((_, services))) => {
             size_of::<NodeV1>() + services.len() * size_of::<ServiceV1>()
         }
         Body::Nodes(rows) => rows.len() * size_of::<NodeV1>(),
         Body::Checks(rows) => rows.len() * size_of::<CheckV1>(),
         Body::TrafficRules(rows) => rows.len() * size_of::<TrafficRulesV1>(),
+        Body::RuleList(list) => {
+            (list.local.len() + list.regional.len()) * size_of::<TrafficRulesV1>()
+        }
+        Body::RemoteService(service) => {
+            service.instances.as_ref().map_or(0, Vec::len) * CATALOG_INSTANCE
+        }
         Body::Services(_) => 0,
         Body::Znode(_) => ChildrenDelta::names_of(rows).map_or(0, Vec::len) * size_of::<Name>(),
         // These replies contain mostly keys and values, whose bytes are stored unchanged.

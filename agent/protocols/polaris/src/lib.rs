@@ -81,10 +81,11 @@ pub fn fuzz(bytes: &[u8]) {
     {
         let (node, usable) = (&NameMap::new(), &[][..]);
         let target = RuleTarget { namespace: "default", service: "web", node, usable };
-        let _ = (target.routes(&rules), target.limits(&rules));
+        let local = rules.local_part();
+        let _ = (target.routes(&local), target.limits(&local));
         let _ = (
-            rules::breaker(&rules),
-            rules::nearby(&rules),
+            rules::breaker(&local),
+            rules::nearby(&local),
             model::traffic::polaris::warnings(&rules),
         );
     }

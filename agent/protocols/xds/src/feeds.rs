@@ -171,6 +171,15 @@ impl FeedFollower {
                 let router = routing.routing().cloned().unwrap_or_default();
                 let snapshot =
                     ServiceSnapshot::new(instances, router, *threshold.borrow_and_update());
+                if snapshot.gap(&snapshot.router).is_some() {
+                    // Clients keep their list until local instances return, or others are known.
+                    tokio::select! {
+                        biased;
+                        closed = routing.close_gap(|router| snapshot.gap(router)) => closed?,
+                        next = subscription.answer() => answer = next?,
+                    }
+                    continue;
+                }
                 self.publish_paced(service, snapshot).await;
             }
             tokio::select! {

@@ -26,10 +26,14 @@ pub(super) fn instances(
         return Ok(exact);
     };
     let names = InstanceReply::of(&answer.reply.body).into_iter().flat_map(|reply| &reply.names);
-    for name in names.filter(|name| dns_alias(name).as_deref() == Some(label)) {
+    // The name of a service leaves the catalog with its last instance.
+    let with_failover = resolver.row_cache.services_with_failover.clone();
+    for name in names.chain(&with_failover).filter(|name| dns_alias(name).as_deref() == Some(label))
+    {
         let found = resolver.instances(name, false, scope)?;
         let is_of_nacos = |it: &Instance| nacos_service(&it.service.node, &it.service.id).is_some();
-        if found.all().any(|(instance, _)| is_of_nacos(instance)) {
+        let has_left = found.all().next().is_none() && with_failover.contains(name);
+        if has_left || found.all().any(|(instance, _)| is_of_nacos(instance)) {
             return Ok(found);
         }
     }

@@ -42,6 +42,7 @@ pub(crate) fn prepared(
         port: None,
         wan: resolver.uses_wan(&outcome.datacenter),
         ordered: true,
+        may_have_borrowed: outcome.failovers > 0,
     };
     let instances: Vec<&Instance> = outcome.instances.iter().collect();
     let response = service::answer(resolver, &instances, &context);

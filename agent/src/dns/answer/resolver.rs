@@ -97,6 +97,11 @@ impl ServiceInstances {
         self.all().filter_map(|(instance, is_usable)| is_usable.then_some(instance))
     }
 
+    /// Whether the checks of an instance let it be in an answer.
+    pub(crate) fn is_healthy(&self, instance: &Instance) -> bool {
+        service::is_usable(instance, self.only_passing)
+    }
+
     /// Returns all instances, each with whether it is [usable](ServiceInstances::usable).
     pub(crate) fn all(&self) -> impl Iterator<Item = (&Instance, bool)> {
         let all = match &self.answer.reply.body {

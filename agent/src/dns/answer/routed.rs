@@ -11,7 +11,8 @@ use crate::dns::message::record::{AlternatingResponses, DnsResponse};
 /// Builds the response from the routed instances. `answer` builds one for some instances.
 ///
 /// SRV records carry the computed weights. Address records have none, so each group of the route
-/// gets a response of its own, and these take turns. So do the instances that are on trial.
+/// gets a response of its own, and these take turns. So do the instances that are on trial, and those of
+/// other datacenters: resolvers sort addresses, and would put the local ones first.
 pub(crate) fn routed(
     routing: &ServiceRouter,
     list: &RoutedList<'_>,
@@ -23,7 +24,8 @@ pub(crate) fn routed(
     }
     let mut cohorts: BTreeMap<_, (f64, Vec<&Instance>)> = BTreeMap::new();
     for (candidate, placement) in list.included() {
-        let key = (placement.group, placement.breaker == BreakerState::HalfOpen);
+        let is_on_trial = placement.breaker == BreakerState::HalfOpen;
+        let key = (placement.group, is_on_trial, candidate.borrowed.is_some());
         let (share, instances) = cohorts.entry(key).or_default();
         *share += placement.share;
         instances.push(candidate.rows);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cluster::traffic::ServiceRouter;
 use cluster::view::{ViewAnswer, ViewError, ViewQuery};
+use model::Name;
 
 use crate::dns::message::record::DnsRecord;
 
@@ -31,6 +32,10 @@ pub(crate) struct RowCache {
     hosts: Vec<(HostLookup, Arc<[DnsRecord]>)>,
     /// For the reads of instances whose service has traffic rules.
     routings: Vec<(Arc<ViewAnswer>, ServiceRouter)>,
+    /// The services with a failover of their own, if a read has found no instances.
+    pub(crate) services_with_failover: Vec<Name>,
+    /// Whether the answer is empty only because the agent is still reading another datacenter.
+    pub(crate) awaits_remote: bool,
     missing: MissingReads,
 }
 

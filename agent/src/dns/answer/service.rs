@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use cluster::traffic::{RemoteSelection, RoutingGap, ServiceRouter};
 use model::catalog::ports::NamedPort;
 use model::row::{NodeV1, Status};
 use model::rpc::Instance;
+use model::traffic::remote::borrowed_from;
 
 use super::address::{RegisteredAddress, fits, select};
 use super::lookup::LookupScope;
@@ -35,12 +37,64 @@ pub(crate) fn service(
         Ok(instances) => instances,
         Err(response) => return response,
     };
-    let is_wanted = |instance: &&Instance| {
+    let is_wanted = |instance: &Instance| {
         let tags = &instance.service.tags;
         tag.is_none_or(|tag| tags.iter().any(|have| have.to_lowercase() == tag))
             && port.is_none_or(|name| named_port(instance, name).is_some())
     };
-    let found: Vec<&Instance> = instances.usable().filter(is_wanted).collect();
+    let found: Vec<&Instance> = instances.usable().filter(|it| is_wanted(it)).collect();
+    let datacenter = resolver.datacenter(scope);
+    let context = AnswerContext {
+        ttl: resolver.settings.service_ttl(name),
+        wan: resolver.uses_wan(&datacenter),
+        datacenter,
+        namespace: scope.namespace().map(str::to_owned),
+        port: port.map(str::to_owned),
+        ordered: false,
+        may_have_borrowed: instances.routing.as_ref().is_some_and(ServiceRouter::may_leave),
+    };
+
+    if let Some(routing) = &instances.routing {
+        let details =
+            ExactWeights::read(found.iter().copied()).and_then(|op| resolver.rows(op, scope).ok());
+        let weights =
+            details.map(|answer| ExactWeights::of(&answer.reply.body)).unwrap_or_default();
+        let wanted = instances.all().filter(|(instance, _)| is_wanted(instance));
+        let candidates = wanted.map(|(instance, is_admitted)| {
+            weights.candidate(instance, instances.is_healthy(instance)).admitted(is_admitted)
+        });
+
+        let list = if scope.datacenter().is_some() {
+            routing.route_at_home(&routing.choose_at_home(&[]), candidates)
+        } else {
+            let selection = RemoteSelection {
+                connect,
+                is_by_tag: tag.is_some(),
+                has_other_usable: instances
+                    .all()
+                    .any(|(it, _)| !is_wanted(it) && instances.is_healthy(it)),
+                judge: &|it| {
+                    is_wanted(&it.rows).then(|| (instances.is_healthy(&it.rows), it.weight()))
+                },
+            };
+            routing.route(&routing.choose(&[]), candidates, selection)
+        };
+
+        if let Some(gap) = list.gap() {
+            resolver.row_cache.awaits_remote |= gap == RoutingGap::Pending;
+            return crate::dns::failure();
+        }
+        if list.included().next().is_some() && routing.shapes(&list) {
+            let question_kind = resolver.kind;
+            return routed(routing, &list, question_kind, &mut |some| {
+                answer(resolver, some, &context)
+            });
+        }
+        if !found.is_empty() && routing.shapes(&list) {
+            return resolver.no_records();
+        }
+    }
+
     if found.is_empty() {
         // The name of the tag `v1.primary` lies below that of the tag `primary`.
         let end = tag.map(|tag| format!(".{tag}"));
@@ -48,23 +102,7 @@ pub(crate) fn service(
         let is_parent = end.is_some_and(|end| tags.any(|have| have.to_lowercase().ends_with(&end)));
         return if is_parent { resolver.no_records() } else { resolver.no_such_name() };
     }
-    let datacenter = resolver.datacenter(scope);
-    let wan = resolver.uses_wan(&datacenter);
-    let ttl = resolver.settings.service_ttl(name);
-    let namespace = scope.namespace().map(str::to_owned);
-    let port = port.map(str::to_owned);
-    let context = AnswerContext { ttl, datacenter, namespace, port, wan, ordered: false };
-    let Some(routing) = &instances.routing else { return answer(resolver, &found, &context) };
-    let details = ExactWeights::read(found).and_then(|op| resolver.rows(op, scope).ok());
-    let weights = details.map(|answer| ExactWeights::of(&answer.reply.body)).unwrap_or_default();
-    let tagged = instances.all().filter(|(instance, _)| is_wanted(instance));
-    let candidates = tagged.map(|(instance, is_usable)| weights.candidate(instance, is_usable));
-    let list = routing.route(&routing.choose(&[]), candidates);
-    if list.included().next().is_none() {
-        return resolver.no_records();
-    }
-    let question_kind = resolver.kind;
-    routed(routing, &list, question_kind, &mut |some| answer(resolver, some, &context))
+    answer(resolver, &found, &context)
 }
 
 /// Answers with the records of these instances.
@@ -117,6 +155,18 @@ pub(crate) struct AnswerContext {
     pub(crate) wan: bool,
     /// Whether the instances are in the order in which the client should use them.
     pub(crate) ordered: bool,
+    /// Whether instances can be marked with another datacenter than `datacenter`.
+    pub(crate) may_have_borrowed: bool,
+}
+
+impl AnswerContext {
+    /// Returns the datacenter of an instance, and whether to use its address for the WAN.
+    fn place<'a>(&'a self, resolver: &DnsResolver<'_>, instance: &'a Instance) -> (&'a str, bool) {
+        match self.may_have_borrowed.then(|| borrowed_from(instance)).flatten() {
+            Some(datacenter) => (datacenter, resolver.uses_wan(datacenter)),
+            None => (&self.datacenter, self.wan),
+        }
+    }
 }
 
 /// The address or host name that the records of an instance refer to.
@@ -140,14 +190,13 @@ fn named_port<'a>(instance: &'a Instance, name: &str) -> Option<NamedPort<'a>> {
 }
 
 /// Returns the port for an SRV record. The port of the address `wan` replaces only the default one.
-fn service_port(instance: &Instance, context: &AnswerContext) -> u16 {
+fn service_port(instance: &Instance, context: &AnswerContext, wan: bool) -> u16 {
     let named = context.port.as_deref().and_then(|name| named_port(instance, name));
     if let Some(named) = named.filter(|named| !named.is_default) {
         return named.port;
     }
     let service = &instance.service;
-    let tagged =
-        service.tagged_addresses.get("wan").filter(|tagged| context.wan && tagged.port != 0);
+    let tagged = service.tagged_addresses.get("wan").filter(|tagged| wan && tagged.port != 0);
     tagged.map_or(service.port, |tagged| tagged.port)
 }
 
@@ -194,7 +243,8 @@ fn addresses(
 ) -> DnsResponse {
     let (mut addresses, mut hosts) = (DistinctValues::default(), DistinctValues::default());
     for instance in instances {
-        match target_address(resolver, instance, context.wan) {
+        let (_, wan) = context.place(resolver, instance);
+        match target_address(resolver, instance, wan) {
             Some(TargetAddress::Node(ip) | TargetAddress::Ip(ip)) if fits(ip, resolver.kind) => {
                 addresses.add(ip);
             }
@@ -332,9 +382,10 @@ fn srv(
     let (mut values, mut groups) = (DistinctValues::default(), RecordGroups::default());
     let mut targets = BTreeMap::new();
     for instance in instances {
-        let address = service_address(instance, context.wan, resolver.kind);
-        let port = service_port(instance, context);
-        if values.add((&*instance.node.name, address, port)) {
+        let (datacenter, wan) = context.place(resolver, instance);
+        let address = service_address(instance, wan, resolver.kind);
+        let port = service_port(instance, context, wan);
+        if values.add((&*instance.node.name, address, port, datacenter)) {
             groups.add(srv_group(resolver, instance, context, metadata, &mut targets));
         }
     }
@@ -350,20 +401,19 @@ fn srv_group(
     metadata: bool,
     targets: &mut BTreeMap<Box<[u8]>, u32>,
 ) -> Option<RecordGroup> {
-    let target_address = target_address(resolver, instance, context.wan)?;
+    let (datacenter, wan) = context.place(resolver, instance);
+    let target_address = target_address(resolver, instance, wan)?;
     let namespace = context.namespace.as_deref();
     let node_name = match target_address {
-        TargetAddress::Node(_) => {
-            resolver.node_name(&instance.node.name, namespace, &context.datacenter)
-        }
+        TargetAddress::Node(_) => resolver.node_name(&instance.node.name, namespace, datacenter),
         TargetAddress::Ip(_) | TargetAddress::Host(_) if metadata => {
-            resolver.node_name(&instance.node.name, namespace, &context.datacenter)
+            resolver.node_name(&instance.node.name, namespace, datacenter)
         }
         TargetAddress::Ip(_) | TargetAddress::Host(_) => None,
     };
     let (target, address) = match target_address {
         TargetAddress::Node(ip) => (node_name.clone()?, Some(ip)),
-        TargetAddress::Ip(ip) => (resolver.address_name(ip, &context.datacenter)?, Some(ip)),
+        TargetAddress::Ip(ip) => (resolver.address_name(ip, datacenter)?, Some(ip)),
         TargetAddress::Host(host) => (DnsName::host(host)?, None),
     };
     let mut additional = match address {
@@ -379,7 +429,7 @@ fn srv_group(
     }
     let next = targets.len() as u32;
     let number = *targets.entry(resolver.lower_name(&target)).or_insert(next);
-    let port = service_port(instance, context);
+    let port = service_port(instance, context, wan);
     let data = RecordData::Srv { weight: weight(instance), port, target };
     let record = DnsRecord { owner: DnsName::question(), ttl: context.ttl, data };
     Some(RecordGroup::srv(record, additional, number))

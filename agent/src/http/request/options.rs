@@ -75,6 +75,7 @@ impl Options {
             known: None,
             agent: None,
             if_index: None,
+            is_for_server: false,
         }
     }
 }

@@ -79,5 +79,6 @@ export const CHINESE_TASKS = {
   'wan-pool': ['将本数据中心的 Server 加入 WAN 池', '请在各 Server 之间为 UDP 和 TCP 开放 8302 端口。'],
   'watch': ['读取 watch 的数据', '请检查该 watch 的定义及其令牌。'],
   'watch-handler': ['运行 watch 的处理程序', '请修正处理程序。它会在下一次变更后再次运行。'],
+  'failover-refused': ['读取另一个数据中心的服务', '调用方无法故障转移到该数据中心。请为其令牌授予该数据中心的 service:read 和 node:read 权限。使用本地令牌时，两个数据中心必须有相同的主数据中心和默认策略。'],
   'xds-stream': ['为某个 xDS 客户端提供服务', '该客户端仍在使用旧地址。请为其配置具有 service:read 和 node:read 权限的有效令牌，或减少其订阅的服务。'],
 };

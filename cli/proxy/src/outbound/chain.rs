@@ -17,6 +17,7 @@ const TARGETS_MAX: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TargetKey {
     pub(super) service: String,
+    /// Empty for the local one, with the failover of the service's traffic rules.
     pub(super) datacenter: String,
     /// The filter expression of a subset, or empty.
     pub(super) filter: String,
@@ -32,8 +33,9 @@ pub(super) struct ChainBranch {
     pub(super) targets: Vec<TargetKey>,
 }
 
-/// Returns the branches of a chain that get connections.
-pub(super) fn branches(chain: &Value) -> Result<Vec<ChainBranch>, String> {
+/// Returns the branches of a chain that get connections. `is_named` says whether the upstream names the
+/// datacenter of the chain.
+pub(super) fn branches(chain: &Value, is_named: bool) -> Result<Vec<ChainBranch>, String> {
     let node = |key: &Value| &chain["Nodes"][text(key)];
     let mut start = node(&chain["StartNode"]);
     if let Some(route) = list(&start["Routes"]).last() {
@@ -42,10 +44,15 @@ pub(super) fn branches(chain: &Value) -> Result<Vec<ChainBranch>, String> {
     let mut branches = Vec::new();
     for split in list(&start["Splits"]) {
         let percent = split["Weight"].as_f64().unwrap_or_default().clamp(0.0, 100.0);
-        branches.push(branch(chain, node(&split["NextNode"]), (percent * 100.0).round() as u64)?);
+        branches.push(branch(
+            chain,
+            node(&split["NextNode"]),
+            (percent * 100.0).round() as u64,
+            is_named,
+        )?);
     }
     if branches.is_empty() {
-        branches.push(branch(chain, start, 10_000)?);
+        branches.push(branch(chain, start, 10_000, is_named)?);
     }
     branches.retain(|branch| branch.weight > 0);
     let mut targets: Vec<_> = branches.iter().flat_map(|branch| &branch.targets).collect();
@@ -57,18 +64,25 @@ pub(super) fn branches(chain: &Value) -> Result<Vec<ChainBranch>, String> {
     Ok(branches)
 }
 
-fn branch(chain: &Value, node: &Value, weight: u64) -> Result<ChainBranch, String> {
+fn branch(chain: &Value, node: &Value, weight: u64, is_named: bool) -> Result<ChainBranch, String> {
     let resolver = &node["Resolver"];
     let timeout = GoDuration::parse(text(&resolver["ConnectTimeout"]));
     let connect_timeout = timeout.map_err(|_| "the chain does not end with a resolver")?.to_std();
     let ids = [&resolver["Target"]].into_iter().chain(list(&resolver["Failover"]["Targets"]));
+    // A resolver that chooses datacenters wins over the traffic rules.
+    let is_fixed = is_named || resolver["Failover"].is_object() || resolver["Redirected"] == true;
+    let datacenter = |target: &Value| match is_fixed || target["Datacenter"] != chain["Datacenter"]
+    {
+        true => text(&target["Datacenter"]).to_owned(),
+        false => String::new(),
+    };
     let targets = ids
         .map(|id| &chain["Targets"][text(id)])
         // Targets of cluster peers have no datacenter, and cannot be reached.
         .filter(|target| target["Datacenter"].is_string())
         .map(|target| TargetKey {
             service: text(&target["Service"]).to_owned(),
-            datacenter: text(&target["Datacenter"]).to_owned(),
+            datacenter: datacenter(target),
             filter: text(&target["Subset"]["Filter"]).to_owned(),
         });
     Ok(ChainBranch { weight, connect_timeout, targets: targets.collect() })
@@ -93,7 +107,7 @@ mod tests {
         let overrides = &ChainOverrides::default();
         let request =
             ChainRequest { service: "db", datacenter: "dc1", trust_domain: "t", overrides };
-        let branches = branches(&compile_chain(&rows, request).expect("a chain"))?;
+        let branches = branches(&compile_chain(&rows, request).expect("a chain"), false)?;
         let describe = |branch: &ChainBranch| {
             let targets = branch.targets.iter();
             let targets =
@@ -105,7 +119,10 @@ mod tests {
 
     #[test]
     fn connections_take_the_last_route_and_the_splits() {
-        assert_eq!(described(&[]).expect("valid"), ["10000 5s db@dc1[]"]);
+        assert_eq!(described(&[]).expect("valid"), ["10000 5s db@[]"]);
+        let pinned =
+            json!({"Kind": "service-resolver", "Name": "db", "Redirect": {"Datacenter": "dc1"}});
+        assert_eq!(described(&[pinned]).expect("valid"), ["10000 5s db@dc1[]"]);
         let entries = [
             json!({"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "http"}}),
             json!({"Kind": "service-router", "Name": "db",
@@ -120,7 +137,7 @@ mod tests {
                 "Failover": {"*": {"Datacenters": ["dc2"]}}}),
         ];
         let first = "9950 2s db@dc1[a in Service.Tags] db@dc2[a in Service.Tags]";
-        assert_eq!(described(&entries).expect("valid"), [first, "50 5s new@dc1[]"]);
+        assert_eq!(described(&entries).expect("valid"), [first, "50 5s new@[]"]);
     }
 
     #[test]
@@ -131,6 +148,6 @@ mod tests {
         let wide = json!({"Kind": "service-resolver", "Name": "db",
             "Failover": {"*": {"Datacenters": all}}});
         assert_eq!(described(&[wide]), Err("the chain has more than 64 targets".to_owned()));
-        assert!(branches(&json!([1])).is_err());
+        assert!(branches(&json!([1]), false).is_err());
     }
 }

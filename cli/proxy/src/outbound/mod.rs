@@ -82,7 +82,10 @@ impl Upstream {
             let read = AgentRequest::get("/v1/discovery-chain", &settings.name)
                 .with("compile-dc", &settings.datacenter)
                 .with("cached", "true");
-            Some(context.follow(read, chain_handler(Arc::clone(context), sender)))
+            Some(context.follow(
+                read,
+                chain_handler(Arc::clone(context), sender, !settings.datacenter.is_empty()),
+            ))
         };
         let (context, identity) = (Arc::clone(context), Arc::clone(identity));
         Self { context, identity, settings, branches, _following: following }
@@ -171,11 +174,12 @@ impl Upstream {
 fn chain_handler(
     context: Arc<ProxyContext>,
     sender: watch::Sender<Option<Arc<[Branch]>>>,
+    names_datacenter: bool,
 ) -> AnswerHandler {
     let mut targets: BTreeMap<TargetKey, Arc<UpstreamTarget>> = BTreeMap::new();
     Box::new(move |result| {
         let Ok(answer) = result else { return Ok(()) };
-        let wanted = chain::branches(&json(answer)?["Chain"])?;
+        let wanted = chain::branches(&json(answer)?["Chain"], names_datacenter)?;
         let mut old = std::mem::take(&mut targets);
         let mut target = |key: TargetKey| {
             let start = |key: &TargetKey| {

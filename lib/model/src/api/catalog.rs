@@ -287,6 +287,16 @@ pub fn health_entries(instances: &[&Instance], dc: &str, namespace: &Name) -> Ve
     json.into_bytes()
 }
 
+/// Like [`health_entries`], for instances that may be borrowed from other datacenters.
+pub fn routed_entries(instances: &[&Instance], dc: &str, namespace: &Name) -> Vec<u8> {
+    let mut json = Json::with_capacity(encoded_size(instances, dc)).in_namespace(namespace);
+    json.array(instances, |json, instance| {
+        let own = crate::traffic::remote::borrowed_from(instance);
+        health_entry(json, instance, own.map_or(dc, |own| own));
+    });
+    json.into_bytes()
+}
+
 /// Returns the approximate size in bytes of the result of [`health_entries`].
 ///
 /// This function also loads the rows into the processor's cache, before they are encoded. The rows

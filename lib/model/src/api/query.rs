@@ -14,8 +14,10 @@ use crate::id::{LogIndex, Name, QueryId};
 use crate::query::QueryOutcome;
 use crate::row::{
     PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1, SecretV1,
+    TrafficRulesV1, UsableMinimumV1,
 };
 use crate::rpc::Meta;
+use crate::traffic::remote::borrowed_from;
 
 /// Reasons why a definition is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -118,13 +120,26 @@ fn failover(
     let nearest = object.int(&["NearestN"])?;
     let datacenters = list(object.texts(&["Datacenters"])?);
     let targets = object.list(&["Targets"])?;
+    let minimum = minimum(object.float("MinHealthy")?, object.int(&["MinInstances"])?)?;
     object.finish()?;
     let nearest_n = u64::try_from(nearest).map_err(|_| {
         QueryDefinitionError::Invalid(format!("Bad NearestN '{nearest}', must be >= 0"))
     })?;
     let read = |value| target(value, namespace);
     let targets = targets.map(|targets| targets.iter().map(read).collect()).transpose()?;
-    Ok(QueryFailoverV1 { nearest_n, datacenters, targets })
+    Ok(QueryFailoverV1 { nearest_n, datacenters, targets }.with_minimum(minimum))
+}
+
+fn minimum(share: f64, count: i64) -> Result<UsableMinimumV1, QueryDefinitionError> {
+    if !(0.0..=1.0).contains(&share) {
+        let text = format!("Bad MinHealthy '{share}', must be from 0 to 1");
+        return Err(QueryDefinitionError::Invalid(text));
+    }
+    let count = u32::try_from(count).map_err(|_| {
+        let text = format!("Bad MinInstances '{count}', must be from 0 to {}", u32::MAX);
+        QueryDefinitionError::Invalid(text)
+    })?;
+    Ok(UsableMinimumV1 { share: (share * f64::from(TrafficRulesV1::WHOLE)).round() as u32, count })
 }
 
 fn target(value: &Value, namespace: &str) -> Result<QueryTargetV1, InputError> {
@@ -177,7 +192,7 @@ pub fn outcome(outcome: &QueryOutcome, meta: &Meta) -> Vec<u8> {
     json.object(|fields| {
         fields.text("Service", &outcome.service);
         fields.name("Nodes").array(&outcome.instances, |json, instance| {
-            health_entry(json, instance, &outcome.datacenter);
+            health_entry(json, instance, borrowed_from(instance).unwrap_or(&outcome.datacenter));
         });
         dns(fields, &outcome.dns_ttl);
         fields.text("Datacenter", &outcome.datacenter);
@@ -216,7 +231,7 @@ fn service_fields(fields: &mut ObjectWriter<'_>, service: &QueryServiceV1) {
         let failover = &service.failover;
         fields.number("NearestN", failover.nearest_n);
         texts_or_null(fields.name("Datacenters"), failover.datacenters.as_deref());
-        match &failover.targets {
+        match failover.places() {
             None => fields.name("Targets").null(),
             Some(targets) => fields.name("Targets").array(targets, |json, target| {
                 json.object(|fields| {
@@ -224,6 +239,11 @@ fn service_fields(fields: &mut ObjectWriter<'_>, service: &QueryServiceV1) {
                     fields.text("Datacenter", &target.datacenter);
                 });
             }),
+        }
+        if failover.has_minimum() {
+            let UsableMinimumV1 { share, count } = failover.minimum();
+            fields.name("MinHealthy").float(f64::from(share) / f64::from(TrafficRulesV1::WHOLE));
+            fields.number("MinInstances", count);
         }
     });
     fields.bool("OnlyPassing", service.only_passing);

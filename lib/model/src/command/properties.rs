@@ -90,6 +90,11 @@ impl Command {
                 };
                 ("write for a node", RELEASED, payload)
             }
+            Command::PreparedQueryV1(
+                PreparedQueryCommandV1::Create(row) | PreparedQueryCommandV1::Update(row),
+            ) if row.service.failover.has_minimum() => {
+                ("prepared query with MinHealthy or MinInstances", 14, (0, ClientData))
+            }
             Command::PreparedQueryV1(write) => {
                 let is_deletion = matches!(write, PreparedQueryCommandV1::Delete(_));
                 ("prepared query", RELEASED, (0, if is_deletion { Negligible } else { ClientData }))
@@ -105,9 +110,15 @@ impl Command {
                 ("catalog lease", RELEASED, payload)
             }
             Command::TrafficV1(write) => {
-                let is_deletion = matches!(**write, TrafficCommandV1::Delete(..));
-                let growth = if is_deletion { Negligible } else { DataGrowth::Catalog };
-                ("traffic rules", RELEASED, (crate::wire::encoded_length(write), growth))
+                let (name, version, growth) = match **write {
+                    TrafficCommandV1::Put(..) => ("traffic rules", RELEASED, DataGrowth::Catalog),
+                    TrafficCommandV1::Delete(..) => ("traffic rules", RELEASED, Negligible),
+                    TrafficCommandV1::PutV2(..) => {
+                        ("traffic rules with other datacenters", 14, DataGrowth::Catalog)
+                    }
+                    TrafficCommandV1::Drain(_) => ("drain of a datacenter", 14, Negligible),
+                };
+                (name, version, (crate::wire::encoded_length(write), growth))
             }
             Command::DeregisterEverywhereV1(_) => ("deregister everywhere", RELEASED, NO_PAYLOAD),
             Command::RangeTxnV1(txn) => ("range transaction", RELEASED, txn.payload()),

@@ -354,6 +354,8 @@ impl ChainCompiler<'_> {
             "RequestTimeout": resolver["RequestTimeout"],
             "Target": id,
             "Failover": failover,
+            // Only a redirect to the target itself is left here. Muster's proxy then stays in that datacenter.
+            "Redirected": resolver["Redirect"].is_object(),
         }));
         self.add_node(json!({
             "Type": "resolver",

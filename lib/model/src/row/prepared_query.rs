@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{NameMap, SecretV1};
+use super::{NameMap, SecretV1, UsableMinimumV1};
 use crate::id::{LogIndex, Name, QueryId, SessionId};
 
 /// A stored query for healthy instances of a service, which clients execute by id or name.
@@ -108,8 +108,57 @@ pub struct QueryFailoverV1 {
     pub nearest_n: u64,
     /// Datacenters to try next, in this order.
     pub datacenters: Option<Vec<Name>>,
-    /// Datacenters and peers to try, in this order.
+    /// Datacenters and peers to try, in this order. Read them with [`Self::places`], because the last
+    /// element can hold the [minimum](Self::minimum): rows of released formats cannot grow.
     pub targets: Option<Vec<QueryTargetV1>>,
+}
+
+impl QueryFailoverV1 {
+    /// Begins the name of the peer in the target that holds the minimum. Its share and its count follow.
+    const MINIMUM_PREFIX: &str = "muster:minimum:";
+
+    /// Returns the targets that name places.
+    pub fn places(&self) -> Option<&[QueryTargetV1]> {
+        let targets = self.targets.as_deref()?;
+        match targets.split_last() {
+            Some((_, places)) if self.has_minimum() => Some(places).filter(|it| !it.is_empty()),
+            _ => Some(targets),
+        }
+    }
+
+    /// Whether it names any place.
+    pub fn has_places(&self) -> bool {
+        self.nearest_n > 0
+            || self.datacenters.as_ref().is_some_and(|names| !names.is_empty())
+            || self.places().is_some_and(|places| !places.is_empty())
+    }
+
+    /// Returns how many usable instances are enough.
+    pub fn minimum(&self) -> UsableMinimumV1 {
+        let stored = || {
+            let text = self.targets.as_ref()?.last()?.peer.strip_prefix(Self::MINIMUM_PREFIX)?;
+            let (share, count) = text.split_once(':')?;
+            Some(UsableMinimumV1 { share: share.parse().ok()?, count: count.parse().ok()? })
+        };
+        stored().unwrap_or_default()
+    }
+
+    /// Whether it has `MinHealthy` or `MinInstances`.
+    pub fn has_minimum(&self) -> bool {
+        self.minimum() != UsableMinimumV1::default()
+    }
+
+    /// Adds a minimum to a failover that has none.
+    #[must_use]
+    pub fn with_minimum(mut self, minimum: UsableMinimumV1) -> Self {
+        if minimum != UsableMinimumV1::default() {
+            let peer =
+                format!("{}{}:{}", Self::MINIMUM_PREFIX, minimum.share, minimum.count).into();
+            let target = QueryTargetV1 { peer, datacenter: Name::default() };
+            self.targets.get_or_insert_default().push(target);
+        }
+        self
+    }
 }
 
 /// A datacenter or a peer in [`QueryFailoverV1::targets`]. Only one of the two fields is set.

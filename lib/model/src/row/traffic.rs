@@ -103,11 +103,6 @@ pub struct CircuitBreakerV1 {
 impl TrafficRulesV1 {
     /// The share 1.
     pub const WHOLE: u32 = 1_000_000;
-
-    /// Whether the rules can change which instances a caller gets.
-    pub fn selects_instances(&self) -> bool {
-        !self.routes.is_empty() || self.nearby.is_some() || self.breaker.is_some()
-    }
 }
 
 impl TrafficLimitV1 {

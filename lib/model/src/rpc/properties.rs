@@ -66,9 +66,13 @@ impl Op {
             Op::EtcdAuth(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::Znode(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::Traffic(op) => match **op {
-                TrafficOp::List => DISCOVERY,
+                TrafficOp::List | TrafficOp::Rules(None) | TrafficOp::Remote(_) => DISCOVERY,
                 TrafficOp::Write(_) => WRITE,
-                TrafficOp::Read(_) | TrafficOp::Borrow(..) => OTHER,
+                TrafficOp::Read(_)
+                | TrafficOp::Borrow(..)
+                | TrafficOp::Rules(Some(_))
+                | TrafficOp::Drain
+                | TrafficOp::ForServer(..) => OTHER,
             },
             Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,
             Op::Register(_)

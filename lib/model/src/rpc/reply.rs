@@ -25,7 +25,8 @@ use crate::row::{
     NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1, TrafficRulesV1,
 };
 use crate::timeline::Timeline;
-use crate::traffic::QuotaGrant;
+use crate::traffic::remote::RemoteService;
+use crate::traffic::{QuotaGrant, RuleList};
 use crate::txn::TxnOutcomeV1;
 use crate::undo::UndoReply;
 use crate::znode::ZnodeReply;
@@ -209,7 +210,7 @@ pub enum Body {
     Znode(Box<ZnodeReply>),
     /// `Connect`.
     Connect(Box<ConnectReply>),
-    /// `Traffic`, for a read: sorted by the lower-case name of the service.
+    /// `Traffic`, for a read of local parts: sorted by the lower-case name of the service.
     TrafficRules(Vec<Arc<TrafficRulesV1>>),
     /// `Traffic`, for a loan: one for each request.
     QuotaGrants(Vec<QuotaGrant>),
@@ -231,6 +232,10 @@ pub enum Body {
     Undo(Box<UndoReply>),
     /// `Timeline`.
     Timeline(Box<Timeline>),
+    /// `Traffic`, for a read of whole rules or of the drain.
+    RuleList(Box<RuleList>),
+    /// `Traffic`, for a read of a service in another datacenter.
+    RemoteService(Box<RemoteService>),
 }
 
 /// Number of rows above which finding, encoding or freeing them takes more than about a millisecond.
@@ -249,6 +254,7 @@ impl Body {
             Self::Coordinates(rows) => rows.len(),
             Self::LockedKeys(rows) => rows.len(),
             Self::FullNodes(nodes) => nodes.iter().map(|node| 1 + node.services.len()).sum(),
+            Self::RemoteService(service) => service.instances.as_ref().map_or(0, Vec::len),
             Self::CatalogHealth(health) => health.services.len() + health.checks.len(),
             Self::CatalogSummary(summary) => summary.row_count(),
             Self::ListDelta(delta) => match &delta.rows {

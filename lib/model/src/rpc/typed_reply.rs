@@ -29,7 +29,7 @@ use crate::instance::{CatalogRegistration, InstanceReply};
 use crate::range::RangeTxnOutcomeV1;
 use crate::row::{
     AppPolicyV1, AutopilotV1, CheckV1, ConfigEntryV1, KvV1, NamespaceV1, NodeCoordinateV1, NodeV1,
-    PreparedQueryV1, ServiceV1, SessionV1, TrafficRulesV1,
+    PreparedQueryV1, ServiceV1, SessionV1,
 };
 use crate::timeline::Timeline;
 use crate::txn::TxnOutcomeV1;
@@ -98,7 +98,6 @@ contents!(Body {
     Services(Vec<(Name, Vec<Name>)>),
     Session(SessionId),
     Sessions(Vec<Arc<SessionV1>>),
-    TrafficRules(Vec<Arc<TrafficRulesV1>>),
     Txn(TxnOutcomeV1),
     Usage(CatalogUsage),
 });

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use crate::id::Name;
 use crate::row::{
-    CircuitBreakerV1, LabelConditionV1, NearbyRoutingV1, TrafficLimitV1, TrafficRouteV1,
-    TrafficRulesV1,
+    CircuitBreakerV1, FailoverV1, LabelConditionV1, NearbyRoutingV1, TrafficLimitV1,
+    TrafficRouteV2, TrafficRulesV2, UsableMinimumV1,
 };
 use crate::text::duration::GoDuration;
 
@@ -15,13 +15,13 @@ pub const LABEL_BYTES_MAX: usize = 512;
 /// Maximum size of the encoded rules of a service, in bytes.
 const RULES_BYTES_MAX: usize = 64 << 10;
 
-/// Maximum number of routes, of limits, and of the groups of a route.
+/// Maximum number of routes, of limits, of the groups of a route, and of the datacenters of a failover.
 const LIST_MAX: usize = 64;
 
 /// Maximum number of the levels of nearby routing, and of the keys in `When` and `Meta`.
 const KEYS_MAX: usize = 16;
 
-/// Maximum size of the name of a route or limit, in bytes.
+/// Maximum size of the name of a route, limit or datacenter, in bytes.
 const NAME_BYTES_MAX: usize = 64;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -53,12 +53,12 @@ impl InvalidRule {
 type CheckResult = Result<(), InvalidRule>;
 
 /// Fails unless the rules are valid.
-pub fn check(rules: &TrafficRulesV1) -> CheckResult {
+pub fn check(rules: &TrafficRulesV2) -> CheckResult {
     text("Service", &rules.service)?;
     require(
-        rules.selects_instances() || !rules.limits.is_empty(),
+        rules.selects_instances() || !rules.limits.is_empty() || rules.failover.is_some(),
         "",
-        "there are no rules: give Routes, Nearby, Limits or Breaker, or delete the rules",
+        "there are no rules: give Routes, Nearby, Limits, Breaker or Failover, or delete the rules",
     )?;
     number("Routes", rules.routes.len(), 0..=LIST_MAX, " routes")?;
     number("Limits", rules.limits.len(), 0..=LIST_MAX, " limits")?;
@@ -74,10 +74,47 @@ pub fn check(rules: &TrafficRulesV1) -> CheckResult {
         limit(one, &rules.limits[..at]).map_err(|error| error.within(&format!("Limits[{at}]")))?;
     }
     rules.nearby.as_ref().map_or(Ok(()), nearby).map_err(|error| error.within("Nearby"))?;
+    rules.failover.as_ref().map_or(Ok(()), failover).map_err(|error| error.within("Failover"))?;
+    if &*rules.service == TrafficRulesV2::NAMESPACE_DEFAULT && rules.is_regional() {
+        namespace_default(rules)?;
+    }
     rules.breaker.as_ref().map_or(Ok(()), breaker).map_err(|error| error.within("Breaker"))
 }
 
-fn route(route: &TrafficRouteV1, earlier: &[TrafficRouteV1]) -> CheckResult {
+fn failover(failover: &FailoverV1) -> CheckResult {
+    number("Datacenters", failover.datacenters.len(), 0..=LIST_MAX, " names")?;
+    number("NearestN", failover.nearest as usize, 0..=LIST_MAX, "")?;
+    for (at, name) in failover.datacenters.iter().enumerate() {
+        datacenter("Datacenters", name)?;
+        let is_new = !failover.datacenters[..at].contains(name);
+        require(is_new, "Datacenters", &format!("has {name} twice"))?;
+    }
+    share("MinHealthy", failover.minimum.share)
+}
+
+fn namespace_default(rules: &TrafficRulesV2) -> CheckResult {
+    let has_others = rules.selects_instances() || !rules.limits.is_empty();
+    require(!has_others, "", "the default of a namespace can have only Failover")?;
+    require(
+        rules.failover.as_ref().is_none_or(|it| it.minimum == UsableMinimumV1::default()),
+        "Failover",
+        "the default of a namespace applies only while no local instance is usable, so it cannot \
+         have MinHealthy or MinInstances",
+    )
+}
+
+fn datacenter(field: &str, name: &str) -> CheckResult {
+    let is_plain =
+        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-".contains(&byte);
+    let is_valid = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_plain);
+    require(
+        is_valid,
+        field,
+        "the name of a datacenter has 1 to 64 letters, digits, dashes and underscores",
+    )
+}
+
+fn route(route: &TrafficRouteV2, earlier: &[TrafficRouteV2]) -> CheckResult {
     name(&route.name, earlier.iter().any(|other| other.name == route.name))?;
     condition(&route.when)?;
     if let Some(other) = earlier.iter().find(|it| it.when.is_empty() || it.when == route.when) {
@@ -91,6 +128,9 @@ fn route(route: &TrafficRouteV1, earlier: &[TrafficRouteV1]) -> CheckResult {
         number(&field("Priority"), group.priority as usize, 0..=9, "")?;
         number(&field("Meta"), group.meta.len(), 0..=KEYS_MAX, " keys")?;
         group.meta.keys().try_for_each(|key| text(&field("Meta"), key))?;
+        if !group.datacenter.is_empty() {
+            datacenter(&field("Datacenter"), &group.datacenter)?;
+        }
     }
     Ok(())
 }
@@ -157,7 +197,7 @@ fn text(field: &str, text: &str) -> CheckResult {
 }
 
 fn share(field: &str, millionths: u32) -> CheckResult {
-    require(millionths <= TrafficRulesV1::WHOLE, field, "must be from 0 to 1")
+    require(millionths <= TrafficRulesV2::WHOLE, field, "must be from 0 to 1")
 }
 
 /// `unit` names the elements if the number is the length of a list, and is empty otherwise.

@@ -7,9 +7,10 @@ use serde_json::{Map, Value, json};
 
 use crate::api::input;
 use crate::row::{
-    CircuitBreakerV1, InstanceGroupV1, LabelConditionV1, NameMap, NearbyRoutingV1, TrafficLimitV1,
-    TrafficRouteV1, TrafficRulesV1,
+    CircuitBreakerV1, FailoverV1, InstanceGroupV2, LabelConditionV1, NameMap, NearbyRoutingV1,
+    TrafficLimitV1, TrafficRouteV2, TrafficRulesV2, UsableMinimumV1,
 };
+use crate::rpc::datacenter_name;
 use crate::text::duration::{GoDuration, quote};
 use crate::text::suggest::nearest_key;
 use crate::text::{case, shortened};
@@ -19,27 +20,37 @@ use crate::{LogIndex, Name};
 type ParseResult<T> = Result<T, InvalidRule>;
 
 /// Reads and checks the rules for a service.
-pub fn parse(service: &str, document: &Value) -> ParseResult<TrafficRulesV1> {
-    let known = ["Service", "Routes", "Nearby", "Limits", "Breaker", "CreateIndex", "ModifyIndex"];
+pub fn parse(service: &str, document: &Value) -> ParseResult<TrafficRulesV2> {
+    let known = [
+        "Service",
+        "Routes",
+        "Nearby",
+        "Limits",
+        "Breaker",
+        "Failover",
+        "CreateIndex",
+        "ModifyIndex",
+    ];
     let fields = RuleFields::new(document, &known)?;
     if fields.read("Service", text)?.is_some_and(|it| !case::same(&it, service)) {
         return Err(InvalidRule::new("Service", format!("must be {} or left out", quote(service))));
     }
-    let rules = TrafficRulesV1 {
+    let rules = TrafficRulesV2 {
         service: service.into(),
         routes: fields.list("Routes", route)?,
         nearby: fields.read("Nearby", nearby)?,
         limits: fields.list("Limits", limit)?,
         breaker: fields.read("Breaker", breaker)?,
+        failover: fields.read("Failover", failover)?,
         create_index: LogIndex::ZERO,
         modify_index: LogIndex::ZERO,
     };
     traffic::check(&rules).map(|()| rules)
 }
 
-fn route(value: &Value) -> ParseResult<TrafficRouteV1> {
+fn route(value: &Value) -> ParseResult<TrafficRouteV2> {
     let fields = RuleFields::new(value, &["Name", "When", "To", "Strict"])?;
-    Ok(TrafficRouteV1 {
+    Ok(TrafficRouteV2 {
         name: fields.read("Name", text)?.unwrap_or_default(),
         when: fields.read("When", condition)?.unwrap_or_default(),
         to: fields.list("To", group)?,
@@ -47,12 +58,32 @@ fn route(value: &Value) -> ParseResult<TrafficRouteV1> {
     })
 }
 
-fn group(value: &Value) -> ParseResult<InstanceGroupV1> {
-    let fields = RuleFields::new(value, &["Meta", "Weight", "Priority"])?;
-    Ok(InstanceGroupV1 {
+fn group(value: &Value) -> ParseResult<InstanceGroupV2> {
+    let fields = RuleFields::new(value, &["Meta", "Weight", "Priority", "Datacenter"])?;
+    Ok(InstanceGroupV2 {
         meta: fields.read("Meta", metadata)?.unwrap_or_default(),
         weight: fields.read("Weight", count)?.unwrap_or(100),
         priority: fields.read("Priority", count)?.unwrap_or(0),
+        datacenter: datacenter_name(&fields.read("Datacenter", text)?.unwrap_or_default()),
+    })
+}
+
+fn failover(value: &Value) -> ParseResult<FailoverV1> {
+    let fields =
+        RuleFields::new(value, &["Datacenters", "NearestN", "MinHealthy", "MinInstances"])?;
+    let names = fields.read("Datacenters", texts)?;
+    let nearest = fields.read("NearestN", count)?;
+    if names.is_none() && nearest.is_none() {
+        return Err(wrong("needs Datacenters or NearestN; Datacenters = [] turns it off"));
+    }
+
+    Ok(FailoverV1 {
+        nearest: nearest.unwrap_or(0),
+        datacenters: names.iter().flatten().map(|name| datacenter_name(name)).collect(),
+        minimum: UsableMinimumV1 {
+            share: fields.read("MinHealthy", share)?.unwrap_or(0),
+            count: fields.read("MinInstances", count)?.unwrap_or(0),
+        },
     })
 }
 
@@ -61,7 +92,7 @@ fn nearby(value: &Value) -> ParseResult<NearbyRoutingV1> {
     let levels = fields.read("Levels", texts)?;
     Ok(NearbyRoutingV1 {
         levels: levels.unwrap_or_else(|| vec!["zone".into(), "region".into()]),
-        healthy_min: fields.read("MinHealthy", share)?.unwrap_or(TrafficRulesV1::WHOLE / 2),
+        healthy_min: fields.read("MinHealthy", share)?.unwrap_or(TrafficRulesV2::WHOLE / 2),
         is_strict: fields.read("Strict", flag)?.unwrap_or(false),
     })
 }
@@ -89,12 +120,12 @@ fn breaker(value: &Value) -> ParseResult<CircuitBreakerV1> {
     let fields = RuleFields::new(value, &known)?;
     Ok(CircuitBreakerV1 {
         consecutive: fields.read("Consecutive", count)?.unwrap_or(10),
-        error_rate: fields.read("ErrorRate", share)?.unwrap_or(TrafficRulesV1::WHOLE / 2),
+        error_rate: fields.read("ErrorRate", share)?.unwrap_or(TrafficRulesV2::WHOLE / 2),
         calls_min: fields.read("MinCalls", count)?.unwrap_or(10),
         window_ms: fields.read("Window", millis)?.unwrap_or(60_000),
         slow_ms: fields.read("Slow", millis)?.unwrap_or(0),
         pause_ms: fields.read("Pause", millis)?.unwrap_or(30_000),
-        excluded_max: fields.read("MaxExcluded", share)?.unwrap_or(TrafficRulesV1::WHOLE / 2),
+        excluded_max: fields.read("MaxExcluded", share)?.unwrap_or(TrafficRulesV2::WHOLE / 2),
     })
 }
 
@@ -189,7 +220,7 @@ fn count(value: &Value) -> ParseResult<u32> {
 
 fn share(value: &Value) -> ParseResult<u32> {
     let share = value.as_f64().filter(|share| (0.0..=1.0).contains(share));
-    let millionths = share.map(|share| (share * f64::from(TrafficRulesV1::WHOLE)).round() as u32);
+    let millionths = share.map(|share| (share * f64::from(TrafficRulesV2::WHOLE)).round() as u32);
     millionths.ok_or_else(|| wrong("must be a number from 0 to 1, such as 0.5"))
 }
 
@@ -201,12 +232,19 @@ fn millis(value: &Value) -> ParseResult<u64> {
     millis.ok_or_else(|| wrong("must be a duration with a unit, such as \"30s\""))
 }
 
-/// Returns the document for these rules, with all defaults. [`parse`] reads it again.
-pub fn to_json(rules: &TrafficRulesV1) -> Value {
-    let share = |millionths: u32| f64::from(millionths) / f64::from(TrafficRulesV1::WHOLE);
+/// Returns the document for these rules, with all defaults. `Failover` and `Datacenter` appear only if they
+/// are set. [`parse`] reads it again.
+pub fn to_json(rules: &TrafficRulesV2) -> Value {
+    let share = |millionths: u32| f64::from(millionths) / f64::from(TrafficRulesV2::WHOLE);
     let duration = |ms: u64| GoDuration::from_millis(ms).to_string();
-    let route = |route: &TrafficRouteV1| {
-        let group = |it: &InstanceGroupV1| json!({"Meta": it.meta, "Weight": it.weight, "Priority": it.priority});
+    let route = |route: &TrafficRouteV2| {
+        let group = |it: &InstanceGroupV2| {
+            let mut group = json!({"Meta": it.meta, "Weight": it.weight, "Priority": it.priority});
+            if !it.datacenter.is_empty() {
+                group["Datacenter"] = json!(it.datacenter);
+            }
+            group
+        };
         let to: Value = route.to.iter().map(group).collect();
         json!({"Name": route.name, "When": route.when, "To": to, "Strict": route.is_strict})
     };
@@ -237,7 +275,7 @@ pub fn to_json(rules: &TrafficRulesV1) -> Value {
     });
     let routes: Value = rules.routes.iter().map(route).collect();
     let limits: Value = rules.limits.iter().map(limit).collect();
-    json!({
+    let mut document = json!({
         "Service": rules.service,
         "Routes": routes,
         "Nearby": nearby,
@@ -245,5 +283,14 @@ pub fn to_json(rules: &TrafficRulesV1) -> Value {
         "Breaker": breaker,
         "CreateIndex": rules.create_index.0,
         "ModifyIndex": rules.modify_index.0,
-    })
+    });
+    if let Some(failover) = &rules.failover {
+        document["Failover"] = json!({
+            "Datacenters": failover.datacenters,
+            "NearestN": failover.nearest,
+            "MinHealthy": share(failover.minimum.share),
+            "MinInstances": failover.minimum.count,
+        });
+    }
+    document
 }

@@ -1,12 +1,12 @@
 //! Names the parts of traffic rules that the libraries of Polaris cannot follow.
 
-use crate::row::TrafficRulesV1;
+use crate::row::{FailoverV1, TrafficRulesV2};
 
 /// The levels of nearby routing that Polaris knows, from the smallest place to the largest.
 const LEVELS: [&str; 3] = ["campus", "zone", "region"];
 
 /// Returns one sentence for each such part. It begins with the path of the field.
-pub fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
+pub fn warnings(rules: &TrafficRulesV2) -> Vec<String> {
     let mut found = Vec::new();
     let mut warn = |applies: bool, field: &str, text: &str| {
         if applies {
@@ -21,6 +21,18 @@ pub fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
              a Weight of 0",
         );
     }
+    for (at, route) in rules.routes.iter().enumerate() {
+        warn(
+            route.to.iter().any(|group| !group.datacenter.is_empty()),
+            &format!("Routes[{at}].To"),
+            "clients of Polaris ignore the groups that name a datacenter",
+        );
+    }
+    warn(
+        !rules.routes.is_empty() && rules.failover.as_ref().is_some_and(FailoverV1::has_targets),
+        "Failover",
+        "for clients of Polaris, the service fails over as a whole, and not each group",
+    );
     if let Some(nearby) = &rules.nearby {
         let position = |key: &str| LEVELS.iter().position(|level| *level == key);
         let levels: Option<Vec<_>> = nearby.levels.iter().map(|key| position(key)).collect();
@@ -64,7 +76,7 @@ pub fn warnings(rules: &TrafficRulesV1) -> Vec<String> {
     if let Some(breaker) = rules.breaker {
         warn(true, "Breaker", "polaris-go before 1.6 ignores it, and uses its own settings");
         warn(
-            breaker.excluded_max < TrafficRulesV1::WHOLE,
+            breaker.excluded_max < TrafficRulesV2::WHOLE,
             "Breaker.MaxExcluded",
             "clients of Polaris leave out any number of instances, unless none would remain",
         );

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use model::LogIndex;
 use model::command::Command;
 use model::row::{
-    CircuitBreakerV1, InstanceGroupV1, LabelConditionV1, NearbyRoutingV1, TrafficLimitV1,
-    TrafficRouteV1, TrafficRulesV1,
+    CircuitBreakerV1, DatacenterDrainV1, FailoverV1, InstanceGroupV1, LabelConditionV1,
+    NearbyRoutingV1, TrafficLimitV1, TrafficRouteV1, TrafficRulesV1, TrafficRulesV2,
+    UsableMinimumV1,
 };
 use model::rpc::{Body, Op};
-use model::traffic::{QuotaGrant, QuotaRequest, TrafficCommandV1, TrafficOp};
+use model::traffic::remote::{AclDomain, CatalogPart, RemoteRead, RemoteService, TargetState};
+use model::traffic::{QuotaGrant, QuotaRequest, RuleList, TrafficCommandV1, TrafficOp};
 
 fn rules() -> TrafficRulesV1 {
     let when = LabelConditionV1::from([("user".into(), vec!["ann".into()])]);
@@ -45,10 +47,29 @@ fn rules() -> TrafficRulesV1 {
     }
 }
 
+fn regional_rules() -> TrafficRulesV2 {
+    let minimum = UsableMinimumV1 { share: 500_000, count: 2 };
+    let failover = Some(FailoverV1 { nearest: 1, datacenters: vec!["dc2".into()], minimum });
+    let mut rules = TrafficRulesV2 { failover, ..(&rules()).into() };
+    rules.routes[0].to[0].datacenter = "dc3".into();
+    rules
+}
+
+fn drain() -> DatacenterDrainV1 {
+    DatacenterDrainV1 { reason: "move".into(), since_ms: 7_000 }
+}
+
 pub(super) fn ops() -> Vec<(&'static str, Op)> {
     let limit = "l".into();
     let loan = QuotaRequest { limit, bucket: 7, owed: 1, bridged: 2, wanted: 3, assumed_level: -4 };
+    let remote = RemoteRead { service: "web".into(), connect: true, may_be_missing: false };
+    let domain = AclDomain { primary: "dc1".into(), default_allow: true };
+    let part = CatalogPart::MeshInstances("web".into());
     vec![
+        ("traffic whole rules", TrafficOp::Rules(Some("web".into())).into()),
+        ("traffic drain read", TrafficOp::Drain.into()),
+        ("traffic remote", TrafficOp::Remote(remote).into()),
+        ("traffic for server", TrafficOp::ForServer(domain, part).into()),
         ("traffic list", TrafficOp::List.into()),
         ("traffic read", TrafficOp::Read("web".into()).into()),
         ("traffic write", TrafficOp::Write(TrafficCommandV1::Delete("web".into(), None)).into()),
@@ -57,7 +78,16 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
 }
 
 pub(super) fn bodies() -> Vec<(&'static str, Body)> {
+    let list = RuleList {
+        local: vec![Arc::new(rules())],
+        regional: vec![Arc::new(regional_rules())],
+        drain: Some(Arc::new(drain())),
+    };
+    let state = TargetState::Refused("no".into());
+    let remote = RemoteService { state, instances: Some(Vec::new()) };
     vec![
+        ("rule list", Body::RuleList(Box::new(list))),
+        ("remote service", Body::RemoteService(Box::new(remote))),
         ("traffic rules", Body::TrafficRules(vec![Arc::new(rules())])),
         ("quota grants", Body::QuotaGrants(vec![QuotaGrant { tokens: 3, level: -500 }])),
     ]
@@ -67,6 +97,8 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     let command = |command| Command::TrafficV1(Box::new(command));
     vec![
         ("traffic put", command(TrafficCommandV1::Put(rules(), Some(LogIndex(300))))),
+        ("traffic put regional", command(TrafficCommandV1::PutV2(regional_rules(), None))),
+        ("traffic drain", command(TrafficCommandV1::Drain(Some(drain())))),
         ("traffic delete", command(TrafficCommandV1::Delete("web".into(), None))),
     ]
 }

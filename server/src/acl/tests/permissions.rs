@@ -246,7 +246,12 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             TrafficOp::Borrow(..) => {
                 (Needs::Read, TrafficOp::Write(TrafficCommandV1::Delete(service, None)).into())
             }
-            TrafficOp::Write(_) => (Needs::Write, Op::CatalogHealth),
+            TrafficOp::Write(_) => (Needs::Write, TrafficOp::Rules(None).into()),
+            TrafficOp::Rules(None) => (Needs::Token, TrafficOp::Rules(Some(service)).into()),
+            TrafficOp::Rules(Some(_)) => (Needs::Read, Op::CatalogHealth),
+            TrafficOp::Drain | TrafficOp::Remote(_) | TrafficOp::ForServer(..) => {
+                unreachable!("they need other datacenters, and have tests of their own")
+            }
         },
         Op::CatalogHealth => {
             (Needs::Read, Op::LockedKeys { holders: LockHolders::Node(text()), limit: 1 })

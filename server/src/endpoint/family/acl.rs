@@ -29,7 +29,7 @@ impl Endpoint {
         &self,
         request: &Request,
     ) -> Result<AclSubject, RpcError> {
-        if !self.has_rules_for(request) {
+        if request.is_for_server || !self.has_rules_for(request) {
             return Ok(AclSubject::unlimited());
         }
         match self.authorize_once(request).await {

@@ -7,6 +7,7 @@
 //! | `users` | changes of one's own password, and of the members of a team |
 //! | `etcd_auth` | etcd's users and roles |
 //! | `query` | prepared queries, see [`crate::query`] |
+//! | `remote_service` | reads of services in other datacenters, for failovers |
 //! | `search` | the search over services and files |
 //! | `namespace` | the namespaces of requests; changes of namespaces |
 //! | `range` | transactions on ranges of keys; the history |
@@ -35,6 +36,7 @@ pub(super) mod namespace;
 mod operator;
 pub(super) mod query;
 pub(super) mod range;
+mod remote_service;
 mod search;
 mod undo;
 mod users;

@@ -48,6 +48,7 @@ impl Endpoint {
             state: parts.consensus.state(),
             datacenter: &parts.config.datacenter,
             datacenters: &*parts.datacenters,
+            remote_catalog: &self.remote_catalog,
             subject,
             resolver: &self.resolver,
             patterns: &self.patterns,

@@ -34,9 +34,14 @@ pub fn watch_keys(namespace: &str, op: &Op) -> Vec<WatchKey> {
         watched.push(WatchedData::NamespaceDeletion);
         Name::from(namespace)
     };
+    let drain = matches!(op, Op::Traffic(_)).then(|| WatchKey {
+        namespace: Name::clone(&DEFAULT),
+        watched: WatchedData::Table(Table::DatacenterDrain),
+    });
     watched
         .into_iter()
         .map(|w| WatchKey { namespace: Name::clone(&namespace), watched: w })
+        .chain(drain)
         .collect()
 }
 

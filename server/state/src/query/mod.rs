@@ -118,7 +118,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         Op::PreparedQuery { id } => prepared_query::get(space, id),
         Op::AclRead(read) => acl::read(space, read)?,
         Op::ConfigEntryRead(read) => config_entry::read(space, read),
-        Op::Traffic(op) => traffic::read(space, op)?,
+        Op::Traffic(op) => traffic::read(state, space, op)?,
         Op::Namespaces { name } => namespace::list(state, name.as_ref()),
         Op::AppConfig(op) => match &**op {
             AppOp::Read { read, .. } => appconfig::read(space, read),

@@ -61,8 +61,10 @@ async fn watches_wake_at_each_step_and_idle_breakers_are_forgotten() {
     let mut watch = agent.watch(&scope(), &web).await;
     let weights = |watch: &RoutingWatch| {
         let routing = watch.routing().expect("rules");
-        let list = routing
-            .route(&routing.choose(&[]), all.iter().map(|it| RoutingCandidate::new(it, true)));
+        let list = routing.route_at_home(
+            &routing.choose(&[]),
+            all.iter().map(|it| RoutingCandidate::new(it, true)),
+        );
         list.entries.iter().map(|(_, placement)| placement.weight).collect::<Vec<_>>()
     };
     agent.report(&scope(), &web, &[report("unknown", false, 99), report("a", false, 9)]).await;

@@ -27,7 +27,7 @@ fn route<'a>(document: &Value, all: &'a [Instance], caller: &str, tripped: &str)
         breakers.insert(("".into(), id), (state, Duration::from_secs(at as u64)));
     }
     let mut candidates = all.iter().map(|it| RoutingCandidate::new(it, it.checks.is_empty()));
-    RoutedList::new(&rules, &choice, Some(&breakers), &mut candidates)
+    RoutedList::new(&rules, (&choice, "dc1"), Some(&breakers), &mut candidates)
 }
 
 /// Returns the weight of each instance, or why it is left out.

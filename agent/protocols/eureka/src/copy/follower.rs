@@ -28,6 +28,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::catalog_rows::{CatalogRows, RowUpdate, key_of};
+use super::failover::FailoverEffects;
 use super::shared::RegistryCopy;
 use crate::catalog::{InstanceOrigin, ListedInstance};
 
@@ -68,6 +69,7 @@ pub(super) struct CatalogFollower {
     pub(super) rows: Mutex<CatalogRows>,
     /// Whether the rows have once had all that peers say.
     pub(super) has_heard_peers: watch::Sender<bool>,
+    pub(super) failovers: FailoverEffects,
 }
 
 impl CatalogFollower {
@@ -77,6 +79,7 @@ impl CatalogFollower {
         tokio::select! {
             error = self.keep_current() => error,
             error = self.follow_peers() => error,
+            never = self.follow_failovers() => never,
             () = self.tidy_until_idle() => RpcError::NotReady,
         }
     }
@@ -292,7 +295,7 @@ impl CatalogFollower {
             tokio::task::yield_now().await;
         }
         if !was_loaded {
-            self.wait_for_peers().await;
+            tokio::join!(self.wait_for_peers(), self.wait_for_failovers());
         }
         self.copy.registry().is_loaded = true;
         self.copy.on_handled(writes);
@@ -352,23 +355,26 @@ impl CatalogFollower {
         self.apply(index, |rows| rows.update(updates, index));
     }
 
+    /// Returns an instance as clients see it, or else its key.
+    pub(super) fn listed(&self, found: &CatalogInstance) -> Result<ListedInstance, InstanceKeyV1> {
+        let listed = ListedInstance::new(found);
+        let lists_others = || self.context.settings.bool("list_other_services").unwrap_or(true);
+        // Spring Cloud Gateway does not start if one name makes no URL.
+        let is_shown = listed.origin != InstanceOrigin::Other
+            || (lists_others() && is_url_safe(&listed.instance.app));
+        if is_shown && found.is_application() { Ok(listed) } else { Err(listed.key) }
+    }
+
     /// Changes the rows, and passes the resulting changes on to the registry.
     pub(super) fn apply(
         &self,
         index: LogIndex,
         change: impl FnOnce(&mut CatalogRows) -> Vec<RowUpdate>,
     ) {
-        let lists_others = self.context.settings.bool("list_other_services").unwrap_or(true);
         let updates = change(&mut rt::lock(&self.rows));
         let translate = |update| match update {
             RowUpdate::Remove(key) => Err(key),
-            RowUpdate::Put(found) => {
-                let listed = ListedInstance::new(&found);
-                // Spring Cloud Gateway does not start if one name makes no URL.
-                let is_shown = listed.origin != InstanceOrigin::Other
-                    || (lists_others && is_url_safe(&listed.instance.app));
-                if is_shown && found.is_application() { Ok(listed) } else { Err(listed.key) }
-            }
+            RowUpdate::Put(found) => self.listed(&found),
         };
         let updates: Vec<_> = updates.into_iter().map(translate).collect();
         let (mut registry, now) = (self.copy.registry(), self.context.clock.now());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::row::{InstanceKeyV1, InstanceStatusV1};
+use model::traffic::remote::DATACENTER_KEY;
 use model::{LogIndex, Name};
 use tokio::time::Instant;
 
@@ -72,6 +73,8 @@ pub(crate) struct Registry {
     /// The virtual addresses of both ports.
     vips: BTreeSet<(Name, InstanceName)>,
     counts: StatusCounts,
+    /// The applications that have left a drained datacenter, each with the local instances that are really up.
+    drained: BTreeMap<Name, BTreeSet<InstanceKeyV1>>,
     /// The last change of each instance that has changed recently.
     recent: BTreeMap<InstanceName, (Arc<Instance>, DeltaAction, Instant)>,
     /// Rises with each change, and is at least the index of that change.
@@ -128,7 +131,16 @@ impl Registry {
     }
 
     /// Stores an instance that was read at this index.
-    pub(super) fn put(&mut self, new: ListedInstance, index: LogIndex, now: Instant) {
+    pub(super) fn put(&mut self, mut new: ListedInstance, index: LogIndex, now: Instant) {
+        if let Some(up) = self.drained.get_mut(&new.instance.app) {
+            up.remove(&new.key);
+            let is_local = !new.instance.metadata.contains_key(DATACENTER_KEY);
+            if is_local && new.instance.status == InstanceStatusV1::Up {
+                up.insert(new.key.clone());
+                Arc::make_mut(&mut new.instance).status = InstanceStatusV1::OutOfService;
+            }
+        }
+
         let name = (Name::clone(&new.instance.app), Name::clone(&new.instance.id));
         if self.names.get(&new.key).is_some_and(|old| *old != name) {
             self.remove(&new.key, index, now);
@@ -136,6 +148,22 @@ impl Registry {
         let key = new.key.clone();
         self.names.insert(key.clone(), name.clone());
         self.replace(name, &key, Some(new), index, now);
+    }
+
+    /// Shows the local instances of an application that are up as out of service, or ends that.
+    pub(super) fn set_drained(&mut self, app: &Name, is_drained: bool, now: Instant) {
+        let up = self.drained.remove(app).unwrap_or_default();
+        if is_drained {
+            self.drained.insert(Name::clone(app), BTreeSet::new());
+        }
+
+        let all = self.apps.get(app).into_iter().flat_map(BTreeMap::values).flatten();
+        for mut listed in Vec::from_iter(all.cloned()) {
+            if up.contains(&listed.key) {
+                Arc::make_mut(&mut listed.instance).status = InstanceStatusV1::Up;
+            }
+            self.put(listed, LogIndex::ZERO, now);
+        }
     }
 
     pub(super) fn remove(&mut self, key: &InstanceKeyV1, index: LogIndex, now: Instant) {

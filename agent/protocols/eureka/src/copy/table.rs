@@ -56,6 +56,7 @@ impl CopyTable {
             is_complete: key.is_none(),
             rows: Mutex::default(),
             has_heard_peers: watch::Sender::new(false),
+            failovers: watch::Sender::default(),
         };
         let this = Arc::clone(self);
         self.context.tasks.spawn_until_stop("eureka registry", async move {

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 
 use super::ListKey;
 use super::hosts::{HostList, ServiceQuery, have_same_lists};
+use super::local_hosts::LocalHosts;
 use super::removals::HeldRemovals;
 use crate::access::ClusterAccess;
 
@@ -190,7 +191,25 @@ impl ServiceFeeds {
         loop {
             let (now, current) = (clock.now(), InstanceReply::of(&answer.reply.body)?);
             let listed = removals.listed(now, current);
-            let routed = watch.routing().cloned().map(|routing| RoutedSnapshots {
+            let mut router = watch.routing().cloned();
+            if router.as_ref().is_some_and(ServiceRouter::may_leave) {
+                let local = LocalHosts::new(&listed, query);
+                if router.as_ref().is_some_and(|router| local.gap(router).is_some()) {
+                    // Subscribers keep their list until local instances return, or others are known.
+                    is_published = false;
+                    let next = tokio::select! {
+                        biased;
+                        closed = watch.close_gap(|router| local.gap(router)) => closed.map(|()| None)?,
+                        next = subscription.answer() => Some(next?),
+                    };
+                    answer = next.unwrap_or(answer);
+                    continue;
+                }
+                router.take_if(|router| !local.are_routed_by(router));
+            }
+
+            let is_routed = router.is_some();
+            let routed = router.map(|routing| RoutedSnapshots {
                 reply: InstanceReply::clone(&listed),
                 routing,
                 made: Mutex::default(),
@@ -223,7 +242,6 @@ impl ServiceFeeds {
                 () = clock.sleep_until(end), if is_waiting => continue,
             };
             let replies = [current, InstanceReply::of(&next.reply.body)?];
-            let is_routed = watch.routing().is_some();
             is_published = !is_routed && deadline.is_none() && have_same_lists(replies);
             if is_published {
                 let list = |reply| HostList::new(reply, query, None);

@@ -1,6 +1,6 @@
 //! Selects and encodes the instances that a client gets (no I/O).
 
-use cluster::traffic::{RouteChoice, RoutingCandidate, ServiceRouter};
+use cluster::traffic::{RouteChoice, ServiceRouter};
 use model::Name;
 use model::api::json::Json;
 use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
@@ -8,9 +8,11 @@ use model::instance::names::lease_id;
 use model::instance::{CatalogInstance, InstanceReply};
 use model::row::{ClientKindV1, InstanceDetailsV1, NameMap, ServiceSettingsV1, ServiceV1, Status};
 use model::rpc::Instance;
+use model::traffic::remote::borrowed_from;
 use serde_json::Value;
 
 use super::instance::{CLUSTER_TAG, DEFAULT_CLUSTER, HeartbeatTimes};
+use super::local_hosts::LocalHosts;
 use super::mirror::MirrorNotes;
 use crate::error::{NacosError, NacosResult};
 use crate::fields::{RequestFields, write_pairs};
@@ -81,29 +83,17 @@ impl HostList {
         query: &ServiceQuery,
         route: Option<(&ServiceRouter, &RouteChoice)>,
     ) -> Self {
-        let mut listed = distinct(reply.instances.iter().filter(|it| query.selects(it)));
-        listed.retain(|instance| !instance.is_taken_out());
-        let is_protected = is_protected(&listed, reply.settings.as_deref());
-        let is_healthy = |instance: &CatalogInstance| is_protected || instance.is_healthy();
-        let hosts: Vec<(&CatalogInstance, Option<f64>)> = match route {
-            None => {
-                listed.retain(|instance| !query.healthy_only || is_healthy(instance));
-                listed.into_iter().map(|instance| (instance, None)).collect()
-            }
-            Some((routing, choice)) => {
-                let candidates = listed.iter().map(|it| RoutingCandidate {
-                    rows: &it.rows,
-                    is_healthy: is_healthy(it),
-                    weight: weight_and_metadata(it).0,
-                });
-                let placed = listed.iter().zip(routing.route(choice, candidates).entries);
-                // For clients of Nacos, the weight 0 always means that an instance gets no calls.
-                let included = placed.filter(|(it, (_, placement))| {
-                    placement.exclusion.is_none() && weight_and_metadata(it).0 > 0.0
-                });
-                included.map(|(it, (_, at))| (*it, Some(f64::from(at.weight) / 100.0))).collect()
-            }
-        };
+        let local = LocalHosts::new(reply, query);
+        let routed = route.and_then(|(router, choice)| local.routed(router, choice));
+        let hosts = routed.unwrap_or_else(|| {
+            let is_shown = |it: &&&CatalogInstance| {
+                !query.healthy_only || local.is_protected || it.is_healthy()
+            };
+            local.listed.iter().filter(is_shown).map(|instance| (*instance, None)).collect()
+        });
+
+        let is_protected =
+            local.is_protected && hosts.iter().all(|(it, _)| borrowed_from(&it.rows).is_none());
         let service = query.service.to_string();
         let mut json = Json::with_capacity(hosts.len() * HOST_BYTES);
         json.array(hosts, |json, (instance, weight)| {
@@ -267,7 +257,10 @@ pub(crate) fn distinct<'a>(
 
 /// Applies the rule of Nacos if the service has settings. Otherwise the threshold in the metadata
 /// of its instances counts, as in DNS.
-fn is_protected(listed: &[&CatalogInstance], settings: Option<&ServiceSettingsV1>) -> bool {
+pub(super) fn is_protected(
+    listed: &[&CatalogInstance],
+    settings: Option<&ServiceSettingsV1>,
+) -> bool {
     let healthy = listed.iter().filter(|instance| instance.is_healthy()).count();
     if let Some(threshold) =
         settings.and_then(|it| HealthyThreshold::parse(&it.protection_threshold))

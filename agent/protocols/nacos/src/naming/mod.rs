@@ -13,6 +13,7 @@ pub(crate) mod feed;
 mod heartbeat;
 pub(crate) mod hosts;
 pub(crate) mod instance;
+mod local_hosts;
 pub(crate) mod mirror;
 mod removals;
 
@@ -20,7 +21,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use adapter::Sender;
 use cluster::leases::{ChangeTarget, ClientScope};
-use cluster::traffic::{RouteChoice, RoutingVersion, RoutingWatch};
+use cluster::traffic::{RouteChoice, RoutingVersion, RoutingWatch, ServiceRouter};
 use cluster::view::ViewAnswer;
 use model::Name;
 use model::acl::Access;
@@ -33,6 +34,7 @@ use rt::{BoundedCache, MemoryShare};
 use self::feed::{ClientLabels, FeedReceiver, ServiceFeeds, ServiceSnapshot};
 use self::hosts::{HostList, ServiceQuery, is_in_service};
 use self::instance::{InstanceAddress, registration};
+use self::local_hosts::LocalHosts;
 use crate::access::{ClusterAccess, FRESH_HOLD, RequestScope, if_namespace_exists};
 use crate::error::NacosResult;
 use crate::names::ServiceName;
@@ -216,11 +218,11 @@ impl NamingService {
         let read = InstanceRead::Service(Name::clone(service));
         let list = match self.access.read(sender, service, read.into()).await? {
             Some(answer) => {
-                let routing = self.access.context.routing(sender, service).await;
+                let mut routing = self.access.context.routing(sender, service).await;
                 let key = list_key(sender, query);
                 match self.feeds.held_list(&key, labels) {
                     Some(held) => Arc::new(held),
-                    None => self.encoded(key, &answer, &routing, labels)?,
+                    None => self.routed_list(key, &answer, &mut routing, labels).await?,
                 }
             }
             None => Arc::new(HostList::new(&InstanceReply::default(), query, None)),
@@ -307,6 +309,32 @@ impl NamingService {
             true => self.access.require_service(sender, Access::Read, service).await,
             false => Ok(()),
         }
+    }
+
+    /// Returns the encoded list of an answer. Without instances to call, it waits for other datacenters.
+    async fn routed_list(
+        &self,
+        key: ListKey,
+        answer: &Arc<ViewAnswer>,
+        watch: &mut RoutingWatch,
+        labels: &[(Name, Name)],
+    ) -> Result<Arc<HostList>, RpcError> {
+        if watch.routing().is_some_and(ServiceRouter::may_leave) {
+            let (_, _, query) = &key;
+            let local = LocalHosts::new(InstanceReply::of(&answer.reply.body)?, query);
+            Box::pin(watch.close_gap(|router| local.gap(router))).await?;
+
+            // A kept list would not tell the agent that it still needs the other datacenters.
+            if let Some(router) = watch.routing().filter(|router| local.are_routed_by(router)) {
+                let reply = InstanceReply::of(&answer.reply.body)?;
+                return Ok(Arc::new(HostList::new(
+                    reply,
+                    query,
+                    Some((router, &router.choose(labels))),
+                )));
+            }
+        }
+        self.encoded(key, answer, watch, labels)
     }
 
     fn encoded(

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use adapter::grpc::EncodedMessage;
 use adapter::{Sender, if_namespace_exists};
-use cluster::traffic::TrafficScope;
+use cluster::traffic::{RoutingVersion, ServiceRouter, TrafficScope};
 use cluster::view::ViewAnswer;
 use futures_util::FutureExt as _;
 use model::Name;
@@ -18,6 +18,7 @@ use model::row::{NameMap, TrafficRulesV1};
 use model::rpc::RpcError;
 use rt::{BoundedCache, MemoryShare};
 
+use super::failover::{ListedInstances, fail_over};
 use super::listing;
 use super::registration::SERVICE_BYTES_MAX;
 use crate::call::{Call, check_name};
@@ -55,6 +56,8 @@ struct Inputs {
     catalog: Option<Arc<ViewAnswer>>,
     rules: Option<Arc<TrafficRulesV1>>,
     node: Option<Arc<NameMap>>,
+    /// `None` unless the response depends on other datacenters.
+    router: Option<ServiceRouter>,
 }
 
 /// Identifies [`Inputs`]. The weak pointers keep their addresses from being used again.
@@ -62,6 +65,7 @@ type WeakInputs = (Option<Weak<ViewAnswer>>, Option<Weak<TrafficRulesV1>>, Optio
 
 struct KeptResponse {
     inputs: WeakInputs,
+    routing: Option<RoutingVersion>,
     revision: String,
     full: EncodedMessage,
     unchanged: EncodedMessage,
@@ -154,12 +158,23 @@ impl Inputs {
             Resource::Routes | Resource::Limits => rules.is_some(),
             _ => false,
         };
-        let mut inputs = Self { catalog: None, rules, node: Some(node) };
+        let mut inputs = Self { catalog: None, rules, node: Some(node), router: None };
         if needs_instances {
             inputs.catalog = read(InstanceRead::Service(Name::clone(service))).await?;
             // Servers leave out what a token may not read, but the client should learn the reason.
             if inputs.reply()?.is_none_or(|reply| reply.instances.is_empty()) {
                 context.require_service(sender, Access::Read, service).await?;
+            }
+
+            // The parts of a limit are those of the local instances.
+            if question.resource != Resource::Limits {
+                let found = inputs.reply()?.map_or(&[][..], |reply| &reply.instances);
+                let mut watch = context.routing(sender, service).await;
+                Box::pin(watch.close_gap(|router| fail_over(found, router).gap())).await?;
+                let router = watch
+                    .routing()
+                    .filter(|it| it.may_leave() && fail_over(found, it).has_borrowed());
+                inputs.router = router.cloned();
             }
         }
         Ok(inputs)
@@ -185,9 +200,10 @@ impl KeptResponse {
         let (code, info) = Code::NoChange.fields();
         let (resource, service) = (response.resource, response.service.clone());
         let unchanged = DiscoverResponse { code, info, resource, service, ..Default::default() };
-        let Inputs { catalog, rules, node } = inputs;
+        let Inputs { catalog, rules, node, router } = inputs;
         Ok(Self {
             inputs: (weak(catalog), weak(rules), weak(node)),
+            routing: router.as_ref().map(ServiceRouter::version),
             revision,
             full: EncodedMessage::encode(&response).compressible(),
             unchanged: EncodedMessage::encode(&unchanged),
@@ -199,6 +215,7 @@ impl KeptResponse {
         is_same(catalog, &inputs.catalog)
             && is_same(rules, &inputs.rules)
             && is_same(node, &inputs.node)
+            && self.routing == inputs.router.as_ref().map(ServiceRouter::version)
     }
 }
 
@@ -217,7 +234,8 @@ fn content(question: &Question, inputs: &Inputs) -> PolarisResult<DiscoverRespon
     let reply = inputs.reply()?.unwrap_or(&no_reply);
     let rules = inputs.rules.as_deref().unwrap_or(&no_rules);
     let node = inputs.node.as_deref().unwrap_or(&no_labels);
-    let instances = listing::describe((namespace, service), &reply.instances, rules);
+    let listed = ListedInstances::new(&reply.instances, inputs.router.as_ref());
+    let instances = listing::describe((namespace, service), &listed, rules);
     let usable = instances.iter().filter(|it| listing::is_usable(it)).map(|it| &it.metadata);
     let usable: Vec<_> = usable.collect();
     let target = RuleTarget { namespace, service, node, usable: &usable };

@@ -6,25 +6,23 @@ use cluster::traffic::property;
 use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::instance::CatalogInstance;
 use model::row::{ClientKindV1, InstanceDetailsV1, NameMap, Status, TrafficRulesV1};
+use model::traffic::remote::borrowed_from;
 use model::{Name, rpc};
 use prost::Message as _;
 
+use super::failover::ListedInstances;
 use super::registration::{DEFAULT_WEIGHT, InstanceName};
 use crate::messages::{Instance, Location, revision_of};
 
 /// Describes the instances of a service, under the names by which a client has asked for it.
 pub(super) fn describe(
     (namespace, service): (&str, &str),
-    found: &[CatalogInstance],
+    listed: &ListedInstances<'_>,
     rules: &TrafficRulesV1,
 ) -> Vec<Instance> {
-    let found: Vec<_> = found.iter().filter(|it| it.is_application()).collect();
-    let rows: Vec<_> = found.iter().map(|it| it.rows.clone()).collect();
-    let passes = |it: &rpc::Instance| it.checks.iter().all(|it| it.status != Status::Critical);
-    let is_protected = ProtectionDecision::decide(&rows, HealthyThreshold::OFF, passes).active;
     let groups = rules.routes.iter().flat_map(|route| &route.to);
     let routed_keys: BTreeSet<&Name> = groups.flat_map(|group| group.meta.keys()).collect();
-    let describe = |found: &CatalogInstance| {
+    let describe = |&(found, is_drained): &(&CatalogInstance, bool)| {
         let mut metadata = texts(&found.metadata());
         // Clients only look at the instance, but a route can also name the metadata of its node.
         for (key, value) in routed_keys.iter().filter_map(|k| Some((k, property(&found.rows, k)?)))
@@ -33,7 +31,7 @@ pub(super) fn describe(
         }
         let own = found.details_of(ClientKindV1::Polaris);
         let record = own.map(record).unwrap_or_default();
-        let healthy = is_protected || found.is_healthy();
+        let healthy = listed.is_protected || found.is_healthy();
         let (host, port) = (found.address().to_string(), found.port());
         let name =
             InstanceName { namespace: namespace.into(), service: service.into(), host, port };
@@ -42,7 +40,7 @@ pub(super) fn describe(
             version: record.version.clone().or_else(|| metadata.get("version").cloned()),
             weight: Some(weight(found.weight())),
             healthy: Some(healthy),
-            isolate: Some(found.is_taken_out()),
+            isolate: Some(is_drained || found.is_taken_out()),
             // The Java library would stay in a zone that has only unhealthy instances.
             location: (healthy || rules.nearby.is_none()).then(|| location(found, &record)),
             metadata,
@@ -52,9 +50,20 @@ pub(super) fn describe(
         if own.is_none() {
             instance.id = Some(format!("{}/{}", found.rows.node.name, found.rows.service.id));
         }
+        if let Some(datacenter) = borrowed_from(&found.rows) {
+            instance.id = instance.id.map(|id| format!("{datacenter}/{id}"));
+        }
         Instance { revision: Some(revision_of(&instance)), ..instance }
     };
-    found.into_iter().map(describe).collect()
+    listed.all.iter().map(describe).collect()
+}
+
+/// Whether the protection threshold of a service applies.
+pub(super) fn is_protected(found: &[CatalogInstance]) -> bool {
+    let rows: Vec<_> =
+        found.iter().filter(|it| it.is_application()).map(|it| it.rows.clone()).collect();
+    let passes = |it: &rpc::Instance| it.checks.iter().all(|it| it.status != Status::Critical);
+    ProtectionDecision::decide(&rows, HealthyThreshold::OFF, passes).active
 }
 
 /// Whether clients send calls to an instance.

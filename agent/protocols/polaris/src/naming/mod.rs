@@ -8,6 +8,7 @@
 //! | `listing` | describes the instances of all protocols (no I/O) |
 
 pub(crate) mod discovery;
+mod failover;
 mod listing;
 pub(crate) mod provider;
 pub(crate) mod registration;

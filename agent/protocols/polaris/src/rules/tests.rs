@@ -6,7 +6,7 @@ use super::*;
 use crate::messages::text;
 
 fn parsed(document: &Value) -> TrafficRulesV1 {
-    model::traffic::document::parse("web", document).expect("valid rules")
+    model::traffic::document::parse("web", document).expect("valid rules").local_part()
 }
 
 /// Translates for a node in the zone `a`, and for one instance of each of these versions.
@@ -76,7 +76,8 @@ fn nearby_routing_uses_the_levels_that_polaris_knows() {
 fn only_what_gets_lost_has_a_warning() {
     let fields = |document: Value| {
         let field = |line: &String| line.split(':').next().unwrap_or_default().to_owned();
-        Vec::from_iter(warnings(&parsed(&document)).iter().map(field)).join(" ")
+        let rules = model::traffic::document::parse("web", &document).expect("valid rules");
+        Vec::from_iter(warnings(&rules).iter().map(field)).join(" ")
     };
     let plain = json!({
         "Routes": [{"Name": "r", "When": {"user": ["a", "b"]}, "To": [{}]}],

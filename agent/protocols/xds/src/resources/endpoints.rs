@@ -5,12 +5,14 @@
 //! those calls among the others. With a weighted cluster for each group, the calls would fail.
 //!
 //! The first priority has the instances that routing chooses. Each further one has those that routing
-//! would choose without the earlier ones, so a client fails over before any check has noticed the fault.
+//! would choose without the earlier ones, so a client fails over before any check has noticed the fault. Only the
+//! first can have instances of other datacenters, because the others would need them at all times.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use cluster::traffic::{RouteChoice, RoutingCandidate, ServiceRouter};
+use cluster::traffic::{RemoteSelection, RouteChoice, RoutingCandidate, ServiceRouter};
+use model::instance::CatalogInstance;
 use model::rpc::Instance;
 
 use crate::caller::ClientProgram;
@@ -33,6 +35,9 @@ const OVERPROVISIONING: u32 = 1_000_000;
 /// An address at which no program can listen.
 const CLOSED_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
+/// The keys of the metadata in which Spring's starter for gRPC names its port, today and formerly.
+const GRPC_PORT_KEYS: [&str; 2] = ["gRPC_port", "gRPC.port"];
+
 /// An instance that clients can connect to.
 pub(super) struct ListedInstance {
     pub(super) rows: Instance,
@@ -40,10 +45,45 @@ pub(super) struct ListedInstance {
     /// The port for the libraries of gRPC, if the instance names one.
     pub(super) grpc_port: Option<u16>,
     pub(super) state: State,
+    /// Whether its state is healthy only because of the protection threshold.
+    pub(super) is_protected: bool,
     pub(super) weight: f64,
 }
 
+/// Selects the instances of other datacenters that clients can connect to.
+pub(super) const REMOTE: RemoteSelection<'static> = RemoteSelection {
+    judge: &|it| address_of(it).and((RemoteSelection::APPLICATIONS.judge)(it)),
+    ..RemoteSelection::APPLICATIONS
+};
+
 impl ListedInstance {
+    /// Returns `None` for an instance without an IP address or a port, for which clients would reject the whole
+    /// list. `is_protected` says whether the protection threshold of its service applies.
+    pub(super) fn new(instance: &CatalogInstance, is_protected: bool) -> Option<Self> {
+        let state = if instance.is_taken_out() {
+            State::Draining
+        } else if is_protected || instance.is_healthy() {
+            State::Healthy
+        } else {
+            State::Unhealthy
+        };
+        Some(Self {
+            address: address_of(instance)?,
+            rows: instance.rows.clone(),
+            grpc_port: grpc_port(instance),
+            state,
+            is_protected: state == State::Healthy && !instance.is_healthy(),
+            weight: instance.weight(),
+        })
+    }
+
+    pub(super) fn candidate(&self) -> RoutingCandidate<'_> {
+        let is_healthy = self.state == State::Healthy && !self.is_protected;
+        RoutingCandidate::new(&self.rows, is_healthy)
+            .with_weight(self.weight)
+            .admitted(self.is_protected)
+    }
+
     fn address_for(&self, program: ClientProgram) -> SocketAddr {
         let port = self.grpc_port.filter(|_| program.is_grpc());
         SocketAddr::new(self.address.ip(), port.unwrap_or(self.address.port()))
@@ -89,23 +129,40 @@ fn routed_localities(
     program: ClientProgram,
 ) -> Vec<LocalityEndpoints> {
     let mut localities = Vec::new();
+    // Another datacenter may use the address of a local instance, also of one that is left out.
+    let local = remaining.iter().filter(|_| router.may_leave());
+    let mut taken: BTreeSet<SocketAddr> = local.map(|it| it.address_for(program)).collect();
+
     for priority in 0..PRIORITIES_MAX {
-        let candidates = remaining.iter().map(|it| RoutingCandidate {
-            rows: &it.rows,
-            is_healthy: it.state == State::Healthy,
-            weight: it.weight,
-        });
-        let decisions = router.route(choice, candidates).entries;
+        let candidates = remaining.iter().map(|it| it.candidate());
+        let decisions = match priority {
+            0 => router.route(choice, candidates, REMOTE).entries,
+            _ => router.route_at_home(choice, candidates).entries,
+        };
 
         // The bits of positive numbers have the order of the numbers.
         let mut by_group_and_share: BTreeMap<_, Vec<ListedEndpoint>> = BTreeMap::new();
-        for (instance, (_, decision)) in std::mem::take(&mut remaining).into_iter().zip(decisions) {
-            if decision.exclusion.is_none() {
+        let mut local = std::mem::take(&mut remaining).into_iter();
+        for (candidate, decision) in decisions {
+            let is_called = decision.exclusion.is_none();
+            let address = match (local.next(), candidate.borrowed) {
+                (Some(instance), _) if is_called => Some(instance.address_for(program)),
+                (Some(instance), _) => {
+                    remaining.extend((instance.weight > 0.0).then_some(instance));
+                    None
+                }
+                (None, borrowed) => {
+                    let listed = borrowed
+                        .filter(|_| is_called)
+                        .and_then(|it| ListedInstance::new(it, false));
+                    listed
+                        .map(|it| it.address_for(program))
+                        .filter(|address| taken.insert(*address))
+                }
+            };
+            if let Some(address) = address {
                 let key = (decision.group, decision.share.to_bits());
-                let listed = endpoint(instance.address_for(program), instance.state);
-                by_group_and_share.entry(key).or_default().push(listed);
-            } else if instance.weight > 0.0 {
-                remaining.push(instance);
+                by_group_and_share.entry(key).or_default().push(endpoint(address, State::Healthy));
             }
         }
         if by_group_and_share.is_empty() {
@@ -141,4 +198,21 @@ fn locality(
         weight: Some(weight.max(1)),
         priority,
     }
+}
+
+fn address_of(instance: &CatalogInstance) -> Option<SocketAddr> {
+    let ip: IpAddr = instance.address().parse().ok().filter(|_| instance.port() != 0)?;
+    Some(SocketAddr::new(ip, instance.port()))
+}
+
+/// Returns the port with the name `grpc`, or else a valid one from the metadata.
+fn grpc_port(instance: &CatalogInstance) -> Option<u16> {
+    let mut ports = instance.rows.service.ports();
+    if let Some(named) = ports.find(|it| it.name.eq_ignore_ascii_case("grpc")) {
+        return Some(named.port);
+    }
+
+    let metadata = instance.metadata();
+    let port = |key: &str| metadata.get(key)?.parse().ok().filter(|port: &u16| *port != 0);
+    GRPC_PORT_KEYS.into_iter().find_map(port)
 }

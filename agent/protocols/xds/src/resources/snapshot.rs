@@ -1,29 +1,24 @@
 //! A service at one time, which all its clients share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
 
-use cluster::traffic::{RouteChoice, ServiceRouter, property};
+use cluster::traffic::{RouteChoice, RoutingGap, ServiceRouter, property};
 use model::Name;
 use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::instance::CatalogInstance;
 use model::row::Status;
 use model::rpc::Instance;
 
-use super::endpoints::{ListedInstance, endpoints};
+use super::endpoints::{ListedInstance, REMOTE, endpoints};
 use super::{Resource, ResourceName};
 use crate::caller::{CallerTraits, ClientProgram};
-use crate::messages::listed_endpoint::State;
 
 /// Maximum number of lists of endpoints that are kept for one snapshot.
 const LISTS_MAX: usize = 256;
 
 /// Usual size of an encoded endpoint, in bytes.
 const ENDPOINT_BYTES: usize = 28;
-
-/// The keys of the metadata in which Spring's starter for gRPC names its port, today and formerly.
-const GRPC_PORT_KEYS: [&str; 2] = ["gRPC_port", "gRPC.port"];
 
 /// The instances and the rules of a service.
 pub(crate) struct ServiceSnapshot {
@@ -43,8 +38,7 @@ struct ListKey {
 }
 
 impl ServiceSnapshot {
-    /// Leaves out instances without an IP address or a port, for which clients would reject the whole
-    /// list. `threshold` applies unless the service has its own.
+    /// `threshold` applies unless the service has its own.
     pub(crate) fn new(
         found: &[CatalogInstance],
         router: ServiceRouter,
@@ -55,20 +49,8 @@ impl ServiceSnapshot {
         let passes = |it: &Instance| it.checks.iter().all(|it| it.status != Status::Critical);
         let is_protected = ProtectionDecision::decide(&rows, threshold, passes).active;
 
-        let listed = applications().zip(rows).filter_map(|(instance, rows)| {
-            let ip: IpAddr = instance.address().parse().ok().filter(|_| instance.port() != 0)?;
-            let state = if instance.is_taken_out() {
-                State::Draining
-            } else if is_protected || instance.is_healthy() {
-                State::Healthy
-            } else {
-                State::Unhealthy
-            };
-            let address = SocketAddr::new(ip, instance.port());
-            let grpc_port = grpc_port(instance);
-            Some(ListedInstance { rows, address, grpc_port, state, weight: instance.weight() })
-        });
-
+        let listed =
+            applications().filter_map(|instance| ListedInstance::new(instance, is_protected));
         let mut instances: Vec<ListedInstance> = listed.collect();
         instances.sort_by_key(|it| it.address);
         Self { instances, router, lists: Mutex::default() }
@@ -87,7 +69,8 @@ impl ServiceSnapshot {
             let is_named_alike = a.node.name == b.node.name && a.service.id == b.service.id;
             is_named_alike && keys.iter().all(|key| property(a, key) == property(b, key))
         };
-        let listed = |it: &ListedInstance| (it.address, it.grpc_port, it.state, it.weight);
+        let listed =
+            |it: &ListedInstance| (it.address, it.grpc_port, it.state, it.is_protected, it.weight);
         let is_equal = |(a, b): (&ListedInstance, &ListedInstance)| {
             listed(a) == listed(b) && is_routed_alike(&a.rows, &b.rows)
         };
@@ -95,6 +78,11 @@ impl ServiceSnapshot {
         self.router.version() == other.router.version()
             && self.instances.len() == other.instances.len()
             && self.instances.iter().zip(&other.instances).all(is_equal)
+    }
+
+    /// Returns why clients must not get these instances with this router yet.
+    pub(crate) fn gap(&self, router: &ServiceRouter) -> Option<RoutingGap> {
+        router.gap(&self.instances.iter().map(ListedInstance::candidate), REMOTE)
     }
 
     /// Returns about how many bytes a client gets for this snapshot.
@@ -129,16 +117,4 @@ impl ServiceSnapshot {
         }
         list
     }
-}
-
-/// Returns the port with the name `grpc`, or else a valid one from the metadata.
-fn grpc_port(instance: &CatalogInstance) -> Option<u16> {
-    let mut ports = instance.rows.service.ports();
-    if let Some(named) = ports.find(|it| it.name.eq_ignore_ascii_case("grpc")) {
-        return Some(named.port);
-    }
-
-    let metadata = instance.metadata();
-    let port = |key: &str| metadata.get(key)?.parse().ok().filter(|port: &u16| *port != 0);
-    GRPC_PORT_KEYS.into_iter().find_map(port)
 }

@@ -215,8 +215,8 @@ async fn examine(
             let choice = routing.choose(&selection.labels);
             let dc = shown_dc(call, options);
             let threshold = call.context.protection_threshold();
-            let candidates = selection.candidates(&read, dc, threshold);
-            let list = routing.route(&choice, candidates.iter().copied());
+            let candidates = selection.candidates((&read.rows, &read.weights), dc, threshold);
+            let list = routing.route_at_home(&choice, candidates.iter().copied());
             // Routing replaces the weights if all are 0, so take those of the candidates.
             let decided = candidates.iter().zip(&list.entries).map(|(it, (_, decision))| {
                 let (rows, weight) = (it.rows.clone(), it.weight);

@@ -1,11 +1,13 @@
 //! Health reads with `?routed`, which apply the traffic rules of the service.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use cluster::traffic::ServiceRouter;
 use http::header::{HeaderName, HeaderValue};
+use model::Name;
+use model::api::catalog::{health_entries, routed_entries};
 use model::rpc::Instance;
-use model::{Name, api};
 
 use super::popular_answers::{EncodedAnswer, HealthQuery, PopularAnswers};
 use crate::http::api::discovery::shown_dc;
@@ -26,35 +28,41 @@ pub(super) async fn service(
     let selection = InstanceSelection::parse(&call, connect)?;
     call.await_round(&mut options, &selection.service).await;
     let read = selection.read(&call, &options).await?;
-    let routing = read.watch.routing();
-    let choice = routing.map(|routing| routing.choose(&selection.labels)).unwrap_or_default();
-    let route = routing.and_then(|routing| routing.route_name(&choice));
+    if let Some(error) = read.failure {
+        return Err(error.into());
+    }
+
     let (dc, threshold) = (shown_dc(&call, &options), call.context.protection_threshold());
+    let instances = (&*read.rows, &read.weights);
+    let plain = ServiceRouter::default();
+    let router = read.watch.routing().unwrap_or(&plain);
+    let list = LazyCell::new(|| selection.route(router, instances, dc, threshold));
+    let has_targets = router.is_drained() || router.may_leave() && list.has_targets();
+    let is_routed = router.rules().selects_instances() || has_targets && list.has_borrowed();
+
+    let choice = selection.choose(router);
+    let route = router.route_name(&choice);
     let pick = call.params.has("pick").then(|| call.params.text("pick"));
     let encode = || {
-        let candidates = selection.candidates(&read, dc, threshold).into_iter();
-        let list = |routing: &ServiceRouter| routing.route(&choice, candidates.clone());
-        let shown: Vec<Instance> = match (pick.as_deref(), routing) {
-            (None, None) => {
+        let shown: Vec<Instance> = match (pick.as_deref(), is_routed) {
+            (None, false) => {
+                let candidates = selection.candidates(instances, dc, threshold).into_iter();
                 candidates.filter(|it| it.is_healthy).map(|it| it.rows.clone()).collect()
             }
-            (None, Some(routing)) => list(routing).weighted_instances(),
-            (Some(""), None) => {
-                Vec::from_iter(list(&ServiceRouter::default()).pick(call.context.rng.unit()))
-            }
-            (Some(""), Some(routing)) => {
-                Vec::from_iter(list(routing).pick(routing.rotation().turn()))
-            }
-            (Some(key), _) => {
-                Vec::from_iter(list(&routing.cloned().unwrap_or_default()).pick_by_key(key))
-            }
+            (None, true) => list.weighted_instances(),
+            (Some(""), false) => Vec::from_iter(list.pick(call.context.rng.unit())),
+            (Some(""), true) => Vec::from_iter(list.pick(router.rotation().turn())),
+            (Some(key), _) => Vec::from_iter(list.pick_by_key(key)),
         };
         let is_protected = !shown.iter().all(|row| selection.is_healthy(row));
         let shown: Vec<&Instance> = shown.iter().collect();
-        EncodedAnswer::new(api::catalog::health_entries(&shown, dc, &call.namespace), is_protected)
+        let entries = if has_targets { routed_entries } else { health_entries };
+        EncodedAnswer::new(entries(&shown, dc, &call.namespace), is_protected)
     };
-    // A kept answer is found by its rows, which lack the exact weights.
-    let is_plain = pick.is_none() && selection.is_whole() && read.weights.is_empty();
+
+    // A kept answer is found by its local rows, which lack the exact weights.
+    let is_plain =
+        pick.is_none() && selection.is_whole() && read.weights.is_empty() && !has_targets;
     let mut answer: ApiResponse = if is_plain && options.dc.is_empty() {
         let question = HealthQuery {
             namespace: Name::clone(&call.namespace),
@@ -68,7 +76,7 @@ pub(super) async fn service(
         encode().into()
     };
     call.count_in_round(&options, &selection.service, &read.meta, &answer);
-    if routing.is_some() {
+    if is_routed {
         answer = answer.header(ROUTED, HeaderValue::from_static("true"));
     }
     if let Some(name) = route.and_then(|name| HeaderValue::from_str(name).ok()) {

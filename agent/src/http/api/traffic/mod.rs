@@ -1,20 +1,19 @@
 //! `/v1/traffic`: rules, reports about calls, and quota. [`cluster::traffic`] applies the rules.
 
+mod datacenter_drain;
 mod explain;
 pub(super) mod selection;
-
-use std::sync::Arc;
 
 use cluster::traffic::{BreakerStatus, QuotaDecision};
 use http::header::{HeaderValue, RETRY_AFTER};
 use http::{Method, StatusCode};
-use model::LogIndex;
 use model::acl::{Access, Resource};
 use model::api::input::{self, JsonValue as _, JsonView};
 use model::api::json::Json;
-use model::row::TrafficRulesV1;
+use model::rpc::FailureKind;
 use model::text::duration::quote;
-use model::traffic::{CallReport, TrafficCommandV1, TrafficOp, document};
+use model::traffic::{CallReport, RuleList, TrafficCommandV1, TrafficOp, document};
+use model::{LogIndex, Name};
 use serde_json::{Value, json};
 
 use self::selection::{labels, scope};
@@ -32,6 +31,9 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::watch("/v1/traffic/rules/", read),
         Route::put("/v1/traffic/rules/", write),
         Route::delete("/v1/traffic/rules/", write),
+        Route::watch("/v1/traffic/drain", datacenter_drain::read),
+        Route::put("/v1/traffic/drain", datacenter_drain::write),
+        Route::delete("/v1/traffic/drain", datacenter_drain::write),
         Route::watch("/v1/traffic/explain/", explain::explain),
         Route::put("/v1/traffic/report/", report).needs(RoutePermission::ByHandler),
         Route::get("/v1/traffic/breakers", breakers).needs(RoutePermission::ByHandler),
@@ -42,10 +44,15 @@ pub(crate) fn routes() -> Vec<Route> {
 /// Answers with the rules of a service, or with those of all services if the path names none.
 async fn read(call: Call) -> Result<ApiResponse, ApiError> {
     let (options, service) = (call.options()?, call.rest_text());
-    let op = if service.is_empty() { TrafficOp::List } else { TrafficOp::Read((*service).into()) };
-    let reply = call.ask(&options, op.into()).await?;
-    let rows: Vec<Arc<TrafficRulesV1>> = reply.body.try_into()?;
-    let mut documents = rows.iter().map(|row| document::to_json(row));
+    let name = (!service.is_empty()).then(|| Name::from(&*service));
+    let reply = match call.ask(&options, TrafficOp::Rules(name.clone()).into()).await {
+        Err(error) if is_from_previous_release(&error) => {
+            call.ask(&options, name.map_or(TrafficOp::List, TrafficOp::Read).into()).await?
+        }
+        reply => reply?,
+    };
+    let list = RuleList::of(&reply.body)?;
+    let mut documents = list.rules().map(|(_, whole)| document::to_json(&whole));
     let answer = if service.is_empty() {
         json_response(&documents.collect())
     } else if let Some(document) = documents.next() {
@@ -65,10 +72,25 @@ async fn write(call: Call) -> Result<ApiResponse, ApiError> {
     } else {
         let rules = document::parse(&service, &call.json()?)
             .map_err(|error| ApiError::BadRequest(format!("Invalid traffic rules: {error}")))?;
-        TrafficCommandV1::Put(rules, cas)
+        TrafficCommandV1::PutV2(rules, cas)
     };
-    let reply = call.send(&options, TrafficOp::Write(command).into()).await?;
+
+    let reply = match (call.send(&options, TrafficOp::Write(command.clone()).into()).await, command)
+    {
+        (Err(error), TrafficCommandV1::PutV2(rules, cas))
+            if is_from_previous_release(&error) && !rules.is_regional() =>
+        {
+            let local = TrafficCommandV1::Put(rules.local_part(), cas);
+            call.send(&options, TrafficOp::Write(local).into()).await?
+        }
+        (reply, _) => reply?,
+    };
     Ok(ApiResponse::bool(reply.body.try_into()?))
+}
+
+/// Whether a server has not understood an operation. It then knows only the local parts of rules.
+fn is_from_previous_release(error: &ApiError) -> bool {
+    matches!(error, ApiError::Rpc(error) if error.kind() == FailureKind::Protocol)
 }
 
 async fn report(call: Call) -> Result<ApiResponse, ApiError> {

@@ -3,16 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::traffic::{LABELS_MAX, RoutingCandidate, RoutingWatch, TrafficScope, parse_label};
+use cluster::traffic::{
+    LABELS_MAX, RemoteSelection, RouteChoice, RoutedList, RoutingCandidate, RoutingWatch,
+    ServiceRouter, TrafficScope, parse_label,
+};
 use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::row::{NameMap, Status};
-use model::rpc::{Instance, Meta, Op};
+use model::rpc::{Instance, Meta, Op, RpcError};
 use model::text::case;
 use model::text::filter::{Filter, HEALTH, HealthRecord};
+use model::traffic::remote::borrowed_from;
 use model::{LogIndex, Name};
 
 use crate::exact_weights::ExactWeights;
-use crate::http::api::discovery::{elsewhere, filter, instances, near, node_meta, tags};
+use crate::http::api::discovery::{elsewhere, filter, instances, near, node_meta, shown_dc, tags};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
@@ -47,6 +51,8 @@ pub(crate) struct InstanceSelection {
     node_meta: NameMap,
     filter: Option<Filter>,
     is_elsewhere: bool,
+    /// Whether the caller has named a datacenter, and so gets only its instances.
+    pub(crate) names_datacenter: bool,
 }
 
 /// All instances of a service with its routing.
@@ -57,6 +63,8 @@ pub(crate) struct InstancesWithRouting {
     /// Its index also changes with the routing.
     pub(crate) meta: Meta,
     pub(crate) source: CacheStatus,
+    /// Why there are no instances, if another datacenter may have some.
+    pub(crate) failure: Option<RpcError>,
 }
 
 impl InstanceSelection {
@@ -70,6 +78,7 @@ impl InstanceSelection {
             node_meta: node_meta(call),
             filter: filter(call, &HEALTH)?,
             is_elsewhere: elsewhere(call)?,
+            names_datacenter: !call.named_dc().is_empty(),
         })
     }
 
@@ -108,21 +117,64 @@ impl InstanceSelection {
         let rows = instances(reply.body)?;
         let weights =
             Box::pin(read_weights(call, own, &rows, reply.meta.index)).await.unwrap_or_default();
+
+        let dc = shown_dc(call, options);
+        let threshold = call.context.protection_threshold();
+        let gap =
+            |router: &ServiceRouter| self.route(router, (&rows, &weights), dc, threshold).gap();
+        let failure = Box::pin(watch.close_gap(gap)).await.err();
         let meta = Meta { index: index(&reply.meta, &watch), ..reply.meta };
-        Ok(InstancesWithRouting { rows, weights, watch, meta, source })
+        Ok(InstancesWithRouting { rows, weights, watch, meta, source, failure })
+    }
+
+    /// Finds the route and the place of the caller.
+    pub(crate) fn choose(&self, router: &ServiceRouter) -> RouteChoice {
+        match self.names_datacenter {
+            true => router.choose_at_home(&self.labels),
+            false => router.choose(&self.labels),
+        }
+    }
+
+    /// Applies a router to the selected instances.
+    pub(crate) fn route<'a>(
+        &self,
+        router: &'a ServiceRouter,
+        (rows, weights): (&'a [Instance], &ExactWeights),
+        dc: &str,
+        threshold: HealthyThreshold,
+    ) -> RoutedList<'a> {
+        let choice = self.choose(router);
+        let candidates = self.candidates((rows, weights), dc, threshold).into_iter();
+        if self.names_datacenter {
+            return router.route_at_home(&choice, candidates);
+        }
+
+        let is_other = |row: &Instance| self.is_healthy(row) && !self.selects(row, dc);
+        let selection = RemoteSelection {
+            connect: self.connect,
+            is_by_tag: !self.tags.is_empty(),
+            has_other_usable: router.may_leave() && !self.is_whole() && rows.iter().any(is_other),
+            judge: &|it| {
+                let is_selected = self.selects(&it.rows, borrowed_from(&it.rows)?);
+                is_selected.then(|| (self.is_healthy(&it.rows), it.weight()))
+            },
+        };
+        router.route(&choice, candidates, selection)
     }
 
     /// Returns the selected instances. Whether they are protected depends on all instances.
     pub(crate) fn candidates<'a>(
         &self,
-        InstancesWithRouting { rows, weights, .. }: &'a InstancesWithRouting,
+        (rows, weights): (&'a [Instance], &ExactWeights),
         dc: &str,
         threshold: HealthyThreshold,
     ) -> Vec<RoutingCandidate<'a>> {
         let protection = ProtectionDecision::decide(rows, threshold, |row| self.is_healthy(row));
         let selected = rows.iter().filter(|row| self.selects(row, dc));
         selected
-            .map(|it| weights.candidate(it, protection.admits(it, self.is_healthy(it))))
+            .map(|it| {
+                weights.candidate(it, self.is_healthy(it)).admitted(protection.admits(it, false))
+            })
             .collect()
     }
 

@@ -11,6 +11,7 @@ use model::traffic::TrafficCommandV1;
 use model::undo::{EffectV1, ItemKindV1};
 
 use crate::apply::ApplyContext;
+use crate::apply::traffic::whole_rules;
 use crate::change::{Row, Table};
 use crate::fold::fold;
 use crate::state::Space;
@@ -70,14 +71,15 @@ impl ApplyContext<'_> {
     }
 
     fn recover_rules(&mut self, source: &Space, wall_ms: u64, report: &mut ReportBuilder) {
-        for row in source.traffic.iter() {
-            match self.space.traffic.get(&row.service) {
-                Some(current) => {
-                    report.add_existing(ItemKindV1::Rule, current == row, &*row.service)
-                }
+        for rules in
+            source.traffic.iter().filter_map(|it| whole_rules(&source.traffic, &it.service))
+        {
+            let service = Name::clone(&rules.service);
+            match whole_rules(&self.space.traffic, &service) {
+                Some(current) => report.add_existing(ItemKindV1::Rule, current == rules, &*service),
                 None => {
-                    let stored = self.traffic(&TrafficCommandV1::Put((**row).clone(), None));
-                    report.add(ItemKindV1::Rule, effect_of(stored), &*row.service);
+                    let stored = self.traffic(&TrafficCommandV1::PutV2(rules, None));
+                    report.add(ItemKindV1::Rule, effect_of(stored), &*service);
                 }
             }
         }

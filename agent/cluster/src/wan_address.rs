@@ -12,7 +12,7 @@ use model::rpc::{Body, Instance};
 const TAGS: [&str; 3] = ["wan_ipv6", "wan_ipv4", "wan"];
 
 /// Replaces the addresses of all nodes and instances in an answer.
-pub(crate) fn translate(body: &mut Body) {
+pub fn translate(body: &mut Body) {
     match body {
         Body::Nodes(nodes) => nodes.iter_mut().for_each(translate_node),
         Body::Instances(instances) => {
@@ -35,7 +35,8 @@ pub(crate) fn translate(body: &mut Body) {
     }
 }
 
-fn translate_instance(instance: &mut Instance) {
+/// Replaces the addresses of an instance and its node.
+pub fn translate_instance(instance: &mut Instance) {
     translate_node(&mut instance.node);
     translate_service(&mut instance.service);
 }
