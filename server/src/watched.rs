@@ -45,6 +45,11 @@ impl<T: Clone> ValueSender<T> {
         ValueReceiver { receiver: self.sender.subscribe(), copy: Some(Arc::clone(&self.copy)) }
     }
 
+    /// Whether any receiver exists.
+    pub(crate) fn has_receivers(&self) -> bool {
+        !self.sender.is_closed()
+    }
+
     /// Replaces the value and notifies all receivers.
     pub(crate) fn set(&self, new: T) {
         self.sender.send_modify(|known| {

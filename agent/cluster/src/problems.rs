@@ -45,7 +45,6 @@ pub static FAILOVER_REFUSED: ProblemKind = ProblemKind::new(
     "Its callers cannot fail over there. Give their token service:read and node:read in that \
      datacenter. A local token needs the same primary datacenter and default policy in both.",
 )
-.severe()
 .at_once();
 
 /// A stream of xDS that was refused.

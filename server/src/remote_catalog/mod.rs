@@ -18,15 +18,21 @@ use model::traffic::remote::{CatalogPart, RemoteRead, RemoteService, TargetState
 use model::traffic::{RuleList, TrafficOp};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use rt::{Clock, Tasks};
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::shared_reads::{ReadKey, ReadState, SharedReads};
 use crate::acl::{AclSubject, TokenResolver, filter};
 use crate::datacenters::Datacenters;
+use crate::watched::ValueReceiver;
 
 /// Time after its start in which a server may not know all datacenters yet.
 const JOIN_TIME: Duration = Duration::from_secs(30);
+
+/// Time for which a read outlasts an agent's request. The agent sends its next one much sooner.
+const KEPT_FOR_AGENTS: Duration = Duration::from_secs(30);
+
+/// The same for a prepared query. A query that is rarer than this comes before the read each time.
+const KEPT_FOR_QUERIES: Duration = Duration::from_secs(300);
 
 /// The services of other datacenters that callers of this server use.
 pub(crate) struct RemoteCatalog {
@@ -43,7 +49,7 @@ pub(crate) struct RemoteLookup<'a> {
     datacenter: &'a Name,
     read: &'a RemoteRead,
     /// The shared reads on which the last result depends.
-    inputs: Vec<watch::Receiver<ReadState>>,
+    inputs: Vec<ValueReceiver<ReadState>>,
 }
 
 /// A result whose rows are not filtered yet, so that its index costs little.
@@ -165,8 +171,10 @@ impl RemoteLookup<'_> {
         op: Op,
     ) -> Result<Option<ReadState>, RpcError> {
         let key = ReadKey { datacenter: Name::clone(self.datacenter), namespace, token, op };
-        let mut input = self.catalog.reads.subscribe(key)?;
-        let state = input.borrow_and_update().clone();
+        let is_query = matches!(self.request.op, Op::PreparedQueryExecute(_));
+        let kept = if is_query { KEPT_FOR_QUERIES } else { KEPT_FOR_AGENTS };
+        let mut input = self.catalog.reads.subscribe(key, kept)?;
+        let state = input.get_new();
         self.inputs.push(input);
         Ok(Some(state).filter(|state| state.reply.is_some() || state.error.is_some()))
     }

@@ -7,16 +7,16 @@ use std::time::Duration;
 use model::rpc::{Consistency, FailureKind, Op, Reply, Request, RpcError};
 use model::{LogIndex, Name, wire};
 use rt::Tasks;
-use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::datacenters::{Datacenters, FIRST_ANSWER_USUAL};
+use crate::watched::{ValueReceiver, ValueSender};
 
 /// Maximum number of reads that a server follows.
 const READS_MAX: usize = 16_384;
 
-/// A read ends after one or two such times without a caller.
-const IDLE: Duration = Duration::from_secs(30);
+/// Time between two looks at whether a read is still in use.
+const IDLE_STEP: Duration = Duration::from_secs(30);
 
 /// Longest wait for a change. After it, the other datacenter sends the whole answer again.
 const WAIT: Duration = Duration::from_secs(120);
@@ -55,8 +55,9 @@ pub(super) struct ReadState {
 }
 
 struct SharedRead {
-    state: watch::Sender<ReadState>,
-    is_used: bool,
+    state: ValueSender<ReadState>,
+    /// Time for which the read stays without a further caller.
+    time_left: Duration,
 }
 
 /// The reads that are in use. Each has a task.
@@ -72,22 +73,24 @@ impl SharedReads {
         Arc::new(Self { datacenters, reads: Mutex::default(), tasks: tasks.clone() })
     }
 
-    /// Returns a receiver of a read, which it starts if necessary.
+    /// Returns a receiver of a read, which it starts if necessary. The read lasts for at least `kept`.
     pub(super) fn subscribe(
         self: &Arc<Self>,
         key: ReadKey,
-    ) -> Result<watch::Receiver<ReadState>, RpcError> {
+        kept: Duration,
+    ) -> Result<ValueReceiver<ReadState>, RpcError> {
         let mut reads = rt::lock(&self.reads);
         if let Some(read) = reads.get_mut(&key) {
-            read.is_used = true;
-            return Ok(read.state.subscribe());
+            read.time_left = read.time_left.max(kept);
+            return Ok(read.state.watch());
         }
         if reads.len() >= READS_MAX {
             return Err(RpcError::Busy);
         }
 
-        let (state, receiver) = watch::channel(ReadState::default());
-        reads.insert(key.clone(), SharedRead { state: state.clone(), is_used: false });
+        let state = ValueSender::default();
+        let receiver = state.watch();
+        reads.insert(key.clone(), SharedRead { state: state.clone(), time_left: kept });
         let this = Arc::clone(self);
         self.tasks.spawn_until_stop("remote-read", async move {
             tokio::select! {
@@ -102,18 +105,19 @@ impl SharedReads {
     /// Removes the read once it has no callers.
     async fn until_idle(&self, key: &ReadKey) {
         loop {
-            sleep(IDLE).await;
+            sleep(IDLE_STEP).await;
             let mut reads = rt::lock(&self.reads);
             let Some(read) = reads.get_mut(key) else { return };
-            if !std::mem::take(&mut read.is_used) && read.state.is_closed() {
+            if read.time_left.is_zero() && !read.state.has_receivers() {
                 reads.remove(key);
                 return;
             }
+            read.time_left = read.time_left.saturating_sub(IDLE_STEP);
         }
     }
 
     /// Keeps the state current. Never returns.
-    async fn follow(&self, key: &ReadKey, state: &watch::Sender<ReadState>) {
+    async fn follow(&self, key: &ReadKey, state: &ValueSender<ReadState>) {
         let mut index = LogIndex::ZERO;
         loop {
             let answer = self.ask(key, index, state).await;
@@ -124,13 +128,13 @@ impl SharedReads {
                     index = reply.meta.index;
                     let bytes = wire::size(&reply.body);
                     metrics::counter!("muster.failover.received_bytes").increment(bytes);
-                    state.send_replace(ReadState { reply: Some(Arc::new(reply)), error: None });
+                    state.set(ReadState { reply: Some(Arc::new(reply)), error: None });
                     Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND)
                         .clamp(PAUSE_MIN, PAUSE_MAX)
                 }
                 // Servers that lose their leader end the reads that wait, but still answer others.
                 Err(error) if has_waited && error.kind().is_temporary() => PAUSE_MIN,
-                Err(error) if is_overloaded(&error) && state.borrow().reply.is_some() => PAUSE_MAX,
+                Err(error) if is_overloaded(&error) && state.get().reply.is_some() => PAUSE_MAX,
                 Err(error) if error.kind().is_temporary() => {
                     set_error(state, error);
                     SILENT_PAUSE
@@ -149,7 +153,7 @@ impl SharedReads {
         &self,
         key: &ReadKey,
         min_index: LogIndex,
-        state: &watch::Sender<ReadState>,
+        state: &ValueSender<ReadState>,
     ) -> Result<Reply, RpcError> {
         let request = Request {
             token: Name::clone(&key.token),
@@ -176,11 +180,10 @@ fn is_overloaded(error: &RpcError) -> bool {
     matches!(error.kind(), FailureKind::Limited | FailureKind::Overloaded)
 }
 
-fn set_error(state: &watch::Sender<ReadState>, error: RpcError) {
-    state.send_if_modified(|state| {
-        state.reply.take_if(|_| !error.kind().is_temporary());
-        let is_new = state.error.as_ref() != Some(&error);
-        state.error = Some(error);
-        is_new
-    });
+fn set_error(state: &ValueSender<ReadState>, error: RpcError) {
+    let old = state.get();
+    if old.error.as_ref() != Some(&error) {
+        let reply = old.reply.filter(|_| error.kind().is_temporary());
+        state.set(ReadState { reply, error: Some(error) });
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! Routing works on a [`RemoteSnapshot`], and demands what it needs. A demand starts a task, which adds the
 //! instances to later snapshots. Callers keep the results of routing, and repeat no demand by themselves. So
-//! the task regularly replaces the snapshot by an equal one, and ends if that brings no new demand.
+//! the task regularly replaces the snapshot by an equal one, and ends if routing then demands nothing.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,6 +24,10 @@ use crate::wan_address;
 
 /// Time in which routing must repeat a demand.
 const DEMAND_TIME: Duration = Duration::from_secs(60);
+
+/// How many times [`DEMAND_TIME`] a demand lasts while nothing is routed. Otherwise a rare caller would always
+/// come before the read.
+const IDLE_ROUNDS_MAX: u32 = 60;
 
 /// Pause after a failed read.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -72,6 +76,8 @@ pub(super) struct ServiceTargets {
     pub(super) snapshot: watch::Sender<Arc<RemoteSnapshot>>,
     /// The demands that have a task, each with whether it was repeated lately.
     demands: Mutex<BTreeMap<RemoteDemand, bool>>,
+    /// Counts the lists that were routed.
+    pub(super) routed: AtomicU64,
 }
 
 impl RemoteServices {
@@ -102,6 +108,7 @@ impl RemoteServices {
             key: key.clone(),
             snapshot: watch::Sender::default(),
             demands: Mutex::default(),
+            routed: AtomicU64::new(0),
         });
         services.insert(key, Arc::downgrade(&targets));
         targets
@@ -126,11 +133,19 @@ impl ServiceTargets {
     }
 
     async fn until_unneeded(&self, demand: &RemoteDemand) {
+        let mut idle_rounds = 0;
+        let mut routed = 0;
         loop {
             sleep(DEMAND_TIME).await;
             let mut demands = rt::lock(&self.demands);
             if demands.insert(demand.clone(), false) == Some(true) {
+                idle_rounds = 0;
+                routed = self.routed.load(Ordering::Relaxed);
                 self.change(|_| ());
+                continue;
+            }
+            if self.routed.load(Ordering::Relaxed) == routed && idle_rounds < IDLE_ROUNDS_MAX {
+                idle_rounds += 1;
                 continue;
             }
 
@@ -138,7 +153,7 @@ impl ServiceTargets {
             match demand {
                 RemoteDemand::Nearest => self.change(|snapshot| snapshot.nearest = None),
                 RemoteDemand::Instances(key) => {
-                    FAILOVER_REFUSED.succeed(self.subject(key));
+                    self.end_refusal(key);
                     self.change(|snapshot| _ = snapshot.targets.remove(key));
                 }
             }
@@ -215,9 +230,9 @@ impl ServiceTargets {
         }
 
         match &service.state {
-            TargetState::Refused(reason) => FAILOVER_REFUSED.fail(self.subject(key), reason),
-            _ => FAILOVER_REFUSED.succeed(self.subject(key)),
-        };
+            TargetState::Refused(reason) => _ = FAILOVER_REFUSED.fail(self.subject(key), reason),
+            _ => self.end_refusal(key),
+        }
         self.change(|snapshot| _ = snapshot.targets.insert(key.clone(), Arc::new(service)));
     }
 
@@ -227,6 +242,14 @@ impl ServiceTargets {
             change(snapshot);
             snapshot.version = self.all.last_version.fetch_add(1, Ordering::Relaxed) + 1;
         });
+    }
+
+    /// Withdraws the report if this token was refused. All tokens share it, so a working one must not.
+    fn end_refusal(&self, key: &TargetKey) {
+        let state = self.snapshot.borrow().targets.get(key).map(|service| service.state.clone());
+        if matches!(state, Some(TargetState::Refused(_))) {
+            FAILOVER_REFUSED.succeed(self.subject(key));
+        }
     }
 
     fn subject(&self, key: &TargetKey) -> String {

@@ -1,9 +1,10 @@
 //! Routes the calls to one service, by its state at one time.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use model::Name;
-use model::row::{FailoverV1, NameMap, TrafficRulesV2};
+use model::row::{FailoverV1, NameMap, TrafficRulesV2, UsableMinimumV1};
 
 use super::breaker::TrippedBreakers;
 use super::failover::{FailoverRouting, RemoteSelection, RoutingGap};
@@ -74,6 +75,16 @@ impl ServiceRouter {
     /// Whether calls can go to other datacenters.
     pub fn may_leave(&self) -> bool {
         self.remote.is_some()
+    }
+
+    /// Whether all calls stay at home if any one local instance is healthy and has a weight. Finding one costs
+    /// far less than routing, and the default of a namespace applies to all its services.
+    pub fn needs_only_one(&self) -> bool {
+        let is_minimal =
+            |(failover, _): (&FailoverV1, bool)| failover.minimum == UsableMinimumV1::default();
+        !self.is_drained
+            && !self.rules().selects_instances()
+            && self.failover().is_none_or(is_minimal)
     }
 
     /// Whether a list of this router makes a difference. If not, callers get the answer of a service without
@@ -196,6 +207,7 @@ impl ServiceRouter {
             return RoutedList::new(rules, (choice, &self.home), tripped, candidates);
         };
 
+        targets.routed.fetch_add(1, Ordering::Relaxed);
         let routing = FailoverRouting {
             rules,
             choice,

@@ -155,6 +155,20 @@ impl RoutingWatch {
         timeout(REMOTE_WAIT, closing).await.unwrap_or_else(|_| Err(RpcError::remote_outage()))
     }
 
+    /// Like [`RoutingWatch::close_gap`], for subscribers that keep their last list. It goes on waiting after each
+    /// failure that `on_failure` accepts.
+    pub async fn outlast_gap(
+        &mut self,
+        gap: impl Fn(&ServiceRouter) -> Option<RoutingGap>,
+        on_failure: impl Fn(RpcError) -> Result<(), RpcError>,
+    ) -> Result<(), RpcError> {
+        while let Err(error) = self.close_gap(&gap).await {
+            on_failure(error)?;
+            self.changed().await;
+        }
+        Ok(())
+    }
+
     fn load(&mut self) -> Option<ServiceRouter> {
         self.remote = None;
         let latest = self.rules.borrow_and_update();

@@ -173,9 +173,15 @@ impl FeedFollower {
                     ServiceSnapshot::new(instances, router, *threshold.borrow_and_update());
                 if snapshot.gap(&snapshot.router).is_some() {
                     // Clients keep their list until local instances return, or others are known.
+                    let end_first_wait = |_| {
+                        if matches!(*self.feed.borrow(), FeedState::Pending) {
+                            self.feed.send_replace(FeedState::Unknown);
+                        }
+                        Ok(())
+                    };
                     tokio::select! {
                         biased;
-                        closed = routing.close_gap(|router| snapshot.gap(router)) => closed?,
+                        closed = routing.outlast_gap(|router| snapshot.gap(router), end_first_wait) => closed?,
                         next = subscription.answer() => answer = next?,
                     }
                     continue;

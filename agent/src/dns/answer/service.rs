@@ -160,9 +160,14 @@ pub(crate) struct AnswerContext {
 }
 
 impl AnswerContext {
+    /// Returns the datacenter from which an instance is borrowed.
+    fn lender_of<'a>(&self, instance: &'a Instance) -> Option<&'a str> {
+        self.may_have_borrowed.then(|| borrowed_from(instance))?.map(|name| &**name)
+    }
+
     /// Returns the datacenter of an instance, and whether to use its address for the WAN.
     fn place<'a>(&'a self, resolver: &DnsResolver<'_>, instance: &'a Instance) -> (&'a str, bool) {
-        match self.may_have_borrowed.then(|| borrowed_from(instance)).flatten() {
+        match self.lender_of(instance) {
             Some(datacenter) => (datacenter, resolver.uses_wan(datacenter)),
             None => (&self.datacenter, self.wan),
         }
@@ -402,7 +407,11 @@ fn srv_group(
     targets: &mut BTreeMap<Box<[u8]>, u32>,
 ) -> Option<RecordGroup> {
     let (datacenter, wan) = context.place(resolver, instance);
-    let target_address = target_address(resolver, instance, wan)?;
+    let target_address = match target_address(resolver, instance, wan)? {
+        // The name of the node would resolve only while its datacenter answers, and never with a local token.
+        TargetAddress::Node(ip) if context.lender_of(instance).is_some() => TargetAddress::Ip(ip),
+        other => other,
+    };
     let namespace = context.namespace.as_deref();
     let node_name = match target_address {
         TargetAddress::Node(_) => resolver.node_name(&instance.node.name, namespace, datacenter),

@@ -23,12 +23,14 @@ impl Endpoint {
         let mut lookup = self.remote_catalog.lookup(&self.resolver, request, datacenter, read);
 
         let answering = async {
+            let mut may_wait = true;
             loop {
                 // The names, the attempt as a server and that with the token can follow each other.
                 let rows = lookup.first(self.now() + FIRST_ANSWER_USUAL * 3).await?;
-                if rows.index() != request.min_index || !lookup.changed_before(wait_end).await {
+                if rows.index() != request.min_index || !may_wait {
                     return Ok::<_, RpcError>(rows);
                 }
+                may_wait = lookup.changed_before(wait_end).await;
             }
         };
         let rows =

@@ -197,9 +197,11 @@ impl ServiceFeeds {
                 if router.as_ref().is_some_and(|router| local.gap(router).is_some()) {
                     // Subscribers keep their list until local instances return, or others are known.
                     is_published = false;
+                    let fail_first =
+                        |error| if feed.borrow().is_none() { Err(error) } else { Ok(()) };
                     let next = tokio::select! {
                         biased;
-                        closed = watch.close_gap(|router| local.gap(router)) => closed.map(|()| None)?,
+                        closed = watch.outlast_gap(|router| local.gap(router), fail_first) => closed.map(|()| None)?,
                         next = subscription.answer() => Some(next?),
                     };
                     answer = next.unwrap_or(answer);

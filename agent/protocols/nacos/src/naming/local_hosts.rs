@@ -41,6 +41,13 @@ impl<'a> LocalHosts<'a> {
         self.with_selection(|selection| router.gap(&self.candidates(), selection))
     }
 
+    /// Whether the list for a choice lacks no read, so that it may be kept.
+    pub(crate) fn is_settled(&self, router: &ServiceRouter, choice: &RouteChoice) -> bool {
+        self.with_selection(|selection| {
+            router.route(choice, self.candidates(), selection).is_settled()
+        })
+    }
+
     fn candidates(&self) -> impl Iterator<Item = RoutingCandidate<'a>> + Clone {
         self.listed.iter().map(|it| {
             let candidate = RoutingCandidate::new(&it.rows, it.is_healthy());

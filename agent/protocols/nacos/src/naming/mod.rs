@@ -222,7 +222,7 @@ impl NamingService {
                 let key = list_key(sender, query);
                 match self.feeds.held_list(&key, labels) {
                     Some(held) => Arc::new(held),
-                    None => self.routed_list(key, &answer, &mut routing, labels).await?,
+                    None => self.encoded(key, &answer, &mut routing, labels).await?,
                 }
             }
             None => Arc::new(HostList::new(&InstanceReply::default(), query, None)),
@@ -312,53 +312,42 @@ impl NamingService {
     }
 
     /// Returns the encoded list of an answer. Without instances to call, it waits for other datacenters.
-    async fn routed_list(
+    async fn encoded(
         &self,
         key: ListKey,
         answer: &Arc<ViewAnswer>,
         watch: &mut RoutingWatch,
         labels: &[(Name, Name)],
     ) -> Result<Arc<HostList>, RpcError> {
-        if watch.routing().is_some_and(ServiceRouter::may_leave) {
-            let (_, _, query) = &key;
-            let local = LocalHosts::new(InstanceReply::of(&answer.reply.body)?, query);
-            Box::pin(watch.close_gap(|router| local.gap(router))).await?;
-
-            // A kept list would not tell the agent that it still needs the other datacenters.
-            if let Some(router) = watch.routing().filter(|router| local.are_routed_by(router)) {
-                let reply = InstanceReply::of(&answer.reply.body)?;
-                return Ok(Arc::new(HostList::new(
-                    reply,
-                    query,
-                    Some((router, &router.choose(labels))),
-                )));
-            }
-        }
-        self.encoded(key, answer, watch, labels)
-    }
-
-    fn encoded(
-        &self,
-        key: ListKey,
-        answer: &Arc<ViewAnswer>,
-        watch: &RoutingWatch,
-        labels: &[(Name, Name)],
-    ) -> Result<Arc<HostList>, RpcError> {
-        let key = (key, watch.routing().map(|it| it.choose(labels)).unwrap_or_default());
+        let choose =
+            |watch: &RoutingWatch| watch.routing().map(|it| it.choose(labels)).unwrap_or_default();
+        let mut key = (key, choose(watch));
         if let Some(((source, version), list)) = rt::lock(&self.lists).get(&key)
             && std::ptr::eq(source.as_ptr(), Arc::as_ptr(answer))
             && *version == watch.version()
         {
             return Ok(Arc::clone(list));
         }
-        let ((_, _, query), choice) = &key;
-        let route = watch.routing().map(|routing| (routing, choice));
-        let list = Arc::new(HostList::new(InstanceReply::of(&answer.reply.body)?, query, route));
-        let source = (Arc::downgrade(answer), watch.version());
-        let bytes = LIST_OVERHEAD_BYTES + list.hosts.capacity();
-        let mut lists = rt::lock(&self.lists);
-        lists.sweep(|((answer, _), _)| answer.strong_count() > 0);
-        lists.put(key, (source, Arc::clone(&list)), bytes);
+
+        let reply = InstanceReply::of(&answer.reply.body)?;
+        let ((_, _, query), choice) = &mut key;
+        let mut is_settled = true;
+        if watch.routing().is_some_and(ServiceRouter::may_leave) {
+            let local = LocalHosts::new(reply, query);
+            Box::pin(watch.close_gap(|router| local.gap(router))).await?;
+            *choice = choose(watch);
+            is_settled = watch.routing().is_none_or(|router| local.is_settled(router, choice));
+        }
+
+        let route = watch.routing().map(|routing| (routing, &*choice));
+        let list = Arc::new(HostList::new(reply, query, route));
+        if is_settled {
+            let source = (Arc::downgrade(answer), watch.version());
+            let bytes = LIST_OVERHEAD_BYTES + list.hosts.capacity();
+            let mut lists = rt::lock(&self.lists);
+            lists.sweep(|((answer, _), _)| answer.strong_count() > 0);
+            lists.put(key, (source, Arc::clone(&list)), bytes);
+        }
         Ok(list)
     }
 }

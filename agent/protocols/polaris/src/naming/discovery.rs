@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use adapter::grpc::EncodedMessage;
 use adapter::{Sender, if_namespace_exists};
-use cluster::traffic::{RoutingVersion, ServiceRouter, TrafficScope};
+use cluster::traffic::{RoutingVersion, RoutingWatch, ServiceRouter, TrafficScope};
 use cluster::view::ViewAnswer;
 use futures_util::FutureExt as _;
 use model::Name;
@@ -56,8 +56,8 @@ struct Inputs {
     catalog: Option<Arc<ViewAnswer>>,
     rules: Option<Arc<TrafficRulesV1>>,
     node: Option<Arc<NameMap>>,
-    /// `None` unless the response depends on other datacenters.
-    router: Option<ServiceRouter>,
+    /// `None` if the response has no instances of other datacenters.
+    routing: Option<RoutingWatch>,
 }
 
 /// Identifies [`Inputs`]. The weak pointers keep their addresses from being used again.
@@ -113,10 +113,13 @@ impl DiscoveryResponder {
         }
         let (service, token) = (text(&asked.name).into(), Name::clone(&sender.token));
         let question = Question { resource, namespace: namespace.into(), service, token };
-        let inputs = Inputs::read(call, &sender, &question).await?;
+        let mut inputs = Inputs::read(call, &sender, &question).await?;
         let kept = rt::lock(&self.responses).get(&question).cloned();
         let kept = match kept.filter(|kept| kept.is_made_from(&inputs)) {
             Some(kept) => kept,
+            None if !Box::pin(inputs.close_gap()).await? => {
+                Arc::new(KeptResponse::new(&question, &inputs)?)
+            }
             None => {
                 let kept = Arc::new(KeptResponse::new(&question, &inputs)?);
                 let messages = kept.full.payload().len() + 2 * kept.unchanged.payload().len();
@@ -158,7 +161,7 @@ impl Inputs {
             Resource::Routes | Resource::Limits => rules.is_some(),
             _ => false,
         };
-        let mut inputs = Self { catalog: None, rules, node: Some(node), router: None };
+        let mut inputs = Self { catalog: None, rules, node: Some(node), routing: None };
         if needs_instances {
             inputs.catalog = read(InstanceRead::Service(Name::clone(service))).await?;
             // Servers leave out what a token may not read, but the client should learn the reason.
@@ -168,16 +171,27 @@ impl Inputs {
 
             // The parts of a limit are those of the local instances.
             if question.resource != Resource::Limits {
-                let found = inputs.reply()?.map_or(&[][..], |reply| &reply.instances);
-                let mut watch = context.routing(sender, service).await;
-                Box::pin(watch.close_gap(|router| fail_over(found, router).gap())).await?;
-                let router = watch
-                    .routing()
-                    .filter(|it| it.may_leave() && fail_over(found, it).has_borrowed());
-                inputs.router = router.cloned();
+                inputs.routing = Some(context.routing(sender, service).await);
             }
         }
         Ok(inputs)
+    }
+
+    /// Waits for other datacenters if no instance is usable. Returns whether no read is missing, so that the
+    /// response may be kept.
+    async fn close_gap(&mut self) -> PolarisResult<bool> {
+        let Some(routing) = &mut self.routing else { return Ok(true) };
+        let reply =
+            self.catalog.as_ref().map(|it| InstanceReply::of(&it.reply.body)).transpose()?;
+        let found = reply.map_or(&[][..], |reply| &reply.instances);
+
+        routing.close_gap(|router| fail_over(found, router).gap()).await?;
+        Ok(self.router().is_none_or(|router| fail_over(found, router).is_settled()))
+    }
+
+    /// Returns the router if calls can leave the datacenter.
+    fn router(&self) -> Option<&ServiceRouter> {
+        self.routing.as_ref()?.routing().filter(|router| router.may_leave())
     }
 
     fn reply(&self) -> PolarisResult<Option<&InstanceReply>> {
@@ -200,10 +214,10 @@ impl KeptResponse {
         let (code, info) = Code::NoChange.fields();
         let (resource, service) = (response.resource, response.service.clone());
         let unchanged = DiscoverResponse { code, info, resource, service, ..Default::default() };
-        let Inputs { catalog, rules, node, router } = inputs;
+        let Inputs { catalog, rules, node, .. } = inputs;
         Ok(Self {
             inputs: (weak(catalog), weak(rules), weak(node)),
-            routing: router.as_ref().map(ServiceRouter::version),
+            routing: inputs.router().map(ServiceRouter::version),
             revision,
             full: EncodedMessage::encode(&response).compressible(),
             unchanged: EncodedMessage::encode(&unchanged),
@@ -215,7 +229,7 @@ impl KeptResponse {
         is_same(catalog, &inputs.catalog)
             && is_same(rules, &inputs.rules)
             && is_same(node, &inputs.node)
-            && self.routing == inputs.router.as_ref().map(ServiceRouter::version)
+            && self.routing == inputs.router().map(ServiceRouter::version)
     }
 }
 
@@ -234,7 +248,7 @@ fn content(question: &Question, inputs: &Inputs) -> PolarisResult<DiscoverRespon
     let reply = inputs.reply()?.unwrap_or(&no_reply);
     let rules = inputs.rules.as_deref().unwrap_or(&no_rules);
     let node = inputs.node.as_deref().unwrap_or(&no_labels);
-    let listed = ListedInstances::new(&reply.instances, inputs.router.as_ref());
+    let listed = ListedInstances::new(&reply.instances, inputs.router());
     let instances = listing::describe((namespace, service), &listed, rules);
     let usable = instances.iter().filter(|it| listing::is_usable(it)).map(|it| &it.metadata);
     let usable: Vec<_> = usable.collect();

@@ -37,7 +37,8 @@ pub(super) async fn service(
     let plain = ServiceRouter::default();
     let router = read.watch.routing().unwrap_or(&plain);
     let list = LazyCell::new(|| selection.route(router, instances, dc, threshold));
-    let has_targets = router.is_drained() || router.may_leave() && list.has_targets();
+    let has_targets =
+        router.is_drained() || selection.may_leave(router, instances, dc) && list.has_targets();
     let is_routed = router.rules().selects_instances() || has_targets && list.has_borrowed();
 
     let choice = selection.choose(router);

@@ -120,11 +120,28 @@ impl InstanceSelection {
 
         let dc = shown_dc(call, options);
         let threshold = call.context.protection_threshold();
-        let gap =
-            |router: &ServiceRouter| self.route(router, (&rows, &weights), dc, threshold).gap();
+        let gap = |router: &ServiceRouter| {
+            let may_leave = self.may_leave(router, (&rows, &weights), dc);
+            may_leave.then(|| self.route(router, (&rows, &weights), dc, threshold).gap())?
+        };
         let failure = Box::pin(watch.close_gap(gap)).await.err();
         let meta = Meta { index: index(&reply.meta, &watch), ..reply.meta };
         Ok(InstancesWithRouting { rows, weights, watch, meta, source, failure })
+    }
+
+    /// Returns false if the caller certainly gets no instances of other datacenters.
+    pub(crate) fn may_leave(
+        &self,
+        router: &ServiceRouter,
+        (rows, weights): (&[Instance], &ExactWeights),
+        dc: &str,
+    ) -> bool {
+        let is_usable = |row| {
+            self.is_healthy(row)
+                && self.selects(row, dc)
+                && weights.candidate(row, true).weight > 0.0
+        };
+        router.may_leave() && !(router.needs_only_one() && rows.iter().any(is_usable))
     }
 
     /// Finds the route and the place of the caller.
