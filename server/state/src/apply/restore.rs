@@ -109,6 +109,13 @@ impl RestoreEntry<'_> {
         if default.is_none() && self.version >= versions::RESTORE_MARKS_NODES {
             self.step(space, names, |work| work.mark_unconfirmed_nodes(before, trust));
         }
+        if default.is_none() {
+            // A restore may be the very work for which the datacenter was drained.
+            let drain = before.and_then(|before| before.traffic.drain.clone());
+            if drain != space.traffic.drain {
+                self.step(space, names, |work| work.replace_drain(drain));
+            }
+        }
         if let Some(default) = default.filter(|_| !space.node_copies.is_empty()) {
             self.step(space, names, |work| work.restore_copies(default, before, self.version));
         }

@@ -67,16 +67,22 @@ impl ApplyContext<'_> {
             ));
         }
 
+        let since_ms = self.space.traffic.drain.as_ref().map(|it| it.since_ms);
+        self.replace_drain(drain.map(|drain| {
+            Arc::new(DatacenterDrainV1 {
+                since_ms: since_ms.unwrap_or(drain.since_ms),
+                ..drain.clone()
+            })
+        }));
+        Ok(Outcome::Bool(true))
+    }
+
+    pub(super) fn replace_drain(&mut self, after: Option<Arc<DatacenterDrainV1>>) {
         let before = self.space.traffic.drain.clone();
-        let after = drain.map(|drain| {
-            let since_ms = before.as_ref().map_or(drain.since_ms, |it| it.since_ms);
-            Arc::new(DatacenterDrainV1 { since_ms, ..drain.clone() })
-        });
         if before != after {
             Arc::make_mut(&mut self.space.traffic).drain.clone_from(&after);
             self.changed(before, after);
         }
-        Ok(Outcome::Bool(true))
     }
 }
 

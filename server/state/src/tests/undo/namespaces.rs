@@ -70,6 +70,18 @@ fn a_new_namespace_does_not_get_the_history_of_a_deleted_one() {
     assert_eq!(skipped(&machine.undo_with_file(file)), [("k", EffectV1::ChangedSince)]);
 }
 
+#[test]
+fn a_deleted_namespace_comes_back_with_its_failovers() {
+    let mut machine = Machine::with_undo();
+    machine.create_team(vec![crate::tests::traffic::put_regional("web")]);
+    machine.delete_team();
+    assert!(!machine.state.has_regional_rules(TEAM, "web"));
+
+    let file = machine.last_file();
+    assert_eq!(skipped(&machine.undo_with_file(file)), []);
+    assert!(machine.state.has_regional_rules(TEAM, "web"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
