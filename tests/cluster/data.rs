@@ -140,11 +140,17 @@ fn check_newer(server: &Muster, release: &Path) {
     if release.file_name() >= Some("0.6.0".as_ref()) {
         check_drains(server);
     }
-    if release.file_name() >= Some("0.6.0-locks".as_ref()) {
+    if release.file_name() >= Some("0.6.0-regions".as_ref()) {
         for table in ["SessionMark", "MarkedDelay"] {
             assert!(counts.contains(&(table.to_owned(), 1)), "{table}: {counts:?}");
         }
         assert_eq!(server.json("/v1/kv/marked")[0]["Session"], session(server, "marked"));
+        let rules = server.json("/v1/traffic/rules/far");
+        assert_eq!(rules["Routes"][0]["To"][1]["Datacenter"], "dc2");
+        assert_eq!(rules["Failover"]["MinHealthy"], 0.5);
+        // Only the data directory has the key `last`. A restore does not bring a drain.
+        let is_drained = server.json("/v1/traffic/drain")["Reason"] == "moving";
+        assert_eq!(is_drained, server.get("/v1/kv/last").status == 200);
     }
 }
 

@@ -5,6 +5,7 @@ mod apollo;
 mod audit;
 mod etcd;
 mod eureka;
+mod failover;
 mod harness;
 mod listeners;
 mod nacos;

@@ -18,12 +18,15 @@ fn connections_reach_other_datacenters_by_name_query_and_failover() {
     let (agent, other) = (&federation.client, &federation.servers[1][0]);
     let (_service, near) = instance(agent, "db", "near");
     let _far = instance(other, "db", "far");
+    let _caches = [instance(agent, "cache", "warm"), instance(other, "cache", "cold")];
+    agent.put("/v1/traffic/rules/cache", r#"{"Failover": {"Datacenters": ["dc2"]}}"#);
     let query = json!({"Name": "any-db",
         "Service": {"Service": "db", "Failover": {"Datacenters": ["dc2"]}}});
     assert_eq!(agent.http("POST", "/v1/query", query.to_string()).status, 200);
     write_resolver(agent, "db", json!({"Failover": {"*": {"Datacenters": ["dc2"]}}}));
     let mut web = definition(agent, "web", "web", None);
-    let [by_name, in_dc2, by_query] = [
+    let [by_rule, by_name, in_dc2, by_query] = [
+        json!({"DestinationName": "cache"}),
         json!({"DestinationName": "db"}),
         json!({"DestinationName": "db", "Datacenter": "dc2"}),
         json!({"DestinationName": "any-db", "DestinationType": "prepared_query"}),
@@ -37,6 +40,10 @@ fn connections_reach_other_datacenters_by_name_query_and_failover() {
         reaches(&by_name, wanted);
         reaches(&by_query, wanted);
     }
+
+    reaches(&by_rule, "warm");
+    agent.put("/v1/agent/check/fail/service:warm-sidecar-proxy", "");
+    reaches(&by_rule, "cold");
 
     // The failover does not wait until a check has noticed that the instance is gone.
     drop(near);

@@ -15,7 +15,7 @@ use crate::harness::PortClient;
 pub(super) const PORT: &str = "ports { nacos = 8848 }";
 
 /// A connection that has introduced itself.
-pub(super) struct JavaClient {
+pub(crate) struct JavaClient {
     pub(super) connection: NacosConnection,
     /// The last item says why the stream has ended.
     pushes: Receiver<Result<TypedJson, String>>,
@@ -23,7 +23,7 @@ pub(super) struct JavaClient {
 }
 
 impl JavaClient {
-    pub(super) fn of(agent: &Muster) -> Self {
+    pub(crate) fn of(agent: &Muster) -> Self {
         Self::with_labels(agent, json!({"source": "sdk", "module": "naming", "AppName": "shop"}))
     }
 
@@ -58,7 +58,7 @@ impl JavaClient {
     }
 
     /// Sets a header of all further requests.
-    pub(super) fn set_header(&mut self, name: &str, value: &str) {
+    pub(crate) fn set_header(&mut self, name: &str, value: &str) {
         self.connection.headers.insert(name.to_owned(), value.to_owned());
     }
 
@@ -99,7 +99,7 @@ impl JavaClient {
 
     /// Subscribes to some clusters of a service, and returns the response.
     #[track_caller]
-    pub(super) fn subscribe(&self, service: &str, clusters: &str) -> Value {
+    pub(crate) fn subscribe(&self, service: &str, clusters: &str) -> Value {
         let request = naming(service, json!({"subscribe": true, "clusters": clusters}));
         self.call("SubscribeServiceRequest", "SubscribeServiceResponse", request)
     }
@@ -140,7 +140,7 @@ impl JavaClient {
 
     /// Waits for the push of a list that [`hosts`] describes like this, and returns its record.
     #[track_caller]
-    pub(super) fn wait_for_hosts(&self, wanted: &str) -> Value {
+    pub(crate) fn wait_for_hosts(&self, wanted: &str) -> Value {
         loop {
             let record = self.push("NotifySubscriberRequest")["serviceInfo"].take();
             if hosts(&record) == wanted {
@@ -193,7 +193,7 @@ pub(super) fn config(file: &str, fields: Value) -> Value {
 }
 
 /// Returns the addresses in the record of a service. An unhealthy one is followed by `!`.
-pub(super) fn hosts(record: &Value) -> String {
+pub(crate) fn hosts(record: &Value) -> String {
     let hosts = record["hosts"].as_array().unwrap_or_else(|| panic!("no hosts: {record}"));
     let words = hosts.iter().map(|host| {
         let mark = if host["healthy"] == true { "" } else { "!" };

@@ -3,7 +3,7 @@
 mod access;
 mod archives;
 mod checks;
-mod client;
+pub(crate) mod client;
 mod config;
 mod ended_programs;
 mod failures;

@@ -22,14 +22,14 @@ pub(super) const DENIED: u32 = 401_001;
 
 /// The connections to both ports of an agent.
 #[derive(Clone)]
-pub(super) struct PolarisClient {
+pub(crate) struct PolarisClient {
     runtime: Arc<Runtime>,
     naming: GrpcClient,
     files: GrpcClient,
 }
 
 impl PolarisClient {
-    pub(super) fn of(agent: &Muster) -> Self {
+    pub(crate) fn of(agent: &Muster) -> Self {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let runtime = Arc::new(builder.worker_threads(1).enable_all().build().expect("a runtime"));
         let [naming, files] = [8091, 8093].map(|port| {
@@ -39,7 +39,7 @@ impl PolarisClient {
         Self { runtime, naming, files }
     }
 
-    pub(super) fn with_token(&self, token: &str) -> Self {
+    pub(crate) fn with_token(&self, token: &str) -> Self {
         let [naming, files] =
             [&self.naming, &self.files].map(|it| it.with("x-polaris-token", token));
         Self { runtime: Arc::clone(&self.runtime), naming, files }
@@ -116,7 +116,7 @@ impl PolarisClient {
 
     /// Waits until a service has these instances, as in `10.0.0.1 10.0.0.2:down 10.0.0.3:isolated`.
     #[track_caller]
-    pub(super) fn expect_hosts(&self, name: &str, wanted: &str) -> DiscoverResponse {
+    pub(crate) fn expect_hosts(&self, name: &str, wanted: &str) -> DiscoverResponse {
         let host = |it: &Instance| {
             let down = if it.healthy == Some(true) { "" } else { ":down" };
             let isolated = if it.isolate == Some(true) { ":isolated" } else { "" };

@@ -2,7 +2,7 @@
 //! `scripts/test java`.
 
 mod access;
-mod client;
+pub(crate) mod client;
 mod files;
 mod naming;
 mod outage;

@@ -21,7 +21,7 @@ pub(super) const PORT: &str = "ports { xds = 8502 }";
 
 pub(super) const SERVICE: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService";
 
-pub(super) struct XdsClient {
+pub(crate) struct XdsClient {
     runtime: Runtime,
     pub(super) requests: GrpcSender,
     responses: GrpcReceiver,
@@ -58,7 +58,7 @@ impl XdsClient {
     }
 
     /// Follows the endpoints of a service.
-    pub(super) fn following(agent: &Muster, service: &str, metadata: &[(&str, &str)]) -> Self {
+    pub(crate) fn following(agent: &Muster, service: &str, metadata: &[(&str, &str)]) -> Self {
         let mut client = Self::new(agent, ResourceType::Endpoints, metadata);
         client.ask(&[service]);
         client
@@ -97,7 +97,7 @@ impl XdsClient {
     }
 
     /// Accepts responses until `describe` makes this text of one.
-    pub(super) fn expect(&mut self, describe: fn(&DiscoveryResponse) -> String, wanted: &str) {
+    pub(crate) fn expect(&mut self, describe: fn(&DiscoveryResponse) -> String, wanted: &str) {
         loop {
             let found = describe(&self.response());
             self.requests.send(&self.next).expect("sent");
@@ -109,7 +109,7 @@ impl XdsClient {
 }
 
 /// Describes the healthy endpoints by their ports.
-pub(super) fn ports(response: &DiscoveryResponse) -> String {
+pub(crate) fn ports(response: &DiscoveryResponse) -> String {
     let list = EndpointList::decode(response.resources[0].value.clone()).expect("endpoints");
     let all = list.localities.into_iter().flat_map(|locality| locality.endpoints);
     let sockets =
