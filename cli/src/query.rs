@@ -5,7 +5,7 @@ use std::path::Path;
 
 use client::health::HealthEntry;
 use client::{BlockingClient, parse};
-use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::flags::{self, Flag, Kind, ParsedArgs, flag};
 use cmdline::{
     Command, CommandResult, FORMAT, Failure, config_file, no_arguments, out, wants_json,
 };
@@ -36,6 +36,16 @@ static PUT: &[Flag] = &[
         "failover",
         Kind::List,
         "Datacenter to try if there is still no healthy instance. Tried in the order given.",
+    ),
+    flag(
+        "min-healthy",
+        Kind::Value,
+        "Add other datacenters while less than this share of the local instances is healthy, such as 0.5.",
+    ),
+    flag(
+        "min-instances",
+        Kind::Value,
+        "Add other datacenters while there are fewer healthy instances than this.",
     ),
     flag("ttl", Kind::Value, "TTL of DNS responses, such as 10s. Default: the agent's setting."),
 ];
@@ -339,13 +349,34 @@ fn from_flags(given: &ParsedArgs) -> Result<Value, Failure> {
     if !given.list("tag").is_empty() {
         selection.insert("Tags".to_owned(), json!(given.list("tag")));
     }
-    let (nearest, datacenters) = (given.number("nearest")?.unwrap_or(0), given.list("failover"));
-    if nearest > 0 || !datacenters.is_empty() {
-        let failover = json!({"NearestN": nearest, "Datacenters": datacenters});
+    if let Some(failover) = failover_from_flags(given)? {
         selection.insert("Failover".to_owned(), failover);
     }
     let ttl = given.get("ttl").unwrap_or("");
     Ok(json!({"Name": name, "Service": selection, "DNS": {"TTL": ttl}}))
+}
+
+fn failover_from_flags(given: &ParsedArgs) -> Result<Option<Value>, Failure> {
+    let nearest = given.number("nearest")?.unwrap_or(0);
+    let datacenters = given.list("failover");
+    let mut failover = json!({"NearestN": nearest, "Datacenters": datacenters});
+
+    let share = given.get("min-healthy");
+    if let Some(text) = share {
+        let share = text.parse::<f64>().ok().filter(|share| (0.0..=1.0).contains(share));
+        let wrong = || flags::invalid(text, "min-healthy", "must be a number from 0 to 1");
+        failover["MinHealthy"] = json!(share.ok_or_else(wrong)?);
+    }
+    let count = given.number("min-instances")?;
+    if let Some(count) = count {
+        failover["MinInstances"] = json!(count);
+    }
+
+    let has_targets = nearest > 0 || !datacenters.is_empty();
+    if !has_targets && (share.is_some() || count.is_some()) {
+        return Err("-min-healthy and -min-instances need -failover or -nearest".into());
+    }
+    Ok(has_targets.then_some(failover))
 }
 
 fn delete(given: &ParsedArgs) -> CommandResult {
@@ -404,7 +435,10 @@ fn execute(given: &ParsedArgs) -> CommandResult {
     let rows = outcome.nodes.into_iter().map(|HealthEntry { node, service, .. }| {
         let address = service.host(&node);
         let port = service.port.to_string();
-        [&*node.name, &service.id, address, &port, &outcome.datacenter].map(str::to_owned).into()
+        // A result can have instances of several datacenters.
+        let datacenter =
+            if node.datacenter.is_empty() { &*outcome.datacenter } else { &node.datacenter };
+        [&*node.name, &service.id, address, &port, datacenter].map(str::to_owned).into()
     });
     out::print_table(&head, rows.collect());
     Ok(())
