@@ -14,6 +14,7 @@ mod debug;
 pub mod doctor;
 mod exec;
 mod exports;
+mod failover;
 pub mod init;
 mod kv;
 mod lock;

@@ -1,12 +1,17 @@
 //! `traffic list|read|write|delete|explain`: the traffic rules of services.
 
+mod eureka;
+mod explanation;
+mod instances;
 mod preview;
+mod target;
 mod xds;
 
 use client::{BlockingClient, parse};
 use cmdline::config_file::ConfigBlock;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, no_arguments, out, wants_json};
+use model::row::{FailoverV1, TrafficRulesV2};
 use model::traffic::{document, polaris};
 use reqwest::Method;
 use serde_json::Value;
@@ -14,6 +19,7 @@ use serde_json::Value;
 use self::preview::RulesPreview;
 use super::acl::file_text;
 use super::session::{indented, only, or_hyphen};
+use crate::failover::{KnownDatacenters, listed, old_agents};
 use crate::unmatched;
 
 const RULES: &str = "/v1/traffic/rules";
@@ -35,7 +41,8 @@ static EXPLAIN: [Flag; 4] = [
 pub(super) const COMMANDS: [Command; 5] = [
     Command {
         name: "traffic list",
-        summary: "Lists the services that have traffic rules.",
+        summary: "Lists the services that have traffic rules.
+The service * stands for the default Failover of the namespace.",
         arguments: "",
         flags: || vec![FORMAT],
         client: true,
@@ -54,6 +61,7 @@ pub(super) const COMMANDS: [Command; 5] = [
         summary: "Creates or replaces the traffic rules of a service.
 The file has the rules as HCL or JSON. - stands for stdin. The command prints the share of each group
 to stderr, without regard to the caller's place and breakers, and warns of rules that match nothing.
+It also prints the usable instances in each datacenter of the failover.
 
     Routes = [{ Name = \"canary\", To = [
       { Meta = { version = \"1\" }, Weight = 95 },
@@ -61,7 +69,15 @@ to stderr, without regard to the caller's place and breakers, and warns of rules
     ] }]
     Nearby  = { Levels = [\"zone\", \"region\"] }
     Limits  = [{ Name = \"all\", Rate = 100, Period = \"1s\" }]
-    Breaker = { Consecutive = 10, Pause = \"30s\" }",
+    Breaker = { Consecutive = 10, Pause = \"30s\" }
+
+Failover adds other datacenters while too few local instances are usable, and a group can name one:
+
+    Failover = { Datacenters = [\"dc2\", \"dc3\"], MinHealthy = 0.5, MinInstances = 2 }
+    Routes   = [{ Name = \"shift\", To = [{ Weight = 90 }, { Datacenter = \"dc2\", Weight = 10 }] }]
+
+The service '*' stands for the default Failover of the namespace. It applies to a service without one
+of its own, while no local instance is usable.",
         arguments: "<service> <file>",
         flags: || vec![CAS, DRY_RUN],
         client: true,
@@ -78,7 +94,8 @@ to stderr, without regard to the caller's place and breakers, and warns of rules
     Command {
         name: "traffic explain",
         summary: "Shows why each instance of a service does or does not get calls.
-The caller is on the agent's node, and has its metadata as labels.
+The caller is on the agent's node, and has its metadata as labels. If the calls need other
+datacenters now, it also shows their state, their share and their instances.
 
     muster traffic explain -label user=ann web",
         arguments: "<service>",
@@ -99,12 +116,23 @@ fn list(given: &ParsedArgs) -> CommandResult {
         let names = |field: &str| joined(items(&rules[field]).iter().map(|it| text(&it["Name"])));
         let levels = joined(items(&rules["Nearby"]["Levels"]).iter().map(text));
         let breaker = if rules["Breaker"].is_null() { "no" } else { "yes" }.to_owned();
-        vec![text(&rules["Service"]), names("Routes"), levels, names("Limits"), breaker]
+        let failover = failover_targets(&rules["Failover"]);
+        vec![text(&rules["Service"]), names("Routes"), levels, names("Limits"), breaker, failover]
     };
     let all: Vec<Value> = parse(&answer)?;
-    let head = ["Service", "Routes", "Nearby", "Limits", "Breaker"];
+    let head = ["Service", "Routes", "Nearby", "Limits", "Breaker", "Failover"];
     out::print_table(&head, all.iter().map(row).collect());
     Ok(())
+}
+
+fn failover_targets(failover: &Value) -> String {
+    let nearest = failover["NearestN"].as_u64().filter(|count| *count > 0);
+    let named = items(&failover["Datacenters"]);
+    if failover.is_object() && nearest.is_none() && named.is_empty() {
+        return "off".to_owned();
+    }
+    let nearest = nearest.map(|count| format!("{count} nearest"));
+    joined(nearest.into_iter().chain(named.iter().map(text)))
 }
 
 fn read(given: &ParsedArgs) -> CommandResult {
@@ -125,43 +153,65 @@ fn write(given: &ParsedArgs) -> CommandResult {
     let preview = if given.is("dry-run") {
         let preview = RulesPreview::read(&agent, &rules)?;
         out::line(format!("Traffic rules are valid, and were not written: {service}"));
-        out::lines(preview.shares());
+        out::lines(preview.tables());
         Some(preview)
     } else {
         change(given, service, Some(block.value().to_string().into_bytes()))?;
         out::line(format!("Traffic rules written: {service}"));
         // The rules are written, so a failed read must not fail the command.
-        RulesPreview::read(&agent, &rules).ok().inspect(|preview| out::errors(preview.shares()))
+        RulesPreview::read(&agent, &rules).ok().inspect(|preview| out::errors(preview.tables()))
     };
-    let warnings = polaris::warnings(&rules);
-    if !warnings.is_empty() && uses_polaris(&agent, service) {
-        out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
-    }
-    let warnings = xds::warnings(&rules);
-    if !warnings.is_empty() && serves_xds(&agent) {
-        out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
-    }
+    warn_of_protocols(&agent, &rules);
     if let Some(preview) = preview {
         let placed = |(field, text): (String, String)| {
             format!("{}: {field}: {text}", block.place_of(&field))
         };
         unmatched::warn(preview.warnings().into_iter().map(placed));
-        if !preview.has_instances() {
+        if preview.lacks_service() {
             unmatched::services(&agent, &[service]);
         }
+        warn_of_old_agents(&agent, &rules, &preview.datacenters);
     }
     Ok(())
 }
 
-/// Whether the token can see a sign of Polaris: its port at this agent, or one of its instances.
-fn uses_polaris(agent: &BlockingClient, service: &str) -> bool {
+/// Warns of the parts of rules that the clients of a protocol cannot follow, if it is in use.
+fn warn_of_protocols(agent: &BlockingClient, rules: &TrafficRulesV2) {
+    let warn = |warnings: Vec<String>, is_used: &dyn Fn() -> bool| {
+        if !warnings.is_empty() && is_used() {
+            out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
+        }
+    };
+    warn(polaris::warnings(rules), &|| uses(agent, "polaris", &rules.service));
+    warn(eureka::warnings(rules), &|| uses(agent, "eureka", &rules.service));
+    warn(xds::warnings(rules), &|| serves_xds(agent));
+}
+
+fn warn_of_old_agents(agent: &BlockingClient, rules: &TrafficRulesV2, known: &KnownDatacenters) {
+    let may_leave = rules.failover.as_ref().is_some_and(FailoverV1::has_targets)
+        || rules.groups().any(|group| !group.datacenter.is_empty());
+    if !may_leave {
+        return;
+    }
+
+    let names = old_agents(agent, known).unwrap_or_default();
+    if !names.is_empty() {
+        out::error(format!(
+            "warning: agents before 0.7.0 ignore Failover and the groups that name a datacenter: {}",
+            listed(&names)
+        ));
+    }
+}
+
+/// Whether the token can see a sign of a protocol: its port at this agent, or one of its instances.
+fn uses(agent: &BlockingClient, protocol: &str, service: &str) -> bool {
     let get =
         |path: &str, query: &[(&str, &str)]| agent.get::<Value>(path, query).unwrap_or_default();
     let instances = || get(&client::path("/v1/catalog/instances", service), &[]);
     let settings = agent.read(agent.agent_self()).unwrap_or_default().debug_config;
-    settings.protocol_adapters.iter().any(|name| name == "polaris")
-        || items(&instances()).iter().any(|instance| instance["Protocol"] == "polaris")
-        || !items(&get("/v1/client-leases", &[("protocol", "polaris"), ("limit", "1")])).is_empty()
+    settings.protocol_adapters.iter().any(|name| name == protocol)
+        || items(&instances()).iter().any(|instance| instance["Protocol"] == protocol)
+        || !items(&get("/v1/client-leases", &[("protocol", protocol), ("limit", "1")])).is_empty()
 }
 
 /// Whether this agent has a port for xDS. Its clients leave no trace in the catalog.
@@ -210,32 +260,7 @@ fn explain(given: &ParsedArgs) -> CommandResult {
     if json {
         return indented(&answer);
     }
-    let found: Value = parse(&answer)?;
-    if found["HasRules"] == true {
-        let labels = found["Labels"].as_object().into_iter().flatten();
-        let labels = joined(labels.map(|(key, value)| format!("{key}={}", text(value))));
-        out::line(format!("Labels: {labels}"));
-        out::line(format!("Route:  {}", or_hyphen(text(&found["Route"]))));
-        out::line(format!("Limits: {}", joined(items(&found["Limits"]).iter().map(text))));
-    } else {
-        out::line(format!("The service {service} has no traffic rules."));
-    }
-    out::line("");
-    let row = |it: &Value| {
-        let (share, why) = match it["Step"] == "included" {
-            true => (format!("{:.1}%", it["Share"].as_f64().unwrap_or(0.0) * 100.0), "Included"),
-            false => ("-".to_owned(), "Left out"),
-        };
-        let host = text(&it["Address"]);
-        let host = if host.contains(':') { format!("[{host}]") } else { host };
-        let why = format!("{why}: {}", text(&it["Reason"]));
-        vec![text(&it["Node"]), text(&it["ID"]), format!("{host}:{}", it["Port"]), share, why]
-    };
-    let head = ["Node", "ID", "Address", "Share", "Reason"];
-    match items(&found["Instances"]) {
-        [] => out::line("There are no instances."),
-        all => out::print_table(&head, all.iter().map(row).collect()),
-    }
+    explanation::print(service, &parse(&answer)?);
     Ok(())
 }
 
