@@ -33,9 +33,13 @@ pub(super) fn namespaces(agent: &BlockingClient) -> ApiResult<Vec<Option<String>
     if agent.named_namespace().is_some() {
         return Ok(vec![None]);
     }
+    let names: Vec<_> = all_namespaces(agent)?.into_iter().map(Some).collect();
+    Ok(if names.is_empty() { vec![None] } else { names })
+}
+
+/// Returns the namespaces that the token sees, beginning with `default`.
+pub(super) fn all_namespaces(agent: &BlockingClient) -> ApiResult<Vec<String>> {
     let mut all = client::per_object(agent.read(agent.namespaces()))?.unwrap_or_default();
     all.sort_by_key(|it| it.name != model::DEFAULT_NAMESPACE);
-
-    let names: Vec<_> = all.into_iter().map(|it| Some(it.name)).collect();
-    Ok(if names.is_empty() { vec![None] } else { names })
+    Ok(all.into_iter().map(|it| it.name).collect())
 }

@@ -1,4 +1,4 @@
-//! `maint -list`: the drains of all nodes and instances.
+//! `maint -list`: the drains of the datacenter, and of all nodes and instances.
 
 use std::collections::BTreeSet;
 
@@ -12,12 +12,13 @@ use serde_json::json;
 
 use super::catalog;
 use crate::all_datacenters::{self, DatacenterResults};
+use crate::failover::DatacenterState;
 use crate::session::or_hyphen;
 
 const TITLES: [&str; 6] = ["Namespace", "Node", "Instance", "Service", "State", "Reason"];
 
-/// A drained node or instance.
-#[derive(Serialize)]
+/// A drained datacenter, node or instance.
+#[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Drain {
     namespace: String,
@@ -32,6 +33,9 @@ pub(super) struct Drain {
     /// For a node that stands for an address: the drained node that has this address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) drained_with: Option<String>,
+    /// True for the drain of the datacenter, which has no namespace and no node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    whole_datacenter: bool,
 }
 
 /// Returns the drains in all namespaces that the token sees. Warns once if some may be hidden.
@@ -67,14 +71,25 @@ pub(super) fn all(agent: &BlockingClient) -> ApiResult<Vec<Drain>> {
     Ok(drains)
 }
 
+/// Like [`all`], after the drain of the datacenter.
+fn with_datacenter(agent: &BlockingClient) -> ApiResult<Vec<Drain>> {
+    let mut drains = all(agent)?;
+    let state = agent.run(DatacenterState::read(agent, &catalog::current_query(agent)))?;
+    if let DatacenterState::Drained(notes) = state {
+        let drain = Drain { notes, confirmed: true, whole_datacenter: true, ..Drain::default() };
+        drains.insert(0, drain);
+    }
+    Ok(drains)
+}
+
 pub(super) fn list(given: &ParsedArgs, json: bool) -> CommandResult {
     if all_datacenters::are_wanted(given) {
-        let results = DatacenterResults::read(given, |agent| Ok(all(&agent)?))?;
+        let results = DatacenterResults::read(given, |agent| Ok(with_datacenter(&agent)?))?;
         results.print(&TITLES, |drains| drains.iter().map(Drain::row).collect())?;
         return results.require_all();
     }
 
-    let drains = all(&BlockingClient::new(given)?)?;
+    let drains = with_datacenter(&BlockingClient::new(given)?)?;
     if json {
         out::value(&json!(drains));
     } else if !drains.is_empty() {
@@ -93,12 +108,14 @@ impl Drain {
             notes: check.notes.to_string(),
             confirmed: request_ms(check).is_none(),
             drained_with: drained_with(check).map(str::to_owned),
+            whole_datacenter: false,
         }
     }
 
     fn row(&self) -> Vec<String> {
         let state = match &self.drained_with {
             Some(node) => format!("with {node}"),
+            None if self.whole_datacenter => "whole datacenter".to_owned(),
             None if self.confirmed => "drained".to_owned(),
             None => "unconfirmed".to_owned(),
         };

@@ -1,15 +1,17 @@
-//! `maint`: begins, ends and lists the maintenance of nodes and instances.
+//! `maint`: begins, ends and lists the maintenance of nodes, instances and datacenters.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `remote` | finds the nodes and instances that the flags name, and reports their changes |
 //! | `request` | asks the agent to change one of them |
 //! | `confirmation` | waits until their agents have confirmed that |
+//! | `datacenter` | shows what the drain of a whole datacenter does, and begins or ends it |
 //! | `drains` | lists the drains of the cluster |
 //! | `catalog` | the reads that these share |
 
 mod catalog;
 mod confirmation;
+mod datacenter;
 mod drains;
 mod remote;
 mod request;
@@ -20,6 +22,7 @@ use client::BlockingClient;
 use client::agent::AgentIdentity;
 use client::identity::TargetAgent;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
+use cmdline::input::YES;
 use cmdline::{Command, CommandResult, FORMAT, Failure, no_arguments, out, wants_json};
 use model::text::duration::quote;
 use serde::{Deserialize, Serialize};
@@ -40,12 +43,14 @@ static FLAGS: &[Flag] = &[
         Kind::Value,
         "Name of a service, for its instances on all nodes. -node and -service choose among them.",
     ),
-    flag("list", Kind::Bool, "List the drains of all nodes and instances."),
+    flag("whole-datacenter", Kind::Bool, "Send the callers with a failover to other datacenters."),
+    flag("dry-run", Kind::Bool, "With -whole-datacenter: only show which callers would leave."),
+    flag("list", Kind::Bool, "List the drains of the datacenter, and of all nodes and instances."),
 ];
 
 pub(crate) const COMMAND: Command = Command {
     name: "maint",
-    summary: "Takes nodes or instances out of use for maintenance.
+    summary: "Takes nodes, instances or a datacenter out of use for maintenance.
 During maintenance, the node or instance has an additional critical check. So DNS and queries for
 healthy services leave it out. The maintenance continues after a restart of the agent, until it is
 disabled. The last command wins, wherever it was given.
@@ -54,6 +59,10 @@ Without -node and -service-name, the command is for this agent, and needs no ser
 needs a leader, and waits until the agents concerned have confirmed the change. The exit code is 2
 if one has not: the change holds in the catalog, and that agent follows when it can.
 
+-whole-datacenter adds no checks, and needs operator:write. Each service and prepared query with a
+failover sends its callers to other datacenters, if those have enough instances. The command first
+shows these numbers and the callers that stay, and asks.
+
 Without flags, shows what is under maintenance at this agent.
 
     muster maint -enable -reason='new disk'
@@ -61,9 +70,10 @@ Without flags, shows what is under maintenance at this agent.
     muster maint -enable -node=app-7
     muster maint -enable -node=app-7 -service=web-1
     muster maint -enable -service-name=web
+    muster maint -enable -whole-datacenter -reason='power work'
     muster maint -list",
     arguments: "",
-    flags: || [FLAGS, &[FORMAT]].concat(),
+    flags: || [FLAGS, &[YES, FORMAT]].concat(),
     client: true,
     run,
 };
@@ -81,6 +91,9 @@ fn run(given: &ParsedArgs) -> CommandResult {
         return drains::list(given, json);
     }
     let change = MaintenanceChange { enable, reason };
+    if given.is("whole-datacenter") {
+        return change.of_datacenter(given);
+    }
     let choice = InstanceChoice { node: given.get("node"), id: service };
     match (given.get("service-name"), choice.node, service) {
         (Some(name), ..) => return change.of_service(&BlockingClient::new(given)?, name, &choice),
@@ -131,6 +144,17 @@ fn check_flags(given: &ParsedArgs) -> CommandResult {
     }
     if is_change && given.is("list") {
         return Err("-list changes nothing; leave out -enable and -disable".into());
+    }
+
+    let is_whole = given.is("whole-datacenter");
+    if is_whole && !is_change {
+        return Err("-whole-datacenter needs -enable or -disable; -list shows all drains".into());
+    }
+    if is_whole && ["node", "service", "service-name"].into_iter().any(has) {
+        return Err("-whole-datacenter cannot be used with -node, -service or -service-name".into());
+    }
+    if given.is("dry-run") && !(is_whole && enable) {
+        return Err("-dry-run needs -enable and -whole-datacenter".into());
     }
 
     for name in ["node", "service-name"] {
