@@ -23,7 +23,8 @@ pub(super) const COMMAND: Command = Command {
     name: "doctor",
     summary: "Checks whether the cluster is healthy and safe, or why a service gets no calls.
 Without a service, it checks all servers and namespaces, and names the agents that have problems. With
-one, run it on the caller's machine, with the caller's token and namespace.
+one, run it on the caller's machine, with the caller's token and namespace. If its traffic rules name
+other datacenters, the agent also tries a connection to one instance in each.
 
     muster doctor
     muster doctor -from=web db

@@ -1,9 +1,12 @@
 //! Judges what callers really get for a prepared query, or for a name of DNS.
 
+use std::collections::BTreeSet;
+
 use model::Name;
 use model::query::QueryOutcome;
+use model::traffic::remote::borrowed_from;
 
-use super::finding::Finding;
+use super::finding::{Finding, listed};
 use super::kinds::*;
 
 /// Returns the findings about a prepared query that leads to no service.
@@ -12,8 +15,13 @@ pub(crate) fn judge_missing_query(query: &str, reason: &str) -> Vec<Finding> {
 }
 
 /// Gives the verdict on a query. `found` are the findings about the local instances of its service, of which
-/// only the reasons remain.
-pub(crate) fn judge_query(query: &str, outcome: &QueryOutcome, found: &mut Vec<Finding>) {
+/// only the reasons remain. `home` is the datacenter of the query.
+pub(crate) fn judge_query(
+    query: &str,
+    outcome: &QueryOutcome,
+    home: &str,
+    found: &mut Vec<Finding>,
+) {
     let is_served = !outcome.instances.is_empty();
     let is_overruled = |finding: &Finding| match is_served {
         true => [&GETS_CALLS, &NO_CALLS, &NO_INSTANCES, &NO_TAG].contains(&finding.kind),
@@ -21,10 +29,13 @@ pub(crate) fn judge_query(query: &str, outcome: &QueryOutcome, found: &mut Vec<F
     };
     found.retain(|finding| !is_overruled(finding) && finding.kind != &NO_DNS_NAME);
 
-    let verdict = match (is_served, outcome.failovers) {
-        (false, _) => QUERY_EMPTY.found(),
-        (true, 0) => QUERY_TARGET.found(),
-        (true, _) => QUERY_FAILOVER.with("datacenter", &outcome.datacenter),
+    let borrowed: BTreeSet<&Name> = outcome.instances.iter().filter_map(borrowed_from).collect();
+    let verdict = match is_served {
+        false => QUERY_EMPTY.found(),
+        true if !borrowed.is_empty() => QUERY_SPILL_OVER.with("datacenter", listed(borrowed)),
+        // A spill-over counts the datacenters that it has read, also if it has added nothing.
+        true if outcome.failovers == 0 || *outcome.datacenter == *home => QUERY_TARGET.found(),
+        true => QUERY_FAILOVER.with("datacenter", &outcome.datacenter),
     };
     let verdict = verdict.with("query", query).with("service", &outcome.service);
     found.insert(0, verdict.with("count", outcome.instances.len()));

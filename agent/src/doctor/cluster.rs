@@ -15,6 +15,7 @@ use model::text::date::rfc3339;
 use model::text::duration::GoDuration;
 
 use super::agents::{ReportingAgent, is_dev, judge_agents};
+use super::failover::{DrainEvidence, judge_drain};
 use super::finding::{Finding, listed};
 use super::gossip::{GossipEvidence, judge_gossip};
 use super::kinds::*;
@@ -46,6 +47,8 @@ pub(crate) struct ClusterEvidence {
     pub(crate) problems: Vec<NodeProblem>,
     /// What agents have reported to the leader, or why that is unknown. `None` if it was not asked for.
     pub(crate) reports: Option<Result<AgentProblems, String>>,
+    /// `None` unless the datacenter is known to be drained.
+    pub(crate) drain: Option<DrainEvidence>,
 }
 
 impl ClusterEvidence {
@@ -60,6 +63,7 @@ impl ClusterEvidence {
             trials: AgentTrials::default(),
             problems: Vec::new(),
             reports: None,
+            drain: None,
         }
     }
 }
@@ -78,7 +82,7 @@ type ReportingServer<'a> = (&'a Name, &'a ServerFacts);
 
 /// Returns all findings. A finding says that something is fine only if all servers have reported.
 pub(crate) fn judge_cluster(evidence: &ClusterEvidence) -> Vec<Finding> {
-    let mut found = Vec::new();
+    let mut found = Vec::from_iter(evidence.drain.as_ref().map(judge_drain));
     let mut servers: Vec<&SurveyedServer> = Vec::new();
     match &evidence.survey {
         Ok(survey) => {

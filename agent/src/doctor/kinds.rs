@@ -345,6 +345,11 @@ pub(super) static DATACENTER_SILENT: FindingKind = problem(
     "The leader of the datacenter {datacenter} does not answer: {error}",
     "Check the port 8300 of its servers, and run `muster doctor` there.",
 );
+pub(super) static DATACENTER_DRAINED: FindingKind = problem(
+    ("datacenter-drained", Warning, "maintenance"),
+    "The datacenter {datacenter} has been drained for {age}. Reason: {reason}",
+    "End this with `muster maint -disable -whole-datacenter -datacenter={datacenter}`.",
+);
 pub(super) static WRONG_GOSSIP_KEY: FindingKind = problem(
     ("wrong-gossip-key", Warning, "security"),
     "Agents with another gossip key have tried to join in the last minute, from: {addresses}",
@@ -440,6 +445,13 @@ pub(super) static QUERY_FAILOVER: FindingKind = problem(
      datacenter {datacenter}: {count}.",
     "Callers are served. To bring the calls back, repair the local instances.",
 );
+pub(super) static QUERY_SPILL_OVER: FindingKind = FindingKind {
+    message: "The prepared query {query} finds too few usable instances of {service} here, and returns \
+              those of {datacenter}. All that it returns: {count}.",
+    advice: "Callers are served. To bring the calls back, repair the local instances, or end the \
+             drain of this datacenter.",
+    ..QUERY_FAILOVER
+};
 pub(super) static QUERY_EMPTY: FindingKind = problem(
     ("query-empty", Failure, "queries"),
     "The prepared query {query} returns no instance of {service}.",
@@ -543,6 +555,91 @@ pub(super) static NOT_NEARBY: FindingKind = problem(
     ("not-nearby", Warning, "routes"),
     "{instance} on {node} is too far from the caller.",
     "It gets calls from its own zone, or when too few nearer instances are healthy.",
+);
+pub(super) static CALLS_FAILED_OVER: FindingKind = problem(
+    ("calls-failed-over", Warning, "failover"),
+    "Too few local instances of {service} are usable, so {share} of the calls go to {datacenter}. \
+     Instances that get them: {count}.",
+    "Callers are served. To bring the calls back, repair or add local instances.",
+);
+pub(super) static CALLS_DRAINED: FindingKind = problem(
+    ("calls-drained", Warning, "failover"),
+    "This datacenter is drained, so {share} of the calls go to {datacenter}. Instances that get \
+     them: {count}.",
+    "Callers are served. `muster maint -disable -whole-datacenter` brings the calls back.",
+);
+pub(super) static CALLS_SHIFTED: FindingKind = fine(
+    "calls-shifted",
+    "routes",
+    "The route {route} sends {share} of the calls to {datacenter}. Instances that get them: {count}.",
+);
+pub(super) static DRAIN_IGNORED: FindingKind = problem(
+    ("drain-ignored", Warning, "failover"),
+    "This datacenter is drained, but calls stay here, because {service} has no failover.",
+    "Give it a Failover with `muster traffic write`, and no Nearby.Strict.",
+);
+pub(super) static DRAIN_INCOMPLETE: FindingKind = problem(
+    ("drain-incomplete", Warning, "failover"),
+    "This datacenter is drained, but calls stay here, because the targets have too few usable \
+     instances of {service}.",
+    "Add instances there, or lower MinHealthy and MinInstances.",
+);
+pub(super) static TARGET_OK: FindingKind = fine(
+    "target-ok",
+    "failover",
+    "The target {datacenter} accepts a connection at {address}. Its usable instances: {count}.",
+);
+pub(super) static TARGET_UNREACHABLE: FindingKind = problem(
+    ("target-unreachable", Warning, "failover"),
+    "This agent cannot connect to {service} in the target {datacenter}, at {address}: {error}",
+    "Callers get such addresses in a failover. Check the routes and firewalls between the \
+     datacenters, and translate_wan_addrs.",
+);
+pub(super) static TARGET_NOT_TRIED: FindingKind = problem(
+    ("target-not-tried", Unknown, "failover"),
+    "No connection was tried to {service} in the target {datacenter}, at {address}.",
+    "The instance needs a port, and a loopback address only if this agent has one too.",
+);
+pub(super) static TARGET_EMPTY: FindingKind = problem(
+    ("target-empty", Warning, "failover"),
+    "The target {datacenter} has no instances of {service}.",
+    "Register it there in the same namespace, or remove this target from its rules.",
+);
+pub(super) static TARGET_SKIPPED: FindingKind = fine(
+    "target-skipped",
+    "failover",
+    "The default failover of the namespace skips {datacenter}, which has no instances of {service}.",
+);
+pub(super) static TARGET_UNUSABLE: FindingKind = problem(
+    ("target-unusable", Warning, "failover"),
+    "No instance of {service} in the target {datacenter} is usable for this caller, of {all}.",
+    "Run `muster doctor -datacenter={datacenter} {service}`.",
+);
+pub(super) static TARGET_DRAINED: FindingKind = problem(
+    ("target-drained", Warning, "failover"),
+    "The target {datacenter} is drained, so it gets calls only if no other instance is usable.",
+    "`muster maint -list -datacenter={datacenter}` has the reason.",
+);
+pub(super) static TARGET_SILENT: FindingKind = problem(
+    ("target-silent", Warning, "failover"),
+    "The target {datacenter} does not answer.",
+    "Run `muster doctor` without a service.",
+);
+pub(super) static TARGET_UNKNOWN: FindingKind = problem(
+    ("target-unknown", Warning, "failover"),
+    "The target {datacenter} is no known datacenter.",
+    "Compare the traffic rules with `muster catalog datacenters`.",
+);
+pub(super) static TARGET_REFUSES: FindingKind = problem(
+    ("target-refuses", Warning, "failover"),
+    "The target {datacenter} refuses this token: {reason}",
+    "A caller with this token cannot fail over. Give it service:read and node:read in that \
+     datacenter.",
+);
+pub(super) static TARGET_UNREAD: FindingKind = problem(
+    ("target-unread", Unknown, "failover"),
+    "The target {datacenter} was not checked: {reason}",
+    "Run `muster doctor` without a service.",
 );
 pub(super) static XDS_REJECTED: FindingKind = problem(
     ("xds-rejected", Failure, "xds"),

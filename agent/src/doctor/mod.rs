@@ -13,12 +13,14 @@
 //! | `reports` | the problems that agents have reported to the leader |
 //! | `trials` | the tokens, the DNS and the registrations of this agent |
 //! | `service` | the calls of one service |
+//! | `failover` | its calls to other datacenters, and the drain of this one |
 //! | `history` | its recent events |
 //! | `answers` | the results of prepared queries, and the responses of DNS |
 
 mod agents;
 mod answers;
 mod cluster;
+mod failover;
 mod finding;
 mod gossip;
 mod history;
@@ -34,6 +36,9 @@ pub(crate) use self::answers::{
     judge_dns_label, judge_dns_response, judge_missing_query, judge_query,
 };
 pub(crate) use self::cluster::{ClusterEvidence, LocalEvidence, judge_cluster};
+pub(crate) use self::failover::{
+    DrainEvidence, FailoverEvidence, FailoverSource, RemoteCalls, TargetTrial, TrialOutcome,
+};
 pub(crate) use self::finding::{Finding, report};
 pub(crate) use self::gossip::GossipEvidence;
 pub(crate) use self::history::HistoryEvidence;

@@ -16,6 +16,7 @@ use model::text::case;
 use model::{DEFAULT_NAMESPACE, Name};
 
 use super::answers::judge_dns_label;
+use super::failover::{FailoverEvidence, judge_failover};
 use super::finding::{Finding, FindingKind, listed};
 use super::history::{HistoryEvidence, judge_history, last_removal};
 use super::kinds::*;
@@ -33,9 +34,11 @@ pub(crate) struct ServiceEvidence {
     pub(crate) namespace: Name,
     /// The calling service, if the question names one.
     pub(crate) caller: Option<Name>,
+    /// The local instances.
     pub(crate) instances: Result<Vec<InstanceEvidence>, String>,
     /// Name of the route that applies to the caller; empty if none does.
     pub(crate) route: Name,
+    pub(crate) failover: FailoverEvidence,
     pub(crate) is_outdated: bool,
     pub(crate) reads_all_nodes: bool,
     /// The sidecar proxies, or the instances that check intentions by themselves.
@@ -63,9 +66,9 @@ pub(crate) struct ServiceEvidence {
 }
 
 impl ServiceEvidence {
-    /// Whether the service is known to have no instances.
+    /// Whether the service is known to have no instances, here or where its calls go.
     pub(crate) fn is_missing(&self) -> bool {
-        self.instances.is_ok() && self.unselected.is_empty()
+        self.instances.is_ok() && self.unselected.is_empty() && self.failover.borrowed() == 0
     }
 }
 
@@ -115,14 +118,16 @@ pub(crate) fn judge_service(evidence: &ServiceEvidence) -> Vec<Finding> {
 fn instances(evidence: &ServiceEvidence, all: &[InstanceEvidence], found: &mut Vec<Finding>) {
     let included = all.iter().filter(|instance| instance.exclusion.is_none()).count();
     let drained = all.iter().filter(|instance| in_maintenance(&instance.rows)).count();
-    found.push(match (all.len(), included) {
-        (0, _) => no_instances(evidence),
-        (all, 0) => NO_CALLS.with("all", all),
-        (all, _) if drained * 2 > all => {
-            MOSTLY_DRAINED.with("drained", drained).with("included", included).with("all", all)
-        }
-        (all, _) => GETS_CALLS.with("included", included).with("all", all),
+    found.extend(match (all.len(), included) {
+        (_, 0) if evidence.failover.borrowed() > 0 => None,
+        (0, _) => Some(no_instances(evidence)),
+        (all, 0) => Some(NO_CALLS.with("all", all)),
+        (all, _) if drained * 2 > all => Some(
+            MOSTLY_DRAINED.with("drained", drained).with("included", included).with("all", all),
+        ),
+        (all, _) => Some(GETS_CALLS.with("included", included).with("all", all)),
     });
+    judge_failover(&evidence.failover, &evidence.route, included, found);
 
     // The clients of Nacos do not use DNS, and their services often have such names.
     let is_of_nacos =

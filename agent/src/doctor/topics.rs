@@ -22,6 +22,9 @@ pub(super) fn topic_of(code: &str, subject: &str) -> &'static str {
         "token-unknown" | "catalog-behind" => "operating/access-control#tokens-of-agents",
         "join-failing" => "operating/troubleshooting#an-agent-does-not-start-or-join",
         "client-silent" => "protocols/instances#removal-protection",
+        "datacenter-drained" | "calls-drained" | "drain-ignored" | "drain-incomplete" => {
+            "operating/drains#drain-a-whole-datacenter"
+        }
         "check-flaps" => "using/checks#options",
         _ => topic_of_subject(subject),
     }
@@ -51,6 +54,7 @@ fn topic_of_subject(subject: &str) -> &'static str {
         "weight" => "using/services#weights",
         "breakers" => "using/traffic#circuit-breakers",
         "routes" => "using/traffic#routes",
+        "failover" => "operating/troubleshooting#calls-do-not-fail-over",
         "xds" => "protocols/xds",
         "proxies" => "using/proxy",
         "intentions" => "using/segmentation#intentions",

@@ -25,6 +25,7 @@ const CHINESE = {
   'datacenter-down': ['数据中心 {datacenter} 没有 Server 响应：{servers}', '请启动它们，并检查 8300 和 8302 端口。不再恢复的可用 `muster force-leave -wan` 移除。'],
   'remote-servers-down': ['数据中心 {datacenter} 的以下 Server 已故障：{servers}', '请运行 `muster doctor -datacenter={datacenter}`。'],
   'datacenter-silent': ['数据中心 {datacenter} 的 Leader 没有响应：{error}', '请检查其 Server 的 8300 端口，并在该数据中心运行 `muster doctor`。'],
+  'datacenter-drained': ['数据中心 {datacenter} 已处于维护状态 {age}。原因：{reason}', '可运行 `muster maint -disable -whole-datacenter -datacenter={datacenter}` 结束维护。'],
   'wrong-gossip-key': ['最近一分钟内，有使用其他 Gossip 密钥的 Agent 尝试加入，来自：{addresses}', '请在 encrypt 中为它们配置当前密钥，然后重启。若已配置，请先删除其数据目录中的 serf/local.keyring。'],
   'clock-differs': ['{node} 的时钟与 {other} 相差 {seconds} 秒。', '请同步时钟。证书和令牌的生效与过期都依赖时钟。'],
   'token-unknown': ['此 Agent 的 acl.tokens.{token} 中的令牌不存在。', '请重新创建该令牌；由 init 创建的集群可运行 `muster init -finish`。也可以为 Agent 配置其他令牌。'],
@@ -89,6 +90,15 @@ function filled(text, { Arguments }) {
 export const say = texts({
   title: { en: 'Health and safety of the cluster', zh: '集群健康与安全' },
   failures: { en: 'Failures of the cluster', zh: '集群故障' },
+  drained: (/** @type {string} */ datacenter) => ({ en: `The datacenter ${datacenter} is drained`, zh: `数据中心 ${datacenter} 处于维护状态` }),
+  drainEffect: {
+    en: 'Services and prepared queries with a failover send their callers to other datacenters.',
+    zh: '配置了故障转移的服务和预定义查询会将调用方转移到其他数据中心。',
+  },
+  drainDetails: (/** @type {Child} */ time, /** @type {string} */ reason) => ({
+    en: ['Began ', time, '. Reason: ', reason],
+    zh: ['开始于 ', time, '。原因：', reason],
+  }),
   message: (/** @type {Finding} */ finding) => ({
     en: finding.Message,
     zh: filled(CHINESE[finding.Code]?.[0], finding) ?? finding.Message,

@@ -2,9 +2,11 @@
 //!
 //! | file | commands |
 //! |---|---|
+//! | `failover` | `traffic`, `doctor` and `maint -whole-datacenter`, for calls that leave a datacenter |
 //! | `publishing` | `appconfig publish -datacenters`, and `-datacenter=all` |
 //! | `syncs` | `sync files` and `sync services` from another datacenter, and `team create` |
 
+mod failover;
 mod publishing;
 mod syncs;
 

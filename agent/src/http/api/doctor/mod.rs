@@ -1,5 +1,6 @@
 //! `/v1/doctor`: collects the facts that [`crate::doctor`] judges. Consul has no such endpoints.
 
+mod failover;
 mod names;
 mod service;
 mod trials;
@@ -20,10 +21,14 @@ use model::rpc::{Body, Consistency, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::timeout;
 
+use self::failover::read_drain;
 use self::trials::try_agent;
+use crate::InstanceProbes;
 use crate::doctor::{
-    AgentTrials, ClusterEvidence, GossipEvidence, LocalEvidence, judge_cluster, report,
+    AgentTrials, ClusterEvidence, DrainEvidence, GossipEvidence, LocalEvidence, judge_cluster,
+    report,
 };
+use crate::http::api::discovery::shown_dc;
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
 use crate::http::error::ApiError;
@@ -55,11 +60,11 @@ pub(super) fn routes(
 ) -> Vec<Route> {
     let parts = Arc::new(AgentParts { facts, templates, registry });
     let whole = move |call: Call| whole_cluster(call, Arc::clone(&parts));
+    let probes = Arc::<InstanceProbes>::default();
+    let by_name = move |call: Call| service::diagnose_name(call, Arc::clone(&probes));
     vec![
         Route::get("/v1/doctor/cluster", whole).in_any_namespace(),
-        Route::get("/v1/doctor/service/", service::diagnose_name)
-            .namespaced()
-            .needs(RoutePermission::ByHandler),
+        Route::get("/v1/doctor/service/", by_name).namespaced().needs(RoutePermission::ByHandler),
     ]
 }
 
@@ -110,9 +115,10 @@ async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse
         };
         (caller, trials)
     };
-    let (survey, blocked, problems, (gossip, remote_problems), (caller, mut trials)) = tokio::join!(
+    let (survey, blocked, drain, problems, (gossip, remote_problems), (caller, mut trials)) = tokio::join!(
         diagnose(&call, &options, DiagnosisOp::Survey),
         diagnose(&call, &options, DiagnosisOp::BlockedNodes),
+        Box::pin(read_drain(&call, &options)),
         Box::pin(server_problems(&call, &options)),
         Box::pin(gossip(&call, &options)),
         caller_and_trials,
@@ -142,6 +148,11 @@ async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse
     let mut evidence =
         ClusterEvidence { blocked_nodes, trials, problems, ..ClusterEvidence::new(survey, gossip) };
     evidence.problems.extend(remote_problems);
+    evidence.drain = drain.map(|drain| DrainEvidence {
+        datacenter: shown_dc(&call, &options).into(),
+        drain,
+        now_ms: call.context.clock.wall_ms(),
+    });
     if has_leader {
         evidence.reports = Some(Box::pin(agent_problems(&call, &options)).await);
     }

@@ -2,27 +2,32 @@
 
 use std::sync::Arc;
 
+use cluster::traffic::{RoutingGap, ServiceRouter};
 use model::acl::{Access, Resource};
 use model::diagnosis::{DiagnosisOp, DiagnosisReply};
 use model::row::{NameMap, PreparedQueryV1};
 use model::rpc::{ClientProtocol, Instance, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
+use tokio::time::timeout;
 
+use super::failover::{REMOTE_MAX, TargetProber, read_drain, remote_calls};
 use super::names::{
     aliased_service, execute_query, find_query, has_instances, labels_in_domain, parse_dns_name,
     read_history, similar_service,
 };
 use super::trials::{ask_dns_for, try_dns_token};
 use super::{HOLD, diagnose, in_time};
+use crate::InstanceProbes;
 use crate::config::AdapterPort;
 use crate::dns::DnsLookup;
 use crate::doctor::{
-    AgentTrials, Finding, InstanceEvidence, IntentionsWithDefault, ServiceEvidence,
-    judge_dns_label, judge_dns_response, judge_missing_query, judge_query, judge_service, report,
+    AgentTrials, FailoverEvidence, FailoverSource, Finding, InstanceEvidence,
+    IntentionsWithDefault, ServiceEvidence, TargetTrial, judge_dns_label, judge_dns_response,
+    judge_missing_query, judge_query, judge_service, report,
 };
 use crate::http::api::connect::intentions_for;
 use crate::http::api::discovery::{instances, shown_dc};
-use crate::http::api::traffic::selection::InstanceSelection;
+use crate::http::api::traffic::selection::{InstanceSelection, InstancesWithRouting};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
@@ -30,14 +35,17 @@ use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 
 /// The name is that of a service or of a prepared query, by itself or as callers of DNS write it.
-pub(super) async fn diagnose_name(call: Call) -> Result<ApiResponse, ApiError> {
+pub(super) async fn diagnose_name(
+    call: Call,
+    probes: Arc<InstanceProbes>,
+) -> Result<ApiResponse, ApiError> {
     let mut options = Options { hold: HOLD, ..call.discovery_options()? };
     let selection = InstanceSelection::parse(&call, false)?;
     let lookup = parse_dns_name(&call.context.config, &selection.service, &mut options);
 
     let name = Name::clone(&selection.service);
 
-    let judged = Box::pin(judge_name(&call, &options, selection, lookup)).await;
+    let judged = Box::pin(judge_name(&call, &options, selection, lookup, &probes)).await;
     let mut found = judged.map_err(|error| with_dns_advice(error, &call, &options))?;
     if labels_in_domain(&call.context.config, &name).is_some()
         && let Some(response) = Box::pin(ask_dns_for(&call.context, &name)).await
@@ -63,13 +71,15 @@ async fn judge_name(
     options: &Options,
     mut selection: InstanceSelection,
     lookup: Option<DnsLookup>,
+    probes: &InstanceProbes,
 ) -> Result<Vec<Finding>, ApiError> {
     let mut found = Vec::new();
     match &lookup {
-        Some(DnsLookup::Service { service, tag, connect, .. }) => {
+        Some(DnsLookup::Service { service, tag, connect, scope, .. }) => {
             selection.service = aliased_service(call, options, service).await;
             selection.tags.extend(tag.as_deref().map(Name::from));
             selection.connect = *connect;
+            selection.names_datacenter |= scope.datacenter().is_some();
             selection.passing = call.context.reloadable.borrow().dns.only_passing;
 
             // DNS takes all labels before the last one for a tag.
@@ -81,7 +91,9 @@ async fn judge_name(
         }
         Some(DnsLookup::Query { name, .. }) => {
             return match find_query(call, options, name).await {
-                Ok(row) => Box::pin(examine_query(call, options, selection, name, &row)).await,
+                Ok(row) => {
+                    Box::pin(examine_query(call, options, selection, name, &row, probes)).await
+                }
                 Err(ApiError::Rpc(error)) if error.is_denied() => Err(error.into()),
                 Err(error) => Ok(judge_missing_query(
                     name,
@@ -101,7 +113,7 @@ async fn judge_name(
         _ => {}
     }
 
-    let mut evidence = Box::pin(examine(call, options, &selection)).await?;
+    let mut evidence = Box::pin(examine(call, options, &mut selection, probes)).await?;
     // A template that matches any name would turn each mistyped service into a query.
     if evidence.is_missing()
         && lookup.is_none()
@@ -109,7 +121,7 @@ async fn judge_name(
         && !row.name.is_empty()
     {
         let name = Name::clone(&selection.service);
-        return Box::pin(examine_query(call, options, selection, &name, &row)).await;
+        return Box::pin(examine_query(call, options, selection, &name, &row, probes)).await;
     }
 
     if evidence.is_missing() {
@@ -126,6 +138,7 @@ async fn examine_query(
     mut selection: InstanceSelection,
     name: &str,
     row: &PreparedQueryV1,
+    probes: &InstanceProbes,
 ) -> Result<Vec<Finding>, ApiError> {
     let outcome = match in_time(execute_query(call, options, name)).await {
         Ok(outcome) => outcome,
@@ -139,20 +152,23 @@ async fn examine_query(
         .tags
         .extend(wanted.tags.iter().flatten().filter(|tag| !tag.starts_with('!')).cloned());
     (selection.passing, selection.connect) = (wanted.only_passing, wanted.connect);
+    // A query has a failover of its own, and ignores that of the traffic rules.
+    selection.names_datacenter = true;
     // A query can have a token of its own, which reads more than the caller.
-    let evidence = Box::pin(examine(call, options, &selection)).await;
+    let evidence = Box::pin(examine(call, options, &mut selection, probes)).await;
 
     let mut found = evidence.map(|evidence| judge_service(&evidence)).unwrap_or_default();
-    judge_query(name, &outcome, &mut found);
+    judge_query(name, &outcome, shown_dc(call, options), &mut found);
     Ok(found)
 }
 
 async fn examine(
     call: &Call,
     options: &Options,
-    selection: &InstanceSelection,
+    selection: &mut InstanceSelection,
+    probes: &InstanceProbes,
 ) -> Result<ServiceEvidence, ApiError> {
-    let service = &selection.service;
+    let service = &Name::clone(&selection.service);
     // A name of DNS can choose another namespace than the request.
     let caller = in_time(async { Ok(call.context.authorizer.resolve(&options.token).await?) });
     let caller = caller.await?.in_namespace(&options.namespace);
@@ -169,13 +185,18 @@ async fn examine(
             AgentTrials::default()
         }
     };
-    let (trials, history, read, mesh, namesakes) = tokio::join!(
+    // The first read must not wait for other datacenters, or a silent one would hide the local instances.
+    let may_leave = !std::mem::replace(&mut selection.names_datacenter, true);
+    let (trials, drain, history, read, mesh, namesakes) = tokio::join!(
         dns,
+        Box::pin(read_drain(call, options)),
         Box::pin(read_history(call, options, service)),
         in_time(Box::pin(selection.read(call, options))),
         Box::pin(mesh),
         diagnose(call, options, DiagnosisOp::Namesakes(Name::clone(service))),
     );
+    selection.names_datacenter = !may_leave;
+
     let from = call.params.text("from");
     let is_xds = |port: &AdapterPort| port.protocol == ClientProtocol::XDS.name();
     let mut evidence = ServiceEvidence {
@@ -184,6 +205,7 @@ async fn examine(
         caller: (!from.is_empty()).then(|| Name::from(&*from)),
         instances: Ok(Vec::new()),
         route: Name::default(),
+        failover: FailoverEvidence::default(),
         is_outdated: false,
         reads_all_nodes: caller.authority().allows_read_all(Resource::Node),
         proxies: Arc::default(),
@@ -210,27 +232,68 @@ async fn examine(
         None => {}
     }
     match read {
-        Ok(read) => {
-            let routing = read.watch.routing().cloned().unwrap_or_default();
-            let choice = routing.choose(&selection.labels);
-            let dc = shown_dc(call, options);
-            let threshold = call.context.protection_threshold();
-            let candidates = selection.candidates((&read.rows, &read.weights), dc, threshold);
-            let list = routing.route_at_home(&choice, candidates.iter().copied());
-            // Routing replaces the weights if all are 0, so take those of the candidates.
-            let decided = candidates.iter().zip(&list.entries).map(|(it, (_, decision))| {
-                let (rows, weight) = (it.rows.clone(), it.weight);
-                InstanceEvidence { rows, weight, exclusion: decision.exclusion }
-            });
-            evidence.instances = Ok(decided.collect());
-            evidence.unselected = Arc::clone(&read.rows);
-            evidence.route = routing.route_name(&choice).cloned().unwrap_or_default();
-            evidence.is_outdated =
-                !read.meta.known_leader || matches!(read.source, CacheStatus::LastKnown { .. });
+        Ok(mut read) => {
+            if may_leave {
+                evidence.failover.is_drained = drain.is_some();
+                let prober = TargetProber { call, options, selection, probes };
+                evidence.failover.trials = Box::pin(try_targets(&prober, &mut read)).await;
+            }
+            record_routing(call, options, selection, &read, &mut evidence);
         }
         Err(error) => evidence.instances = Err(error.to_string()),
     }
     Ok(evidence)
+}
+
+/// Tries the targets, while routing reads those that it needs.
+async fn try_targets(
+    prober: &TargetProber<'_>,
+    read: &mut InstancesWithRouting,
+) -> Vec<TargetTrial> {
+    let Some(router) = read.watch.routing().cloned() else { return Vec::new() };
+    let dc = shown_dc(prober.call, prober.options);
+    let threshold = prober.call.context.protection_threshold();
+
+    let is_unread = |router: &ServiceRouter| {
+        let list = prober.selection.route(router, (&read.rows, &read.weights), dc, threshold);
+        (!list.is_settled()).then_some(RoutingGap::Pending)
+    };
+    // The trials report a target that stays unread.
+    let settling = timeout(REMOTE_MAX, read.watch.close_gap(is_unread));
+    tokio::join!(prober.try_all(&router), settling).0
+}
+
+/// Adds what routing decides about the local instances, and about those of other datacenters.
+fn record_routing(
+    call: &Call,
+    options: &Options,
+    selection: &InstanceSelection,
+    read: &InstancesWithRouting,
+    evidence: &mut ServiceEvidence,
+) {
+    let router = read.watch.routing().cloned().unwrap_or_default();
+    let dc = shown_dc(call, options);
+    let threshold = call.context.protection_threshold();
+    let list = selection.route(&router, (&read.rows, &read.weights), dc, threshold);
+
+    // Routing replaces the weights if all are 0, so take those of the candidates.
+    let candidates = selection.candidates((&read.rows, &read.weights), dc, threshold);
+    let decided = candidates.iter().zip(&list.entries).map(|(it, (_, decision))| {
+        InstanceEvidence { rows: it.rows.clone(), weight: it.weight, exclusion: decision.exclusion }
+    });
+    evidence.instances = Ok(decided.collect());
+    evidence.unselected = Arc::clone(&read.rows);
+    evidence.is_outdated =
+        !read.meta.known_leader || matches!(read.source, CacheStatus::LastKnown { .. });
+
+    let route = selection.choose(&router).route.and_then(|at| router.rules().routes.get(at));
+    evidence.route = route.map(|route| Name::clone(&route.name)).unwrap_or_default();
+    evidence.failover.remote_calls = remote_calls(&list, route);
+    evidence.failover.source = match router.failover() {
+        Some((_, true)) => FailoverSource::Namespace,
+        Some((_, false)) => FailoverSource::Service,
+        None => FailoverSource::None,
+    };
 }
 
 /// Returns the proxies and the intentions of a service.
