@@ -803,16 +803,48 @@ interface TrafficExplanation {
   Route: string;
   Limits: string[];
   Instances: ExplainedInstance[];
+  /** Whose failover applies. */
+  Failover: 'service' | 'namespace' | 'none';
+  Drained: boolean;
+  Targets: ExplainedTarget[];
+}
+
+interface ExplainedTarget {
+  Datacenter: string;
+  State: 'open' | 'drained' | 'silent' | 'unknown' | 'refused' | 'unread';
+  /** From 0 to 1. */
+  Share: number;
+  Error: string;
+}
+
+interface TrafficRules extends Indexes {
+  Service: string;
+  Routes: TrafficRoute[];
+  Failover?: TrafficFailover;
+}
+
+interface TrafficRoute {
+  Name: string;
+  To: { Meta: Record<string, string>; Weight: number; Datacenter?: string }[];
+}
+
+interface TrafficFailover {
+  NearestN: number;
+  Datacenters: string[];
+  /** From 0 to 1. */
+  MinHealthy: number;
+  MinInstances: number;
 }
 
 interface ExplainedInstance {
+  Datacenter: string;
   Node: string;
   ID: string;
   Address: string;
   Port: number;
   /** From 0 to 1. */
   Share: number;
-  Step: 'included' | 'health' | 'weight' | 'breaker' | 'route' | 'nearby';
+  Step: 'included' | 'health' | 'weight' | 'breaker' | 'route' | 'nearby' | 'failover';
   Reason: string;
 }
 
@@ -948,7 +980,7 @@ interface Reads {
   '/v1/undo': { Events: { Available: boolean }[] };
   '/v1/znodes/': Znode;
   '/v1/traffic/explain/': TrafficExplanation;
-  '/v1/traffic/rules': ({ Service: string } & Indexes)[];
+  '/v1/traffic/rules': TrafficRules[];
 }
 
 /** The body and the answer of `PUT`, by path. */

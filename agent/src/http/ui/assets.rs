@@ -212,6 +212,7 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "js/pages/service/metadata.js",
     "js/pages/service/register.js",
     "js/pages/service/registration.js",
+    "js/pages/service/targets.js",
     "js/pages/service/threshold.js",
     "js/pages/service/traffic.js",
     "js/pages/services.js",

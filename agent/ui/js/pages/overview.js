@@ -74,6 +74,7 @@ function clusterOverview(page) {
 
   return () => [
     heading(page, { title: say.title }),
+    findings.drain(),
     loaded(summary, view),
     // Gossip knows the servers even if the agent has no data of the catalog.
     outage() && members && !summary.answer && [serverPanel(), findings.failures(), findings.view()],

@@ -4,6 +4,7 @@ import { pathOf } from '../../address.js';
 import { icon } from '../../components/icon.js';
 import { manualLink } from '../../components/manual-link.js';
 import { skeleton } from '../../components/state.js';
+import { relativeTime } from '../../components/time.js';
 import { h } from '../../dom.js';
 import { DEFAULT_NAMESPACE } from '../../namespaces.js';
 import { explain } from '../../text/errors.js';
@@ -12,6 +13,9 @@ import { say as common } from '../../text/shell.js';
 
 /** The findings about the services of one namespace. */
 const OF_SERVICES = ['services-down', 'services-degraded'];
+
+/** The finding that has a banner of its own. */
+const DRAINED = 'datacenter-drained';
 
 /** Class and icon of each level. */
 const LOOKS = /** @type {const} */ ({
@@ -29,7 +33,7 @@ export function findingPanel(page) {
    * @param {Finding} finding
    */
   const isShown = ({ Level, Code, Arguments }) =>
-    Level !== 'ok' && !(OF_SERVICES.includes(Code) && Arguments.namespace === page.namespace);
+    Level !== 'ok' && Code !== DRAINED && !(OF_SERVICES.includes(Code) && Arguments.namespace === page.namespace);
 
   /** @param {Finding[]} equal the same finding about one or more servers */
   function row([finding, ...equal]) {
@@ -52,6 +56,16 @@ export function findingPanel(page) {
     areOthersHealthy() {
       const found = all()?.filter(({ Subject }) => Subject === 'services') ?? [];
       return found.length > 0 && found.filter(isShown).every(({ Code }) => Code === 'services-hidden');
+    },
+    /** Shows a banner while the datacenter is drained. */
+    drain() {
+      const finding = all()?.find(({ Code }) => Code === DRAINED);
+      if (!finding) return false;
+      const { datacenter = '', since = '', reason = '' } = finding.Arguments;
+      return h('div.drain', icon('warning'), h('div',
+        h('strong', { role: 'status' }, say.drained(datacenter)),
+        h('p', say.drainDetails(relativeTime(new Date(since)), reason)),
+        h('p', say.drainEffect, ' ', withCode(say.advice(finding)), ' ', manualLink(finding.Manual))));
     },
     /** Shows the failures of the cluster itself, if it has any. */
     failures() {

@@ -1,21 +1,36 @@
 /** Why each instance of a service does or does not get the calls of a caller on the agent's node. */
 
+import { pathOf } from '../../address.js';
 import { asked } from '../../asked.js';
 import { heading, subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
-import { empty, loaded, whenAnswered } from '../../components/state.js';
+import { empty, loaded, notice, whenAnswered } from '../../components/state.js';
 import { table } from '../../components/table.js';
 import { tags } from '../../components/tags.js';
 import { h } from '../../dom.js';
-import { compareNames, number } from '../../i18n.js';
+import { compareNames } from '../../i18n.js';
 import { itemsOf } from '../../lists.js';
 import { translated } from '../../text/reported.js';
 import { say as sayServices } from '../../text/services.js';
 import { say } from '../../text/traffic.js';
+import { failoverSummary, percent, remoteGroups, targetList } from './targets.js';
 
 /** How long the typed labels must stay the same before the agent is asked, in milliseconds. */
 const TYPING_PAUSE = 200;
+
+/** The name of the rules that have the default failover of the namespace. */
+const NAMESPACE_DEFAULT = '*';
+
+/** @type {import('../../components/table.js').Column<ExplainedInstance>} */
+const DATACENTER_COLUMN = {
+  name: 'datacenter',
+  title: () => say.datacenter,
+  width: 'minmax(0, 1fr)',
+  cell: ({ Datacenter }) => h('span', { title: Datacenter }, Datacenter),
+  compare: (a, b) => compareNames(a.Datacenter, b.Datacenter) || compareNames(a.ID, b.ID),
+  narrow: 'below',
+};
 
 /** @param {import('../../page.js').Page} page */
 export default function traffic(page) {
@@ -29,32 +44,51 @@ export default function traffic(page) {
     return page.get('/v1/traffic/explain/', { name, query: { stale: true, label } });
   }, TYPING_PAUSE);
 
-  const rows = table(page, {
+  /** @param {boolean} hasTargets whether some instances may belong to other datacenters */
+  const instanceTable = (hasTargets) => table(page, {
     label: () => sayServices.instances,
-    key: (/** @type {ExplainedInstance} */ { Node, ID }) => `${Node}/${ID}`,
-    href: ({ Node, ID }) => page.link('services', name, 'instances', Node, ID),
+    key: (/** @type {ExplainedInstance} */ { Datacenter, Node, ID }) => `${Datacenter}/${Node}/${ID}`,
+    href: ({ Datacenter, Node, ID }) => pathOf(Datacenter, ['services', name, 'instances', Node, ID], page.namespace),
     sort: 'share',
     columns: [
       { name: 'instance', title: () => sayServices.instance, width: 'minmax(0, 2fr)', cell: instanceCell, compare: (a, b) => compareNames(a.ID, b.ID) },
+      ...(hasTargets ? [DATACENTER_COLUMN] : []),
       { name: 'share', title: () => say.share, width: '11rem', cell: shareCell, compare: (a, b) => b.Share - a.Share || compareNames(a.ID, b.ID), narrow: 'side' },
       { name: 'reason', title: () => say.reason, width: 'minmax(0, 4fr)', cell: reasonCell, narrow: 'below' },
     ],
   });
+  const localRows = instanceTable(false);
+  const mixedRows = instanceTable(true);
+
+  /** @param {string} service */
+  const rulesOf = (service) => allRules.answer?.data.find(({ Service }) => Service.toLowerCase() === service.toLowerCase());
 
   /** @param {TrafficExplanation} explanation */
-  function result({ Labels, Route, Limits, Instances }) {
+  function result({ Labels, Route, Limits, Instances, Failover, Drained, Targets }) {
     const labels = Object.entries(Labels).map(([key, value]) => `${key}=${value}`);
+    const rows = Targets.length > 0 ? mixedRows : localRows;
     return [
-      pairs([[say.usedLabels, labels.length > 0 && tags(labels)], [say.route, Route], [say.limits, Limits.length > 0 && tags(Limits)]]),
+      Drained && notice(say.drainedHere),
+      pairs([
+        [say.usedLabels, labels.length > 0 && tags(labels)],
+        [say.route, Route],
+        [say.remoteGroups, remoteGroups(rulesOf(name)?.Routes.find(({ Name }) => Name === Route))],
+        [say.limits, Limits.length > 0 && tags(Limits)],
+        [say.failover, failoverSummary(Failover, rulesOf(Failover === 'namespace' ? NAMESPACE_DEFAULT : name)?.Failover)],
+        [say.targets, targetList(Targets)],
+      ]),
       Instances.length > 0 ? rows(Instances) : empty(sayServices.noInstances),
     ];
   }
 
   /** @param {TrafficExplanation} plain the explanation for a caller without labels of its own */
   function view(plain) {
-    if (!plain.HasRules) return h('div.traffic', h('p.muted', h('strong', say.noRules), ' ', say.noRulesText(name)), result(plain));
+    if (!plain.HasRules) {
+      const title = plain.Failover === 'namespace' ? say.noOwnRules : say.noRules;
+      return h('div.traffic', h('p.muted', h('strong', title), ' ', say.noRulesText(name)), result(plain));
+    }
     const typed = page.state('labels');
-    const rules = allRules.answer?.data.find(({ Service }) => Service.toLowerCase() === name.toLowerCase());
+    const rules = rulesOf(name);
     const { latest, error } = typed ? explained(typed, `${unlabelled.answer?.index}/${rules?.ModifyIndex}`) : { latest: plain, error: undefined };
     return h('div.traffic',
       h('label.caller', say.labels, h('input.code', {
@@ -87,8 +121,8 @@ function instanceCell({ ID, Node, Address, Port }) {
 /** @param {ExplainedInstance} instance */
 function shareCell({ Share, Step }) {
   return Step === 'included'
-    ? h('span.badge.passing', icon('passing'), `${number(Math.round(Share * 1000) / 10)}%`)
-    : h('span.muted', say[Step === 'route' ? 'notRouted' : Step]);
+    ? h('span.badge.passing', icon('passing'), percent(Share))
+    : h('span.muted', say[Step === 'route' || Step === 'failover' ? 'notRouted' : Step]);
 }
 
 /** @param {ExplainedInstance} instance */
