@@ -1,5 +1,5 @@
 //! Copies the roots of the primary datacenter, and keeps an intermediate that the active one has
-//! signed. This begins with the first request that needs the authority of this datacenter.
+//! signed. This begins when the leader starts, because the primary datacenter may be gone at the first request.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use model::{LogIndex, Name};
 use tokio::time::sleep;
 
 use crate::acl::rejected;
-use crate::config::ConnectCaSettings;
+use crate::config::{ConnectCaSettings, NO_CONNECT};
 use crate::leader::acl::replication::origin::CopyOrigin;
 use crate::leader::acl::replication::{PAUSE_MIN, RETRY};
 use crate::leader::{LeaderContext, ReplicationRounds};
@@ -22,7 +22,7 @@ const WAIT: Duration = Duration::from_secs(300);
 /// Minimum time between two rounds.
 const ROUND_GAP: Duration = Duration::from_millis(250);
 
-/// Lets requests start the copying, and learn why it fails.
+/// Lets requests hurry the copying, and learn why it fails.
 #[derive(Debug, Default)]
 pub(crate) struct CaReplication {
     rounds: ReplicationRounds,
@@ -41,11 +41,6 @@ pub(super) async fn run(context: &LeaderContext, connect: &ConnectCaSettings, pr
     let CaReplication { rounds, failure } = &context.duties.authority;
     let mut retry = RETRY.retry(&problems::CA_REPLICATION);
     loop {
-        if context.consensus.state().service_ca().is_none() {
-            // Nothing needs the authority until a request asks for it.
-            retry.withdraw();
-            rounds.unless_requested(std::future::pending::<()>()).await;
-        }
         let round = async {
             let copied = copy(context, connect, primary).await;
             *rt::lock(failure) = copied.clone().err();
@@ -60,6 +55,13 @@ pub(super) async fn run(context: &LeaderContext, connect: &ConnectCaSettings, pr
                 if let Some(Err(_)) = rounds.unless_requested(change).await {
                     sleep(PAUSE_MIN).await;
                 }
+            }
+            Err(error)
+                if error == rejected(NO_CONNECT)
+                    && context.consensus.state().service_ca().is_none() =>
+            {
+                retry.withdraw();
+                rounds.unless_requested(sleep(WAIT)).await;
             }
             Err(error) => {
                 if !retry.is_failing() {
