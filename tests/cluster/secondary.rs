@@ -53,6 +53,14 @@ fn wait_for_login(server: &Muster, password: &str) {
     eventually("a login", || log_in(server, password).try_json());
 }
 
+/// Waits until the server has the policies and an intermediate certificate. No request asks for the latter.
+fn wait_for_copies(server: &Muster) {
+    server.wait_for_leader();
+    wait_for_first_round(server);
+    server.wait_for_log("got a new intermediate certificate");
+    eventually("the roots are stored", || server.get("/v1/connect/ca/roots").try_json());
+}
+
 fn wait_for_first_round(server: &Muster) {
     eventually("the first round of the replication", || {
         let answer = server.get("/v1/acl/replication");
@@ -205,4 +213,39 @@ fn a_server_keeps_the_instances_of_a_failed_datacenter_for_tokens_that_may_read_
     // The token stays, and loses its permissions.
     near.http("PUT", &format!("/v1/acl/token/{id}?token={ROOT}"), "{}");
     find(&near, false);
+}
+
+#[test]
+fn a_secondary_datacenter_signs_its_first_certificate_without_the_primary() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let networks = [Network::new(), Network::new()];
+    let (mut near, far) = both(dir.path(), &networks, "enable_token_replication = true", PRIMARY);
+    wait_for_copies(&far);
+
+    near.kill();
+    eventually("a certificate", || {
+        far.get(&format!("/v1/agent/connect/ca/leaf/web?token={ROOT}")).try_json()
+    });
+}
+
+#[test]
+fn a_former_secondary_datacenter_allows_a_bootstrap_only_after_a_reset() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let networks = [Network::new(), Network::new()];
+    // Without copies of the tokens, dc2 has no management token.
+    let (mut near, mut far) = both(dir.path(), &networks, "", PRIMARY);
+    wait_for_copies(&far);
+
+    near.kill();
+    far.kill();
+    far.replace_argument(PRIMARY, OWN_PRIMARY);
+    let mut far = far.argument(r#"-hcl=acl { tokens { initial_management = "" } }"#);
+    far.start();
+    far.wait_for_leader();
+
+    let refused = far.http("PUT", "/v1/acl/bootstrap", "");
+    assert_eq!(refused.status, 403, "{}", refused.text());
+    let index: String = refused.text().chars().filter(char::is_ascii_digit).collect();
+    std::fs::write(dir.path().join("dc2/s1/acl-bootstrap-reset"), index).expect("written");
+    far.put("/v1/acl/bootstrap", "");
 }

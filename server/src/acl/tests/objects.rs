@@ -173,6 +173,7 @@ async fn the_primary_datacenter_changes_what_it_owns() {
         let context = WriteContext {
             config: &config,
             tables: stage.consensus.state().acl(),
+            has_copied: true,
             secret: READER,
             now_ms: 1,
             new_id: id(1),

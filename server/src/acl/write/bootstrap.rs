@@ -2,18 +2,19 @@
 //!
 //! The request needs no permission, and therefore succeeds only once. Operators who have lost the
 //! token can repeat the request after they have written the reset index from the error text into a
-//! file on the leader.
+//! file on the leader. So must those of a former secondary datacenter, which had no bootstrap of its own.
 
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::PathBuf;
 
-use model::acl::{AclRead, GLOBAL_MANAGEMENT};
+use model::acl::{ANONYMOUS_ACCESSOR, AclRead, GLOBAL_MANAGEMENT, builtin_policies};
 use model::command::AclCommandV1;
 use model::row::{AclTokenV1, SecretV1};
 use model::rpc::RpcError;
 use model::text::encoding::decode;
 use model::{LogIndex, Name};
+use state::AclTables;
 
 use super::{AclChange, WriteContext, empty_token, new_secret};
 use crate::acl::rejected;
@@ -30,15 +31,18 @@ pub(crate) async fn bootstrap(
     context: &WriteContext<'_>,
 ) -> Result<AclChange, RpcError> {
     // A new leader creates the policy of the token soon after its election.
-    if context.tables.policy(GLOBAL_MANAGEMENT).is_none() {
-        return Err(RpcError::NotReady);
-    }
+    let policy = context.tables.policy(GLOBAL_MANAGEMENT).ok_or(RpcError::NotReady)?;
     let secret = match &*secret.0 {
         "" => new_secret(context.rng),
         text if text.parse::<model::AclId>().is_ok() => Name::clone(&secret.0),
         _ => return Err(rejected("Provided token is not a valid UUID")),
     };
-    let before = context.tables.bootstrap_index();
+    let before = match context.tables.bootstrap_index() {
+        LogIndex::ZERO if context.has_copied || has_own_objects(&context.tables) => {
+            policy.create_index
+        }
+        index => index,
+    };
     // If the token exists already, this request is a retry, and its command will return the result
     // of the first attempt. Any other request after the first bootstrap needs the right reset
     // index. Reject it here if the index is wrong, so that clients without any permission cannot
@@ -59,6 +63,14 @@ pub(crate) async fn bootstrap(
     let accessor = context.new_id.to_string().into();
     let command = AclCommandV1::Bootstrap { token: Box::new(token), reset };
     Ok(AclChange::Put(command, AclRead::Token { accessor, expanded: false }))
+}
+
+/// Whether there is more than a leader creates by itself. Only a holder of `acl:write` can have added it.
+fn has_own_objects(tables: &AclTables) -> bool {
+    tables.tokens().iter().any(|token| token.accessor != ANONYMOUS_ACCESSOR)
+        || tables.policies().len() > builtin_policies().len()
+        || !tables.roles().is_empty()
+        || !tables.auth_methods().is_empty()
 }
 
 /// Returns the index from the file if it is equal to `before`, and deletes the file. If the file

@@ -46,6 +46,8 @@ use crate::config::Config;
 pub(crate) struct WriteContext<'a> {
     pub(crate) config: &'a Config,
     pub(crate) tables: AclTables,
+    /// Whether this datacenter has ever copied from a primary one.
+    pub(crate) has_copied: bool,
     /// The token of the request.
     pub(crate) secret: &'a str,
     /// Current time in Unix milliseconds.

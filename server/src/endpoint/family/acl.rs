@@ -403,9 +403,13 @@ impl Endpoint {
     }
 
     pub(super) fn write_context<'a>(&'a self, request: &'a Request) -> WriteContext<'a> {
+        let state = self.parts.consensus.state();
+        let origins = |kind| state.config_entries_of_kind(model::DEFAULT_NAMESPACE, &kind);
         WriteContext {
             config: &self.parts.config,
-            tables: self.parts.consensus.state().acl(),
+            tables: state.acl(),
+            has_copied: state.copy_origin_kind().is_some_and(|kind| !origins(kind).is_empty())
+                || state.service_ca().is_some_and(|it| it.intermediate.is_some()),
             secret: &request.token,
             now_ms: self.parts.clock.wall_ms(),
             new_id: AclId(session::id(request.retry, &self.parts.rng).0),
