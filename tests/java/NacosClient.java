@@ -55,6 +55,11 @@ public class NacosClient {
         return ports(naming.selectInstances(service, true, false));
     }
 
+    /** Returns the address of an instance that the client chooses by weight, from the list that it subscribes to. */
+    public String choose(String service) throws Exception {
+        return naming.selectOneHealthyInstance(service).toInetAddr();
+    }
+
     public void subscribe(String service) throws Exception {
         naming.subscribe(service, event -> {
             List<Instance> instances = ((NamingEvent) event).getInstances();

@@ -15,12 +15,15 @@ MUSTER = os.environ["MUSTER_BINARY"]
 
 
 class InitCluster:
-    """Three servers, and the client agents that scenarios add."""
+    """Three servers by default, and the client agents that scenarios add."""
 
-    def __init__(self, machine: Machine, server_settings: str = "", *options: str, network: str = NETWORK) -> None:
+    def __init__(
+        self, machine: Machine, server_settings: str = "", *options: str, network: str = NETWORK, servers: int = 3
+    ) -> None:
         self.machine, self.folder = machine, machine.folder / "muster-cluster"
+        self.network = network
         self.environment = {"PATH": os.environ["PATH"], "MUSTER_BINARY": MUSTER}
-        ips = [f"{network}.{number}" for number in (1, 2, 3)]
+        ips = [f"{network}.{number}" for number in range(1, servers + 1)]
         self.muster("init", *options, *ips)
         self.management = (self.folder / "admin/management.token").read_text().strip()
         self.authority = self.folder / "admin/consul-agent-ca.pem"
@@ -33,7 +36,7 @@ class InitCluster:
         self.wait_for_voters()
 
     def add_client(self, name: str, settings: str) -> "InitAgent":
-        agent = InitAgent(self, name, "clients", f"{NETWORK}.{11 + len(self.clients)}", settings)
+        agent = InitAgent(self, name, "clients", f"{self.network}.{11 + len(self.clients)}", settings)
         self.clients.append(agent)
         agent.wait()
         return agent
@@ -62,7 +65,8 @@ class InitCluster:
         for server in self.servers:
             server.wait()
         health = "/v1/operator/autopilot/health"
-        eventually("three healthy voters", lambda: self.servers[0].get(health)["FailureTolerance"] == 1)
+        tolerance = (len(self.servers) - 1) // 2
+        eventually("all servers are healthy voters", lambda: self.servers[0].get(health)["FailureTolerance"] == tolerance)
 
     def kill(self, *agents: "InitAgent") -> None:
         for agent in agents:

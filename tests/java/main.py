@@ -10,6 +10,8 @@ from kafka import KafkaScenarios
 from nacos import NacosScenarios
 from polaris import PolarisScenarios, TencentScenarios
 from production import ProductionBehindBalancerScenarios, ProductionScenarios
+from region_bytes import RegionByteScenarios
+from regions import RegionScenarios
 from rollouts import RolloutScenarios
 from runner import run
 from shop import ShopOnServersScenarios, ShopScenarios
@@ -25,6 +27,8 @@ GROUPS = {
     "production-servers": ProductionScenarios,
     "production-balancer": ProductionBehindBalancerScenarios,
     "rollouts": RolloutScenarios,
+    "regions-calls": RegionScenarios,
+    "regions-bytes": RegionByteScenarios,
     "shop-rollout": ShopRolloutScenarios,
     "shop-agents": ShopScenarios,
     "shop-servers": ShopOnServersScenarios,
