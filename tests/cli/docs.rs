@@ -350,6 +350,11 @@ fn the_page_on_datacenters_is_true() {
 }
 
 #[test]
+fn the_page_on_regions_is_true() {
+    follow("docs/operating/regions.md", 25);
+}
+
+#[test]
 fn the_page_on_dns_is_true() {
     follow("docs/using/dns.md", 5);
 }
