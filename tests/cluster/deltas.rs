@@ -237,6 +237,7 @@ fn a_follower_holds_a_waiting_default_read_and_never_answers_with_older_data() {
         let answer = follower.get(&format!("{path}?index={first}"));
         assert_eq!(answer.index(), leader.get(path).index());
     }
+    // One whole answer has 14 KB. The follower asks the leader for one if it lags for a quarter of a second.
     let sent = sent_bytes(leader) - before;
-    assert!(sent < 3_000.0, "the leader has sent {sent} bytes");
+    assert!(sent < 35_000.0, "the leader has sent {sent} bytes for ten answers");
 }
