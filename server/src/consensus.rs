@@ -185,8 +185,8 @@ pub trait Consensus: Send + Sync + 'static {
     }
 
     /// Returns the id of the lineage, and a number that rises with each term that has a command: the term
-    /// plus the Unix time of its first command. Unlike the term, it does not fall if servers return from older
-    /// disks. `None` until all servers can know it.
+    /// plus the Unix time of its first command in milliseconds. Unlike the term, it does not fall if servers
+    /// return from older disks. `None` until all servers can know it.
     fn rising_term(&self) -> Option<(LineageId, u64)> {
         None
     }

@@ -15,7 +15,7 @@ async fn both_apis_see_the_same_keys() {
     let dev = DevAgent::start(PORT);
     let etcd = EtcdClient::of(&dev).await;
     let header = etcd.range(&get("app/a")).await.expect("a read").header.expect("a header");
-    assert!(header.revision > 0 && header.cluster_id * header.raft_term > 0, "{header:?}");
+    assert!(header.revision > 0 && header.cluster_id > 0 && header.raft_term > 0, "{header:?}");
     assert_ne!(header.member_id, 0);
 
     let first = etcd.put("app/a", "1").await.expect("written");

@@ -56,8 +56,8 @@ enum TermOpeningV1 {
 pub(super) struct FirstCommandV1 {
     index: u64,
     digest: u64,
-    /// Its wall-clock time in Unix seconds.
-    time_s: u64,
+    /// Its wall-clock time in Unix milliseconds. Terms can follow each other faster than seconds do.
+    time_ms: u64,
 }
 
 impl AppliedTermsV1 {
@@ -135,7 +135,7 @@ impl AppliedTermsV1 {
     /// See [`crate::consensus::Consensus::rising_term`]. The maximum keeps it from falling if a leader's clock
     /// is behind that of an earlier one.
     pub(in crate::raft) fn rising_term(&self) -> Option<u64> {
-        self.first_commands().map(|(term, command)| term.saturating_add(command.time_s)).max()
+        self.first_commands().map(|(term, command)| term.saturating_add(command.time_ms)).max()
     }
 
     /// Whether a list from another server is small enough to compare.
@@ -170,8 +170,8 @@ impl TermSpanV1 {
 impl FirstCommandV1 {
     pub(super) fn of(index: u64, command: &[u8]) -> Self {
         let envelope = wire::decode::<EnvelopeV1>(WireKind::Envelope, command, command.len());
-        let time_s = envelope.map_or(0, |envelope| envelope.wall_ms / 1_000);
-        Self { index, digest: short_digest(Sha256::new_with_prefix(command)), time_s }
+        let time_ms = envelope.map_or(0, |envelope| envelope.wall_ms);
+        Self { index, digest: short_digest(Sha256::new_with_prefix(command)), time_ms }
     }
 
     pub(super) fn index(self) -> u64 {
@@ -244,7 +244,7 @@ mod tests {
 
     #[test]
     fn stored_terms_keep_their_bytes() {
-        let command = FirstCommandV1 { index: 4, digest: 5, time_s: 6 };
+        let command = FirstCommandV1 { index: 4, digest: 5, time_ms: 6 };
         let openings =
             [TermOpeningV1::Unknown, TermOpeningV1::NoCommand, TermOpeningV1::Command(command)];
         let spans = openings.map(|opening| TermSpanV1 { term: 1, first: 2, last: 3, opening });
