@@ -266,7 +266,9 @@ impl DnsResponder {
         query: &DnsQuery<'_>,
         client: IpAddr,
     ) -> Option<Arc<DnsResponse>> {
-        let (mut inputs, seed) = (Inputs::default(), self.rng.u64());
+        let mut inputs = Inputs::default();
+        let seed = self.rng.u64();
+
         for _ in 0..ROUNDS_MAX {
             if inputs.rows > ROWS_AT_ONCE {
                 return None;
@@ -320,7 +322,9 @@ impl DnsResponder {
         client: IpAddr,
         deadline: Deadline,
     ) -> Result<Arc<DnsResponse>, Box<Inputs>> {
-        let (mut inputs, seed) = (Inputs::default(), self.rng.u64());
+        let mut inputs = Inputs::default();
+        let seed = self.rng.u64();
+
         for _ in 0..ROUNDS_MAX {
             let mut turn = None;
             if inputs.rows > ROWS_AT_ONCE {

@@ -22,7 +22,7 @@ pub(crate) struct FailoverEvidence {
     pub(crate) trials: Vec<TargetTrial>,
 }
 
-/// Whose failover applies to a service.
+/// Says whether a service has its own failover, or uses the default of its namespace.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum FailoverSource {
     #[default]
