@@ -30,12 +30,7 @@ impl KnownDatacenters {
 
     /// Returns the targets of a failover in their order, also unknown ones.
     pub(crate) fn targets(&self, failover: &FailoverV1) -> Vec<String> {
-        let mut names = Vec::from_iter(self.others.iter().take(failover.nearest as usize).cloned());
-        for name in failover.datacenters.iter().map(|name| name.to_lowercase()) {
-            if name != self.home && !names.contains(&name) {
-                names.push(name);
-            }
-        }
-        names
+        let names = failover.targets(&self.home, self.others.iter().map(String::as_str));
+        names.into_iter().map(str::to_owned).collect()
     }
 }

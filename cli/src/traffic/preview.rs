@@ -187,8 +187,7 @@ impl<'a> RulesPreview<'a> {
 
     /// Returns the failover of the rules, if it can apply.
     fn failover(&self) -> Option<&FailoverV1> {
-        let is_strict = self.rules.nearby.as_ref().is_some_and(|nearby| nearby.is_strict);
-        self.rules.failover.as_ref().filter(|failover| failover.has_targets() && !is_strict)
+        self.rules.failover_or(None).map(|(failover, _)| failover)
     }
 
     /// Returns `None` for the empty name, and for that of this datacenter.

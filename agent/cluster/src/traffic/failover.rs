@@ -212,16 +212,7 @@ impl<'a> FailoverRouting<'a, '_> {
             list.lacks_nearest = self.snapshot.nearest.is_none();
         }
 
-        let is_other = |name: &&Name| ***name != *self.home;
-        let nearest = self.snapshot.nearest.iter().flatten().filter(is_other);
-        let mut names: Vec<&str> =
-            nearest.take(failover.nearest as usize).map(|it| &**it).collect();
-        for name in failover.datacenters.iter().filter(is_other) {
-            if !names.contains(&&**name) {
-                names.push(name);
-            }
-        }
-        names
+        failover.targets(self.home, self.snapshot.nearest.iter().flatten().map(|name| &**name))
     }
 
     /// Adds the instances of a datacenter to the list, unless it has them. Returns its position among the targets.
@@ -241,7 +232,8 @@ impl<'a> FailoverRouting<'a, '_> {
 
         let instances = service.and_then(|service| service.instances.as_ref());
         let candidates = instances.into_iter().flatten().filter_map(|instance| {
-            let (is_healthy, weight) = (self.selection.judge)(instance)?;
+            let judge = self.selection.judge;
+            let (is_healthy, weight) = judge(instance)?;
             let candidate = RoutingCandidate::new(&instance.rows, is_healthy);
             Some(RoutingCandidate { weight, borrowed: Some(instance), ..candidate })
         });

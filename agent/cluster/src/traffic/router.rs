@@ -57,14 +57,8 @@ impl ServiceRouter {
 
     /// Returns the failover that applies, and whether it is the default of the namespace.
     pub fn failover(&self) -> Option<(&FailoverV1, bool)> {
-        let rules = self.rules();
-        if rules.nearby.as_ref().is_some_and(|nearby| nearby.is_strict) {
-            return None;
-        }
-        match &rules.failover {
-            Some(own) => own.has_targets().then_some((own, false)),
-            None => Some((self.default.as_ref()?.whole.failover.as_ref()?, true)),
-        }
+        let default = self.default.as_ref().and_then(|rules| rules.whole.failover.as_ref());
+        self.rules().failover_or(default)
     }
 
     /// Whether this datacenter is drained. It is false for a service whose calls never leave it.

@@ -97,6 +97,19 @@ impl TrafficRulesV2 {
         !self.routes.is_empty() || self.nearby.is_some() || self.breaker.is_some()
     }
 
+    /// Returns the failover that applies, and whether it is `default`, that of the namespace.
+    pub fn failover_or<'a>(
+        &'a self,
+        default: Option<&'a FailoverV1>,
+    ) -> Option<(&'a FailoverV1, bool)> {
+        if self.nearby.as_ref().is_some_and(|nearby| nearby.is_strict) {
+            return None;
+        }
+
+        let failover = self.failover.as_ref().or(default)?;
+        failover.has_targets().then_some((failover, self.failover.is_none()))
+    }
+
     /// Returns the groups of all routes.
     pub fn groups(&self) -> impl Iterator<Item = &InstanceGroupV2> {
         self.routes.iter().flat_map(|route| &route.to)
@@ -174,5 +187,18 @@ impl FailoverV1 {
     /// Whether it names any datacenter. Otherwise it only turns off the default of the namespace.
     pub fn has_targets(&self) -> bool {
         self.nearest > 0 || !self.datacenters.is_empty()
+    }
+
+    /// Returns the targets in their order, without `home`. `known` has the datacenters, nearest first.
+    pub fn targets<'a>(&'a self, home: &str, known: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+        let others = known.filter(|name| *name != home);
+        let mut names = Vec::from_iter(others.take(self.nearest as usize));
+
+        for name in self.datacenters.iter().map(|name| &**name) {
+            if name != home && !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names
     }
 }

@@ -76,19 +76,21 @@ impl FailoverSubject {
         rules: Option<&TrafficRulesV2>,
         default: Option<&FailoverV1>,
     ) -> Option<Self> {
-        if rules.and_then(|rules| rules.nearby.as_ref()).is_some_and(|nearby| nearby.is_strict) {
-            return None;
-        }
-        let own = rules.and_then(|rules| rules.failover.as_ref());
-        let failover = own.or(default).filter(|failover| failover.has_targets())?;
+        let no_rules = TrafficRulesV2::default();
+        let rules = rules.unwrap_or(&no_rules);
+        let (failover, is_default) = rules.failover_or(default)?;
 
         Some(Self {
             name: name.to_owned(),
-            origin: own.map_or(FailoverOrigin::NamespaceDefault, |_| FailoverOrigin::Rules),
+            origin: if is_default {
+                FailoverOrigin::NamespaceDefault
+            } else {
+                FailoverOrigin::Rules
+            },
             service: Some(name.to_lowercase()),
             failover: failover.clone(),
             accepts_warnings: false,
-            selects_some: rules.is_some_and(|rules| rules.groups().any(|it| !it.meta.is_empty())),
+            selects_some: rules.groups().any(|it| !it.meta.is_empty()),
         })
     }
 
@@ -104,7 +106,7 @@ impl FailoverSubject {
         let listed = wanted.failover.datacenters.iter().flatten().chain(places);
         let failover = FailoverV1 {
             nearest: u32::try_from(wanted.failover.nearest_n).unwrap_or(u32::MAX),
-            datacenters: listed.cloned().collect(),
+            datacenters: listed.map(|name| name.to_lowercase().into()).collect(),
             minimum: wanted.failover.minimum(),
         };
 
