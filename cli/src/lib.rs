@@ -39,6 +39,7 @@ pub use self::control::keyring::new_key;
 use self::control::{event, info, keyring, maint, members, membership, monitor, rtt};
 use self::kv::transfer;
 use self::offline::{tls, version};
+pub use self::operator::primary::notice_of_restore;
 
 /// Returns an error in Consul's wording, which scripts match.
 fn verbatim(text: impl Into<String>) -> Failure {
@@ -63,6 +64,7 @@ pub fn commands() -> Vec<Command> {
     commands.extend(namespace::COMMANDS);
     commands.extend(operator::autopilot::COMMANDS);
     commands.extend(operator::history::COMMANDS);
+    commands.extend(operator::primary::COMMANDS);
     commands.extend(operator::raft::COMMANDS);
     commands.extend([operator::usage::COMMAND, rtt::COMMAND]);
     commands.extend(query::COMMANDS);

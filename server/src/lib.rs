@@ -22,6 +22,7 @@
 //! | `peers` | requests to other servers, apart from Raft messages |
 //! | `datacenters` | the interface for requests to other datacenters |
 //! | [`delays`] | what made requests slow |
+//! | `primary` | decides which datacenter is the primary one, and what a secondary one copies |
 //! | `flood_join` | brings all servers of this datacenter into the WAN pool |
 //! | `gauges` | metrics that are measured at regular intervals |
 //! | `leader` | the tasks of the leader |
@@ -68,6 +69,7 @@ mod master_keys;
 mod open_port;
 mod peers;
 pub mod planted;
+mod primary;
 mod problems;
 mod query;
 pub mod raft;

@@ -21,7 +21,7 @@ fn every_route_has_its_methods_and_no_others() {
              catalog/node/x catalog/node-services/x catalog/lease/keepalive/x health/node/x \
              health/checks/x health/state/any health/service/x health/connect/x session/info/x session/node/x session/list \
              status/leader status/peers operator/raft/configuration operator/autopilot/health \
-             operator/autopilot/state operator/usage operator/history peerings acl/replication acl/tokens acl/token/self \
+             operator/autopilot/state operator/usage operator/history operator/primary peerings acl/replication acl/tokens acl/token/self \
              acl/policies acl/policy/name/x acl/roles acl/role/name/x acl/auth-methods \
              acl/users lock/queue/x internal/acl/namespace \
              acl/binding-rules acl/templated-policies acl/templated-policy/name/x agent/monitor \

@@ -164,7 +164,7 @@ fn config_entries_are_those_of_the_primary_datacenter() {
     assert_eq!((deleted.status, &*deleted.text()), (200, "{}"));
     copied(&[]);
 
-    // The primary datacenter starts empty. The copy stays until a snapshot is restored there.
+    // The primary datacenter starts empty. The copy stays until an operator accepts that.
     write("http");
     copied(&["http"]);
     near.kill();
@@ -180,14 +180,11 @@ fn config_entries_are_those_of_the_primary_datacenter() {
         http(&near.address(), "PUT", &format!("/v1/agent/join/{}?wan=1", far.ip), b"")?;
         // A forwarded write starts a round of the replication.
         http(&far.address(), "DELETE", "/v1/config/service-defaults/none", b"")?;
-        let log = std::fs::read_to_string(&far.log).expect("a log");
-        if log.contains("has started without its data") { Ok(()) } else { Err(far.tail()) }
+        if names() == ["new", "web"] { Ok(()) } else { Err(far.tail()) }
     });
-    assert_eq!(names(), ["web"]);
+    let held = far.json("/v1/operator/primary")["Differences"].to_string();
+    assert!(held.contains(r#""web""#), "{held}");
 
-    let archive = near.get("/v1/snapshot").body;
-    assert_eq!(near.http("PUT", "/v1/snapshot", archive).status, 200);
-    eventually("the restored entries are copied", || {
-        if names() == ["new"] { Ok(()) } else { Err(far.tail()) }
-    });
+    far.put("/v1/operator/primary/follow", "");
+    assert_eq!(names(), ["new"]);
 }

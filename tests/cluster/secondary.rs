@@ -13,15 +13,22 @@ const OWN_PRIMARY: &str = r#"-hcl=primary_datacenter = "dc2""#;
 pub(crate) const PRIMARY: &str = r#"-hcl=primary_datacenter = "dc1""#;
 
 /// Starts the only server of a datacenter. `acl` contains further settings of access control.
-fn server(dir: &Path, network: &Network, datacenter: &str, acl: &str, args: &[&str]) -> Muster {
+pub(crate) fn server(
+    dir: &Path,
+    network: &Network,
+    datacenter: &str,
+    acl: &str,
+    args: &[&str],
+) -> Muster {
     let dir = dir.join(datacenter);
     std::fs::create_dir(&dir).expect("a directory");
-    let acl = format!(
-        r#"-hcl=acl {{ enabled = true, default_policy = "deny", {acl}
+    let common = format!(
+        r#"-hcl=acl {{ enabled = true, default_policy = "deny",
         tokens {{ initial_management = "{ROOT}", replication = "{ROOT}" }} }}"#
     );
+    let acl = format!("-hcl=acl {{ {acl} }}");
     let datacenter = format!("-datacenter={datacenter}");
-    let all = [&["-server", "-bootstrap-expect=1", &datacenter, &acl], args].concat();
+    let all = [&["-server", "-bootstrap-expect=1", &datacenter, &common, &acl], args].concat();
     Muster::member(&dir, network, 1, "s1", &all)
 }
 
@@ -54,7 +61,7 @@ fn wait_for_login(server: &Muster, password: &str) {
 }
 
 /// Waits until the server has the policies and an intermediate certificate. No request asks for the latter.
-fn wait_for_copies(server: &Muster) {
+pub(crate) fn wait_for_copies(server: &Muster) {
     server.wait_for_leader();
     wait_for_first_round(server);
     server.wait_for_log("got a new intermediate certificate");
@@ -70,7 +77,7 @@ fn wait_for_first_round(server: &Muster) {
 }
 
 #[test]
-fn a_new_secondary_datacenter_logs_what_it_loses_and_shows_its_writes() {
+fn a_new_secondary_datacenter_keeps_its_objects_and_shows_its_writes() {
     let dir = tempfile::tempdir().expect("a directory");
     let networks = [Network::new(), Network::new()];
     let (mut near, mut far) =
@@ -79,12 +86,13 @@ fn a_new_secondary_datacenter_logs_what_it_loses_and_shows_its_writes() {
     far.kill();
     far.replace_argument(OWN_PRIMARY, PRIMARY);
     far.start();
-    eventually("the warning", || {
-        let log = far.tail();
-        let warns = |line: &str| line.contains("WARN") && line.contains("only-in-dc2");
-        if log.lines().any(warns) { Ok(()) } else { Err(log) }
+    eventually("the difference", || {
+        let shown = run(&far, "operator primary")?;
+        if shown.contains("only-in-dc2") { Ok(()) } else { Err(shown) }
     });
-    wait_for_first_round(&far);
+    run(&far, "acl policy read -name=only-in-dc2").expect("it is kept");
+    run(&far, "operator primary follow").expect("accepted");
+    run(&far, "acl policy read -name=only-in-dc2").expect_err("it is deleted");
 
     let id = "6a1253d2-1785-24fd-91c2-f8e78c745511";
     run(&far, &format!("acl token create -accessor={id} -service-identity=web")).expect("created");

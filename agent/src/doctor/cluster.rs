@@ -8,6 +8,7 @@ use model::diagnosis::{
     AgentFacts, BackupFacts, BackupPause, ClusterSurvey, NodeProblem, ServerFacts, ServiceSample,
     SurveyedServer,
 };
+use model::primary::PrimaryOverview;
 use model::problem_report::AgentProblems;
 use model::row::Status;
 use model::rpc::RpcError;
@@ -19,6 +20,7 @@ use super::failover::{DrainEvidence, judge_drain};
 use super::finding::{Finding, listed};
 use super::gossip::{GossipEvidence, judge_gossip};
 use super::kinds::*;
+use super::primary::judge_primary;
 use super::reports::judge_reports;
 use super::trials::{AgentTrials, judge_trials};
 
@@ -49,6 +51,8 @@ pub(crate) struct ClusterEvidence {
     pub(crate) reports: Option<Result<AgentProblems, String>>,
     /// `None` unless the datacenter is known to be drained.
     pub(crate) drain: Option<DrainEvidence>,
+    /// `None` without a leader or the permission.
+    pub(crate) primary: Option<PrimaryOverview>,
 }
 
 impl ClusterEvidence {
@@ -64,6 +68,7 @@ impl ClusterEvidence {
             problems: Vec::new(),
             reports: None,
             drain: None,
+            primary: None,
         }
     }
 }
@@ -83,6 +88,7 @@ type ReportingServer<'a> = (&'a Name, &'a ServerFacts);
 /// Returns all findings. A finding says that something is fine only if all servers have reported.
 pub(crate) fn judge_cluster(evidence: &ClusterEvidence) -> Vec<Finding> {
     let mut found = Vec::from_iter(evidence.drain.as_ref().map(judge_drain));
+    evidence.primary.iter().for_each(|overview| judge_primary(overview, &mut found));
     let mut servers: Vec<&SurveyedServer> = Vec::new();
     match &evidence.survey {
         Ok(survey) => {

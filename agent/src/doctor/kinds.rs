@@ -345,6 +345,46 @@ pub(super) static DATACENTER_SILENT: FindingKind = problem(
     "The leader of the datacenter {datacenter} does not answer: {error}",
     "Check the port 8300 of its servers, and run `muster doctor` there.",
 );
+pub(super) static PRIMARY_DISPUTED: FindingKind = problem(
+    ("primary-disputed", Failure, "datacenters"),
+    "The datacenters do not agree on the primary one, so a revoked token may still work: {values}",
+    "If this lasts, give all servers the same primary_datacenter, and restart them.",
+);
+pub(super) static PRIMARY_SETTING_OLD: FindingKind = problem(
+    ("primary-setting-old", Warning, "datacenters"),
+    "{primary} has been promoted, but the settings of {datacenter} still make {configured} the \
+     primary datacenter.",
+    "The promotion counts. Set primary_datacenter to {primary} before the servers next start, or run \
+     `muster init -update`.",
+);
+pub(super) static HANDOVER_UNFINISHED: FindingKind = problem(
+    ("handover-unfinished", Failure, "datacenters"),
+    "{datacenter} is handing the role of the primary datacenter over to {next}, so tokens and config \
+     entries cannot be changed.",
+    "Run `muster operator primary promote` in the datacenter that should have the role.",
+);
+pub(super) static REPLICATION_TOKEN_MISSING: FindingKind = problem(
+    ("replication-token-missing", Failure, "datacenters"),
+    "The former primary datacenter {datacenter} has no token with which it can copy from the new one.",
+    "Run `muster init -finish` with its directory. Or create a token with `muster acl token create \
+     -policy-name=global-management`, and run `muster acl set-agent-token replication SECRET` on its servers.",
+);
+pub(super) static DIFFERENCES_HELD: FindingKind = problem(
+    ("differences-held", Warning, "datacenters"),
+    "{datacenter} holds back differences from the primary datacenter ({count}): {objects}",
+    "List them with `muster operator primary -datacenter={datacenter}`, and choose a side.",
+);
+// Regions often differ on purpose, so these two must not make every diagnosis fail.
+pub(super) static AUTH_METHODS_DIFFER: FindingKind = fine(
+    "auth-methods-differ",
+    "datacenters",
+    "{datacenter} lacks auth methods that another datacenter has, and they are not copied: {names}",
+);
+pub(super) static NAMESPACES_DIFFER: FindingKind = fine(
+    "namespaces-differ",
+    "datacenters",
+    "{datacenter} lacks namespaces that another datacenter has, and they are not copied: {names}",
+);
 pub(super) static DATACENTER_DRAINED: FindingKind = problem(
     ("datacenter-drained", Warning, "maintenance"),
     "The datacenter {datacenter} has been drained for {age}. Reason: {reason}",

@@ -10,6 +10,7 @@
 //! | `cluster` | servers, backups, services, syncs, templates, and work that fails |
 //! | `agents` | settings, keys, certificates and limits of the servers and of this agent |
 //! | `gossip` | the servers of gossip and of Raft, in all datacenters |
+//! | `primary` | the primary datacenter, and what replication holds back |
 //! | `reports` | the problems that agents have reported to the leader |
 //! | `trials` | the tokens, the DNS and the registrations of this agent |
 //! | `service` | the calls of one service |
@@ -25,6 +26,7 @@ mod finding;
 mod gossip;
 mod history;
 mod kinds;
+mod primary;
 mod reports;
 mod service;
 #[cfg(test)]

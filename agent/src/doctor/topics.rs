@@ -25,6 +25,11 @@ pub(super) fn topic_of(code: &str, subject: &str) -> &'static str {
         "datacenter-drained" | "calls-drained" | "drain-ignored" | "drain-incomplete" => {
             "operating/drains#drain-a-whole-datacenter"
         }
+        "differences-held" => "operating/primary#differences",
+        "primary-disputed"
+        | "primary-setting-old"
+        | "handover-unfinished"
+        | "replication-token-missing" => "operating/primary#promote-a-datacenter",
         "check-flaps" => "using/checks#options",
         _ => topic_of_subject(subject),
     }

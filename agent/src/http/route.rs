@@ -52,6 +52,7 @@ const OWN_PATTERNS: &[&str] = &[
     "/v1/lock/",
     "/v1/openapi.json",
     "/v1/operator/history",
+    "/v1/operator/primary",
     "/v1/operator/keys",
     "/v1/operator/znodes",
     "/v1/search",

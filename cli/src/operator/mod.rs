@@ -2,5 +2,6 @@
 
 pub(super) mod autopilot;
 pub(super) mod history;
+pub(super) mod primary;
 pub(super) mod raft;
 pub(super) mod usage;

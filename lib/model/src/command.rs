@@ -156,6 +156,8 @@ pub enum Command {
     IfIndexV1(LogIndex, #[serde(deserialize_with = "crate::rpc::inner")] Box<Command>),
     /// Create a session with a [mark](crate::row::SessionMarkV1).
     MarkedSessionCreateV1(SessionV1),
+    /// Change this datacenter's part in replication. The namespace does not matter.
+    PrimaryV1(Box<crate::primary::PrimaryCommandV1>),
 }
 
 /// Identifies one restore; chosen by the leader.

@@ -26,6 +26,7 @@
 //! | [`instance`] | instances of Nacos and Eureka, and their view of all instances |
 //! | [`config_entry`] | config entries: kinds, fields and rules, and requests for them |
 //! | [`connect`] | identities of services, their certificate authority, and intentions |
+//! | [`primary`] | replication from the primary datacenter, and its promotion |
 //! | [`namespace`] | names and limits of namespaces |
 //! | [`appconfig`] | the configuration centre: its command, requests, limits and grey rules |
 //! | [`etcd_auth`] | etcd's users and roles: their command and requests, and what they allow |
@@ -63,6 +64,7 @@ pub mod history;
 pub mod id;
 pub mod instance;
 pub mod namespace;
+pub mod primary;
 pub mod problem_report;
 pub mod query;
 pub mod range;

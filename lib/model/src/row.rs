@@ -17,6 +17,7 @@ mod lock_waiter;
 mod namespace;
 mod node_copy;
 mod prepared_query;
+mod primary;
 mod regional;
 mod registration;
 mod removed_service;
@@ -54,6 +55,11 @@ pub use namespace::{NamespaceLimitsV1, NamespaceV1};
 pub use node_copy::{DeletedNamespaceV1, NodeCopyV1};
 pub use prepared_query::{
     PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1,
+};
+pub use primary::{
+    ChangeStampV1, CopyRecordV1, CopyRoundV1, GroupProgressV1, HeldDifferenceV1, HoldReasonV1,
+    ObjectGroupV1, ObjectKeyV1, ObjectVersionV1, OwnPeriodV1, PeriodId, PrimaryChoiceV1,
+    PrimaryStateV1, SeenChangesV1,
 };
 pub use regional::{
     DatacenterDrainV1, FailoverV1, InstanceGroupV2, TrafficRouteV2, TrafficRulesV2, UsableMinimumV1,

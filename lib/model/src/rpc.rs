@@ -429,6 +429,8 @@ pub enum Op {
     Filtered(Box<FilteredRead>),
     /// Like `SessionCreate`, for a session with a [mark](crate::row::SessionMarkV1).
     MarkedSessionCreate(NewSession),
+    /// Concerns replication from the primary datacenter, or its promotion.
+    Primary(Box<crate::primary::PrimaryOp>),
 }
 
 /// The content of a variant that no release sends any more, so it has no values. The variant stays,

@@ -187,10 +187,11 @@ pub(crate) fn filter(
         Body::Undo(_) => false,
         // Only the agent of the node may ask, and it must see all that it has registered.
         Body::NodeCopies(_) => false,
-        // Lists are shortened, summed up and lent after they were filtered.
+        // Lists are shortened, summed up and lent after they were filtered, or have handlers that check them.
         Body::RetiredInstanceDelta(_)
         | Body::ListDelta(_)
         | Body::CatalogSummary(_)
+        | Body::Primary(_)
         | Body::RemoteService(_) => {
             return Err(RpcError::unexpected_reply());
         }

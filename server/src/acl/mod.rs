@@ -88,7 +88,6 @@ pub(crate) use self::write::{
     owner_of_write, plan, update_user,
 };
 pub(crate) use self::znodes::ZnodePermissions;
-use crate::config::Config;
 
 /// Consul's error text for requests that need ACLs while they are disabled.
 pub(crate) const DISABLED: &str = "ACL support disabled";
@@ -98,14 +97,6 @@ const NEEDS_REPLICATION: &str = "Token replication is required for auth methods 
 const PERMISSION_DENIED: &str = "Permission denied";
 /// Shown instead of a secret that the reader may not see.
 pub(crate) const HIDDEN: &str = "<hidden>";
-
-/// Returns the primary datacenter, which owns policies, roles and global tokens. Returns `None` if
-/// this datacenter is the primary one.
-pub(crate) fn primary_datacenter(config: &Config) -> Option<Name> {
-    let primary = &config.acl.primary_datacenter;
-    let is_other = !primary.is_empty() && !primary.eq_ignore_ascii_case(&config.datacenter);
-    is_other.then(|| primary.as_str().into())
-}
 
 /// Removes the rules of the policies that are not valid in this datacenter. The policies themselves stay,
 /// so that agents can tell that the token has other rights elsewhere.

@@ -11,8 +11,8 @@ use state::{AclTables, QueryResult, State, query};
 use super::expansion::TokenExpansion;
 use super::login::hide_client_secret;
 use super::write::OwningDatacenter;
-use super::{AclSubject, HIDDEN, NEEDS_REPLICATION, primary_datacenter, rejected};
-use crate::config::Config;
+use super::{AclSubject, HIDDEN, NEEDS_REPLICATION, rejected};
+use crate::primary::DatacenterRole;
 
 /// Namespace of the tables of access control.
 const NAMESPACE: &str = "default";
@@ -55,11 +55,14 @@ fn check_filter(filter: &TokenFilter) -> Result<(), RpcError> {
 }
 
 /// Returns the datacenter that answers a read. Fails if no datacenter can answer it.
-pub(crate) fn owner_of_read(read: &AclRead, config: &Config) -> Result<OwningDatacenter, RpcError> {
+pub(crate) fn owner_of_read(
+    read: &AclRead,
+    role: DatacenterRole<'_>,
+) -> Result<OwningDatacenter, RpcError> {
     if let AclRead::Tokens(filter) = read {
         check_filter(filter)?;
     }
-    let Some(primary) = primary_datacenter(config).filter(|_| !config.acl.replicate_tokens) else {
+    let Some(primary) = role.source().filter(|_| !role.replicates_tokens()) else {
         return Ok(OwningDatacenter::Here);
     };
     match read {

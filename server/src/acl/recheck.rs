@@ -9,9 +9,8 @@ use model::acl::{
 use model::rpc::{Body, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name, wire};
 
+use super::rejected;
 use super::resolver::TokenResolver;
-use super::{primary_datacenter, rejected};
-use crate::config::Config;
 use crate::consensus::Consensus;
 
 /// Size in bytes from which a reply takes no further permissions. The next request gets them.
@@ -21,7 +20,6 @@ pub(crate) async fn recheck(
     request: &RecheckRequest,
     resolver: &TokenResolver,
     consensus: &dyn Consensus,
-    config: &Config,
 ) -> Result<RecheckReply, RpcError> {
     if request.tokens.len().max(request.namespaces.len()) > RECHECK_ITEMS_MAX {
         return Err(rejected("too many tokens or namespaces"));
@@ -35,7 +33,8 @@ pub(crate) async fn recheck(
             _ if known.accessor == ANONYMOUS_ACCESSOR => Ok(subjects[&ANONYMOUS_ACCESSOR].clone()),
             Some(secret) => resolver.resolve(&secret.0).await,
             _ if gone.contains(&known.secret_hash) => Err(RpcError::AclNotFound),
-            _ if primary_datacenter(config).is_some() => Err(RpcError::NotReady),
+            _ if tables.global().refuses(&known.secret_hash) => Err(RpcError::AclNotFound),
+            _ if resolver.remote().is_some() => Err(RpcError::NotReady),
             _ => Err(RpcError::AclNotFound),
         };
         tokens.push(match subject.as_ref().map(|subject| subject.identity()) {

@@ -3,25 +3,32 @@
 //! A secondary datacenter without replicated tokens asks the primary one what a token may do, and
 //! remembers the response for a while (`token_ttl`). If the primary datacenter cannot be reached,
 //! `down_policy` decides.
+//!
+//! A datacenter with replicated tokens asks only about those that it lacks. They may be new, or may have returned
+//! with a restore. So it also asks for their versions, and refuses those whose end it has seen.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use model::Name;
 use model::acl::{
     AclIdentity, AclRead, AclReply, DownPolicy, ExpandedToken, ParsedPolicyCache, RecheckRequest,
     TokenFingerprint, TokenVerdict, UNCHECKED_ACCESSOR, secret_hash,
 };
+use model::primary::{PrimaryOp, PrimaryReply};
+use model::row::{ObjectGroupV1, ObjectVersionV1};
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::{AclId, Name};
 use rt::{BoundedCache, Clock, MemoryGauge, MemoryShare, SharedRequest, SharedRequests, Tasks};
 use tokio::time::Instant;
 
 use super::resolver::TOKEN_BYTES;
-use super::{AclSubject, clear_foreign_rules, primary_datacenter};
+use super::{AclSubject, clear_foreign_rules};
 use crate::config::Config;
+use crate::consensus::Consensus;
 use crate::datacenters::Datacenters;
+use crate::primary::DatacenterRole;
 
 /// Maximum time for which an unknown secret is remembered. It is short, because the secret may
 /// belong to a token that was just created.
@@ -42,8 +49,26 @@ type SecretHash = [u8; 32];
 /// The permissions of tokens that only the primary datacenter has.
 pub(crate) struct RemoteTokens(Arc<Inner>);
 
+/// Everything that [`RemoteTokens`] depends on.
+pub(crate) struct RemoteParts {
+    pub(crate) config: Arc<Config>,
+    pub(crate) consensus: Arc<dyn Consensus>,
+    pub(crate) datacenters: Arc<dyn Datacenters>,
+    pub(crate) clock: Clock,
+    pub(crate) tasks: Tasks,
+}
+
+/// What the primary datacenter has said about a token.
+#[derive(Clone)]
+struct RemoteToken {
+    subject: AclSubject,
+    /// Its accessor id and its version, if this datacenter has copied tokens with their versions.
+    version: Option<(AclId, ObjectVersionV1)>,
+}
+
 struct Inner {
     config: Arc<Config>,
+    consensus: Arc<dyn Consensus>,
     datacenters: Arc<dyn Datacenters>,
     clock: Clock,
     /// Runs the requests for which no client waits.
@@ -51,21 +76,18 @@ struct Inner {
     memory: Mutex<ResponseCache>,
     /// The policies of the tokens in `memory`.
     rules: ParsedPolicyCache,
-    requests: SharedRequests<SecretHash, Result<AclSubject, RpcError>>,
+    requests: SharedRequests<SecretHash, Result<RemoteToken, RpcError>>,
 }
 
 impl RemoteTokens {
-    pub(crate) fn new(
-        config: Arc<Config>,
-        datacenters: Arc<dyn Datacenters>,
-        clock: Clock,
-        tasks: &Tasks,
-    ) -> Self {
+    pub(crate) fn new(parts: RemoteParts) -> Self {
+        let RemoteParts { config, consensus, datacenters, clock, tasks } = parts;
         Self(Arc::new(Inner {
             config,
+            consensus,
             datacenters,
             clock,
-            tasks: tasks.clone(),
+            tasks,
             memory: Mutex::default(),
             rules: ParsedPolicyCache::measured(
                 MemoryShare::POLICIES.bytes(),
@@ -91,7 +113,7 @@ impl RemoteTokens {
             }
             None => return None,
         };
-        Some(found.and_then(|subject| self.0.unexpired(subject)))
+        Some(found.and_then(|token| self.0.still_valid(token)))
     }
 
     /// Asks the primary datacenter about a token. Concurrent callers share one request.
@@ -104,13 +126,20 @@ impl RemoteTokens {
             Err(error) if !error.is_denied() => self.0.without_answer(&secret_hash(secret), error),
             answer => answer,
         };
-        found.and_then(|subject| self.0.unexpired(subject))
+        found.and_then(|token| self.0.still_valid(token))
+    }
+
+    /// Uses a copy of a token for a while, because the primary datacenter cannot be reached.
+    pub(super) fn substitute(&self, secret: &str, subject: AclSubject) {
+        let until = self.0.clock.now() + OUTAGE_PAUSE;
+        let token = RemoteToken { subject, version: None };
+        rt::lock(&self.0.memory).put(secret_hash(secret), token, until);
     }
 
     /// Asks the primary datacenter which of these tokens it does not have, and forgets them.
     /// Returns `None` if it does not answer in time.
     pub(super) async fn gone(&self, tokens: Vec<TokenFingerprint>) -> Option<BTreeSet<SecretHash>> {
-        let primary = primary_datacenter(&self.0.config)?;
+        let primary = self.0.primary()?;
         let known = RecheckRequest { tokens: tokens.clone(), ..RecheckRequest::default() };
         let op = Op::AclRead(AclRead::Recheck(known.into()));
         let request = Request { hold_ms: rt::millis(HOLD), ..Request::new(op) };
@@ -126,7 +155,7 @@ impl RemoteTokens {
     }
 
     /// Returns the running request about a token, or starts one. `None` if too many are running.
-    fn join_request(&self, secret: &str) -> Option<SharedRequest<Result<AclSubject, RpcError>>> {
+    fn join_request(&self, secret: &str) -> Option<SharedRequest<Result<RemoteToken, RpcError>>> {
         self.0.requests.join(secret_hash(secret), || {
             let (inner, secret) = (Arc::clone(&self.0), Name::from(secret));
             Box::pin(async move { inner.ask(secret).await })
@@ -135,11 +164,22 @@ impl RemoteTokens {
 }
 
 impl Inner {
+    fn primary(&self) -> Option<Name> {
+        DatacenterRole::new(&self.config, self.consensus.state().global()).source()
+    }
+
     /// Applies `down_policy` to a token about which the primary datacenter has not decided.
-    fn without_answer(&self, key: &SecretHash, error: RpcError) -> Result<AclSubject, RpcError> {
+    fn without_answer(&self, key: &SecretHash, error: RpcError) -> Result<RemoteToken, RpcError> {
         tracing::debug!(%error,
             "cannot ask the primary datacenter about a token; applying acl.down_policy");
         let acl = &self.config.acl;
+        let state = self.consensus.state();
+        let has_copies = DatacenterRole::new(&self.config, state.global()).replicates_tokens();
+        // A former primary datacenter would otherwise turn to its copy of a token that it knows to be revoked.
+        if has_copies && let Some(refusal) = rt::lock(&self.memory).unknown.get(key) {
+            return Err(refusal.value.clone());
+        }
+
         let default_allow = match acl.down_policy {
             DownPolicy::Allow => true,
             DownPolicy::Deny => false,
@@ -157,7 +197,7 @@ impl Inner {
         // Only an outage gives permissions to an unchecked token, because any client can make the
         // primary datacenter busy. And if tokens are replicated, a missing one is hardly valid.
         let is_primary_down = error.kind().is_temporary() && !error.kind().is_undecided();
-        if !is_primary_down || acl.replicate_tokens {
+        if !is_primary_down || has_copies {
             return Err(error);
         }
         let identity = AclIdentity {
@@ -167,19 +207,24 @@ impl Inner {
             expires_ms: 0,
             local: false,
         };
-        AclSubject::new(identity, &self.rules, acl.key_list_policy)
+        let subject = AclSubject::new(identity, &self.rules, acl.key_list_policy)?;
+        Ok(RemoteToken { subject, version: None })
     }
 
-    async fn ask(&self, secret: Name) -> Result<AclSubject, RpcError> {
+    async fn ask(&self, secret: Name) -> Result<RemoteToken, RpcError> {
         let key = secret_hash(&secret);
-        let answer = self.request(secret).await;
+        let asking = async {
+            let subject = self.request(Name::clone(&secret)).await?;
+            Ok(RemoteToken { subject, version: self.version(secret).await? })
+        };
+        let answer: Result<_, RpcError> = asking.await;
         let ttl = self.config.acl.token_ttl;
         let now = self.clock.now();
         let mut memory = rt::lock(&self.memory);
         match &answer {
-            Ok(subject) => {
+            Ok(token) => {
                 memory.free_memory(&self.rules);
-                memory.put(key, subject.clone(), now + ttl);
+                memory.put(key, token.clone(), now + ttl);
             }
             Err(error) if error.is_denied() => {
                 memory.put_unknown(key, error.clone(), now + ttl.min(UNKNOWN_TTL_MAX));
@@ -189,8 +234,27 @@ impl Inner {
         answer
     }
 
+    /// Asks for the version of a token that this datacenter would have copied, if it were not new.
+    async fn version(&self, token: Name) -> Result<Option<(AclId, ObjectVersionV1)>, RpcError> {
+        let tables = self.consensus.state().acl();
+        let has_versions = tables.global().row().is_some_and(|row| {
+            row.choice.is_some() || row.group(ObjectGroupV1::Tokens).copied.is_some()
+        });
+        let role = DatacenterRole::new(&self.config, tables.global());
+        let is_missing =
+            has_versions && role.replicates_tokens() && tables.acting_token(&token).is_none();
+        let Some(primary) = role.source().filter(|_| is_missing) else { return Ok(None) };
+
+        let op = PrimaryOp::OwnToken.into();
+        let request = Request { token, hold_ms: rt::millis(HOLD), ..Request::new(op) };
+        match self.datacenters.ask(&primary, request).await?.body.try_into()? {
+            PrimaryReply::Token(accessor, version) => Ok(Some((accessor, version))),
+            _ => Err(RpcError::unexpected_reply()),
+        }
+    }
+
     async fn request(&self, token: Name) -> Result<AclSubject, RpcError> {
-        let primary = primary_datacenter(&self.config).ok_or(RpcError::AclNotFound)?;
+        let primary = self.primary().ok_or(RpcError::NotReady)?;
         // Do not use `AclRead::Identity`: its response only has the policies that are valid in the
         // primary datacenter.
         let op = Op::AclRead(AclRead::OwnToken { expanded: true });
@@ -232,10 +296,14 @@ impl Inner {
         AclSubject::new(identity, &self.rules, self.config.acl.key_list_policy)
     }
 
-    fn unexpired(&self, subject: AclSubject) -> Result<AclSubject, RpcError> {
-        match subject.has_expired(|| self.clock.wall_ms()) {
+    fn still_valid(&self, token: RemoteToken) -> Result<AclSubject, RpcError> {
+        let is_revoked =
+            |(accessor, version)| self.consensus.state().global().has_outlived(accessor, version);
+        match token.version.is_some_and(is_revoked)
+            || token.subject.has_expired(|| self.clock.wall_ms())
+        {
             true => Err(RpcError::AclNotFound),
-            false => Ok(subject),
+            false => Ok(token.subject),
         }
     }
 }
@@ -243,7 +311,7 @@ impl Inner {
 /// The last responses. Does no I/O.
 struct ResponseCache {
     /// Also contains outdated entries, which are used during outages.
-    tokens: BoundedCache<SecretHash, RememberedResponse<AclSubject>>,
+    tokens: BoundedCache<SecretHash, RememberedResponse<RemoteToken>>,
     /// A cache of its own, so that guesses cannot displace tokens.
     unknown: BoundedCache<SecretHash, RememberedResponse<RpcError>>,
 }
@@ -264,7 +332,7 @@ impl Default for ResponseCache {
 }
 
 impl ResponseCache {
-    fn fresh(&mut self, key: &SecretHash, now: Instant) -> Option<Result<AclSubject, RpcError>> {
+    fn fresh(&mut self, key: &SecretHash, now: Instant) -> Option<Result<RemoteToken, RpcError>> {
         if let Some(found) = self.tokens.get(key).filter(|entry| entry.until > now) {
             return Some(Ok(found.value.clone()));
         }
@@ -274,7 +342,7 @@ impl ResponseCache {
 
     /// Returns the last response about a token, even if it is outdated, and marks it as valid until
     /// the given time.
-    fn extend(&mut self, key: &SecretHash, until: Instant) -> Option<AclSubject> {
+    fn extend(&mut self, key: &SecretHash, until: Instant) -> Option<RemoteToken> {
         let entry = self.tokens.get(key)?;
         entry.until = entry.until.max(until);
         Some(entry.value.clone())
@@ -285,7 +353,7 @@ impl ResponseCache {
         while rules.is_full() && self.tokens.evict() {}
     }
 
-    fn put(&mut self, key: SecretHash, value: AclSubject, until: Instant) {
+    fn put(&mut self, key: SecretHash, value: RemoteToken, until: Instant) {
         self.unknown.remove(&key);
         self.tokens.put(key, RememberedResponse { value, until }, TOKEN_BYTES);
     }

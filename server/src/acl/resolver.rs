@@ -1,6 +1,6 @@
 //! Finds the token of a request and caches its permissions.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use metrics::Histogram;
 use model::acl::{
@@ -16,11 +16,12 @@ use state::AclTables;
 
 use super::expansion::TokenExpansion;
 use super::read::is_expired;
-use super::remote::RemoteTokens;
-use super::{AclSubject, clear_foreign_rules, primary_datacenter, rejected};
+use super::remote::{RemoteParts, RemoteTokens};
+use super::{AclSubject, clear_foreign_rules, rejected};
 use crate::config::Config;
 use crate::consensus::Consensus;
 use crate::datacenters::Datacenters;
+use crate::primary::DatacenterRole;
 
 /// Estimated memory of a cached token in bytes. [`ParsedPolicyCache`] counts that of its policies.
 pub(super) const TOKEN_BYTES: usize = 400;
@@ -70,8 +71,8 @@ struct EnabledResolver {
     config: Arc<Config>,
     consensus: Arc<dyn Consensus>,
     clock: Clock,
-    /// Tokens of the primary datacenter. `None` if this is the primary datacenter.
-    remote: Option<RemoteTokens>,
+    /// Tokens of the primary datacenter. Its caches are made only if this one ever is a secondary one.
+    remote: LazyLock<RemoteTokens, Box<dyn FnOnce() -> RemoteTokens + Send>>,
     /// Permissions by secret. Has only tokens that exist, so invented secrets cannot fill it.
     cache: Mutex<BoundedCache<Name, CachedGrant>>,
     /// The policies of the tokens in `cache`.
@@ -87,13 +88,18 @@ impl TokenResolver {
         clock: &Clock,
         tasks: &Tasks,
     ) -> Self {
-        let remote =
-            || RemoteTokens::new(Arc::clone(config), Arc::clone(datacenters), clock.clone(), tasks);
+        let parts = RemoteParts {
+            config: Arc::clone(config),
+            consensus: Arc::clone(consensus),
+            datacenters: Arc::clone(datacenters),
+            clock: clock.clone(),
+            tasks: tasks.clone(),
+        };
         let enabled = || EnabledResolver {
             config: Arc::clone(config),
             consensus: Arc::clone(consensus),
             clock: clock.clone(),
-            remote: primary_datacenter(config).map(|_| remote()),
+            remote: LazyLock::new(Box::new(|| RemoteTokens::new(parts))),
             cache: Mutex::new(BoundedCache::new("tokens", MemoryShare(4))),
             rules: ParsedPolicyCache::measured(
                 MemoryShare::POLICIES.bytes(),
@@ -121,10 +127,8 @@ impl TokenResolver {
 
     /// Returns the settings that decide what tokens mean here. `None` if ACLs are disabled.
     pub(crate) fn domain(&self) -> Option<AclDomain> {
-        let config = &self.0.as_ref()?.config;
-        let primary =
-            primary_datacenter(config).unwrap_or_else(|| config.datacenter.as_str().into());
-        let primary = model::rpc::datacenter_name(&primary);
+        let EnabledResolver { config, consensus, .. } = &**self.0.as_ref()?;
+        let primary = DatacenterRole::new(config, consensus.state().global()).primary();
         Some(AclDomain { primary, default_allow: config.acl.default_allow })
     }
 
@@ -147,7 +151,9 @@ impl TokenResolver {
 
     /// Returns the tokens of the primary datacenter, if this is a secondary one.
     pub(super) fn remote(&self) -> Option<&RemoteTokens> {
-        self.0.as_ref()?.remote.as_ref()
+        let enabled = self.0.as_ref()?;
+        let tables = enabled.consensus.state().acl();
+        (!enabled.role(&tables).is_primary()).then(|| &*enabled.remote)
     }
 
     /// Returns who holds the token with this secret, even if it has expired. Returns `None` if ACLs
@@ -165,10 +171,25 @@ impl TokenResolver {
 }
 
 impl EnabledResolver {
+    fn role<'a>(&'a self, tables: &'a AclTables) -> DatacenterRole<'a> {
+        DatacenterRole::new(&self.config, tables.global())
+    }
+
     /// Resolves a token without a request to the primary datacenter. Returns `None` if a request is
     /// necessary.
     fn known(&self, secret: &str) -> Option<Result<AclSubject, RpcError>> {
         let tables = self.consensus.state().acl();
+        // A former primary datacenter would otherwise accept the tokens that its successor has revoked.
+        if self.role(&tables).has_outdated_tokens()
+            && tables.acting_token(secret).is_some_and(|token| !token.local)
+        {
+            return self.remote.known(secret, self.clock.now());
+        }
+        self.stored(secret, &tables)
+    }
+
+    /// Like [`Self::known`], and trusts the copies of global tokens.
+    fn stored(&self, secret: &str, tables: &AclTables) -> Option<Result<AclSubject, RpcError>> {
         let index = tables.index();
         let cached = rt::lock(&self.cache)
             .get(secret)
@@ -185,20 +206,21 @@ impl EnabledResolver {
             if is_expired(&token, self.clock.wall_ms()) {
                 return Some(Err(RpcError::AclNotFound));
             }
-            let identity = self.identity_in(&token, &tables, &self.config.datacenter);
+            let identity = self.identity_in(&token, tables, &self.config.datacenter);
             return Some(self.remember(secret, identity, Some(index)));
         }
-        match &self.remote {
-            Some(remote) => {
-                let found = remote.known(secret, self.clock.now())?;
-                Some(self.or_anonymous(secret, found))
+        if !self.role(tables).is_primary() {
+            if tables.global().refuses(&secret_hash(secret)) {
+                return Some(Err(RpcError::AclNotFound));
             }
-            None if secret == ANONYMOUS_SECRET => Some(self.anonymous(Some(index))),
-            None if is_being_created(secret, &self.config, &tables) => {
-                Some(Err(RpcError::NotReady))
-            }
-            None => Some(Err(unknown(&tables))),
+            let found = self.remote.known(secret, self.clock.now())?;
+            return Some(self.or_anonymous(secret, found));
         }
+        Some(match secret {
+            ANONYMOUS_SECRET => self.anonymous(Some(index)),
+            _ if is_being_created(secret, &self.config, tables) => Err(RpcError::NotReady),
+            _ => Err(unknown(tables)),
+        })
     }
 
     /// Returns a token with the rules that hold in a datacenter.
@@ -215,8 +237,15 @@ impl EnabledResolver {
     }
 
     async fn fetch(&self, secret: &str) -> Result<AclSubject, RpcError> {
-        let Some(remote) = &self.remote else { return Err(RpcError::AclNotFound) };
-        let found = remote.fetch(secret).await;
+        let found = self.remote.fetch(secret).await;
+        let tables = self.consensus.state().acl();
+        if found.as_ref().is_err_and(|error| !error.is_denied())
+            && tables.acting_token(secret).is_some()
+            && let Some(Ok(copy)) = self.stored(secret, &tables)
+        {
+            self.remote.substitute(secret, copy.clone());
+            return Ok(copy);
+        }
         self.or_anonymous(secret, found)
     }
 
@@ -280,7 +309,7 @@ fn secret_in(token: &str) -> &str {
 pub(crate) fn is_being_created(secret: &str, config: &Config, tables: &AclTables) -> bool {
     tables.bootstrap_index() == LogIndex::ZERO
         && !secret.is_empty()
-        && primary_datacenter(config).is_none()
+        && DatacenterRole::new(config, tables.global()).is_primary()
         && secret_hash(secret) == secret_hash(&config.acl.initial_management.0)
 }
 

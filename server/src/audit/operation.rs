@@ -6,7 +6,9 @@ use model::client_lease::LeaseReply;
 use model::command::NamespaceCommandV1;
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use model::etcd_auth::EtcdAuthReply;
+use model::primary::{PrimaryOp, PrimaryReply};
 use model::query::QueryWrite;
+use model::row::ObjectGroupV1;
 use model::row::{AclTokenV1, LeaseKeyV1};
 use model::rpc::{Body, KvWrite, Op, Registration, TxnOp};
 use model::traffic::{TrafficCommandV1, TrafficOp};
@@ -39,6 +41,7 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
         op if super::has_session_writes(op) => false,
         Op::SnapshotRestore | Op::EventFire(_) | Op::AgentCertificate(_) => true,
         Op::Undo(op) => op.is_change(),
+        Op::Primary(op) => op.is_change(),
         Op::Connect(op) => op.is_write() || op.signs(),
         op => op.is_write(),
     }
@@ -50,6 +53,8 @@ pub(crate) fn reveals_secret(op: &Op, body: &Body) -> bool {
         (Op::SnapshotSave, _) => true,
         (Op::Undo(op), _) => matches!(**op, UndoOp::Download(_)),
         (Op::AclRead(AclRead::Login { .. } | AclRead::SigningToken { .. }), _) => true,
+        (_, Body::Primary(reply)) => matches!(&**reply, PrimaryReply::Objects(Some(list))
+            if list.seen.iter().any(|(group, _)| *group == ObjectGroupV1::Tokens)),
         (_, Body::EtcdAuth(reply)) => matches!(**reply, EtcdAuthReply::Token(_)),
         (_, Body::AppConfig(reply)) => !appconfig::revealed_files(reply).is_empty(),
         (Op::AclRead(AclRead::Token { .. } | AclRead::Tokens(_)), Body::Acl(reply)) => {
@@ -193,6 +198,14 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
             (name, vec![object("namespace", &**command.name())])
         }
         Op::AgentCertificate(request) => ("certificate.issue", node(&request.node)),
+        Op::Primary(op) => match &**op {
+            PrimaryOp::Promote { .. } if op.is_change() => ("primary.promote", Vec::new()),
+            PrimaryOp::Follow { .. } if op.is_change() => ("primary.follow", Vec::new()),
+            PrimaryOp::HandOver(next) => {
+                ("primary.hand-over", vec![object("datacenter", &*next.datacenter)])
+            }
+            _ => ("primary.read", Vec::new()),
+        },
         Op::SnapshotSave => ("snapshot.save", Vec::new()),
         Op::SnapshotRestore => ("snapshot.restore", Vec::new()),
         Op::Undo(op) => super::undo::describe(op),

@@ -95,6 +95,10 @@ impl HandlerState {
                     && !self.certificates.admit(&self.endpoint.parts.clock)
                 {
                     Err(RpcError::Busy)
+                } else if sender.role != NodeRole::Server
+                    && matches!(&request.op, Op::Primary(op) if op.is_for_servers())
+                {
+                    Err(RpcError::Forbidden("only a server may send this request".to_owned()))
                 } else if let Some(error) = self.refusal(&request, caller, id) {
                     Err(error)
                 } else if let Err(error) =

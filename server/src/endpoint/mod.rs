@@ -438,6 +438,9 @@ impl Endpoint {
                         Box::pin(self.fire_event(&request.op, Duration::from_millis(hold_ms))).await
                     }
                     table::OpLocation::Archive => Err(rejected("this operation requires a body")),
+                    table::OpLocation::Leader if let Op::Primary(op) = &request.op => {
+                        Box::pin(self.handle_primary(request, op, time, entered)).await
+                    }
                     table::OpLocation::Leader => {
                         // Without a quorum, a proposal would wait forever. Limit the wait to the
                         // time that the request may wait for a leader.

@@ -10,6 +10,8 @@ use model::connect::ConnectOp;
 use model::diagnosis::DiagnosisOp;
 use model::etcd_auth::{EtcdAuthOp, EtcdAuthRead};
 use model::history::HistoryOp;
+use model::primary::PrimaryOp;
+use model::row::ObjectGroupV1;
 use model::rpc::{KvWrite, LockHolders, Op};
 use model::traffic::TrafficOp;
 use model::undo::UndoOp;
@@ -278,6 +280,10 @@ pub(crate) fn rule(op: &Op) -> OpRule {
                 OpRule { target: OpLocation::Leader, ..OpRule::read().exempt() }
             }
         },
+        Op::Primary(op) => match **op {
+            PrimaryOp::Promote { .. } | PrimaryOp::Follow { .. } => OpRule::operator(),
+            _ => OpRule { target: OpLocation::Leader, ..OpRule::read().exempt() },
+        },
         Op::Txn(_) if op.is_write() => OpRule::write(),
         Op::Txn(_) => OpRule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
@@ -379,6 +385,19 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         }
         // The reply has only what the token may read.
         Op::Diagnosis(_) => RequiredPermission::ValidToken,
+        Op::Primary(op) => match &**op {
+            // Only servers get this far with these.
+            PrimaryOp::Status | PrimaryOp::Choice(_) => RequiredPermission::Nothing,
+            PrimaryOp::Overview => operator(Access::Read),
+            PrimaryOp::Objects(groups) if groups.contains(&ObjectGroupV1::Policies) => {
+                RequiredPermission::Permission(Resource::Acl, Access::Read, b"")
+            }
+            // The handler checks each config entry, and the permission for secrets.
+            PrimaryOp::Objects(_) | PrimaryOp::OwnToken => RequiredPermission::ValidToken,
+            PrimaryOp::Promote { .. } | PrimaryOp::Follow { .. } | PrimaryOp::HandOver(_) => {
+                RequiredPermission::MANAGEMENT
+            }
+        },
         Op::NamespaceWrite(_) => operator(Access::Write),
         Op::AutopilotConfigure { .. } | Op::TransferLeader { .. } | Op::RemovePeer { .. } => {
             operator(Access::Write)

@@ -21,11 +21,11 @@
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
 //! | `schedule` | scheduled snapshots |
-//! | `connect/` | creates the first root of the certificate authority, removes replaced ones, copies from the primary datacenter |
+//! | `primary/` | copies from the primary datacenter, learns of promotions, and starts the tasks of each role |
+//! | `connect/` | creates roots of the certificate authority, removes replaced ones, copies from the primary datacenter |
 //! | `coordinates` | writes network coordinates in batches |
-//! | `acl/` | creates the built-in policies and tokens, deletes expired tokens, copies from the primary datacenter |
-//! | `config_entry/` | creates or copies config entries |
-//! | `copy_rounds` | lets forwarded writes wait until they are copied back |
+//! | `acl` | creates the built-in policies and tokens, deletes expired tokens |
+//! | `config_entry` | creates the config entries of the settings |
 //! | `upkeep`, `retention` | reaps tombstones and advances cluster time; removes old releases of files, and expired rows |
 
 mod absence;
@@ -37,7 +37,6 @@ mod client_leases;
 mod config_entry;
 mod connect;
 mod coordinates;
-mod copy_rounds;
 mod drain_notices;
 mod event_log;
 mod expiry;
@@ -45,6 +44,7 @@ mod failed_node;
 mod instance_checks;
 mod lock_queue;
 mod membership;
+mod primary;
 mod probing;
 mod reconcile;
 mod retention;
@@ -72,15 +72,15 @@ use model::{LeaseId, LogIndex, Name, SessionId};
 use rt::{Clock, Rng, Tasks};
 use tokio::time::{sleep, timeout};
 
-use self::acl::replication::{self, ReplicationStatus};
 pub(crate) use self::autopilot::AutopilotView;
 use self::blocked_gossip::DeafReports;
 pub(crate) use self::blocked_gossip::report_own_deafness;
 pub(crate) use self::client_leases::BRAKED_KINDS;
 use self::client_leases::LeaseTimers;
 pub(crate) use self::coordinates::CoordinateQueue;
-pub(crate) use self::copy_rounds::ReplicationRounds;
 use self::drain_notices::DrainNotices;
+use self::primary::ReplicationState;
+pub(crate) use self::primary::{ReplicationRounds, new_period};
 pub(crate) use self::servers::RecentlyRemoved;
 use self::timers::TtlTimers;
 #[cfg(any(test, fuzzing))]
@@ -91,6 +91,7 @@ use crate::config_entry::ConfigEntryLock;
 use crate::consensus::{Consensus, Proposal};
 use crate::datacenters::Datacenters;
 use crate::diagnosis::AgentReports;
+use crate::primary::status::replication_token;
 use crate::problems;
 
 /// Pause before a new leader tries again to confirm its leadership.
@@ -123,13 +124,7 @@ pub(crate) struct LeaderState {
     /// Network coordinates that are not written yet.
     pub(crate) coordinates: CoordinateQueue,
     /// State of the replication from the primary datacenter.
-    pub(crate) replication: ReplicationStatus,
-    /// Rounds of the replication of policies, roles and tokens.
-    pub(crate) acl_rounds: ReplicationRounds,
-    /// Rounds of the replication of config entries.
-    pub(crate) config_rounds: ReplicationRounds,
-    /// The copying of the certificate authority from the primary datacenter.
-    pub(crate) authority: connect::CaReplication,
+    pub(crate) replication: ReplicationState,
     /// Lets only one config entry change at a time.
     pub(crate) config_changes: ConfigEntryLock,
     /// The clients that watch files of the configuration centre.
@@ -243,6 +238,7 @@ impl LeaderTasks {
     async fn stop_epoch_tasks(&self, context: &LeaderContext) {
         wait_for(&self.epoch_tasks).await;
         expiry::end(&context.duties);
+        context.duties.replication.reset();
         context.duties.coordinates.forget();
     }
 }
@@ -287,7 +283,9 @@ async fn start_term_tasks(context: LeaderContext, tasks: Tasks) {
 
 /// Starts the tasks that run until a restored archive replaces the tables.
 async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
+    let position = context.consensus.last_position();
     caught_up(&context).await;
+    let before_term = LogIndex(position.0.saturating_add(context.consensus.state().index_offset()));
     // This event makes agents compare their services with the catalog. An earlier leader may have
     // missed changes, or a restore may have replaced the catalog.
     let new_leader = GossipEvent::NewLeader(context.config.node_name.as_str().into());
@@ -307,12 +305,12 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     tasks.spawn_until_stop("event log", event_log::run(context.clone()));
     tasks.spawn_until_stop("drain notices", drain_notices::run(context.clone()));
     tasks.spawn_until_stop("autopilot seed", autopilot::seed(context.clone()));
-    tasks.spawn_until_stop("certificate authority", connect::run(context.clone()));
     tasks.spawn_until_stop("coordinates", coordinates::run(context.clone()));
-    tasks.spawn_until_stop("acl upkeep", acl::run(context.clone()));
-    tasks.spawn_until_stop("acl replication", replication::run(context.clone()));
-    tasks.spawn_until_stop("config entries", config_entry::bootstrap::run(context.clone()));
-    tasks.spawn_until_stop("config replication", config_entry::replication::run(context.clone()));
+    tasks.spawn_until_stop(
+        "datacenter role",
+        primary::run(context.clone(), tasks.clone(), before_term),
+    );
+    tasks.spawn_until_stop("promotions", primary::choice::run(context.clone()));
     tasks.spawn_until_stop("leader upkeep", upkeep::run(context));
 }
 
@@ -372,9 +370,9 @@ impl LeaderContext {
         after: LogIndex,
         wait: Duration,
     ) -> BoxFuture<'static, RpcResult> {
-        let token = self.config.acl.tokens.get().replication.0;
-        let request =
-            Request { token, min_index: after, wait_ms: rt::millis(wait), ..Request::new(op) };
+        let token = replication_token(&self.config, &self.consensus.state()).0;
+        let wait_ms = if after == LogIndex::ZERO { 0 } else { rt::millis(wait) };
+        let request = Request { token, min_index: after, wait_ms, ..Request::new(op) };
         self.datacenters.ask(primary, request)
     }
 }

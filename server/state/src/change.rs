@@ -201,6 +201,10 @@ tables! {
     RegionalRules: RegionalRules(Arc<model::row::TrafficRulesV2>),
     /// The drain of the whole datacenter.
     DatacenterDrain: DatacenterDrain(Arc<model::row::DatacenterDrainV1>),
+    /// This datacenter's part in replication.
+    PrimaryState: PrimaryState(Arc<model::row::PrimaryStateV1>),
+    /// What this datacenter remembers about each global object that it has compared with another one's.
+    CopyRecords: CopyRecord(Arc<model::row::CopyRecordV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -62,9 +62,9 @@ pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
 pub use person::accessor_of_person;
 pub use query::{
-    AclTables, AppTables, AppUsage, ClientTablesReader, KeyListing, ListVisibility, QueryResult,
-    all_spellings, changed_children, changed_instances, is_large, query, query_changed,
-    query_revisions, watch_keys,
+    AclTables, AppTables, AppUsage, ClientTablesReader, GlobalTables, KeyListing, ListVisibility,
+    QueryResult, all_spellings, changed_children, changed_instances, is_large, query,
+    query_changed, query_revisions, watch_keys,
 };
 pub use state::{State, TableSizes};
 pub use table::{AppWriteTarget, ClientLeases, EtcdAuthTables};

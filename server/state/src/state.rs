@@ -21,8 +21,8 @@ use crate::stage::StagedRestore;
 use crate::table::{
     Acl, AppConfig, Checks, ClientTables, ConfigEntries, Coordinates, DeletedNamespaces,
     EtcdAuthTables, History, Kv, Leases, LockDelays, LockWaiters, MarkedDelays, NodeCopyMarks,
-    Nodes, PreparedQueries, RemovedServices, Services, SessionMarks, Sessions, Tombstones,
-    TrafficTable, ZnodeTree,
+    Nodes, PreparedQueries, PrimaryTables, RemovedServices, Services, SessionMarks, Sessions,
+    Tombstones, TrafficTable, ZnodeTree,
 };
 use crate::timeline::TimelineLogs;
 use crate::undo::{LostData, UndoRecords};
@@ -110,6 +110,7 @@ pub(crate) struct Space {
     pub(crate) deleted_namespaces: DeletedNamespaces,
     pub(crate) session_marks: SessionMarks,
     pub(crate) marked_delays: MarkedDelays,
+    pub(crate) primary: Arc<PrimaryTables>,
     pub(crate) indexes: Indexes,
 }
 

@@ -51,3 +51,5 @@ pub(crate) const UNREVIEWED_METADATA: u32 = 13;
 pub(crate) const APPROVALS_COVER_SECRECY: u32 = 14;
 /// The deletion of a namespace keeps the lock-delays of marked sessions.
 pub(crate) const DELETION_KEEPS_DELAYS: u32 = 14;
+/// A restore ends the period of its snapshot, and keeps the choice of the primary datacenter.
+pub(crate) const PERIODS: u32 = 14;

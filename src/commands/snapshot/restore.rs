@@ -130,6 +130,10 @@ fn restore_scheduled(given: &ParsedArgs, name: &str) -> CommandResult {
         require_room(given, Overview::of(&agent, 0).as_ref())?;
     }
 
+    if part.is_none() {
+        out::errors(cli::notice_of_restore(&agent));
+    }
+
     let question =
         if part.is_some() { "Restore this?" } else { "Replace all data of the cluster?" };
     let query = part.unwrap_or_default();
@@ -156,6 +160,7 @@ fn restore_file(
         confirm_origin(given, agent, &meta, overview.as_ref())?;
     }
 
+    out::errors(cli::notice_of_restore(agent));
     let response = upload(agent, ARCHIVE, &[], content)?;
     out::line("Restored snapshot");
     undo::hint(agent, &response);

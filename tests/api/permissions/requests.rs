@@ -279,6 +279,9 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/appconfig/keys", "", ""),
     // Operators.
     ("GET /v1/operator/usage", "", ""),
+    ("GET /v1/operator/primary", "", ""),
+    ("PUT /v1/operator/primary/promote", "", ""),
+    ("PUT /v1/operator/primary/follow", "", ""),
     ("GET /v1/operator/history", "", ""),
     ("PUT /v1/operator/history/<topic>", "kv", r#"{"MaxAge": "2h"}"#),
     ("GET /v1/peerings", "", ""),
@@ -312,7 +315,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
 ];
 
 /// Requests that are only sent with tokens that lack the permission, and why.
-pub(crate) const ONLY_REFUSED: [(&str, &str); 9] = [
+pub(crate) const ONLY_REFUSED: [(&str, &str); 10] = [
     ("GET /v1/catalog/lease/keepalive/<id>", "the response only ends with the lease"),
     ("GET /v1/stream", "its response has no end"),
     ("GET /v1/agent/monitor", "its response has no end"),
@@ -321,6 +324,7 @@ pub(crate) const ONLY_REFUSED: [(&str, &str); 9] = [
     ("GET /v1/agent/profile", "its response has no end"),
     ("POST /v1/operator/raft/transfer-leader", "there is no other server"),
     ("DELETE /v1/operator/raft/peer", "it would remove the only server"),
+    ("PUT /v1/operator/primary/follow", "this is the primary datacenter"),
     ("PUT /v1/agent/leave", "it would stop the agent"),
 ];
 

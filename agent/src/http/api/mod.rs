@@ -5,7 +5,7 @@
 //! | `/v1/kv`, `/v1/session`, `/v1/txn` | `kv`, `key_export`, `session`, `txn` |
 //! | `/v1/catalog`, `/v1/health` | `catalog`, `drain`, `lease`, `health`, common parts in `discovery` |
 //! | `/v1/status`, `/v1/acl` | `status`, `acl` |
-//! | `/v1/operator` | `operator`, `autopilot`, `keyring`, `history`, `key_import` |
+//! | `/v1/operator` | `operator`, `autopilot`, `keyring`, `history`, `key_import`, `primary` |
 //! | `/v1/agent` | `agent` |
 //! | `/v1/appconfig` | `appconfig` |
 //! | `/v1/snapshot` | `snapshot` |
@@ -53,6 +53,7 @@ mod namespace;
 mod operator;
 mod peering;
 mod ports;
+mod primary;
 mod query;
 mod search;
 mod session;
@@ -102,6 +103,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         operator::routes(),
         peering::routes(),
         namespaced(ports::routes()),
+        in_any_namespace(primary::routes()),
         namespaced(query::routes()),
         namespaced(search::routes()),
         namespaced(session::routes()),

@@ -142,6 +142,9 @@ impl Command {
             }
             Command::ZnodeV1(write) => ("znodes", RELEASED, write.payload()),
             Command::UndoV1(command) => ("undo", RELEASED, command.payload()),
+            Command::PrimaryV1(write) => {
+                ("primary datacenter", 14, (crate::wire::encoded_length(write), Negligible))
+            }
             Command::NamespaceV1(_) => ("namespace", RELEASED, NO_PAYLOAD),
             Command::AppConfigV1(write) => ("application configuration", RELEASED, write.payload()),
         };

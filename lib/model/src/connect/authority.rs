@@ -46,6 +46,20 @@ impl ServiceCaV1 {
         }
     }
 
+    /// Returns the root that a promoted datacenter has added, while that is trusted and not active yet.
+    pub fn next_root(&self) -> Option<&ConnectRootV1> {
+        let mut roots = self.roots.iter().map(|trusted| &trusted.root);
+        roots.rfind(|root| !root.active && !root.key_pem.0.is_empty())
+    }
+
+    /// Adds the root for [`Self::next_root`].
+    pub fn add_next_root(&mut self, root: ConnectRootV1) {
+        let root = ConnectRootV1 { active: false, ..root };
+        let before_active = self.roots.len().saturating_sub(1);
+        self.roots.insert(before_active, ServiceRootV1 { root, removal_ms: None });
+        self.roots.drain(..self.roots.len().saturating_sub(ROOTS_MAX));
+    }
+
     /// Makes `root` the active root, and forgets the key of the previous one. That stays trusted
     /// until `removal_ms`. `cross_signed` is its certificate for the new key.
     pub fn rotate(&mut self, root: ConnectRootV1, cross_signed: Option<Name>, removal_ms: u64) {
@@ -54,7 +68,8 @@ impl ServiceCaV1 {
             (trusted.root.active, trusted.root.key_pem) = (false, SecretV1::default());
             trusted.removal_ms.get_or_insert(removal_ms);
         }
-        self.roots.push(ServiceRootV1 { root, removal_ms: None });
+        self.roots
+            .push(ServiceRootV1 { root: ConnectRootV1 { active: true, ..root }, removal_ms: None });
         self.roots.drain(..self.roots.len().saturating_sub(ROOTS_MAX));
         match cross_signed {
             Some(certificate) => self.cross_signed.insert(0, certificate),
@@ -75,8 +90,9 @@ impl ServiceCaV1 {
         self.cross_signed.truncate(self.roots.len().saturating_sub(1));
     }
 
-    /// Takes over the roots of the primary datacenter.
-    pub fn copy_roots(&mut self, primary: &CaRoots) {
+    /// Takes over the roots of the primary datacenter. If that has dropped the root under which this one still
+    /// signs, as after a long absence, the root stays trusted here until the certificates under it have ended.
+    pub fn copy_roots(&mut self, primary: &CaRoots, now_ms: u64) {
         let copy = |root: &ConnectRoot| ConnectRootV1 {
             id: root.id.clone(),
             name: root.name.clone(),
@@ -91,10 +107,22 @@ impl ServiceCaV1 {
             active: root.active,
         };
         let roots = &primary.trusted.roots;
+        let signing_root = self.intermediate.as_ref().map(|own| &own.root_id);
+        let is_same_authority = self.cluster_id == primary.trusted.cluster_id;
+        self.roots.retain_mut(|own| {
+            if signing_root == Some(&own.root.id) {
+                own.removal_ms = Some(now_ms.saturating_add(self.settings.leaf_ttl_ms));
+            }
+            own.root.active = false;
+            own.root.key_pem = SecretV1::default();
+            let is_dropped = roots.iter().all(|root| root.id != own.root.id);
+            is_same_authority && is_dropped && own.removal_ms.is_some_and(|at| at > now_ms)
+        });
+
         self.cluster_id = Name::clone(&primary.trusted.cluster_id);
-        self.roots =
-            roots.iter().map(|root| ServiceRootV1 { root: copy(root), removal_ms: None }).collect();
+        self.roots
+            .extend(roots.iter().map(|root| ServiceRootV1 { root: copy(root), removal_ms: None }));
         self.cross_signed.clone_from(&primary.chain);
-        self.intermediate.take_if(|own| roots.iter().all(|root| root.id != own.root_id));
+        self.intermediate.take_if(|own| self.roots.iter().all(|it| it.root.id != own.root_id));
     }
 }

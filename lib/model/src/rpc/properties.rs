@@ -114,6 +114,7 @@ impl Op {
             | Op::StatusPeers
             | Op::ServerStatus
             | Op::Diagnosis(_)
+            | Op::Primary(_)
             | Op::RaftConfiguration
             | Op::AutopilotConfiguration
             | Op::AutopilotState

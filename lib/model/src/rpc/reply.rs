@@ -18,6 +18,7 @@ use crate::etcd_auth::EtcdAuthReply;
 use crate::history::{ChangeBatch, HistoryStatus};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::instance::{CatalogRegistration, InstanceReply};
+use crate::primary::PrimaryReply;
 use crate::query::QueryOutcome;
 use crate::range::RangeTxnOutcomeV1;
 use crate::row::{
@@ -236,6 +237,8 @@ pub enum Body {
     RuleList(Box<RuleList>),
     /// `Traffic`, for a read of a service in another datacenter.
     RemoteService(Box<RemoteService>),
+    /// `Primary`.
+    Primary(Box<PrimaryReply>),
 }
 
 /// Number of rows above which finding, encoding or freeing them takes more than about a millisecond.
@@ -255,6 +258,9 @@ impl Body {
             Self::LockedKeys(rows) => rows.len(),
             Self::FullNodes(nodes) => nodes.iter().map(|node| 1 + node.services.len()).sum(),
             Self::RemoteService(service) => service.instances.as_ref().map_or(0, Vec::len),
+            Self::Primary(reply) if let PrimaryReply::Objects(Some(list)) = &**reply => {
+                list.objects.len()
+            }
             Self::CatalogHealth(health) => health.services.len() + health.checks.len(),
             Self::CatalogSummary(summary) => summary.row_count(),
             Self::ListDelta(delta) => match &delta.rows {

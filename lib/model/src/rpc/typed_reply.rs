@@ -26,6 +26,7 @@ use crate::etcd_auth::EtcdAuthReply;
 use crate::history::{ChangeBatch, HistoryStatus};
 use crate::id::{Name, QueryId, SessionId};
 use crate::instance::{CatalogRegistration, InstanceReply};
+use crate::primary::{DatacenterStatus, PrimaryOverview, PrimaryReply, PromotionReport};
 use crate::range::RangeTxnOutcomeV1;
 use crate::row::{
     AppPolicyV1, AutopilotV1, CheckV1, ConfigEntryV1, KvV1, NamespaceV1, NodeCoordinateV1, NodeV1,
@@ -102,6 +103,12 @@ contents!(Body {
     Usage(CatalogUsage),
 });
 
+contents!(PrimaryReply {
+    Overview(PrimaryOverview),
+    Promotion(PromotionReport),
+    Status(DatacenterStatus),
+});
+
 contents!(boxed Body {
     NodeCopies(NodeCopies),
     Acl(AclReply),
@@ -114,6 +121,7 @@ contents!(boxed Body {
     Diagnosis(DiagnosisReply),
     EtcdAuth(EtcdAuthReply),
     LockQueue(LockQueue),
+    Primary(PrimaryReply),
     RangeTxn(RangeTxnOutcomeV1),
     ServerStatus(ServerStatus),
     Timeline(Timeline),

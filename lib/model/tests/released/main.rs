@@ -38,6 +38,7 @@ mod config_entry;
 mod connect;
 mod diagnosis;
 mod namespace;
+mod primary;
 mod range;
 mod timeline;
 mod traffic;
@@ -464,6 +465,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(connect::ops())
         .chain(namespace::ops())
         .chain(traffic::ops())
+        .chain(primary::ops())
         .chain(undo::ops())
         .chain(timeline::ops())
         .chain([("filtered", filtered())])
@@ -494,6 +496,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(connect::bodies())
         .chain(namespace::bodies())
         .chain(traffic::bodies())
+        .chain(primary::bodies())
         .chain(undo::bodies())
         .chain(timeline::bodies())
         .chain(diagnosis::bodies())
@@ -526,6 +529,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(connect::commands())
         .chain(namespace::commands())
         .chain(traffic::commands())
+        .chain(primary::commands())
         .chain(undo::commands())
         .chain([("if index", Command::IfIndexV1(LogIndex(300), Box::new(Command::TickV1)))])
         .chain(clients::commands())

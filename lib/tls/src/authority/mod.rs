@@ -22,7 +22,9 @@ use rcgen::{
 };
 
 pub use self::root::{configure, first_root};
-pub use self::sign::{sign_agent, sign_intermediate, sign_leaf};
+pub use self::sign::{
+    intermediate_end_ms, is_intermediate, sign_agent, sign_intermediate, sign_leaf,
+};
 
 /// The validity of a certificate starts this long before it is made, so that machines whose clocks
 /// are slightly behind accept it too.

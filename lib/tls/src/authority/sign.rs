@@ -3,7 +3,7 @@
 
 use model::Name;
 use model::connect::{ServiceIdentity, SignedCertificate, WILDCARD, path_segment};
-use model::row::{ConnectCaV1, ServiceCaV1};
+use model::row::{ConnectCaV1, IntermediateCaV1, ServiceCaV1};
 use model::rpc::{AgentCertificate, CertificateRequest};
 use rcgen::string::Ia5String;
 use rcgen::{
@@ -65,14 +65,29 @@ pub fn sign_intermediate(
     csr: &[u8],
     now_ms: u64,
 ) -> Result<SignedCertificate, String> {
-    if authority.intermediate.is_some() {
-        return Err("this datacenter does not have the key of the root".into());
-    }
-    let signer = Signer::of(authority, now_ms)?;
+    let root = authority.next_root().or(authority.active_root());
+    let root = root.filter(|root| !root.key_pem.0.is_empty());
+    let root = root.ok_or("this datacenter does not have the key of the root")?;
+    let signer = Signer::new(&root.id, &root.cert_pem, &root.key_pem.0, now_ms)?;
     let end_ms = (now_ms + authority.settings.intermediate_ttl_ms).min(signer.issuer.not_after_ms);
     let mut draft = Draft::of_authority("sec", &authority.cluster_id, now_ms, end_ms)?;
     draft.params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     signer.sign(draft, csr)
+}
+
+/// Whether a certificate in PEM format is one that [`sign_intermediate`] makes: no authority can follow it.
+pub fn is_intermediate(cert_pem: &str) -> bool {
+    let path_length = || {
+        let der = pem::parse(cert_pem).ok()?.into_contents();
+        let (_, certificate) = x509_parser::parse_x509_certificate(&der).ok()?;
+        certificate.basic_constraints().ok()??.value.path_len_constraint
+    };
+    path_length() == Some(0)
+}
+
+/// Returns the end of an intermediate's validity, in Unix milliseconds.
+pub fn intermediate_end_ms(own: &IntermediateCaV1) -> Option<u64> {
+    Some(CertificateIssuer::from_pem(&own.cert_pem, &own.key_pem.0)?.not_after_ms)
 }
 
 /// Signs the certificate with which an agent connects to servers and serves HTTPS (`auto_encrypt`).

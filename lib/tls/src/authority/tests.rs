@@ -60,7 +60,7 @@ fn secondary(primary: &ServiceCaV1) -> ServiceCaV1 {
     let SignedCertificate { root_id, cert_pem, .. } =
         sign_intermediate(primary, &csr, NOW_MS).expect("signed");
     let mut own = authority();
-    own.copy_roots(&primary.public());
+    own.copy_roots(&primary.public(), NOW_MS);
     own.intermediate = Some(IntermediateCaV1 { root_id, cert_pem, key_pem, renewal_ms: 0 });
     own
 }

@@ -119,7 +119,13 @@ fn tokens_with(
     change(&mut config.acl);
     let (primary, wall) = (Arc::new(Primary::default()), Arc::new(AtomicU64::new(1_000)));
     let clock = Clock::with_wall(Arc::clone(&wall));
-    let tokens = RemoteTokens::new(Arc::new(config), primary.clone(), clock, &Tasks::new());
+    let tokens = RemoteTokens::new(RemoteParts {
+        config: Arc::new(config),
+        consensus: fake::FakeConsensus::new(),
+        datacenters: primary.clone(),
+        clock,
+        tasks: Tasks::new(),
+    });
     (primary, tokens, wall)
 }
 
@@ -246,7 +252,8 @@ async fn unknown_secrets_have_a_limit_and_displace_no_tokens() {
     let mut memory = ResponseCache::default();
     let start = Instant::now();
     let until = start + TTL;
-    memory.put(secret_hash("good"), AclSubject::unlimited(), until);
+    let token = RemoteToken { subject: AclSubject::unlimited(), version: None };
+    memory.put(secret_hash("good"), token, until);
     for number in 0..10_000 {
         memory.put_unknown(secret_hash(&number.to_string()), RpcError::AclNotFound, until);
     }

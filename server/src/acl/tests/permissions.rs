@@ -271,6 +271,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::Connect(_) => return (Needs::Token, None),
         // The module `clients` tests these, which the chain of examples leaves out.
         Op::ClientLease(_) | Op::ClientInstances(_) => return (Needs::Token, None),
+        // `tests/api/permissions` and `tests/cluster/primary` test this family.
+        Op::Primary(_) => return (Needs::Token, None),
         // The module `znodes` tests this family.
         Op::Znode(_) => return (Needs::Token, None),
         Op::NamespaceWrite(_) => {

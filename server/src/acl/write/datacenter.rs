@@ -2,15 +2,16 @@
 //!
 //! The primary datacenter owns policies, roles, users and global tokens; the others have copies.
 //! Each datacenter has its own auth methods and local tokens, except for secondary datacenters that
-//! do not replicate tokens: they have no auth methods and no local tokens.
+//! do not replicate tokens: they have no auth methods and no local tokens. A secondary datacenter also
+//! deletes the objects that the primary one has never had.
 
 use model::Name;
 use model::acl::AclWrite;
-use model::row::AclTokenV1;
+use model::row::{AclTokenV1, ObjectKeyV1};
 use model::rpc::RpcError;
 
 use super::WriteContext;
-use crate::acl::{DISABLED, NEEDS_REPLICATION, primary_datacenter, rejected};
+use crate::acl::{DISABLED, NEEDS_REPLICATION, rejected};
 
 /// The datacenter that carries out a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,9 +27,13 @@ pub(crate) fn owner_of_write(
     write: &AclWrite,
     context: &WriteContext<'_>,
 ) -> Result<OwningDatacenter, RpcError> {
-    let WriteContext { config, tables, secret, .. } = context;
-    let Some(primary) = primary_datacenter(config) else { return Ok(OwningDatacenter::Here) };
-    let has_tokens = config.acl.replicate_tokens;
+    let WriteContext { tables, secret, .. } = context;
+    let Some(primary) = context.role().source() else { return Ok(OwningDatacenter::Here) };
+    if deleted_key(write, context).is_some_and(|key| tables.global().is_only_here(&key)) {
+        return Ok(OwningDatacenter::Here);
+    }
+
+    let has_tokens = context.role().replicates_tokens();
     // A token that is not here may exist in the primary datacenter.
     let is_local = |token: Option<&AclTokenV1>| has_tokens && token.is_some_and(|row| row.local);
     let is_here = match write {
@@ -72,4 +77,17 @@ pub(crate) fn owner_of_write(
         }
     };
     Ok(if is_here { OwningDatacenter::Here } else { OwningDatacenter::Primary(primary) })
+}
+
+/// Returns the object that a change deletes, if that can be a global one.
+fn deleted_key(write: &AclWrite, context: &WriteContext<'_>) -> Option<ObjectKeyV1> {
+    let WriteContext { tables, secret, .. } = context;
+    Some(match write {
+        AclWrite::PolicyDelete { id } => ObjectKeyV1::Policy(id.parse().ok()?),
+        AclWrite::RoleDelete { id } => ObjectKeyV1::Role(id.parse().ok()?),
+        AclWrite::TokenDelete { accessor } => ObjectKeyV1::Token(accessor.parse().ok()?),
+        AclWrite::UserDelete { name } => ObjectKeyV1::Token(tables.user_named(name)?.accessor),
+        AclWrite::Logout => ObjectKeyV1::Token(tables.token_by_secret(secret)?.accessor),
+        _ => return None,
+    })
 }

@@ -147,8 +147,16 @@ pub(crate) fn method_of_login(
     name: &str,
     context: &WriteContext<'_>,
 ) -> Result<Arc<AclAuthMethodV1>, RpcError> {
-    context.tables.auth_method(name).ok_or_else(|| {
-        let name = quote(name);
-        RpcError::Forbidden(format!("ACL not found: auth method {name} not found"))
-    })
+    let quoted = quote(name);
+    let method = context.tables.auth_method(name).ok_or_else(|| {
+        RpcError::Forbidden(format!("ACL not found: auth method {quoted} not found"))
+    })?;
+
+    match context.role().source().filter(|_| &*method.token_locality == "global") {
+        Some(primary) => Err(rejected(format!(
+            "the auth method {quoted} creates global tokens, which only the primary datacenter can; \
+             create it in {primary}, or change its TokenLocality to local"
+        ))),
+        None => Ok(method),
+    }
 }

@@ -9,14 +9,14 @@ use model::{AclId, LogIndex, Name};
 
 use super::{AclChange, WriteContext};
 use crate::acl::login::{check_method, check_rule};
-use crate::acl::{primary_datacenter, rejected};
+use crate::acl::rejected;
 
 pub(super) fn put(
     row: &AclAuthMethodV1,
     context: &WriteContext<'_>,
 ) -> Result<AclChange, RpcError> {
     check_method(row)?;
-    if &*row.token_locality == "global" && primary_datacenter(context.config).is_some() {
+    if &*row.token_locality == "global" && !context.role().is_primary() {
         return Err(rejected(
             "Invalid Auth Method: TokenLocality 'global' can only be used in the primary datacenter",
         ));

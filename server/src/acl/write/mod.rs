@@ -41,6 +41,7 @@ pub(crate) use self::user::{change_password, create_user, update_user};
 use super::read::lookup_id;
 use super::rejected;
 use crate::config::Config;
+use crate::primary::DatacenterRole;
 
 /// Everything that validating a change depends on.
 pub(crate) struct WriteContext<'a> {
@@ -55,6 +56,12 @@ pub(crate) struct WriteContext<'a> {
     /// Id for a new object. A retried request has the same id as its first attempt.
     pub(crate) new_id: AclId,
     pub(crate) rng: &'a Rng,
+}
+
+impl WriteContext<'_> {
+    pub(crate) fn role(&self) -> DatacenterRole<'_> {
+        DatacenterRole::new(self.config, self.tables.global())
+    }
 }
 
 /// The action for a valid request.

@@ -22,6 +22,10 @@ use crate::endpoint::{
 };
 use crate::leader::ReplicationRounds;
 
+/// Shortest time in milliseconds with which a change from another datacenter is passed on. With the
+/// default of `rpc_hold_timeout`, this allows six steps.
+const PASSED_ON_HOLD_MS_MIN: u64 = 100;
+
 impl Endpoint {
     /// Checks the token of a request and the permission that its operation needs. Returns what the
     /// token may do in the namespace of the request.
@@ -158,7 +162,7 @@ impl Endpoint {
         let reply = match read {
             AclRead::Recheck(known) => {
                 self.confirm(confirm).await?;
-                let checking = acl::recheck(known, &self.resolver, &*self.parts.consensus, config);
+                let checking = acl::recheck(known, &self.resolver, &*self.parts.consensus);
                 AclReply::Recheck(Box::pin(checking).await?)
             }
             AclRead::Identity | AclRead::IdentityWithout(_) => {
@@ -207,10 +211,12 @@ impl Endpoint {
             }
             AclRead::Replication => {
                 self.confirm(confirm).await?;
-                AclReply::Replication(self.parts.duties.replication.get(config))
+                let state = self.parts.consensus.state();
+                AclReply::Replication(self.parts.duties.replication.acl_status(self.role(&state)))
             }
             read => {
-                if let OwningDatacenter::Primary(primary) = acl::owner_of_read(read, config)? {
+                let owner = acl::owner_of_read(read, self.role(&self.parts.consensus.state()))?;
+                if let OwningDatacenter::Primary(primary) = owner {
                     if request.min_index > LogIndex::ZERO {
                         entered.park()?;
                     }
@@ -264,9 +270,9 @@ impl Endpoint {
         drop(state);
         let context = self.write_context(request);
         if let OwningDatacenter::Primary(primary) = acl::owner_of_write(write, &context)? {
+            let is_copied = context.role().replicates_tokens() || !changes_token(write);
             drop(context);
-            let is_copied = self.parts.config.acl.replicate_tokens || !changes_token(write);
-            let rounds = is_copied.then_some(&self.parts.duties.acl_rounds);
+            let rounds = is_copied.then_some(&self.parts.duties.replication.acl);
             return self.write_in_primary(&primary, request, rounds).await;
         }
         let change = match write {
@@ -344,7 +350,10 @@ impl Endpoint {
             AclChange::Missing => Ok((applied, deleted(false))),
             AclChange::Delete(key) => {
                 let command = Command::AclV1(AclCommandV1::Delete(vec![key]));
-                Ok((self.propose(frame, command).await?.0, deleted(true)))
+                let (index, _) = self.propose(frame, command).await?;
+                // In a secondary datacenter, the object may have had a name that a copy needs.
+                self.parts.duties.replication.acl.request();
+                Ok((index, deleted(true)))
             }
             AclChange::Put(command, read) => {
                 let (index, outcome) = self.propose(frame, Command::AclV1(command)).await?;
@@ -377,12 +386,24 @@ impl Endpoint {
         request: &Request,
         rounds: Option<&ReplicationRounds>,
     ) -> WriteResult {
-        let time = TimeLimits::new(0, request.hold_ms, self.now());
-        let end = self.now() + time.hold;
-        let reply = self.parts.datacenters.ask(primary, request.clone()).await?;
+        // A request from another datacenter may have been passed on already, because that takes ours for the
+        // primary one. Each step halves the time, which ends such a circle.
+        let hold_ms = if request.dc.is_empty() { request.hold_ms } else { request.hold_ms / 2 };
+        if !request.dc.is_empty() && hold_ms < PASSED_ON_HOLD_MS_MIN {
+            return Err(rejected(format!(
+                "the change has not reached a primary datacenter: {} passes it on to {primary}; \
+                 check that all servers have the same primary_datacenter",
+                self.parts.config.datacenter
+            )));
+        }
+
+        let end = self.now() + TimeLimits::new(0, hold_ms, self.now()).hold;
+        let request = Request { hold_ms, ..request.clone() };
+        let reply = self.parts.datacenters.ask(primary, request).await?;
         if let Some(rounds) = rounds {
-            // Leave time for the reply, so that a slow round cannot turn it into an error.
-            rounds.catch_up(end.saturating_duration_since(self.now()) * 3 / 4).await;
+            // Leave time for the reply, so that a slow round cannot turn it into an error. The write has
+            // succeeded even if the round fails.
+            let _ = rounds.catch_up(end.saturating_duration_since(self.now()) * 3 / 4).await;
         }
         Ok((reply.meta.index, reply.body))
     }
@@ -390,9 +411,9 @@ impl Endpoint {
     /// Whether this datacenter passes a write on to the primary one.
     pub(in crate::endpoint) fn is_for_primary(&self, request: &Request) -> bool {
         match &request.op {
-            Op::ConfigEntryWrite(_) => acl::primary_datacenter(&self.parts.config).is_some(),
+            Op::ConfigEntryWrite(_) => self.owner_of_entry(&request.op).is_some(),
             Op::Connect(op) if matches!(**op, ConnectOp::WriteIntention(_)) => {
-                acl::primary_datacenter(&self.parts.config).is_some()
+                self.owner_of_entry(&request.op).is_some()
             }
             Op::AclWrite(write) => {
                 let owner = acl::owner_of_write(write, &self.write_context(request));
@@ -408,7 +429,11 @@ impl Endpoint {
         WriteContext {
             config: &self.parts.config,
             tables: state.acl(),
-            has_copied: state.copy_origin_kind().is_some_and(|kind| !origins(kind).is_empty())
+            has_copied: state
+                .global()
+                .row()
+                .is_some_and(|row| row.has_copied() || row.choice.is_some())
+                || state.copy_origin_kind().is_some_and(|kind| !origins(kind).is_empty())
                 || state.service_ca().is_some_and(|it| it.intermediate.is_some()),
             secret: &request.token,
             now_ms: self.parts.clock.wall_ms(),

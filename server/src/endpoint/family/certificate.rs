@@ -11,7 +11,6 @@ use model::row::ServiceCaV1;
 use model::rpc::{AgentCertificate, Body, CertificateRequest, Request, RpcError, RpcResult};
 use rt::Rate;
 
-use crate::acl::primary_datacenter;
 use crate::config::NO_CONNECT;
 use crate::endpoint::route::TimeLimits;
 use crate::endpoint::table::OpRule;
@@ -57,10 +56,13 @@ impl Endpoint {
         if self.parts.config.connect.is_none() {
             return Some(Err(rejected(NO_CONNECT)));
         }
-        let primary = primary_datacenter(&self.parts.config)?;
+        let primary = self.primary_datacenter()?;
         let is_ready = || {
-            let stored = self.parts.consensus.state().service_ca();
+            let state = self.parts.consensus.state();
+            let stored = state.service_ca();
             stored.is_some_and(|stored| !op.signs() || stored.intermediate.is_some())
+                // A former primary datacenter signs with its root until it has copied the roots.
+                || self.role(&state).has_been_primary()
         };
         if *op == ConnectOp::Settings || is_ready() {
             return None;
@@ -77,7 +79,7 @@ impl Endpoint {
         }
         // Leave time for the reply.
         let limit = Duration::from_millis(time.left_ms(self.now()).1) * 3 / 4;
-        let failure = self.parts.duties.authority.catch_up(limit).await;
+        let failure = self.parts.duties.replication.authority.catch_up(limit).await.err();
         (!is_ready()).then(|| {
             Err(match failure {
                 // Clients would take these words for a refusal of their own token.
@@ -140,7 +142,7 @@ impl Endpoint {
         config.check().map_err(rejected)?;
         self.parts.consensus.confirm_lease().await?;
         let old = self.authority()?;
-        let new = if let Some(primary) = primary_datacenter(&self.parts.config) {
+        let new = if let Some(primary) = self.primary_datacenter() {
             if rotates || !config.key_pem.0.is_empty() {
                 return Err(rejected(format!("only the primary datacenter {primary} has a root")));
             }

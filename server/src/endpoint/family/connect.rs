@@ -5,7 +5,7 @@ use model::command::Command;
 use model::connect::{ConnectOp, ConnectReply, IntentionWrite};
 use model::rpc::{Body, Request, RpcError};
 
-use crate::acl::{AclSubject, primary_datacenter};
+use crate::acl::AclSubject;
 use crate::endpoint::write::{WriteScope, session};
 use crate::endpoint::{Endpoint, WriteResult, rejected};
 use crate::intentions;
@@ -52,7 +52,7 @@ impl Endpoint {
         request: &Request,
         write: &IntentionWrite,
     ) -> WriteResult {
-        if let Some(primary) = primary_datacenter(&self.parts.config) {
+        if let Some(primary) = self.owner_of_entry(&request.op) {
             return self.write_entry_in_primary(&primary, request).await;
         }
         let id = match write {

@@ -20,7 +20,8 @@ impl Endpoint {
         request: &Request,
         read: &AclRead,
     ) -> Result<AclReply, RpcError> {
-        if let OwningDatacenter::Primary(primary) = acl::owner_of_read(read, &self.parts.config)? {
+        let owner = acl::owner_of_read(read, self.role(&self.parts.consensus.state()))?;
+        if let OwningDatacenter::Primary(primary) = owner {
             return self.parts.datacenters.ask(&primary, request.clone()).await?.body.try_into();
         }
         // The password may have been set a moment ago. Without a leader, use what this server has.

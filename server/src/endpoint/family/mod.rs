@@ -20,6 +20,7 @@
 //! | `undo/` | takes back changes; restores parts of snapshots |
 //! | `certificate` | the certificate authority, for agents and services |
 //! | `connect` | reads and writes of the authority and of intentions |
+//! | `primary`, `promotion` | replication from this datacenter; changes of the primary one |
 //! | `diagnosis` | the facts for `muster doctor`, see [`crate::diagnosis`] |
 //! | `operator` | status, Raft configuration, peers, events |
 
@@ -34,6 +35,8 @@ pub(super) mod key_export;
 mod login;
 pub(super) mod namespace;
 mod operator;
+mod primary;
+mod promotion;
 pub(super) mod query;
 pub(super) mod range;
 mod remote_service;

@@ -338,6 +338,7 @@ impl Endpoint {
     }
 
     pub(super) async fn propose(&self, frame: &WriteScope<'_>, command: Command) -> WriteResult {
+        self.admit_global(&command)?;
         let command = match frame.if_index {
             Some(seen) => Self::with_condition(seen, command)?,
             None => command,
@@ -356,7 +357,10 @@ impl Endpoint {
         let proposal = Proposal { namespace, retry: frame.retry, actor, reason, command };
         let (index, outcome) = self.parts.consensus.propose(proposal).await?;
         frame.last_entry.fetch_max(index.0, Ordering::Relaxed);
-        Ok((index, body_of(outcome)?))
+        match outcome {
+            Outcome::Rejected(rejection) => Err(Box::pin(self.outlast_handover(rejection)).await),
+            outcome => Ok((index, body_of(outcome)?)),
+        }
     }
 
     /// Fails if a command would move a token to another namespace while it may hold a lock.
@@ -417,7 +421,7 @@ impl Endpoint {
 }
 
 /// Converts the outcome of a command to the content of a reply.
-fn body_of(outcome: Outcome) -> Result<Body, RpcError> {
+pub(super) fn body_of(outcome: Outcome) -> Result<Body, RpcError> {
     match outcome {
         Outcome::Done => Ok(Body::Done),
         Outcome::Bool(held) => Ok(Body::Bool(held)),

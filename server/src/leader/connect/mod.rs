@@ -1,7 +1,8 @@
 //! Keeps the certificate authority. The first leader creates the first root. After that, the leader
 //! of the primary datacenter removes replaced roots, and the other leaders follow it (`secondary`).
-//! [`tls::authority`] makes the certificates.
+//! A promoted datacenter first needs a root of its own (`promoted`). [`tls::authority`] makes the certificates.
 
+mod promoted;
 mod secondary;
 #[cfg(test)]
 mod tests;
@@ -11,13 +12,12 @@ use std::time::Duration;
 use model::command::Command;
 use model::row::{ConnectCaV1, ServiceCaV1};
 use model::rpc::RpcError;
-use model::{LogIndex, NodeId};
+use model::{LogIndex, Name, NodeId};
 use state::{Table, WatchKey, WatchedData};
 use tokio::time::sleep;
 
-pub(crate) use self::secondary::CaReplication;
 use super::{LeaderContext, NAMESPACE};
-use crate::acl::{primary_datacenter, rejected};
+use crate::acl::rejected;
 use crate::config::ConnectCaSettings;
 use crate::problems;
 
@@ -29,12 +29,16 @@ const LATER: Duration = Duration::from_secs(10);
 /// Maximum time between two looks at the wall clock while a root waits for its removal.
 const LOOK_MAX: Duration = Duration::from_secs(600);
 
-pub(super) async fn run(context: LeaderContext) {
+/// `source` is the primary datacenter, unless that is this one.
+pub(super) async fn run(context: LeaderContext, source: Option<Name>) {
     let Some(connect) = &context.config.connect else { return };
     seed(&context, connect).await;
-    match primary_datacenter(&context.config) {
+    match source {
         Some(primary) => secondary::run(&context, connect, &primary).await,
-        None => remove_old_roots(&context).await,
+        None => {
+            promoted::run(&context).await;
+            remove_old_roots(&context).await;
+        }
     }
 }
 

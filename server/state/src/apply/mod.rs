@@ -24,6 +24,7 @@ mod lock_queue;
 mod namespace;
 mod node_copies;
 mod prepared_query;
+mod primary;
 mod range_txn;
 mod register;
 mod removed_service;
@@ -44,6 +45,7 @@ use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name};
 
 pub use self::clients::{ChangeVerdict, StatementVerdict};
 pub(crate) use self::clients::{judge, judge_statement};
+pub(crate) use self::primary::restore as restore_periods;
 pub(crate) use self::restore::RestoreEntry;
 use crate::change::{Change, Changes, RaisedIndexes, Row, Table};
 use crate::hash::{RunningHash, encoded_content};
@@ -120,6 +122,7 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
         Command::StateVersionV1(_)
         | Command::AutopilotV1(_)
         | Command::ConnectCaSeedV1(_)
+        | Command::PrimaryV1(_)
         | Command::AclV1(AclCommandV1::Bootstrap { .. } | AclCommandV1::RecordSecret { .. }) => {
             cluster::hash(state, &mut hash);
         }
@@ -143,7 +146,14 @@ fn run_for_undo(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (O
 }
 
 fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, Changes) {
+    if matches!(envelope.command, Command::AclV1(_) | Command::ConfigEntryV1(_))
+        && let Err(rejection) = primary::admit(state, &envelope.command)
+    {
+        return silent(Err(rejection));
+    }
+
     match &envelope.command {
+        Command::PrimaryV1(command) => return primary::apply(state, index, command),
         Command::TickV1 => return (Outcome::Done, address_drains::follow_all(state, envelope)),
         // Reaping tombstones raises no index and wakes no blocking read. The leader's timer
         // triggers it for all servers.
@@ -321,6 +331,7 @@ impl<'a> ApplyContext<'a> {
             | Command::AutopilotV1(_)
             | Command::ConnectCaSeedV1(_)
             | Command::NamespaceV1(_)
+            | Command::PrimaryV1(_)
             | Command::UndoV1(_)
             | Command::IfIndexV1(..)
             | Command::RestoreChunkV1(_)

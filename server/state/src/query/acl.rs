@@ -212,7 +212,7 @@ fn is_for_service(row: &AclTokenV1, service: &str) -> bool {
 /// next to nothing.
 #[derive(Debug, Clone)]
 pub struct AclTables {
-    space: Arc<Space>,
+    pub(super) space: Arc<Space>,
     bootstrap: LogIndex,
     configured_secrets: Arc<Vec<[u8; 32]>>,
 }

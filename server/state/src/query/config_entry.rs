@@ -18,7 +18,7 @@ use crate::versions;
 /// config entries: clients cannot name this kind, and lists leave it out.
 const COPY_ORIGIN: &str = "copy-origin";
 
-fn all(space: &Space) -> Vec<Arc<ConfigEntryV1>> {
+pub(super) fn all(space: &Space) -> Vec<Arc<ConfigEntryV1>> {
     space.config_entries.iter().filter(|row| &*row.kind != COPY_ORIGIN).cloned().collect()
 }
 

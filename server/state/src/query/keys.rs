@@ -137,6 +137,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::StatusPeers
         | Op::ServerStatus
         | Op::Diagnosis(_)
+        | Op::Primary(_)
         | Op::Datacenters
         | Op::RaftConfiguration
         | Op::Register(_)

@@ -22,6 +22,7 @@ mod namespace;
 mod node_copies;
 mod overview;
 mod prepared_query;
+mod primary;
 mod session;
 mod traffic;
 
@@ -42,6 +43,7 @@ pub use history::query_revisions;
 pub use keys::watch_keys;
 pub use kv::KeyListing;
 pub use lists::{all_spellings, changed_children, changed_instances, is_large, query_changed};
+pub use primary::GlobalTables;
 
 /// Result of a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -148,6 +150,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::StatusPeers
         | Op::ServerStatus
         | Op::Diagnosis(_)
+        | Op::Primary(_)
         | Op::Datacenters
         | Op::RaftConfiguration
         | Op::Register(_)

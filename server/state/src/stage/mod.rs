@@ -11,10 +11,12 @@ use model::LogIndex;
 use model::command::{
     EnvelopeV1, RESTORE_CHUNK_BYTES_MAX, Rejection, RestoreChunkV1, RestoreCommitV1, RestoreId,
 };
+use model::hash::short_hash;
+use model::row::PeriodId;
 use sha2::{Digest as _, Sha256};
 
 use self::piece_loader::{LENGTH_BYTES, PieceLoader};
-use crate::apply::RestoreEntry;
+use crate::apply::{RestoreEntry, restore_periods};
 use crate::state::State;
 use crate::versions;
 
@@ -192,6 +194,10 @@ impl State {
             then_ms: restored.cluster_time_ms,
             now_ms: self.cluster_time_ms,
         };
+        if self.version >= versions::PERIODS {
+            let id = short_hash(Sha256::new().chain_update(commit.id.0));
+            restore_periods(&mut restored, self, index, PeriodId(id));
+        }
         entry.merge(&mut restored, self);
 
         self.spaces = restored.spaces;

@@ -21,6 +21,7 @@ mod namespace;
 mod node_copies;
 mod nodes;
 mod prepared_queries;
+mod primary;
 mod record;
 mod removed_services;
 mod row_names;
@@ -57,6 +58,7 @@ pub(crate) use marked_delays::MarkedDelays;
 pub(crate) use node_copies::NodeCopyMarks;
 pub(crate) use nodes::{Nodes, id_prefix};
 pub(crate) use prepared_queries::PreparedQueries;
+pub(crate) use primary::PrimaryTables;
 pub(crate) use record::{Rows, TableRecord};
 #[cfg(test)]
 pub(crate) use removed_services::REMOVED_SERVICES_MAX;

@@ -16,6 +16,7 @@ use model::diagnosis::{
     AgentFactsSource, DiagnosisOp, DiagnosisReply, INDIRECT_SERVERS, NodeProblem,
 };
 use model::gossip::members::MemberState;
+use model::primary::{PrimaryOp, PrimaryOverview};
 use model::problem_report::AgentProblems;
 use model::rpc::{Body, Consistency, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
@@ -154,7 +155,10 @@ async fn whole_cluster(call: Call, parts: Arc<AgentParts>) -> Result<ApiResponse
         now_ms: call.context.clock.wall_ms(),
     });
     if has_leader {
-        evidence.reports = Some(Box::pin(agent_problems(&call, &options)).await);
+        let reports = Box::pin(agent_problems(&call, &options));
+        let (reports, primary) = tokio::join!(reports, Box::pin(primary_overview(&call, &options)));
+        evidence.reports = Some(reports);
+        evidence.primary = primary;
     }
     if options.dc.is_empty() {
         if let Ok(caller) = &caller {
@@ -188,6 +192,13 @@ async fn agent_problems(call: &Call, options: &Options) -> Result<AgentProblems,
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("the leader has not answered in time".to_owned()),
     }
+}
+
+/// Asks the leader about all datacenters. Other findings report a missing permission or an earlier release.
+async fn primary_overview(call: &Call, options: &Options) -> Option<PrimaryOverview> {
+    let options = Options { namespace: DEFAULT_NAMESPACE.into(), ..options.clone() };
+    let reply = timeout(LEADER_MAX, call.send(&options, PrimaryOp::Overview.into())).await;
+    reply.ok()?.ok()?.body.try_into().ok()
 }
 
 /// Returns the severe problems of another datacenter's servers, named as in the WAN pool.

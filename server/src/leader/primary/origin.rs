@@ -1,10 +1,11 @@
-//! Keeps a secondary datacenter from deleting its copies because the primary one has started empty.
+//! Keeps a secondary datacenter from deleting its copies because a primary one of 0.6.0 has started empty.
 //!
 //! A new cluster creates a root certificate, and a restore brings back that of its snapshot. So the
 //! root identifies the data of the primary datacenter. For each kind of objects, a secondary datacenter
 //! notes the root from which it has last copied. Under another root, it deletes copies only after a restore.
 //! Until then it copies nothing of that kind, as in an outage.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::command::{Command, ConfigEntryCommandV1};
@@ -68,6 +69,28 @@ impl CopyOrigin {
         if is_related { Ok(()) } else { Err(self.refusal(kind)) }
     }
 
+    /// Returns the name of the row that notes the origin of one kind of copies, and the row if it exists.
+    fn noted(&self, context: &LeaderContext, kind: &str) -> (Name, Option<Arc<ConfigEntryV1>>) {
+        let state = context.consensus.state();
+        let name: Name = format!("{kind} of {}", self.primary).into();
+        let row = state.copy_origin_kind().and_then(|it| state.config_entry(NAMESPACE, &it, &name));
+        (name, row)
+    }
+
+    /// Whether this datacenter has ever copied one kind from a datacenter of this name.
+    pub(crate) fn is_noted(&self, context: &LeaderContext, kind: &str) -> bool {
+        self.noted(context, kind).1.is_some()
+    }
+
+    /// Whether the copies of one kind are from the cluster that is the primary datacenter now. `None` without a note.
+    pub(crate) fn is_same(&self, context: &LeaderContext, kind: &str) -> Option<bool> {
+        let noted = self.noted(context, kind).1?;
+        Some(
+            self.roots.is_none()
+                || self.require_known(kind, |root| note(root) == noted.json).is_ok(),
+        )
+    }
+
     /// Fails unless the copies of one kind may be made equal to the list with this `index`. `deletes`
     /// says whether that would delete any. Otherwise notes that they are from this origin.
     pub(crate) async fn admit(
@@ -77,11 +100,8 @@ impl CopyOrigin {
         index: LogIndex,
         deletes: bool,
     ) -> Result<(), RpcError> {
-        let state = context.consensus.state();
-        let row_kind = state.copy_origin_kind();
-        let name: Name = format!("{kind} of {}", self.primary).into();
-        let noted = row_kind.as_ref().and_then(|it| state.config_entry(NAMESPACE, it, &name));
-        drop(state);
+        let (name, noted) = self.noted(context, kind);
+        let row_kind = context.consensus.state().copy_origin_kind();
 
         match noted.as_ref().filter(|_| self.roots.is_some()) {
             _ if !deletes => {}
@@ -91,8 +111,8 @@ impl CopyOrigin {
             None => {}
         }
 
-        let newest = self.roots.iter().flatten().last().map(note);
-        let news = newest.filter(|json| noted.is_none_or(|noted| noted.json != *json));
+        let newest = note(&self.roots.iter().flatten().last().cloned().unwrap_or_default());
+        let news = Some(newest).filter(|json| noted.is_none_or(|noted| noted.json != *json));
         if let (Some(kind), Some(json)) = (row_kind, news) {
             let row = ConfigEntryV1 {
                 kind,
@@ -112,7 +132,7 @@ impl CopyOrigin {
         rejected(format!(
             "the primary datacenter {primary} has started without its data, so this one keeps its \
              {kind} as they are. Restore a snapshot in {primary}. To go on with what {primary} has \
-             now, and delete all other copies, save a snapshot there and restore that"
+             now, and delete all other copies, run `muster operator primary follow` here"
         ))
     }
 }

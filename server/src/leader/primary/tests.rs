@@ -1,12 +1,15 @@
-//! Tests with a fake primary datacenter. Raft is fake too, and the state machine is the real one.
+//! Tests with a fake primary datacenter of the previous release. Raft is fake too, and the state machine is the real one.
 
-use std::sync::Mutex;
+use std::sync::Arc;
 
 use model::AclId;
-use model::acl::AclNames;
-use model::command::{AclPutModeV1, AclRowV1, Outcome, STATE_VERSION};
-use model::row::{NodeIdentityV1, SecretV1};
-use model::rpc::{Body, Consistency, Meta, Reply, Request};
+use model::acl::{AclNames, AclRead, AclReply};
+use model::backend::BoxFuture;
+use model::command::{AclCommandV1, AclPutModeV1, AclRowV1, Command, Outcome, STATE_VERSION};
+use model::primary::{ObjectList, PrimaryOp, PrimaryReply};
+use model::row::SeenChangesV1;
+use model::row::{AclPolicyV1, AclRoleV1, AclTokenV1, ConfigEntryV1, NodeIdentityV1, SecretV1};
+use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcResult};
 use rt::{Clock, Rng, Tasks};
 use tokio::time::{Instant, sleep};
 
@@ -19,6 +22,7 @@ use crate::leader::LeaderState;
 
 /// Wall time in the tests.
 const NOW_MS: u64 = 1_000;
+const PAUSE_MAX: Duration = RETRY.longest;
 
 /// The objects of the primary datacenter.
 #[derive(Debug, Clone, Default)]
@@ -33,6 +37,12 @@ struct Data {
     /// Number of its root certificate.
     root: u8,
     is_restored: bool,
+    lacks_connect: bool,
+    entries: Vec<Arc<ConfigEntryV1>>,
+    /// Whether the replication token may not read all entries.
+    is_filtered: bool,
+    /// Whether it has the current release.
+    is_upgraded: bool,
     asked: u32,
 }
 
@@ -51,6 +61,23 @@ impl Primary {
         if data.is_down {
             return Err(RpcError::NoPathToDatacenter);
         }
+        let meta = Meta::new(LogIndex(data.index), Consistency::Default);
+        if let Op::Primary(op) = op {
+            let (PrimaryOp::Objects(groups), true) = (&**op, data.is_upgraded) else {
+                return Err(RpcError::Protocol("unknown operation".to_owned()));
+            };
+            // It has no objects, and knows none of our changes.
+            let seen = groups.iter().map(|group| (*group, SeenChangesV1::default())).collect();
+            let list = ObjectList { seen, ..ObjectList::default() };
+            return Ok(Reply { meta, body: PrimaryReply::Objects(Some(list)).into() });
+        }
+        if let Op::ConfigEntryRead(_) = op {
+            let meta = Meta { filtered: data.is_filtered, ..meta };
+            return Ok(Reply { meta, body: Body::ConfigEntries(data.entries) });
+        }
+        if *op == Op::ConnectRoots && data.lacks_connect {
+            return Err(crate::acl::rejected(crate::config::NO_CONNECT));
+        }
         if *op == Op::ConnectRoots {
             let (index, body) = origin::fake_roots(data.root, data.is_restored);
             return Ok(Reply { meta: Meta::new(index, Consistency::Default), body });
@@ -67,7 +94,6 @@ impl Primary {
             Op::AclRead(AclRead::Users) => AclReply::Users(Vec::new(), AclNames::default()),
             op => panic!("unexpected {op:?}"),
         };
-        let meta = Meta::new(LogIndex(data.index), Consistency::Default);
         Ok(Reply { meta, body: Body::Acl(Box::new(reply)) })
     }
 }
@@ -117,6 +143,10 @@ impl Stage {
 
     /// Starts the replication, and waits until it has copied everything.
     async fn start(&self) {
+        self.start_stream(ObjectStream::Acl).await;
+    }
+
+    async fn start_stream(&self, stream: ObjectStream) {
         let context = LeaderContext {
             config: self.config.clone(),
             consensus: self.consensus.clone(),
@@ -127,7 +157,7 @@ impl Stage {
             rng: Rng::from_seed(1),
         };
         context.propose("test", Command::StateVersionV1(STATE_VERSION)).await.expect("raised");
-        self.tasks.spawn_until_stop("replication", run(context));
+        self.tasks.spawn_until_stop("replication", replication::run(context, "dc1".into(), stream));
         sleep(Duration::from_secs(5)).await;
     }
 
@@ -156,7 +186,9 @@ impl Stage {
     }
 
     fn status(&self) -> AclReplication {
-        self.duties.replication.get(&self.config)
+        self.duties
+            .replication
+            .acl_status(DatacenterRole::new(&self.config, self.consensus.state().global()))
     }
 }
 
@@ -227,7 +259,6 @@ fn owned(pairs: &[(&str, u8)]) -> Vec<(String, u8)> {
 async fn objects_are_created_renamed_and_deleted() {
     let stage = Stage::new(filled());
     stage.store(local(8, "ours"));
-    stage.store(token(9, "stale"));
     stage.start().await;
     assert_eq!(stage.policies(), owned(&[("a", 1), ("b", 2), ("c", 3)]));
     assert_eq!(stage.secrets(), ["one", "two", "ours"]);
@@ -250,12 +281,9 @@ async fn objects_are_created_renamed_and_deleted() {
     assert_eq!((indexes, status.success_ms), ((20, 20, 20), NOW_MS));
 
     // Nothing is written while nothing changes.
-    let (proposed, asked) = (stage.consensus.proposed(), rt::lock(&stage.primary.0).asked);
+    let proposed = stage.consensus.proposed();
     sleep(Duration::from_secs(600)).await;
     assert_eq!(stage.consensus.proposed(), proposed);
-    assert!(rt::lock(&stage.primary.0).asked - asked <= 33, "three blocking reads a minute");
-    stage.tasks.stop_and_wait(Duration::from_secs(1)).await;
-    assert!(!stage.status().running);
 }
 
 #[tokio::test(start_paused = true)]
@@ -318,8 +346,8 @@ async fn a_requested_round_begins_at_once_even_after_an_outage() {
     stage.start().await;
     let catch_up = || async {
         let began = Instant::now();
-        stage.duties.acl_rounds.catch_up(Duration::from_secs(5)).await;
-        assert!(began.elapsed() < ROUND_GAP / 2);
+        let _ = stage.duties.replication.acl.catch_up(Duration::from_secs(5)).await;
+        assert!(began.elapsed() < PAUSE_MIN / 2);
     };
     for id in 1..10 {
         stage.primary.change(|data| data.policies = vec![policy(id, "new")]);
@@ -357,38 +385,84 @@ async fn tokens_do_not_change_if_token_replication_is_disabled() {
     assert_eq!(&*stage.status().kind, "policies");
 }
 
-#[test]
-fn local_and_expired_tokens_are_not_copied() {
-    let theirs = [
-        token(1, "one"),
-        local(2, "two"),
-        AclTokenV1 { expires_ms: NOW_MS, ..token(3, "expired") },
-        AclTokenV1 { expires_ms: NOW_MS + 1, ..token(4, "brief") },
-        // A local token of this datacenter has the same secret or the same id.
-        token(5, "ours"),
-        token(8, "eight"),
-    ];
-    let copied = replicated_tokens(&theirs.map(Arc::new), &[Arc::new(local(8, "ours"))], NOW_MS);
-    let secrets: Vec<_> = copied.expect("visible").iter().map(|row| row.secret.0.clone()).collect();
-    assert_eq!(secrets, ["one", "brief"].map(Name::from));
+#[tokio::test(start_paused = true)]
+async fn a_datacenter_that_joins_keeps_its_objects_until_an_operator_accepts() {
+    let stage = Stage::new(filled());
+    stage.store(token(9, "own"));
+    stage.start().await;
+    assert_eq!(stage.secrets(), ["own"]);
+    assert!(stage.status().error.contains("operator primary follow"));
+
+    stage.duties.replication.acl.accept(PAUSE_MAX).await.expect("accepted");
+    assert_eq!(stage.secrets(), ["one", "two"]);
 }
 
-#[test]
-fn commands_have_a_limited_size() {
-    let large = |id| {
-        let rules = "x".repeat(100 << 10).into();
-        Arc::new(AclPolicyV1 { rules, ..AclPolicyV1::clone(&policy(id, &format!("p{id}"))) })
+#[tokio::test(start_paused = true)]
+async fn an_upgrade_is_no_break_unless_the_primary_datacenter_has_started_empty() {
+    for (root, left) in [(0, 0), (1, 2)] {
+        let stage = Stage::new(filled());
+        stage.start().await;
+        stage.primary.change(|data| (data.root, data.is_upgraded) = (root, true));
+        sleep(Duration::from_secs(5)).await;
+
+        assert_eq!(stage.secrets().len(), left);
+        assert!(stage.consensus.state().global().row().is_some_and(|row| row.has_copied()));
+    }
+}
+
+/// Returns a leader that has copied two config entries.
+async fn with_entries(lacks_connect: bool) -> Stage {
+    let entry = |name: &str| ConfigEntryV1 {
+        kind: "service-defaults".into(),
+        name: name.into(),
+        json: SecretV1("{}".into()),
+        create_index: LogIndex(1),
+        modify_index: LogIndex(1),
     };
-    let theirs: Vec<_> = (1..=10).map(large).collect();
-    let commands = changes(&[], &theirs);
-    let sizes: Vec<usize> = commands
-        .iter()
-        .map(|command| match command {
-            AclCommandV1::Put(rows, AclPutModeV1::Any) => rows.len(),
-            other => panic!("unexpected {other:?}"),
-        })
-        .collect();
-    assert_eq!(sizes, [3, 3, 3, 1]);
-    assert!(changes(&theirs, &theirs).is_empty());
-    assert_eq!(changes(&theirs, &[]).len(), 1);
+    let stage = Stage::new(Primary::default());
+    stage.primary.change(|data| {
+        data.entries = ["a", "b"].map(entry).map(Arc::new).into();
+        data.lacks_connect = lacks_connect;
+    });
+
+    stage.start_stream(ObjectStream::Entries).await;
+    assert_eq!(stage.entries_after(|_| ()).await, 2);
+    stage
+}
+
+impl Stage {
+    /// Returns the number of config entries a while after a change in the primary datacenter.
+    async fn entries_after(&self, change: impl FnOnce(&mut Data)) -> usize {
+        self.primary.change(change);
+        sleep(2 * PAUSE_MAX).await;
+        self.consensus.state().config_entries("default").len()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_incomplete_list_of_entries_changes_nothing() {
+    let stage = with_entries(false).await;
+    assert_eq!(
+        stage.entries_after(|data| (data.entries, data.is_filtered) = (vec![], true)).await,
+        2
+    );
+    assert_eq!(stage.entries_after(|data| data.is_filtered = false).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_primary_that_has_all_entries_again_can_delete_them() {
+    let stage = with_entries(false).await;
+    assert_eq!(stage.entries_after(|data| data.root = 1).await, 2);
+    assert_eq!(stage.entries_after(|data| data.entries.clear()).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_without_roots_deletes_nothing_before_its_first_write() {
+    let stage = with_entries(true).await;
+    for (index, left) in [(1, 2), (30, 0)] {
+        assert_eq!(
+            stage.entries_after(|data| (data.index, data.entries) = (index, vec![])).await,
+            left
+        );
+    }
 }

@@ -4,9 +4,8 @@
 //! When tokens expire, each datacenter deletes its local tokens, and the primary one also deletes
 //! the global tokens.
 //!
-//! The token of `initial_management` is created only once, so that it can be deleted.
-
-pub(super) mod replication;
+//! The token of `initial_management` is created only once, so that it can be deleted. A promoted
+//! datacenter never creates it: its settings may have a secret that was revoked, or that nobody was meant to use.
 
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ use state::AclTables;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::LeaderContext;
-use crate::acl::{empty_token, primary_datacenter};
+use crate::acl::empty_token;
 
 /// Pause before another attempt to create the built-in objects.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -32,11 +31,11 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of tokens that one log entry deletes.
 const BATCH_MAX: usize = 4_096;
 
-pub(super) async fn run(context: LeaderContext) {
+pub(super) async fn run(context: LeaderContext, is_primary: bool) {
     if !context.config.acl.enabled {
         return;
     }
-    if primary_datacenter(&context.config).is_some() {
+    if !is_primary {
         return delete_expired(&context, false).await;
     }
 
@@ -132,7 +131,10 @@ fn next_command(
     if !rows.is_empty() {
         return Some(AclCommandV1::Put(rows, AclPutModeV1::Any));
     }
+    let is_promoted =
+        tables.global().row().is_some_and(|row| row.choice.is_some() && row.has_copied());
     let is_done = secret.0.is_empty()
+        || is_promoted
         || tables.has_had_secret(&secret.0)
         || (tables.token_by_secret(&secret.0).is_some()
             && tables.bootstrap_index() > LogIndex::ZERO);
