@@ -7,6 +7,7 @@ use model::Name;
 use model::backend::BoxFuture;
 use model::instance::checker::{InstanceCheckKind, InstanceProber, PortState};
 use model::row::Status;
+use model::text::network::plain_host;
 use tokio::sync::Semaphore;
 
 use super::database::DatabaseProber;
@@ -50,7 +51,8 @@ impl InstanceProber for InstanceProbes {
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, Result<(), String>> {
-        let address = match host.contains(':') && !host.starts_with('[') {
+        let host = plain_host(host);
+        let address = match host.contains(':') {
             true => format!("[{host}]:{port}"),
             false => format!("{host}:{port}"),
         };
@@ -85,7 +87,8 @@ impl InstanceProber for InstanceProbes {
     fn connect<'a>(&'a self, host: &'a str, port: u16) -> BoxFuture<'a, PortState> {
         Box::pin(async move {
             let _permit = self.running.acquire().await;
-            let connecting = self.dialer.port_state(host.trim_matches(['[', ']']), port);
+            let host = plain_host(host);
+            let connecting = self.dialer.port_state(&host, port);
             tokio::time::timeout(TIMEOUT, connecting).await.unwrap_or(PortState::Silent)
         })
     }

@@ -9,7 +9,7 @@ use model::api::{metadata, sizes};
 use model::catalog::ports::{self, NamedPort};
 use model::row::{LocalityV1, NameMap, ServiceAddressV1, ServiceV1, WeightsV1};
 use model::text::duration::quote;
-use model::text::network::without_brackets;
+use model::text::network::{ip_address, without_brackets};
 use serde_json::Value;
 
 use super::check::{OwningService, RawCheck, status_of};
@@ -517,7 +517,7 @@ pub(super) fn add_tagged(tagged: &mut BTreeMap<Name, ServiceAddressV1>, address:
 
 fn check_families(tagged: &BTreeMap<Name, ServiceAddressV1>) -> Result<(), String> {
     for (key, address) in tagged {
-        let ip = address.address.parse::<IpAddr>().ok();
+        let ip = ip_address(&address.address);
         let family = match &**key {
             "lan_ipv4" | "wan_ipv4" if !ip.is_some_and(|ip| ip.is_ipv4()) => "ipv4",
             "lan_ipv6" | "wan_ipv6" if !ip.is_some_and(|ip| ip.is_ipv6()) => "ipv6",

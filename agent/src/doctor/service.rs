@@ -1,7 +1,6 @@
 //! Judges why a service gets no calls.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use cluster::traffic::{ClientRejection, ExclusionReason};
@@ -13,6 +12,7 @@ use model::instance::owners::is_kept;
 use model::row::{CheckV1, SERF_HEALTH, Status};
 use model::rpc::Instance;
 use model::text::case;
+use model::text::network::ip_address;
 use model::{DEFAULT_NAMESPACE, Name};
 
 use super::answers::judge_dns_label;
@@ -176,7 +176,7 @@ fn xds(evidence: &ServiceEvidence, found: &mut Vec<Finding>) {
     }
     let is_unreachable = |Instance { node, service, .. }: &&Instance| {
         let address = if service.address.is_empty() { &node.address } else { &service.address };
-        service.port == 0 || address.parse::<IpAddr>().is_err()
+        service.port == 0 || ip_address(address).is_none()
     };
     let all = evidence.instances.iter().flatten().map(|instance| &instance.rows);
     let unreachable: Vec<&Instance> = all.filter(is_unreachable).collect();

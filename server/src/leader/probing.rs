@@ -9,6 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use model::Name;
 use model::backend::BoxFuture;
 use model::instance::checker::{InstanceProber, PortState};
+use model::text::network::ip_address;
 use rt::Clock;
 use tokio::time::Instant;
 
@@ -89,10 +90,10 @@ impl ProbeRange {
     }
 
     pub(super) fn has(self, address: &PortAddress) -> bool {
-        let host = address.host.trim_matches(['[', ']']);
-        let is_loopback = match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-            Ok(ip) => ip.is_loopback() || ip.is_unspecified(),
-            Err(_) => host.is_empty() || host.eq_ignore_ascii_case("localhost"),
+        let host = &address.host;
+        let is_loopback = match ip_address(host).map(|ip| ip.to_canonical()) {
+            Some(ip) => ip.is_loopback() || ip.is_unspecified(),
+            None => host.is_empty() || host.eq_ignore_ascii_case("localhost"),
         };
         address.port != 0 && self == if is_loopback { Self::Loopback } else { Self::Network }
     }

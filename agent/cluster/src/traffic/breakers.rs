@@ -7,6 +7,7 @@ use std::time::Duration;
 use model::Name;
 use model::row::CircuitBreakerV1;
 use model::rpc::Instance;
+use model::text::network::plain_host;
 use model::traffic::CallReport;
 use rt::{Clock, Tasks};
 use tokio::sync::watch;
@@ -96,7 +97,8 @@ impl Breakers {
         service.rule = rule;
         let mut has_changed = false;
         reports.retain(|report| {
-            let Some(instance) = targets.get(&(&*report.address, report.port)) else { return true };
+            let target = (plain_host(&report.address), report.port);
+            let Some(instance) = targets.get(&target) else { return true };
             let key = instance_key(instance);
             if !service.instances.contains_key(&key) {
                 if *count >= BREAKERS_MAX {

@@ -1,16 +1,18 @@
 //! Matches the results of calls with the instances that were called.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::rpc::Instance;
+use model::text::network::plain_host;
 use model::traffic::CallReport;
 
-/// Finds the instances that reports are about, by address and port.
+/// Finds the instances that reports are about, by their [`plain_host`] and port.
 pub(super) fn find_targets<'a>(
     reports: &[&CallReport],
     instances: &'a [Instance],
-) -> BTreeMap<(&'a str, u16), &'a Instance> {
-    let wanted: BTreeSet<_> = reports.iter().map(|it| (&*it.address, it.port)).collect();
+) -> BTreeMap<(Cow<'a, str>, u16), &'a Instance> {
+    let wanted: BTreeSet<_> = reports.iter().map(|it| (plain_host(&it.address), it.port)).collect();
     let mut found = BTreeMap::new();
     for instance in instances {
         let (node, service) = (&*instance.node, &*instance.service);
@@ -23,7 +25,8 @@ pub(super) fn find_targets<'a>(
         let tagged = service.addresses().map(|(_, tagged)| {
             (&*tagged.address, if tagged.port == 0 { service.port } else { tagged.port })
         });
-        for target in plain.chain(tagged).filter(|target| wanted.contains(target)) {
+        let targets = plain.chain(tagged).map(|(address, port)| (plain_host(address), port));
+        for target in targets.filter(|target| wanted.contains(target)) {
             found.entry(target).or_insert(instance);
         }
     }

@@ -52,7 +52,7 @@ impl ListedInstance {
         if origin != InstanceOrigin::Other {
             instance.app = app_name(found.service());
         }
-        if *found.address() != instance.host {
+        if origin != InstanceOrigin::Other && *found.address() != instance.host {
             instance.address = found.address().clone();
         }
         match instance.is_only_secure() {

@@ -1,14 +1,16 @@
 //! Describes the instances of other protocols as Eureka's clients expect them (no I/O).
 
+use model::Name;
 use model::instance::CatalogInstance;
 use model::instance::aliases::group_alias;
-use model::row::CheckV1;
+use model::row::{CheckV1, ClientKindV1};
 use serde_json::Value;
 
 use crate::instance::{Instance, Port, app_name};
 
 pub(crate) fn describe(found: &CatalogInstance) -> Instance {
-    let (service, address) = (&found.rows.service, found.address());
+    let service = &found.rows.service;
+    let address = Name::from(&*found.address_for(ClientKindV1::Eureka));
     let id = [&*service.node, &*service.id].join(":").into();
     let alias = group_alias(&service.name);
     let app = app_name(alias.as_ref().unwrap_or(&service.name));

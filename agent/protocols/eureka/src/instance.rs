@@ -1,10 +1,9 @@
 //! An instance as Eureka describes it.
 
-use std::net::IpAddr;
-
 use model::Name;
 use model::instance::aliases::derived_metadata;
 use model::row::{InstanceStatusV1, NameMap};
+use model::text::network::ip_address;
 use serde::Serialize;
 
 /// The optional texts of an instance, each with whether the compact form of responses has it.
@@ -111,7 +110,7 @@ impl Instance {
     /// instead of an IP address changes the answers of DNS.
     pub fn main_address(&self, prefers_host_names: bool) -> Name {
         let uses_host =
-            self.host.parse::<IpAddr>().map_or(prefers_host_names, |ip| !ip.is_unspecified());
+            ip_address(&self.host).map_or(prefers_host_names, |ip| !ip.is_unspecified());
         Name::clone(if uses_host { &self.host } else { &self.address })
     }
 

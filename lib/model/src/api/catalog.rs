@@ -111,7 +111,7 @@ pub fn node(json: &mut Json, node: &NodeV1, dc: &str) {
     json.raw(r#"{"ID":"#);
     node_id(json, node);
     text(json, r#","Node":"#, &node.name);
-    text(json, r#","Address":"#, &node.address);
+    text(json, r#","Address":"#, &node.consul_address());
     text(json, r#","Datacenter":"#, dc);
     json.raw(r#","TaggedAddresses":"#);
     name_map_or_null(json, node.tagged_addresses.as_ref());
@@ -155,7 +155,7 @@ pub(crate) fn service_with(json: &mut Json, service: &ServiceV1, empty_list: Emp
     text(json, r#","Service":"#, &service.name);
     json.raw(r#","Tags":"#);
     tags(json, &service.tags, empty_list);
-    text(json, r#","Address":"#, &service.address);
+    text(json, r#","Address":"#, &service.consul_address());
     if service.addresses().next().is_some() {
         json.raw(r#","TaggedAddresses":"#);
         tagged_addresses(json, service);
@@ -208,7 +208,7 @@ pub fn service_node(json: &mut Json, instance: &Instance, dc: &str) {
     json.object(|fields| {
         node_id(fields.name("ID"), node);
         fields.text("Node", &node.name);
-        fields.text("Address", &node.address);
+        fields.text("Address", &node.consul_address());
         fields.text("Datacenter", dc);
         name_map_or_null(fields.name("TaggedAddresses"), node.tagged_addresses.as_ref());
         name_map_or_null(fields.name("NodeMeta"), node.meta.as_ref());
@@ -216,7 +216,7 @@ pub fn service_node(json: &mut Json, instance: &Instance, dc: &str) {
         fields.text("ServiceID", &service.id);
         fields.text("ServiceName", &service.name);
         fields.name("ServiceTags").texts(&service.tags);
-        fields.text("ServiceAddress", &service.address);
+        fields.text("ServiceAddress", &service.consul_address());
         if service.addresses().next().is_some() {
             tagged_addresses(fields.name("ServiceTaggedAddresses"), service);
         }

@@ -21,7 +21,7 @@ pub fn node_with_namespaces(json: &mut Json, full: &FullNode, others: &[Name]) {
     json.object(|fields| {
         node_id(fields.name("ID"), node);
         fields.text("Node", &node.name);
-        fields.text("Address", &node.address);
+        fields.text("Address", &node.consul_address());
         name_map_or_null(fields.name("TaggedAddresses"), node.tagged_addresses.as_ref());
         name_map_or_null(fields.name("Meta"), node.meta.as_ref());
         fields.name("Services").array(&full.services, |json, row| catalog::service(json, row));

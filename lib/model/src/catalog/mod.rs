@@ -7,6 +7,7 @@
 //! | [`filtered`] | applies `?filter=` to a whole table on a server |
 //! | [`summary`] | what web UIs show of all services, summed up |
 //! | [`ports`] | the named ports of an instance |
+//! | `spelling` | the spelling in which clients get an address |
 //! | [`protection`] | decides whether answers contain instances that are not healthy |
 //! | [`overview`] | nodes with everything on them, and numbers of healthy objects |
 //! | [`agent_action`] | who has asked an agent for a removal or a drain |
@@ -26,4 +27,5 @@ pub mod overview;
 pub mod ports;
 pub mod protection;
 pub mod serf_health;
+mod spelling;
 pub mod summary;

@@ -1,6 +1,7 @@
 //! Networks in CIDR notation, such as those from which members or clients are allowed to connect, and
 //! addresses of the form `host:port`.
 
+use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
@@ -82,6 +83,25 @@ pub fn without_brackets(host: &str) -> &str {
     host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host)
 }
 
+/// Parses an IP address that may be in brackets. An IPv6 address may have a zone, as Java writes it. The
+/// zone is dropped, because it names an interface of the machine that has written it.
+pub fn ip_address(host: &str) -> Option<IpAddr> {
+    let host = without_brackets(host);
+    match host.split_once('%') {
+        Some((ipv6, zone)) if !zone.is_empty() => ipv6.parse().ok().map(IpAddr::V6),
+        _ => host.parse().ok(),
+    }
+}
+
+/// Returns an [`ip_address`] in its plain spelling (RFC 5952), and a host name as it is. An IPv4-mapped
+/// IPv6 address becomes IPv4.
+pub fn plain_host(host: &str) -> Cow<'_, str> {
+    // Without brackets, an IPv4 address has only one spelling.
+    let may_differ = host.starts_with('[') || host.contains(':');
+    let ip = may_differ.then(|| ip_address(host)).flatten();
+    ip.map_or(Cow::Borrowed(host), |ip| Cow::Owned(ip.to_canonical().to_string()))
+}
+
 /// Returns whether the host of a URL is this machine: `localhost`, a name that ends in `.localhost`,
 /// a loopback address, `0.0.0.0` or `::`. Requests to such a host use no proxy.
 pub fn is_this_machine(host: &str) -> bool {
@@ -127,6 +147,28 @@ mod tests {
         ] {
             let found = forwarded_client(peer.parse().expect(peer), forwarded.as_bytes(), &proxies);
             assert_eq!(found.to_string(), wanted, "{peer} {forwarded}");
+        }
+    }
+
+    #[test]
+    fn usual_spellings_are_ip_addresses() {
+        for (host, plain) in [
+            ("2001:db8::8", "2001:db8::8"),
+            ("[2001:DB8:0:0:0:0:0:8]", "2001:db8::8"),
+            ("2001:0db8::0008%eth0", "2001:db8::8"),
+            ("[fe80::1%252]", "fe80::1"),
+            ("::ffff:10.0.0.1", "10.0.0.1"),
+            ("[10.0.0.1]", "10.0.0.1"),
+            ("10.0.0.1", "10.0.0.1"),
+        ] {
+            assert!(ip_address(host).is_some(), "{host}");
+            assert_eq!(plain_host(host), plain);
+        }
+        for host in
+            ["", "[]", "web", "[::1", "[[::1]]", "[::1]:80", "::1%", "10.0.0.1%1", "010.0.0.1"]
+        {
+            assert_eq!(ip_address(host), None, "{host}");
+            assert_eq!(plain_host(host), host);
         }
     }
 

@@ -1,10 +1,10 @@
 //! Decides from the probes of an instance's port whether the instance is in use (no I/O).
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use model::Name;
 use model::row::{NodeV1, ServiceV1};
+use model::text::network::ip_address;
 use tokio::time::Instant;
 
 use crate::leader::probing::PortAddress;
@@ -24,7 +24,7 @@ impl PortAddress {
     /// port, or its address would lead to the leader's own machine.
     pub(super) fn of(service: &ServiceV1, node: &NodeV1) -> Option<Self> {
         let is_local = |host: &str| {
-            let ip = host.parse().map(|ip: IpAddr| ip.to_canonical());
+            let ip = ip_address(host).map(|ip| ip.to_canonical());
             ip.map_or(host.eq_ignore_ascii_case("localhost"), |ip| {
                 ip.is_loopback() || ip.is_unspecified()
             })

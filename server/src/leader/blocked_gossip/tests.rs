@@ -38,6 +38,7 @@ fn leader_does_not_take_its_own_ports_for_those_of_an_instance() {
         ("10.0.0.2", "", 0, None),
         ("10.0.0.2", "127.0.0.1", 80, None),
         ("10.0.0.2", "::", 80, None),
+        ("10.0.0.2", "[::1]", 80, None),
         ("10.0.0.2", "localhost", 80, None),
         ("127.0.0.2", "127.0.0.1", 80, Some("127.0.0.1")),
     ] {

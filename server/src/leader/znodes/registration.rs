@@ -7,6 +7,7 @@ use model::instance::aliases::derived_metadata;
 use model::instance::names::{dns_label, lease_id};
 use model::instance::{InstanceChangeV1, InstanceRegistrationV1, NewInstanceV1};
 use model::row::{InstanceStatusV1, InstanceWeightV1};
+use model::text::network::ip_address;
 use serde_json::Value;
 use url::{Url, form_urlencoded};
 
@@ -69,8 +70,10 @@ fn service_name(prefix: &str, folder: &str) -> Option<Name> {
 fn instance(path: &str, host: &str, port: u16) -> Option<NewInstanceV1> {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let is_plain = |c: u8| c.is_ascii_alphanumeric() || b".:-_".contains(&c);
+    let has_zone = ip_address(host).is_some() && host.bytes().all(|c| is_plain(c) || c == b'%');
+    let is_valid = has_zone || host.bytes().all(is_plain);
     let id = format!("{host}:{port}:{:016x}", lease_id("", path));
-    host.bytes().all(is_plain).then(|| NewInstanceV1::new(id.into(), host.into(), port))
+    is_valid.then(|| NewInstanceV1::new(id.into(), host.into(), port))
 }
 
 /// Parses the name of a provider's znode, which is its URL in the encoding of a form.

@@ -8,6 +8,7 @@ use model::instance::CatalogInstance;
 use model::instance::names::group_and_name;
 use model::row::NamespaceV1;
 use model::rpc::Op;
+use model::text::network::plain_host;
 use model::{DEFAULT_NAMESPACE, Name};
 use serde_json::{Map, json};
 
@@ -74,7 +75,7 @@ fn encode_target(instance: &CatalogInstance) -> String {
     }
     labels.insert("__meta_clusterName".to_owned(), cluster_of(instance).into());
 
-    let host = instance.address().trim_matches(['[', ']']);
+    let host = plain_host(instance.address());
     let port = instance.port();
     let target =
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };

@@ -293,18 +293,17 @@ fn write_weighted_host(
     is_protected: bool,
     routed_weight: Option<f64>,
 ) {
-    let (ip, port, cluster) = (instance.address(), instance.port(), cluster_of(instance));
     let (weight, metadata) = weight_and_metadata(instance);
     let times = HeartbeatTimes::of(&metadata);
     json.object(|host| {
         host.text("instanceId", &instance_id(instance, &metadata, service));
-        host.text("ip", ip);
-        host.number("port", port);
+        host.text("ip", &instance.address_for(ClientKindV1::Nacos));
+        host.number("port", instance.port());
         host.name("weight").raw(&format!("{:?}", routed_weight.unwrap_or(weight)));
         host.bool("healthy", is_protected || instance.is_healthy());
         host.bool("enabled", !instance.is_taken_out());
         host.bool("ephemeral", instance.details.as_ref().is_some_and(|it| it.lease.is_some()));
-        host.text("clusterName", cluster);
+        host.text("clusterName", cluster_of(instance));
         host.text("serviceName", service);
         write_pairs(host.name("metadata"), &metadata);
         host.number("instanceHeartBeatInterval", times.interval);

@@ -13,6 +13,7 @@ use model::instance::names::{lease_id, nacos_alias, nacos_id, nacos_key};
 use model::instance::{
     CatalogInstance, InstanceChangeV1, InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1,
 };
+use model::row::ClientKindV1;
 use model::row::{InstanceKeyV1, InstanceStatusV1, InstanceWeightV1, NameMap};
 use serde_json::{Map, Value};
 
@@ -65,7 +66,7 @@ impl InstanceAddress {
     }
 
     pub(crate) fn is_of(&self, instance: &CatalogInstance) -> bool {
-        (instance.address(), instance.port()) == (&self.ip, self.port)
+        instance.port() == self.port && *instance.address_for(ClientKindV1::Nacos) == *self.ip
     }
 }
 

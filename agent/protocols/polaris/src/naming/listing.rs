@@ -32,7 +32,8 @@ pub(super) fn describe(
         let own = found.details_of(ClientKindV1::Polaris);
         let record = own.map(record).unwrap_or_default();
         let healthy = listed.is_protected || found.is_healthy();
-        let (host, port) = (found.address().to_string(), found.port());
+        let host = found.address_for(ClientKindV1::Polaris).into_owned();
+        let port = found.port();
         let name =
             InstanceName { namespace: namespace.into(), service: service.into(), host, port };
         let fields = Instance {

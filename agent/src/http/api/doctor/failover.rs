@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use model::instance::checker::{InstanceProber as _, PortState};
 use model::row::{DatacenterDrainV1, TrafficRouteV2};
 use model::rpc::{Body, Consistency, Instance, Op, RpcError};
+use model::text::network::ip_address;
 use model::traffic::remote::{RemoteRead, RemoteService, TargetState};
 use model::traffic::{RuleList, TrafficOp};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
@@ -199,10 +200,9 @@ fn stale_in_default(options: &Options) -> Options {
 /// Applies the rule of the leader's probes: a loopback address of another machine would lead to the agent's
 /// own, and an agent on a loopback address must send nothing to the network.
 fn may_connect(own: IpAddr, host: &str, port: u16) -> bool {
-    let host = host.trim_matches(['[', ']']);
-    let is_loopback = match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-        Ok(ip) => ip.is_loopback() || ip.is_unspecified(),
-        Err(_) => host.is_empty() || host.eq_ignore_ascii_case("localhost"),
+    let is_loopback = match ip_address(host).map(|ip| ip.to_canonical()) {
+        Some(ip) => ip.is_loopback() || ip.is_unspecified(),
+        None => host.is_empty() || host.eq_ignore_ascii_case("localhost"),
     };
     port != 0 && is_loopback == own.to_canonical().is_loopback()
 }

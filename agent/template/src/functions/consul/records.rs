@@ -56,12 +56,13 @@ pub(super) fn status(row: &Instance) -> &'static str {
 const HEALTH_SERVICE: &[InstanceField] = &[
     ("Node", |row| text(&row.node.name)),
     ("NodeID", |row| id(row.node.id)),
-    ("NodeAddress", |row| text(&row.node.address)),
+    ("NodeAddress", |row| Value::text(&*row.node.consul_address())),
     ("NodeTaggedAddresses", |row| text_map(row.node.tagged_addresses.as_ref())),
     ("NodeMeta", |row| text_map(row.node.meta.as_ref())),
     ("ServiceMeta", |row| text_map(row.service.meta.as_ref())),
     ("Address", |Instance { node, service, .. }| {
-        text(if service.address.is_empty() { &node.address } else { &service.address })
+        let own = service.consul_address();
+        Value::text(&*if own.is_empty() { node.consul_address() } else { own })
     }),
     ("ServiceTaggedAddresses", |row| service_addresses(&row.service)),
     ("ID", |row| text(&row.service.id)),
@@ -133,7 +134,7 @@ pub(super) fn node(node: &NodeV1, dc: &str) -> Value {
     let fields = vec![
         ("ID", id(node.id)),
         ("Node", text(&node.name)),
-        ("Address", text(&node.address)),
+        ("Address", Value::text(&*node.consul_address())),
         ("Datacenter", Value::text(dc)),
         ("TaggedAddresses", text_map(node.tagged_addresses.as_ref())),
         ("Meta", text_map(node.meta.as_ref())),
@@ -158,7 +159,7 @@ fn node_service(service: &ServiceV1) -> Value {
         ("Tags", sorted_tags(&service.tags)),
         ("Meta", text_map(service.meta.as_ref())),
         ("Port", Value::Int(service.port.into())),
-        ("Address", text(&service.address)),
+        ("Address", Value::text(&*service.consul_address())),
         ("EnableTagOverride", Value::Bool(service.enable_tag_override)),
     ];
     Value::record("CatalogNodeService", fields)
