@@ -15,6 +15,7 @@ mod remote_clients;
 mod routing;
 mod service_permissions;
 mod shared_files;
+mod spellings;
 mod spring;
 mod tls_client;
 mod xds;

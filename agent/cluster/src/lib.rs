@@ -26,12 +26,14 @@
 //! | `shared_limit` | keeps a reserve of watches for the tokens that hold few |
 //! | `waiter_limit` | keeps waiting requests from taking all connections and streams |
 //! | `recent_writes` | the configuration files that clients have just changed |
+//! | [`addresses`] | chooses the address and port at which a caller reaches a node or an instance |
 //! | [`wan_address`] | replaces the addresses in answers about other datacenters |
 //! | [`record`] | encodes the records in the agent's files |
 //! | `settings` | the settings that these modules need |
 //! | `fake` | fake servers and members for tests; other crates need the feature `fake` |
 
 pub mod acl;
+pub mod addresses;
 pub mod appconfig;
 pub mod contact;
 mod deadline;

@@ -97,8 +97,8 @@ pub fn name(bytes: &[u8]) {
     let lower = text.to_ascii_lowercase();
     let parts: Vec<&str> = lower.split('.').collect();
     for question_kind in [kind::A, kind::SRV] {
-        if let Some(DnsLookup::Address(address)) = parse(&parts, question_kind) {
-            assert_eq!(parts.first(), Some(&&*address_label(address)));
+        if let Some(DnsLookup::Addresses(addresses)) = parse(&parts, question_kind) {
+            assert_eq!(parts.first(), Some(&&*address_label(&addresses)));
         }
     }
     let parts: Vec<&[u8]> = parts.iter().map(|part| part.as_bytes()).collect();

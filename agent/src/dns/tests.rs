@@ -3,6 +3,7 @@
 
 mod checklist;
 mod coverage;
+mod dual_stack;
 mod encrypted;
 mod fixture;
 mod goldens;

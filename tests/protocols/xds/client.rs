@@ -87,7 +87,7 @@ impl XdsClient {
         Some(response.inspect(|it: &DiscoveryResponse| self.next.nonce.clone_from(&it.nonce)))
     }
 
-    pub(super) fn response(&mut self) -> DiscoveryResponse {
+    pub(crate) fn response(&mut self) -> DiscoveryResponse {
         self.within(PATIENCE).expect("a response in time").expect("no error")
     }
 

@@ -216,7 +216,7 @@ impl ServiceTargets {
         for instance in service.instances.iter_mut().flatten() {
             mark_borrowed(&mut instance.rows, &key.datacenter);
             if self.all.translates_addresses {
-                wan_address::translate_instance(&mut instance.rows);
+                wan_address::translate_borrowed(&mut instance.rows);
             }
         }
 

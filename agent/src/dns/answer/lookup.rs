@@ -27,8 +27,8 @@ pub(crate) enum DnsLookup {
     Virtual,
     /// A prepared query, by its name or id.
     Query { name: String, scope: LookupScope },
-    /// An address that is encoded in the name itself.
-    Address(IpAddr),
+    /// One address, or one of each family, which are encoded in the name itself.
+    Addresses(Vec<IpAddr>),
 }
 
 /// Where to look: a datacenter, a namespace or a cluster peer.
@@ -108,7 +108,7 @@ pub(crate) fn parse(labels: &[&str], question_kind: u16) -> Option<DnsLookup> {
         "query" if port_name(suffixes).is_some() => None,
         "query" => Some(DnsLookup::Query { name: query_name(parts), scope: scope(suffixes)? }),
         // The keyword is `addr`. Labels after it are ignored.
-        _ => earlier.is_empty().then(|| hex_address(last)).flatten().map(DnsLookup::Address),
+        _ => earlier.is_empty().then(|| hex_addresses(last)).flatten().map(DnsLookup::Addresses),
     }
 }
 
@@ -208,24 +208,29 @@ fn port_name(suffixes: &[&str]) -> Option<String> {
     })
 }
 
-/// Parses 8 hexadecimal digits as an IPv4 address, and 32 as an IPv6 address.
-fn hex_address(label: &str) -> Option<IpAddr> {
+/// Parses 8 hexadecimal digits as an IPv4 address, 32 as an IPv6 address, and 40 as both in this order.
+fn hex_addresses(label: &str) -> Option<Vec<IpAddr>> {
     if !label.bytes().all(|b| b.is_ascii_hexdigit()) {
         return None;
     }
+
+    let ipv4 = |text| u32::from_str_radix(text, 16).ok().map(|bits| bits.to_be_bytes().into());
+    let ipv6 = |text| u128::from_str_radix(text, 16).ok().map(|bits| bits.to_be_bytes().into());
     match label.len() {
-        8 => u32::from_str_radix(label, 16).ok().map(|bits| IpAddr::from(bits.to_be_bytes())),
-        32 => u128::from_str_radix(label, 16).ok().map(|bits| IpAddr::from(bits.to_be_bytes())),
+        8 => Some(vec![ipv4(label)?]),
+        32 => Some(vec![ipv6(label)?]),
+        40 => Some(vec![ipv4(label.get(..8)?)?, ipv6(label.get(8..)?)?]),
         _ => None,
     }
 }
 
-/// Encodes an address as a label that [`hex_address`] can parse.
-pub(crate) fn address_label(address: IpAddr) -> String {
-    match address {
+/// Encodes addresses as a label that [`hex_addresses`] can parse.
+pub(crate) fn address_label(addresses: &[IpAddr]) -> String {
+    let digits = |address: &IpAddr| match *address {
         IpAddr::V4(v4) => format!("{:08x}", u32::from(v4)),
         IpAddr::V6(v6) => format!("{:032x}", u128::from(v6)),
-    }
+    };
+    addresses.iter().map(digits).collect()
 }
 
 #[cfg(test)]
@@ -333,14 +338,16 @@ mod tests {
     }
 
     #[test]
-    fn address_names_have_8_or_32_digits() {
-        for (label, text) in
-            [("7f000001", "127.0.0.1"), ("20010db8000000000000000000000001", "2001:db8::1")]
-        {
-            let address: IpAddr = text.parse().expect("an address");
-            assert_eq!(address_label(address), label);
+    fn address_names_have_8_or_32_or_40_digits() {
+        for (label, text) in [
+            ("7f000001", "127.0.0.1"),
+            ("20010db8000000000000000000000001", "2001:db8::1"),
+            ("7f00000120010db8000000000000000000000001", "127.0.0.1 2001:db8::1"),
+        ] {
+            let addresses: Vec<IpAddr> = text.split(' ').map(|ip| ip.parse().expect(ip)).collect();
+            assert_eq!(address_label(&addresses), label);
             let name = format!("{label}.addr.dc1.what.ever");
-            assert_eq!(parsed(&name, kind::A), Some(DnsLookup::Address(address)));
+            assert_eq!(parsed(&name, kind::A), Some(DnsLookup::Addresses(addresses)));
         }
         for name in [
             "addr",

@@ -1,9 +1,10 @@
 //! Answers queries for nodes.
 
+use cluster::addresses::{CallerNetwork, choose};
 use model::row::NodeV1;
 use model::rpc::{Body, Op};
 
-use super::address::{RegisteredAddress, fits, select};
+use super::address::for_question;
 use super::lookup::LookupScope;
 use super::resolver::DnsResolver;
 use super::txt;
@@ -23,8 +24,8 @@ pub(crate) fn node(resolver: &mut DnsResolver<'_>, name: &str, scope: &LookupSco
     let Body::Node(Some((node, _))) = &answer.reply.body else { return resolver.no_such_name() };
     let (mut answers, mut additional) = (Vec::new(), Vec::new());
     if resolver.kind != kind::TXT {
-        let wan = resolver.uses_wan(&resolver.datacenter(scope));
-        answers = addresses(resolver, node, wan, &DnsName::question());
+        let network = resolver.network_to(&resolver.datacenter(scope));
+        answers = addresses(resolver, node, network, &DnsName::question());
     }
     let owner = DnsName::question();
     let metadata = metadata(node, &owner, resolver.settings.node_ttl);
@@ -36,34 +37,25 @@ pub(crate) fn node(resolver: &mut DnsResolver<'_>, name: &str, scope: &LookupSco
     DnsResponse { answers: answers.into(), additional, ..DnsResponse::empty() }
 }
 
-/// Selects the address of a node for this question type. `wan` is explained at [`select`].
-pub(crate) fn address(node: &NodeV1, wan: bool, question_kind: u16) -> &str {
-    let tag = |tag: &str| Some(&**node.tagged_addresses.as_ref()?.get(tag)?);
-    select(&node.address, tag, wan, question_kind)
-}
-
 /// Returns the address records of a node, with `owner` as their name. If the node's address is a
 /// host name, returns a CNAME record and the records of that host name.
 pub(crate) fn addresses(
     resolver: &mut DnsResolver<'_>,
     node: &NodeV1,
-    wan: bool,
+    network: CallerNetwork,
     owner: &DnsName,
 ) -> Vec<DnsRecord> {
     let ttl = resolver.settings.node_ttl;
     let record = |data| DnsRecord { owner: owner.clone(), ttl, data };
-    match RegisteredAddress::parse(address(node, wan, resolver.kind)) {
-        None => Vec::new(),
-        Some(RegisteredAddress::Ip(ip)) if fits(ip, resolver.kind) => {
-            vec![record(RecordData::Address(ip))]
-        }
-        Some(RegisteredAddress::Ip(_)) => Vec::new(),
-        Some(RegisteredAddress::Host(_)) => {
-            let Some(host) = DnsName::host(&node.address) else { return Vec::new() };
-            let chased = resolver.chase(&host);
-            [record(RecordData::Cname(host))].into_iter().chain(chased).collect()
-        }
-    }
+    let chosen = choose(node, None, network);
+
+    let ips = for_question(&chosen, resolver.kind).filter_map(|address| address.ip);
+    let records: Vec<DnsRecord> = ips.map(|ip| record(RecordData::Address(ip))).collect();
+    let host = for_question(&chosen, resolver.kind).next().filter(|_| records.is_empty());
+    let Some(host) = host.and_then(|host| DnsName::host(host.text)) else { return records };
+
+    let chased = resolver.chase(&host);
+    [record(RecordData::Cname(host))].into_iter().chain(chased).collect()
 }
 
 /// Returns one TXT record for each entry of a node's metadata.

@@ -40,9 +40,10 @@ pub(crate) fn prepared(
         datacenter: outcome.datacenter.to_lowercase(),
         namespace: scope.namespace().map(str::to_owned),
         port: None,
-        wan: resolver.uses_wan(&outcome.datacenter),
+        network: resolver.network_to(&outcome.datacenter),
         ordered: true,
         may_have_borrowed: outcome.failovers > 0,
+        are_borrowed_translated: false,
     };
     let instances: Vec<&Instance> = outcome.instances.iter().collect();
     let response = service::answer(resolver, &instances, &context);

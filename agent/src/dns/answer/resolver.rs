@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use cluster::addresses::CallerNetwork;
 use cluster::traffic::ServiceRouter;
 use cluster::view::{ViewAnswer, ViewError, ViewQuery};
 use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
@@ -160,9 +161,9 @@ impl DnsResolver<'_> {
             }
             Some(DnsLookup::Query { name, scope }) => prepared::prepared(self, &name, &scope),
             Some(DnsLookup::Virtual) => DnsResponse::empty(),
-            Some(DnsLookup::Address(address)) => {
+            Some(DnsLookup::Addresses(addresses)) => {
                 let local = lower.get(..lower.len() - zone_len).unwrap_or_default();
-                self.address(local, address)
+                self.addresses(local, &addresses)
             }
         };
         // NXDOMAIN also denies all names below the one that was asked for (RFC 8020).
@@ -182,17 +183,18 @@ impl DnsResolver<'_> {
             || !self.instances("consul", false, scope).is_err_and(|no| no.rcode == Rcode::NxDomain)
     }
 
-    /// Answers a query for a name that encodes an address. The address is in the answer section if
-    /// the question type matches, else in the additional section.
-    fn address(&self, local: &[u8], address: IpAddr) -> DnsResponse {
+    /// Answers a query for a name that encodes addresses. Those that match the question type are in the
+    /// answer section. If none does, all are in the additional section.
+    fn addresses(&self, local: &[u8], addresses: &[IpAddr]) -> DnsResponse {
         let owner = DnsName { labels: local.into(), tail: NameSuffix::Zone };
         let ttl = self.settings.node_ttl;
-        let record = DnsRecord { owner, ttl, data: RecordData::Address(address) };
-        if self.kind == kind::ANY || self.kind == record.data.kind() {
-            DnsResponse { answers: Box::new([record]), ..DnsResponse::empty() }
-        } else {
-            DnsResponse { additional: vec![record], ..DnsResponse::empty() }
-        }
+        let record =
+            |ip: &IpAddr| DnsRecord { owner: owner.clone(), ttl, data: RecordData::Address(*ip) };
+
+        let matches = |it: &DnsRecord| self.kind == kind::ANY || self.kind == it.data.kind();
+        let (answers, others): (Vec<_>, Vec<_>) = addresses.iter().map(record).partition(matches);
+        let additional = if answers.is_empty() { others } else { Vec::new() };
+        DnsResponse { answers: answers.into(), additional, ..DnsResponse::empty() }
     }
 
     /// Answers a reverse lookup with the name of the node that has the address, or else with the
@@ -369,9 +371,10 @@ impl DnsResolver<'_> {
         FastRng::new(self.seed)
     }
 
-    /// Whether clients need the WAN addresses to reach this datacenter.
-    pub(crate) fn uses_wan(&self, datacenter: &str) -> bool {
-        self.settings.translate_wan_addrs && datacenter != &*self.settings.datacenter
+    /// Returns the network over which clients reach this datacenter.
+    pub(crate) fn network_to(&self, datacenter: &str) -> CallerNetwork {
+        let is_wan = self.settings.translate_wan_addrs && datacenter != &*self.settings.datacenter;
+        if is_wan { CallerNetwork::Wan } else { CallerNetwork::Lan }
     }
 
     /// Returns the complete name in wire format and lower case.
@@ -381,8 +384,8 @@ impl DnsResolver<'_> {
     }
 
     /// Returns `<label>.addr.<datacenter>` under the domain that the client used.
-    pub(crate) fn address_name(&self, address: IpAddr, datacenter: &str) -> Option<DnsName> {
-        let label = address_label(address);
+    pub(crate) fn address_name(&self, addresses: &[IpAddr], datacenter: &str) -> Option<DnsName> {
+        let label = address_label(addresses);
         DnsName::new([&*label, "addr", datacenter], NameSuffix::Zone, self.settings.zone_len_max())
     }
 

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use cluster::addresses::{CallerNetwork, ChosenAddress, ChosenAddresses, choose};
 use cluster::traffic::{RemoteSelection, RoutingGap, ServiceRouter};
 use model::catalog::ports::NamedPort;
 use model::row::{NodeV1, Status};
 use model::rpc::Instance;
 use model::traffic::remote::borrowed_from;
 
-use super::address::{RegisteredAddress, fits, select};
+use super::address::for_question;
 use super::lookup::LookupScope;
 use super::resolver::DnsResolver;
 use super::routed::routed;
@@ -46,12 +47,13 @@ pub(crate) fn service(
     let datacenter = resolver.datacenter(scope);
     let context = AnswerContext {
         ttl: resolver.settings.service_ttl(name),
-        wan: resolver.uses_wan(&datacenter),
+        network: resolver.network_to(&datacenter),
         datacenter,
         namespace: scope.namespace().map(str::to_owned),
         port: port.map(str::to_owned),
         ordered: false,
         may_have_borrowed: instances.routing.as_ref().is_some_and(ServiceRouter::may_leave),
+        are_borrowed_translated: true,
     };
 
     if let Some(routing) = &instances.routing {
@@ -151,12 +153,14 @@ pub(crate) struct AnswerContext {
     pub(crate) namespace: Option<String>,
     /// Name of the port for SRV records; `None` for the default port.
     pub(crate) port: Option<String>,
-    /// Whether to use the addresses for the WAN; see [`select`].
-    pub(crate) wan: bool,
+    /// The network over which the client reaches `datacenter`.
+    pub(crate) network: CallerNetwork,
     /// Whether the instances are in the order in which the client should use them.
     pub(crate) ordered: bool,
     /// Whether instances can be marked with another datacenter than `datacenter`.
     pub(crate) may_have_borrowed: bool,
+    /// Whether such instances already have the addresses for our datacenter, as those of routing do.
+    pub(crate) are_borrowed_translated: bool,
 }
 
 impl AnswerContext {
@@ -165,73 +169,93 @@ impl AnswerContext {
         self.may_have_borrowed.then(|| borrowed_from(instance))?.map(|name| &**name)
     }
 
-    /// Returns the datacenter of an instance, and whether to use its address for the WAN.
-    fn place<'a>(&'a self, resolver: &DnsResolver<'_>, instance: &'a Instance) -> (&'a str, bool) {
+    /// Returns the datacenter of an instance, and the network for which to choose its addresses.
+    fn place<'a>(
+        &'a self,
+        resolver: &DnsResolver<'_>,
+        instance: &'a Instance,
+    ) -> (&'a str, CallerNetwork) {
         match self.lender_of(instance) {
-            Some(datacenter) => (datacenter, resolver.uses_wan(datacenter)),
-            None => (&self.datacenter, self.wan),
+            Some(datacenter) if self.are_borrowed_translated => (datacenter, CallerNetwork::Lan),
+            Some(datacenter) => (datacenter, resolver.network_to(datacenter)),
+            None => (&self.datacenter, self.network),
         }
     }
 }
 
-/// The address or host name that the records of an instance refer to.
-enum TargetAddress<'a> {
-    /// The plain address of the instance's node.
-    Node(IpAddr),
-    /// The instance's own address, or a tagged address of its node.
-    Ip(IpAddr),
-    /// A host name.
-    Host(&'a str),
+/// What the SRV record of an instance refers to.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct SrvTarget<'a> {
+    datacenter: &'a str,
+    port: u16,
+    /// The only address, or the one for IPv4.
+    first: ChosenAddress<'a>,
+    /// The address for IPv6, if both are IP addresses with the same port.
+    second: Option<ChosenAddress<'a>>,
 }
 
-fn service_address(instance: &Instance, wan: bool, question_kind: u16) -> &str {
-    let service = &instance.service;
-    let tag = |tag: &str| Some(&*service.tagged_addresses.get(tag)?.address);
-    select(&service.address, tag, wan, question_kind)
+impl<'a> SrvTarget<'a> {
+    /// Returns `None` if the instance has no address.
+    fn of(
+        resolver: &DnsResolver<'_>,
+        instance: &'a Instance,
+        context: &'a AnswerContext,
+    ) -> Option<Self> {
+        let (datacenter, network) = context.place(resolver, instance);
+        let chosen = instance_addresses(resolver, instance, network);
+        let main = chosen.main()?;
+
+        // The ports of tagged addresses replace only the default port.
+        let named = context.port.as_deref().and_then(|name| named_port(instance, name));
+        let named = named.filter(|named| !named.is_default).map(|named| named.port);
+        let port = named.unwrap_or(main.port);
+
+        let both = chosen.ips().and(chosen.ipv4.zip(chosen.ipv6));
+        let both = both.filter(|(ipv4, ipv6)| named.is_some() || ipv4.port == ipv6.port);
+        let first = both.map_or(main, |(ipv4, _)| ipv4);
+        Some(Self { datacenter, port, first, second: both.map(|(_, ipv6)| ipv6) })
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = ChosenAddress<'a>> {
+        [self.first].into_iter().chain(self.second)
+    }
+
+    /// Whether the name of the node leads to these addresses, and one of them is its plain address.
+    fn is_node(&self, node: &NodeV1) -> bool {
+        self.addresses().all(|it| it.is_of_node && it.ip.is_some())
+            && self.addresses().any(|it| it.text == &*node.address)
+    }
 }
 
 fn named_port<'a>(instance: &'a Instance, name: &str) -> Option<NamedPort<'a>> {
     instance.service.ports().find(|named| named.name.eq_ignore_ascii_case(name))
 }
 
-/// Returns the port for an SRV record. The port of the address `wan` replaces only the default one.
-fn service_port(instance: &Instance, context: &AnswerContext, wan: bool) -> u16 {
-    let named = context.port.as_deref().and_then(|name| named_port(instance, name));
-    if let Some(named) = named.filter(|named| !named.is_default) {
-        return named.port;
-    }
-    let service = &instance.service;
-    let tagged = service.tagged_addresses.get("wan").filter(|tagged| wan && tagged.port != 0);
-    tagged.map_or(service.port, |tagged| tagged.port)
-}
-
-fn target_address<'a>(
+/// Returns the addresses of an instance. If one is the question name itself, the IP address of the node
+/// replaces it, because a CNAME record would point to itself.
+fn instance_addresses<'a>(
     resolver: &DnsResolver<'_>,
     instance: &'a Instance,
-    wan: bool,
-) -> Option<TargetAddress<'a>> {
-    let own = RegisteredAddress::parse(service_address(instance, wan, resolver.kind));
-    let plain = &*instance.node.address;
-    let of_node = RegisteredAddress::parse(node::address(&instance.node, wan, resolver.kind));
-    match (own, of_node) {
-        (None, None) => None,
-        (None, Some(RegisteredAddress::Ip(ip))) => {
-            Some(if RegisteredAddress::parse(plain) == of_node {
-                TargetAddress::Node(ip)
-            } else {
-                TargetAddress::Ip(ip)
-            })
-        }
-        (None, Some(RegisteredAddress::Host(host))) => Some(TargetAddress::Host(host)),
-        (Some(RegisteredAddress::Ip(ip)), _) => Some(TargetAddress::Ip(ip)),
-        // The service's address is the question name itself. Answer with the node's address,
-        // because a CNAME record would point to itself.
-        (Some(RegisteredAddress::Host(host)), Some(RegisteredAddress::Ip(ip)))
-            if names_question(resolver, host) =>
-        {
-            Some(TargetAddress::Node(ip))
-        }
-        (Some(RegisteredAddress::Host(host)), _) => Some(TargetAddress::Host(host)),
+    network: CallerNetwork,
+) -> ChosenAddresses<'a> {
+    let chosen = choose(&instance.node, Some(&instance.service), network);
+    let is_circular = |it: &ChosenAddress<'_>| it.ip.is_none() && names_question(resolver, it.text);
+    if !chosen.ipv4.iter().chain(&chosen.ipv6).any(is_circular) {
+        return chosen;
+    }
+
+    let of_node = choose(&instance.node, None, network);
+    if of_node.main().is_none_or(|main| main.ip.is_none()) {
+        return chosen;
+    }
+    let replaced = |own: Option<ChosenAddress<'a>>, other: Option<ChosenAddress<'a>>| match own {
+        Some(own) if is_circular(&own) => other.map(|it| ChosenAddress { port: own.port, ..it }),
+        own => own,
+    };
+    ChosenAddresses {
+        ipv4: replaced(chosen.ipv4, of_node.ipv4),
+        ipv6: replaced(chosen.ipv6, of_node.ipv6),
+        ..chosen
     }
 }
 
@@ -248,15 +272,13 @@ fn addresses(
 ) -> DnsResponse {
     let (mut addresses, mut hosts) = (DistinctValues::default(), DistinctValues::default());
     for instance in instances {
-        let (_, wan) = context.place(resolver, instance);
-        match target_address(resolver, instance, wan) {
-            Some(TargetAddress::Node(ip) | TargetAddress::Ip(ip)) if fits(ip, resolver.kind) => {
-                addresses.add(ip);
-            }
-            Some(TargetAddress::Host(host)) => {
-                hosts.add(host);
-            }
-            Some(TargetAddress::Node(_) | TargetAddress::Ip(_)) | None => {}
+        let (_, network) = context.place(resolver, instance);
+        let chosen = instance_addresses(resolver, instance, network);
+        for address in for_question(&chosen, resolver.kind) {
+            match address.ip {
+                Some(ip) => addresses.add(ip),
+                None => hosts.add(address.text),
+            };
         }
     }
     if addresses.distinct.is_empty() {
@@ -387,11 +409,9 @@ fn srv(
     let (mut values, mut groups) = (DistinctValues::default(), RecordGroups::default());
     let mut targets = BTreeMap::new();
     for instance in instances {
-        let (datacenter, wan) = context.place(resolver, instance);
-        let address = service_address(instance, wan, resolver.kind);
-        let port = service_port(instance, context, wan);
-        if values.add((&*instance.node.name, address, port, datacenter)) {
-            groups.add(srv_group(resolver, instance, context, metadata, &mut targets));
+        let Some(target) = SrvTarget::of(resolver, instance, context) else { continue };
+        if values.add((&*instance.node.name, target)) {
+            groups.add(srv_group(resolver, instance, &target, context, metadata, &mut targets));
         }
     }
     groups.into_response(values)
@@ -402,43 +422,40 @@ fn srv(
 fn srv_group(
     resolver: &mut DnsResolver<'_>,
     instance: &Instance,
+    chosen: &SrvTarget<'_>,
     context: &AnswerContext,
     metadata: bool,
     targets: &mut BTreeMap<Box<[u8]>, u32>,
 ) -> Option<RecordGroup> {
-    let (datacenter, wan) = context.place(resolver, instance);
-    let target_address = match target_address(resolver, instance, wan)? {
-        // The name of the node would resolve only while its datacenter answers, and never with a local token.
-        TargetAddress::Node(ip) if context.lender_of(instance).is_some() => TargetAddress::Ip(ip),
-        other => other,
-    };
+    let SrvTarget { datacenter, port, .. } = *chosen;
+    // The name of a lender's node would resolve only while its datacenter answers, and never with a local token.
+    let is_node = chosen.is_node(&instance.node) && context.lender_of(instance).is_none();
     let namespace = context.namespace.as_deref();
-    let node_name = match target_address {
-        TargetAddress::Node(_) => resolver.node_name(&instance.node.name, namespace, datacenter),
-        TargetAddress::Ip(_) | TargetAddress::Host(_) if metadata => {
-            resolver.node_name(&instance.node.name, namespace, datacenter)
-        }
-        TargetAddress::Ip(_) | TargetAddress::Host(_) => None,
+    let node_name = (is_node || metadata)
+        .then(|| resolver.node_name(&instance.node.name, namespace, datacenter))
+        .flatten();
+
+    let ips: Vec<IpAddr> = chosen.addresses().filter_map(|address| address.ip).collect();
+    let target = match ips.as_slice() {
+        [] => DnsName::host(chosen.first.text)?,
+        _ if is_node => node_name.clone()?,
+        ips => resolver.address_name(ips, datacenter)?,
     };
-    let (target, address) = match target_address {
-        TargetAddress::Node(ip) => (node_name.clone()?, Some(ip)),
-        TargetAddress::Ip(ip) => (resolver.address_name(ip, datacenter)?, Some(ip)),
-        TargetAddress::Host(host) => (DnsName::host(host)?, None),
-    };
-    let mut additional = match address {
-        Some(ip) => {
-            let data = RecordData::Address(ip);
-            vec![DnsRecord { owner: target.clone(), ttl: context.ttl, data }]
-        }
-        None => chased(resolver, &target, context.ttl),
+
+    let record =
+        |ip| DnsRecord { owner: target.clone(), ttl: context.ttl, data: RecordData::Address(ip) };
+    let mut additional = if ips.is_empty() {
+        chased(resolver, &target, context.ttl)
+    } else {
+        ips.into_iter().map(record).collect()
     };
     if metadata && let Some(owner) = &node_name {
         let node: &NodeV1 = &instance.node;
         additional.extend(node::metadata(node, owner, context.ttl));
     }
+
     let next = targets.len() as u32;
     let number = *targets.entry(resolver.lower_name(&target)).or_insert(next);
-    let port = service_port(instance, context, wan);
     let data = RecordData::Srv { weight: weight(instance), port, target };
     let record = DnsRecord { owner: DnsName::question(), ttl: context.ttl, data };
     Some(RecordGroup::srv(record, additional, number))

@@ -1,5 +1,7 @@
 //! Answers queries of type SOA and NS.
 
+use cluster::addresses::CallerNetwork;
+
 use super::lookup::LookupScope;
 use super::node;
 use super::resolver::DnsResolver;
@@ -58,7 +60,7 @@ fn name_servers(resolver: &mut DnsResolver<'_>) -> Vec<RecordGroup> {
         }
         let labels = [&*name, "node", &*datacenter];
         let Some(target) = DnsName::new(labels, NameSuffix::ZoneLower, tail_max) else { continue };
-        let additional = node::addresses(resolver, &instance.node, false, &target);
+        let additional = node::addresses(resolver, &instance.node, CallerNetwork::Lan, &target);
         let owner = DnsName { labels: [].into(), tail: NameSuffix::Zone };
         let answers = vec![DnsRecord { owner, ttl, data: RecordData::Ns(target) }];
         groups.push(RecordGroup::new(answers, additional));

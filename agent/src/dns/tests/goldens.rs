@@ -358,25 +358,25 @@ fn tagged_addresses_answer_their_family() {
     for (asked, data) in [
         ("foo.node.consul A", "A 10.0.0.4"),
         ("foo.node.consul AAAA", "AAAA 2001:db8::4"),
-        ("foo.node.consul ANY", "AAAA 2001:db8::4"),
         ("web.service.consul A", "A 10.0.0.4"),
         ("web.service.consul AAAA", "AAAA 2001:db8::4"),
         ("db.service.consul A", "A 10.0.0.5"),
         ("db.service.consul AAAA", "AAAA 2001:db8::5"),
-        ("db.service.consul ANY", "AAAA 2001:db8::5"),
     ] {
         let name = asked.split(' ').next().expect("a name");
         check(&client, asked, &["ok", &format!("an {name}. 0 {data}")]);
     }
     // These instances use a tagged address, and the name of the node leads to its plain address. So
-    // the SRV target is a name that encodes the tagged address.
+    // the SRV target is a name that encodes the tagged addresses.
+    let target = "0a00000420010db8000000000000000000000004.addr.dc1.consul.";
     check(
         &client,
         "web.service.consul SRV",
         &[
             "ok",
-            "an web.service.consul. 0 SRV 1 1 80 20010db8000000000000000000000004.addr.dc1.consul.",
-            "ad 20010db8000000000000000000000004.addr.dc1.consul. 0 AAAA 2001:db8::4",
+            &format!("an web.service.consul. 0 SRV 1 1 80 {target}"),
+            &format!("ad {target} 0 A 10.0.0.4"),
+            &format!("ad {target} 0 AAAA 2001:db8::4"),
         ],
     );
 }

@@ -203,7 +203,7 @@ pub struct LocalityEndpoints {
     #[prost(uint32, tag = "5")]
     pub priority: u32,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListedEndpoint {
     #[prost(message, optional, tag = "1")]
     pub endpoint: ::core::option::Option<Endpoint>,
@@ -255,8 +255,15 @@ pub mod listed_endpoint {
         }
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Endpoint {
+    #[prost(message, optional, tag = "1")]
+    pub address: ::core::option::Option<EndpointAddress>,
+    #[prost(message, repeated, tag = "4")]
+    pub additional: ::prost::alloc::vec::Vec<AdditionalAddress>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdditionalAddress {
     #[prost(message, optional, tag = "1")]
     pub address: ::core::option::Option<EndpointAddress>,
 }

@@ -11,15 +11,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use cluster::addresses::{CallerNetwork, choose};
 use cluster::traffic::{RemoteSelection, RouteChoice, RoutingCandidate, ServiceRouter};
 use model::instance::CatalogInstance;
 use model::rpc::Instance;
+use model::text::network::ip_address;
 
 use crate::caller::ClientProgram;
 use crate::messages::listed_endpoint::State;
 use crate::messages::{
-    Endpoint, EndpointAddress, EndpointList, EndpointPolicy, IpAndPort, ListedEndpoint, Locality,
-    LocalityEndpoints,
+    AdditionalAddress, Endpoint, EndpointAddress, EndpointList, EndpointPolicy, IpAndPort,
+    ListedEndpoint, Locality, LocalityEndpoints,
 };
 
 /// Maximum number of priorities with usable instances. Each one costs a pass over the instances.
@@ -42,6 +44,8 @@ const GRPC_PORT_KEYS: [&str; 2] = ["gRPC_port", "gRPC.port"];
 pub(super) struct ListedInstance {
     pub(super) rows: Instance,
     pub(super) address: SocketAddr,
+    /// Its address of the other family, if it has one.
+    pub(super) second_address: Option<SocketAddr>,
     /// The port for the libraries of gRPC, if the instance names one.
     pub(super) grpc_port: Option<u16>,
     pub(super) state: State,
@@ -67,8 +71,10 @@ impl ListedInstance {
         } else {
             State::Unhealthy
         };
+        let address = address_of(instance)?;
         Some(Self {
-            address: address_of(instance)?,
+            address,
+            second_address: second_address(&instance.rows, address.ip()),
             rows: instance.rows.clone(),
             grpc_port: grpc_port(instance),
             state,
@@ -85,8 +91,20 @@ impl ListedInstance {
     }
 
     fn address_for(&self, program: ClientProgram) -> SocketAddr {
+        self.with_port_for(self.address, program)
+    }
+
+    fn second_address_for(&self, program: ClientProgram) -> Option<SocketAddr> {
+        self.second_address.map(|address| self.with_port_for(address, program))
+    }
+
+    fn with_port_for(&self, address: SocketAddr, program: ClientProgram) -> SocketAddr {
         let port = self.grpc_port.filter(|_| program.is_grpc());
-        SocketAddr::new(self.address.ip(), port.unwrap_or(self.address.port()))
+        SocketAddr::new(address.ip(), port.unwrap_or(address.port()))
+    }
+
+    fn endpoint_for(&self, program: ClientProgram, state: State) -> ListedEndpoint {
+        endpoint(self.address_for(program), self.second_address_for(program), state)
     }
 }
 
@@ -106,16 +124,18 @@ pub(super) fn endpoints(
     // gRPC for Java 1.85 ignores a list without a usable address, and keeps calling the old instances. A
     // route that fails all calls would also fail those that should wait for an instance.
     if localities.is_empty() && program == ClientProgram::GrpcJava {
-        localities.push(locality(0, 0, 1, vec![endpoint(CLOSED_ADDRESS, State::Healthy)]));
+        localities.push(locality(0, 0, 1, vec![endpoint(CLOSED_ADDRESS, None, State::Healthy)]));
     }
 
     instances.retain(|it| it.state != State::Healthy);
     // Envoy would count them when it decides whether outlier detection may take the last healthy one.
     if router.rules().breaker.is_none() && !instances.is_empty() {
         let priority = localities.last().map_or(0, |last| last.priority + 1);
-        let unusable = instances.iter().map(|it| endpoint(it.address_for(program), it.state));
+        let unusable = instances.iter().map(|it| it.endpoint_for(program, it.state));
         localities.push(locality(priority, 0, 1, unusable.collect()));
     }
+
+    remove_repeated_addresses(&mut localities);
 
     let policy = Some(EndpointPolicy { overprovisioning: Some(OVERPROVISIONING) });
     EndpointList { cluster: cluster.to_owned(), localities, policy }
@@ -145,8 +165,10 @@ fn routed_localities(
         let mut local = std::mem::take(&mut remaining).into_iter();
         for (candidate, decision) in decisions {
             let is_called = decision.exclusion.is_none();
-            let address = match (local.next(), candidate.borrowed) {
-                (Some(instance), _) if is_called => Some(instance.address_for(program)),
+            let endpoint = match (local.next(), candidate.borrowed) {
+                (Some(instance), _) if is_called => {
+                    Some(instance.endpoint_for(program, State::Healthy))
+                }
                 (Some(instance), _) => {
                     remaining.extend((instance.weight > 0.0).then_some(instance));
                     None
@@ -156,13 +178,13 @@ fn routed_localities(
                         .filter(|_| is_called)
                         .and_then(|it| ListedInstance::new(it, false));
                     listed
-                        .map(|it| it.address_for(program))
-                        .filter(|address| taken.insert(*address))
+                        .filter(|it| taken.insert(it.address_for(program)))
+                        .map(|it| it.endpoint_for(program, State::Healthy))
                 }
             };
-            if let Some(address) = address {
+            if let Some(endpoint) = endpoint {
                 let key = (decision.group, decision.share.to_bits());
-                by_group_and_share.entry(key).or_default().push(endpoint(address, State::Healthy));
+                by_group_and_share.entry(key).or_default().push(endpoint);
             }
         }
         if by_group_and_share.is_empty() {
@@ -177,10 +199,31 @@ fn routed_localities(
     localities
 }
 
-fn endpoint(address: SocketAddr, state: State) -> ListedEndpoint {
-    let socket = IpAndPort { ip: address.ip().to_string(), port: address.port().into() };
-    let address = Some(EndpointAddress { socket: Some(socket) });
-    ListedEndpoint { endpoint: Some(Endpoint { address }), state: state.into() }
+/// Removes each second address that the list already has, because clients would reject it.
+fn remove_repeated_addresses(localities: &mut [LocalityEndpoints]) {
+    let listed = localities.iter_mut().flat_map(|locality| &mut locality.endpoints);
+    let endpoints: Vec<&mut Endpoint> = listed.filter_map(|it| it.endpoint.as_mut()).collect();
+    if endpoints.iter().all(|endpoint| endpoint.additional.is_empty()) {
+        return;
+    }
+
+    let key = |address: &Option<EndpointAddress>| {
+        address.as_ref()?.socket.as_ref().map(|socket| (socket.ip.clone(), socket.port))
+    };
+    let mut taken: BTreeSet<_> = endpoints.iter().map(|endpoint| key(&endpoint.address)).collect();
+    for endpoint in endpoints {
+        endpoint.additional.retain(|second| taken.insert(key(&second.address)));
+    }
+}
+
+fn endpoint(address: SocketAddr, second: Option<SocketAddr>, state: State) -> ListedEndpoint {
+    let message = |address: SocketAddr| {
+        let socket = IpAndPort { ip: address.ip().to_string(), port: address.port().into() };
+        Some(EndpointAddress { socket: Some(socket) })
+    };
+    let additional = Vec::from_iter(second.map(|it| AdditionalAddress { address: message(it) }));
+    let endpoint = Endpoint { address: message(address), additional };
+    ListedEndpoint { endpoint: Some(endpoint), state: state.into() }
 }
 
 fn locality(
@@ -201,8 +244,15 @@ fn locality(
 }
 
 fn address_of(instance: &CatalogInstance) -> Option<SocketAddr> {
-    let ip: IpAddr = instance.address().parse().ok().filter(|_| instance.port() != 0)?;
-    Some(SocketAddr::new(ip, instance.port()))
+    let ip = ip_address(instance.address()).filter(|_| instance.port() != 0)?;
+    Some(SocketAddr::new(ip.to_canonical(), instance.port()))
+}
+
+/// Returns the address of the family that `first` does not have (gRPC's proposal A61).
+fn second_address(rows: &Instance, first: IpAddr) -> Option<SocketAddr> {
+    let chosen = choose(&rows.node, Some(&rows.service), CallerNetwork::Lan);
+    let second = if first.is_ipv4() { chosen.ipv6 } else { chosen.ipv4 }?;
+    Some(SocketAddr::new(second.ip?, second.port))
 }
 
 /// Returns the port with the name `grpc`, or else a valid one from the metadata.

@@ -69,8 +69,9 @@ impl ServiceSnapshot {
             let is_named_alike = a.node.name == b.node.name && a.service.id == b.service.id;
             is_named_alike && keys.iter().all(|key| property(a, key) == property(b, key))
         };
-        let listed =
-            |it: &ListedInstance| (it.address, it.grpc_port, it.state, it.is_protected, it.weight);
+        let listed = |it: &ListedInstance| {
+            (it.address, it.second_address, it.grpc_port, it.state, it.is_protected, it.weight)
+        };
         let is_equal = |(a, b): (&ListedInstance, &ListedInstance)| {
             listed(a) == listed(b) && is_routed_alike(&a.rows, &b.rows)
         };

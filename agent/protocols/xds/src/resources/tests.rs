@@ -5,7 +5,9 @@ use std::sync::Arc;
 use cluster::traffic::ServiceRouter;
 use model::catalog::protection::HealthyThreshold;
 use model::instance::CatalogInstance;
-use model::row::{CheckV1, NODE_MAINTENANCE, NodeV1, ServiceV1, Status, WeightsV1};
+use model::row::{
+    CheckV1, NODE_MAINTENANCE, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1,
+};
 use model::rpc::Instance;
 use model::traffic::document;
 use model::{LogIndex, Name};
@@ -26,10 +28,14 @@ fn instance(text: &str) -> CatalogInstance {
     let mut words = text.split(' ');
     let address = words.next().unwrap_or_default().into();
     let (mut meta, mut checks, mut weight) = (Vec::new(), Vec::new(), 1);
+    let mut tagged = Vec::new();
     for word in words {
         let failing =
             |id: &str| CheckV1 { id: id.into(), status: Status::Critical, ..<_>::default() };
         match word.split_once('=') {
+            Some(("lan_ipv6", ip)) => {
+                tagged.push(("lan_ipv6".into(), ServiceAddressV1 { address: ip.into(), port: 0 }));
+            }
             Some(("weight", number)) => weight = number.parse().expect("a number"),
             Some(("output", text)) => checks.push(Arc::new(CheckV1 {
                 output: text.into(),
@@ -45,6 +51,7 @@ fn instance(text: &str) -> CatalogInstance {
         name: "web".into(),
         address,
         port: 80,
+        tagged_addresses: tagged.into_iter().collect(),
         meta: Some(meta.into_iter().collect()),
         weights: WeightsV1 { passing: weight, warning: weight },
         ..ServiceV1::default()
@@ -88,7 +95,10 @@ fn localities_for(
         let socket = it.endpoint.clone().and_then(|it| it.address?.socket).expect("an address");
         let state = ["?", "", ":down", ":out"][it.state as usize];
         let port = if socket.port == 80 { String::new() } else { format!(":{}", socket.port) };
-        format!(" {}{port}{state}", socket.ip.trim_start_matches("10.0.0."))
+        let additional = it.endpoint.iter().flat_map(|it| &it.additional);
+        let seconds = additional.flat_map(|it| it.address.clone()?.socket);
+        let second: String = seconds.map(|it| format!("+[{}]:{}", it.ip, it.port)).collect();
+        format!(" {}{port}{second}{state}", socket.ip.trim_start_matches("10.0.0."))
     };
     let locality = |it: &LocalityEndpoints| {
         let endpoints: String = it.endpoints.iter().map(endpoint).collect();
@@ -109,6 +119,19 @@ fn instances_with_the_same_share_form_a_locality() {
 fn lists_have_nothing_that_clients_would_reject() {
     let all = ["web.example", "10.0.0.1 down", "10.0.0.1", "10.0.0.1", "10.0.0.2 weight=0", "::1"];
     assert_eq!(localities(&snapshot(&all, &Value::Null, 0), "web", ""), ["0 100%: 1 ::1"]);
+}
+
+#[test]
+fn second_family_is_an_additional_address_unless_the_list_has_it() {
+    let all = [
+        "10.0.0.1 lan_ipv6=fd00::1 gRPC_port=90",
+        "10.0.0.2 lan_ipv6=fd00::2",
+        "10.0.0.3 lan_ipv6=fd00::2",
+        "10.0.0.4 lan_ipv6=fd00::4",
+        "[FD00:0::4]",
+    ];
+    let found = localities_for(Grpc, &snapshot(&all, &Value::Null, 0), "web", "");
+    assert_eq!(found, ["0 100%: 1:90+[fd00::1]:90 2+[fd00::2]:80 3 4 fd00::4"]);
 }
 
 #[test]
