@@ -10,6 +10,7 @@ mod backends;
 mod startup;
 
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +25,7 @@ use listener::{HttpsAcceptor, Listener};
 use model::backend::{Backend, BackendControl, BoxFuture};
 use model::catalog::protection::HealthyThreshold;
 use model::gossip::members::Membership;
+use model::text::network::ip_address;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 
@@ -239,6 +241,13 @@ impl Agent {
     /// Returns the agent's access to the servers, for protocol adapters.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// Returns the id of a service of this agent that is registered with this address.
+    pub fn service_at(&self, address: IpAddr) -> Option<model::Name> {
+        let services = self.local.all().into_iter().flat_map(|registry| registry.services());
+        let mut found = services.filter(|service| ip_address(&service.address) == Some(address));
+        found.next().map(|service| service.id.clone())
     }
 
     /// Returns the DNS server, for queries that do not arrive at one of its sockets.

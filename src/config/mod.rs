@@ -47,6 +47,7 @@ use cmdline::config_file::{LISTED_MAX, block, entry, error_list, text};
 pub(crate) use changes::{ChangeEffect, ReloadTrigger, SettingChange, compare};
 pub(crate) use definitions::all as definitions;
 pub(crate) use image::ImageSources;
+pub(crate) use interface::interfaces;
 pub(crate) use model::text::shortened;
 pub(crate) use resolve::{MachineFacts, Settings, Tunables, build, host_name, listener_lifetimes};
 pub(crate) use sources::{flags, load, load_with, services};

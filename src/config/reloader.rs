@@ -12,6 +12,7 @@ use model::NodeId;
 use rt::Clock;
 use tokio::time::Instant;
 
+use super::interface::InterfaceAddress;
 use crate::config::{
     self, ChangeEffect, FileStamps, ImageSources, MachineFacts, ReloadTrigger, SettingChange,
     Settings, SettingsTree, certificates, watched_files,
@@ -27,9 +28,6 @@ const MANAGEMENT: &str = "acl.tokens.initial_management";
 pub(crate) struct Reloader {
     given: ParsedArgs,
     image: ImageSources,
-    /// Properties of this machine when the agent started. Network interfaces that are added later
-    /// do not change the agent's addresses.
-    machine: MachineFacts,
     node_id: NodeId,
     running: Mutex<CurrentConfig>,
 }
@@ -37,6 +35,9 @@ pub(crate) struct Reloader {
 /// The configuration that the process uses.
 struct CurrentConfig {
     tree: SettingsTree,
+    /// Properties of this machine when the agent started or last moved. Network interfaces that are added
+    /// later do not change the agent's addresses.
+    machine: MachineFacts,
     /// Warnings that were already logged.
     warnings: Vec<String>,
     files: Files,
@@ -78,8 +79,8 @@ impl Reloader {
         let StartupConfig { given, image, machine, tree, files: stamps } = started;
         let files = Files { watched: watched_files(&tree), stamps, changed: None };
         let warnings = settings.warnings.clone();
-        let running = Mutex::new(CurrentConfig { tree, warnings, files });
-        Self { given, image, machine, node_id: settings.agent.node_id, running }
+        let running = Mutex::new(CurrentConfig { tree, machine, warnings, files });
+        Self { given, image, node_id: settings.agent.node_id, running }
     }
 
     /// Reads and checks the configuration. Blocks the thread.
@@ -98,9 +99,7 @@ impl Reloader {
         let renewed = renewed.iter().map(|path| path.display().to_string()).collect();
         running.files.stamps = stamps;
         running.files.changed = None;
-        let build = |tree: &SettingsTree| {
-            config::build(tree, self.given.is("dev"), &self.machine, |_| Ok(self.node_id))
-        };
+        let build = |tree: &SettingsTree| self.build(tree, &running.machine);
         let new = loaded?;
         let mut settings = build(&new)?;
         let warnings = settings.warnings.clone();
@@ -119,6 +118,29 @@ impl Reloader {
         // The token has been created, so the removal of its setting has nothing left to change.
         changes.retain(|change| change.path != MANAGEMENT || has_management);
         Ok(ReloadedConfig { settings, tree, changes, certificates: renewed, warnings })
+    }
+
+    /// Returns the addresses of the machine on which the running settings are based.
+    pub(crate) fn interfaces(&self) -> Vec<InterfaceAddress> {
+        rt::lock(&self.running).machine.interfaces.clone()
+    }
+
+    /// Returns the running settings for a machine with these addresses. Changes of the configuration that
+    /// no reload has applied have no effect. Blocks the thread.
+    pub(crate) fn build_with(&self, interfaces: &[InterfaceAddress]) -> Result<Settings, String> {
+        let running = rt::lock(&self.running);
+        let mut machine = running.machine.clone();
+        machine.interfaces = interfaces.to_vec();
+        self.build(&running.tree, &machine)
+    }
+
+    /// Records that the agent now uses the settings from [`Reloader::build_with`].
+    pub(crate) fn set_interfaces(&self, interfaces: Vec<InterfaceAddress>) {
+        rt::lock(&self.running).machine.interfaces = interfaces;
+    }
+
+    fn build(&self, tree: &SettingsTree, machine: &MachineFacts) -> Result<Settings, String> {
+        config::build(tree, self.given.is("dev"), machine, |_| Ok(self.node_id))
     }
 
     /// Records that a new configuration was applied, and logs the differences. Returns the settings

@@ -1,15 +1,19 @@
 //! The running process: starts the node, handles signals and control requests, and stops the node.
+//! To move to another address, it stops the node and starts it again.
 
+mod address_watch;
 mod announce;
 mod datacenter;
 mod expiry;
 mod metrics;
+mod moving;
 pub(super) mod notify;
 mod readiness;
 mod reload;
 mod runtime;
 mod signals;
 
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,6 +26,7 @@ use server::{ClientLimits, MasterKeys};
 use tls::{CertificateLifetime, RpcTls};
 use tokio::sync::{mpsc, watch};
 
+use self::address_watch::AddressWatch;
 use self::announce::announce;
 use self::expiry::report_expiry;
 use self::notify::ServiceManager;
@@ -48,51 +53,93 @@ pub(crate) fn run(
 ) -> Result<u8, String> {
     let runtime = runtime::build().map_err(|error| format!("cannot start threads: {error}"))?;
     let code = runtime.block_on(async {
-        let tasks = Tasks::new();
-        tasks.spawn_until_stop("release of memory", crate::allocator::keep_releasing());
-        let ended = serve(settings, &rng, log, reloader, manager, &tasks).await;
-        let stopped = tasks.stop_and_wait(STOP_MAX).await;
-        if !stopped.unfinished.is_empty() {
-            tracing::warn!(unfinished = %stopped.names(),
-                "some tasks did not stop in time; exiting without waiting for them");
-        }
-        ended
+        let mut process = Process {
+            signals: AgentSignals::listen()?,
+            metrics: self::metrics::install(&Clock::system())?,
+            manager: Arc::new(manager),
+            addresses: AddressWatch::default(),
+            rng,
+            log,
+            reloader,
+        };
+        process.run(settings).await
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
     code
 }
 
-async fn serve(
-    settings: Settings,
-    rng: &Rng,
-    log: &LogHandle,
-    reloader: &Reloader,
-    manager: ServiceManager,
-    tasks: &Tasks,
-) -> Result<u8, String> {
-    let mut signals = AgentSignals::listen()?;
-    let manager = Arc::new(manager);
-    let (control, orders) = mpsc::channel(ORDERS_MAX);
-    let tasks = NodeTasks { agent: tasks.clone(), server: Tasks::new(), gossip: Tasks::new() };
-    let started = tokio::select! {
-        biased;
-        () = signals.abort() => {
-            tracing::info!("a signal stopped the agent while it was starting");
-            Ok(None)
+/// The parts of the process that outlast a move to another address.
+struct Process<'a> {
+    signals: AgentSignals,
+    metrics: Arc<Telemetry>,
+    manager: Arc<ServiceManager>,
+    addresses: AddressWatch,
+    rng: Rng,
+    log: &'a LogHandle,
+    reloader: &'a Reloader,
+}
+
+/// Why the node has stopped.
+enum NodeEnd {
+    /// The process ends with this code.
+    Exit(u8),
+    /// The node starts again with these settings, which have other addresses.
+    Move(Box<Settings>),
+}
+
+impl Process<'_> {
+    async fn run(&mut self, mut settings: Settings) -> Result<u8, String> {
+        let audit = settings.server.as_ref().and_then(|server| server.audit.clone());
+        loop {
+            let tasks = Tasks::new();
+            tasks.spawn_until_stop("release of memory", crate::allocator::keep_releasing());
+            let ended = self.serve(settings, &tasks).await;
+
+            let stopped = tasks.stop_and_wait(STOP_MAX).await;
+            if !stopped.unfinished.is_empty() {
+                tracing::warn!(unfinished = %stopped.names(),
+                    "some tasks did not stop in time; exiting without waiting for them");
+            }
+
+            settings = match ended? {
+                NodeEnd::Exit(code) => return Ok(code),
+                NodeEnd::Move(settings) => *settings,
+            };
+            if let Some(server) = &mut settings.server {
+                server.audit.clone_from(&audit);
+            }
         }
-        never = extend_start(&manager) => match never {},
-        started = start(settings, rng, control, Arc::clone(&manager), &tasks) => started.map(Some),
-    };
-    let ended = match started {
-        Ok(Some(running)) => Ok(running.run(orders, &mut signals, log, reloader).await),
-        Ok(None) => Ok(1),
-        Err(error) => Err(error),
-    };
-    tasks.stop_and_wait().await;
-    if let Ok(code) = &ended {
-        tracing::info!("Exit code: code={code}");
     }
-    ended
+
+    async fn serve(&mut self, settings: Settings, tasks: &Tasks) -> Result<NodeEnd, String> {
+        let Self { signals, metrics, manager, addresses, rng, log, reloader } = self;
+        addresses.set_used(moving::used_addresses(&settings));
+
+        let (control, orders) = mpsc::channel(ORDERS_MAX);
+        let tasks = NodeTasks { agent: tasks.clone(), server: Tasks::new(), gossip: Tasks::new() };
+        let starting =
+            start(settings, rng, control, Arc::clone(metrics), Arc::clone(manager), &tasks);
+        let started = tokio::select! {
+            biased;
+            () = signals.abort() => {
+                tracing::info!("a signal stopped the agent while it was starting");
+                Ok(None)
+            }
+            never = extend_start(manager) => match never {},
+            started = starting => started.map(Some),
+        };
+
+        let ended = match started {
+            Ok(Some(running)) => Ok(running.run(orders, signals, addresses, log, reloader).await),
+            Ok(None) => Ok(NodeEnd::Exit(1)),
+            Err(error) => Err(error),
+        };
+        tasks.stop_and_wait().await;
+        if let Ok(NodeEnd::Exit(code)) = &ended {
+            tracing::info!("Exit code: code={code}");
+        }
+        ended
+    }
 }
 
 /// Starts the metrics, then the node, then the watches and the reports to the service manager.
@@ -100,6 +147,7 @@ async fn start(
     settings: Settings,
     rng: &Rng,
     control: mpsc::Sender<AgentCommand>,
+    metrics: Arc<Telemetry>,
     manager: Arc<ServiceManager>,
     node_tasks: &NodeTasks,
 ) -> Result<RunningProcess, String> {
@@ -109,7 +157,6 @@ async fn start(
 
     let (clock, tasks) = (Clock::system(), &node_tasks.agent);
     let live = LiveSettings::of(&settings);
-    let metrics = self::metrics::install(&clock)?;
     metrics.rename(settings.naming);
     tasks.spawn_until_stop("metrics", Arc::clone(&metrics).run());
     push::start(&metrics, settings.metrics_destinations, &clock, tasks);
@@ -184,15 +231,36 @@ struct RunningProcess {
 }
 
 impl RunningProcess {
-    /// Handles control requests and signals until one of them ends the process. Returns the exit
-    /// code.
+    /// Runs until the process must end, or the node must move.
     async fn run(
+        &self,
+        orders: mpsc::Receiver<AgentCommand>,
+        signals: &mut AgentSignals,
+        addresses: &mut AddressWatch,
+        log: &LogHandle,
+        reloader: &Reloader,
+    ) -> NodeEnd {
+        let moving = pin!(self.next_move(addresses, reloader));
+        let ended = self.obey(orders, signals, moving, log, reloader).await;
+
+        if let NodeEnd::Move(settings) = &ended {
+            let from = self.node.config.advertise;
+            tracing::warn!(%from, to = %settings.agent.advertise, "moving to another address");
+            self.node.prepare_restart().await;
+        }
+        ended
+    }
+
+    /// Handles control requests and signals until one of them ends the process, or `moving` has settings.
+    /// A move never interrupts a reload or a leave.
+    async fn obey(
         &self,
         mut orders: mpsc::Receiver<AgentCommand>,
         signals: &mut AgentSignals,
+        mut moving: impl Future<Output = Settings> + Unpin,
         log: &LogHandle,
         reloader: &Reloader,
-    ) -> u8 {
+    ) -> NodeEnd {
         let (mut joined, mut joined_wan) = (self.node.agent.join(), self.node.join_wan());
         let mut look = reload::looks();
         loop {
@@ -209,7 +277,7 @@ impl RunningProcess {
                         let left = self.leave(signals).await;
                         let code = u8::from(left.is_err());
                         let _ = answer.send(left);
-                        return code;
+                        return NodeEnd::Exit(code);
                     }
                 },
                 signalled = signals.next() => match signalled {
@@ -220,30 +288,31 @@ impl RunningProcess {
                     AgentSignal::Interrupt if self.live.skips_leave_on_interrupt() => {
                         tracing::info!("Graceful shutdown disabled. Exiting");
                         self.resign(signals).await;
-                        return 1;
+                        return NodeEnd::Exit(1);
                     }
                     AgentSignal::Terminate if !self.live.leaves_on_terminate() => {
                         tracing::info!("Graceful shutdown disabled. Exiting");
                         self.resign(signals).await;
-                        return 1;
+                        return NodeEnd::Exit(1);
                     }
                     AgentSignal::Interrupt | AgentSignal::Terminate => {
-                        return self.leave_in_time(signals).await;
+                        return NodeEnd::Exit(self.leave_in_time(signals).await);
                     }
                 },
                 _ = look.tick(), if self.live.reloads_by_itself() => {
                     self.reload_if_changed(log, reloader).await;
                 }
+                settings = &mut moving => return NodeEnd::Move(Box::new(settings)),
                 ended = &mut joined => {
                     if let Err(error) = ended {
                         tracing::error!(%error, "cannot join the cluster; exiting");
-                        return 1;
+                        return NodeEnd::Exit(1);
                     }
                 }
                 error = &mut joined_wan => {
                     tracing::error!(%error,
                         "cannot join the servers of other datacenters; exiting");
-                    return 1;
+                    return NodeEnd::Exit(1);
                 }
             }
         }

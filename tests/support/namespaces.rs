@@ -81,16 +81,24 @@ impl Namespaces {
         ip(&format!("netns exec {} {command}", self.name(n)))
     }
 
-    /// Gives server `n` an additional address.
+    /// Gives server `n` an additional address. The number 0 stands for the router.
     pub fn add_address(&self, n: u8, address: &str) {
-        let (router, space) = (self.name(0), self.name(n));
-        ip(&format!("-n {space} addr add {address}/32 dev eth0")).expect("an address");
-        ip(&format!("-n {router} route add {address}/32 dev v{n}")).expect("a route");
+        self.change_address("add", n, address);
+        if n != 0 {
+            let router = self.name(0);
+            ip(&format!("-n {router} route replace {address}/32 dev v{n}")).expect("a route");
+        }
     }
 
-    /// Removes an address that [`Self::add_address`] gave to server `n`.
+    /// Removes an address that [`Self::add_address`] has given.
     pub fn remove_address(&self, n: u8, address: &str) {
-        ip(&format!("-n {} addr del {address}/32 dev eth0", self.name(n))).expect("no address");
+        self.change_address("del", n, address);
+    }
+
+    fn change_address(&self, verb: &str, n: u8, address: &str) {
+        let device = if n == 0 { "lo" } else { "eth0" };
+        ip(&format!("-n {} addr {verb} {address}/32 dev {device}", self.name(n)))
+            .expect("a change");
     }
 
     /// Returns the command that runs a program in the namespace of server `n`.

@@ -12,7 +12,9 @@ use model::backend::BoxFuture;
 use model::gossip::event::GossipEvent;
 use model::gossip::inspect::PoolInspection;
 use model::gossip::keyring::{GossipKey, KeyringMember, KeyringOp};
-use model::gossip::members::{FailureKind, Member, Members, Membership, MembershipError};
+use model::gossip::members::{
+    FailureKind, LOST_ADDRESS_TAG, Member, Members, Membership, MembershipError,
+};
 use model::row::CoordinateV1;
 use model::{Name, NodeId};
 use rt::Rng;
@@ -103,6 +105,8 @@ pub(crate) struct SharedState {
     pub(crate) coordinates: Mutex<Arc<BTreeMap<NodeId, CoordinateV1>>>,
     /// See [`Membership::deafness`].
     pub(crate) is_deaf: watch::Sender<bool>,
+    /// See [`Membership::has_lost_address`].
+    has_lost_address: AtomicBool,
     /// See [`Gossip::is_mute`].
     pub(crate) is_mute: std::sync::atomic::AtomicBool,
     /// Notified when a datagram arrives while this node knows no live member.
@@ -337,6 +341,12 @@ impl Gossip {
         let _ = self.commands.send(DriverCommand::SetTag { name, value }).await;
     }
 
+    /// Announces that the machine has lost this address of gossip. `None` takes that back.
+    pub async fn set_lost_address(&self, address: Option<IpAddr>) {
+        self.link.has_lost_address.store(address.is_some(), Ordering::Relaxed);
+        self.set_tag(LOST_ADDRESS_TAG, address.map(|it| it.to_string().into())).await;
+    }
+
     /// The address of the gossip sockets, with the actual port.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
@@ -532,6 +542,10 @@ impl Membership for Gossip {
         let link = Arc::clone(&self.link);
         // The future owns the sender, so waiting cannot fail.
         Box::pin(async move { drop(link.is_deaf.subscribe().wait_for(|is_deaf| *is_deaf).await) })
+    }
+
+    fn has_lost_address(&self) -> bool {
+        self.link.has_lost_address.load(Ordering::Relaxed)
     }
 
     fn fire_event(&self, event: GossipEvent) -> BoxFuture<'static, Result<(), MembershipError>> {

@@ -1,5 +1,6 @@
 //! A running node.
 
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -235,11 +236,21 @@ impl Node {
         self.gossip.set_configured_key(key);
     }
 
+    /// Tells the members that the machine has lost this address of gossip. `None` takes that back.
+    pub async fn set_lost_address(&self, address: Option<IpAddr>) {
+        self.gossip.set_lost_address(address).await;
+    }
+
+    /// Hands the leadership to another server, if this node has it.
+    pub async fn resign(&self) {
+        self.backend_control.resign().await;
+    }
+
     /// Prepares for a restart: this node stays a member of the cluster, and its services stay in
     /// use. A leader gives up leadership, so that the other servers can elect a new one without
     /// waiting for a timeout.
     pub async fn prepare_restart(&self) {
-        tokio::join!(self.backend_control.resign(), self.agent.prepare_restart());
+        tokio::join!(self.resign(), self.agent.prepare_restart());
     }
 
     /// Leaves the Raft configuration if this node is a server, and then the gossip pool. A server

@@ -83,7 +83,7 @@ pub(super) static GOSSIP_BLOCKED: FindingKind = problem(
     ("gossip-blocked", Warning, "servers"),
     "The agent {node} talks to the servers, but gossip cannot reach it at {address}.",
     "Open this port for UDP and TCP. Until then, only the instances to which the leader can \
-     connect get calls.",
+     connect get calls. If the address does not lead to that machine, correct advertise_addr.",
 );
 pub(super) static DISK_FULL: FindingKind = problem(
     ("disk-full", Failure, "disks"),

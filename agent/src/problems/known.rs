@@ -35,6 +35,8 @@ static KINDS: &[&ProblemKind] = &[
     &process::WATCH_HANDLER,
     &process::RESTART,
     &process::CERTIFICATE,
+    &process::OWN_ADDRESS,
+    &process::FORMER_ADDRESS,
     &cluster::problems::SERVER_REQUESTS,
     &cluster::problems::OUTAGE_FILES,
     &cluster::problems::FAILOVER_REFUSED,
@@ -66,7 +68,7 @@ pub(crate) fn kind_of(task: &str) -> Option<&'static ProblemKind> {
 #[cfg(test)]
 mod tests {
     use model::problem_report::{
-        REPORTED_MAX, ReportedProblem, SERVERS_UNREACHABLE, TOKEN_REFUSED,
+        ADDRESS_LOST, REPORTED_MAX, ReportedProblem, SERVERS_UNREACHABLE, TOKEN_REFUSED,
     };
 
     use super::*;
@@ -80,6 +82,8 @@ mod tests {
                 "{kind:?}"
             );
         }
-        assert!(kind_of(TOKEN_REFUSED).is_some() && kind_of(SERVERS_UNREACHABLE).is_some());
+        for task in [TOKEN_REFUSED, SERVERS_UNREACHABLE, ADDRESS_LOST] {
+            assert!(kind_of(task).is_some(), "{task}");
+        }
     }
 }

@@ -67,3 +67,20 @@ pub static CERTIFICATE: ProblemKind = ProblemKind::new(
     "get its certificate from the servers",
     "Check acl.tokens.agent, the authority in ca_file, and auto_encrypt.allow_tls on the servers.",
 );
+
+pub static OWN_ADDRESS: ProblemKind = ProblemKind::new(
+    "own-address",
+    "use an address that its machine no longer has",
+    "Give the address back to the machine, or correct the settings and restart the agent. \
+     See `muster docs operating/members#when-a-machine-loses-its-address`.",
+)
+.severe()
+.at_once();
+
+pub static FORMER_ADDRESS: ProblemKind = ProblemKind::new(
+    "former-address",
+    "move a service that is registered with the machine's former address",
+    "Its calls may reach another machine. Register it with the new address, or without one.",
+)
+.severe()
+.at_once();

@@ -17,6 +17,8 @@ pub const UNREPORTED_TAG: &str = "cannot";
 pub const TOKEN_REFUSED: &str = "use-token";
 /// The task of an agent that cannot connect to any server.
 pub const SERVERS_UNREACHABLE: &str = "reach-servers";
+/// The task of an agent whose machine has lost an address.
+pub const ADDRESS_LOST: &str = "own-address";
 /// An agent does not set a value of [`UNREPORTED_TAG`] that this many members already have.
 pub const TAGGED_MAX: usize = 50;
 

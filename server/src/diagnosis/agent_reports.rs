@@ -9,8 +9,8 @@ use model::NodeId;
 use model::diagnosis::LISTED_MAX;
 use model::gossip::members::{Member, MemberState, Members};
 use model::problem_report::{
-    AgentProblems, NodeSample, ProblemReport, REPORTED_MAX, ReportGap, ReportedProblem,
-    UNREPORTED_TAG, report_interval,
+    ADDRESS_LOST, AgentProblems, NodeSample, ProblemReport, REPORTED_MAX, ReportGap,
+    ReportedProblem, UNREPORTED_TAG, report_interval,
 };
 use tokio::time::Instant;
 
@@ -85,7 +85,7 @@ impl AgentReports {
         table.replace(*id, StoredReport { generation, received: now, problems })
     }
 
-    /// Groups the problems of the live members for which `is_readable` is true.
+    /// Groups the problems of the members for which `is_readable` is true.
     pub(crate) fn summary(
         &self,
         members: &Members,
@@ -108,6 +108,13 @@ impl AgentReports {
         }
         summary.gap = table.gap(now, interval);
         drop(table);
+
+        // Gossip soon marks such a member failed, and its reports are then refused.
+        let failed = members.list.iter().filter(|member| member.state == MemberState::Failed);
+        for member in failed.filter(|member| member.has_lost_address() && is_readable(member)) {
+            let problem = ReportedProblem { task: ADDRESS_LOST.into(), is_severe: true };
+            groups.entry(problem).or_default().add(&member.name);
+        }
 
         summary.groups = groups.into_iter().collect();
         summary.groups.sort_by_key(|(problem, nodes)| Reverse((problem.is_severe, nodes.count)));
@@ -280,6 +287,25 @@ mod tests {
         assert_eq!(refused, [ReportError::Full]);
         assert_eq!(put(&members.list[0]), Ok(()));
         assert_eq!(reports.summary(&members, |_| true, now).gap, Some(ReportGap::TooMany));
+    }
+
+    #[test]
+    fn failed_member_that_has_lost_its_address_is_named() {
+        let (reports, now) = leader();
+        let lost = [(model::gossip::members::LOST_ADDRESS_TAG, "10.0.0.1")];
+        let list = [
+            (0, &lost[..], MemberState::Failed),
+            (1, &lost, MemberState::Left),
+            (2, &[], MemberState::Failed),
+        ];
+        let list =
+            list.map(|(number, tags, state)| Arc::new(Member { state, ..member(number, tags) }));
+        let members = Members { sequence: 1, list: list.into() };
+
+        let groups = reports.summary(&members, |_| true, now).groups;
+        let found: Vec<_> = groups.iter().map(|(it, nodes)| (&*it.task, nodes.count)).collect();
+        assert_eq!(found, [(ADDRESS_LOST, 1)]);
+        assert_eq!(reports.summary(&members, |_| false, now).groups, []);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use model::command::{CatalogWriteV1, Command, DeregisterV1, RegisterV1};
 use model::gossip::members::{Member, MemberState, Members};
-use model::row::{NodeV1, SERF_HEALTH, ServiceV1, Status};
+use model::row::{NameMap, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::txn::{CatalogVerbV1, TxnOpV1};
 use model::{CONSUL_VERSION, LogIndex, Name, NodeId};
 use state::State;
@@ -351,8 +351,8 @@ fn alive(member: &Member, node: Option<&NodeV1>, state: &State) -> Vec<Command> 
         .or_else(|| state.node_by_id(NAMESPACE, member.id).map(|node| (*node).clone()));
     let new = node.is_none() && before.is_none();
     let modify_index = before.as_ref().map_or(LogIndex::ZERO, |before| before.modify_index);
-    let (tagged_addresses, meta, locality) =
-        before.map_or((None, None, None), |n| (n.tagged_addresses, n.meta, n.locality));
+    let tagged_addresses = before.as_ref().and_then(|before| moved_tags(before, &address));
+    let NodeV1 { meta, locality, .. } = before.unwrap_or_default();
     let meta = meta.or_else(|| Some([("consul-version".into(), version(member))].into()));
     let row = NodeV1 {
         name: member.name.clone(),
@@ -373,6 +373,14 @@ fn alive(member: &Member, node: Option<&NodeV1>, state: &State) -> Vec<Command> 
         checks: vec![health(&member.name, Status::Passing)],
     });
     moved.into_iter().chain([register]).collect()
+}
+
+/// Returns the tagged addresses of a node whose address is now `address`. DNS prefers the tags, so none
+/// may keep the old address until the agent has registered itself.
+fn moved_tags(node: &NodeV1, address: &Name) -> Option<NameMap> {
+    let tags = node.tagged_addresses.as_ref()?.iter();
+    let moved = tags.map(|(tag, old)| (tag, if *old == node.address { address } else { old }));
+    Some(moved.map(|(tag, address)| (Name::clone(tag), Name::clone(address))).collect())
 }
 
 fn gone(node: &NodeV1) -> Command {

@@ -50,7 +50,9 @@ pub(super) async fn run(context: LeaderContext) {
             .collect();
         // Start to watch these nodes before loading the state. This way, no change is missed.
         let registered = context.consensus.registry().register(&keys);
-        let members = context.gossip.members();
+        reconcile.blocked.on_reports(reports.take(), context.clock.now());
+        let members =
+            reconcile.blocked.fail_displaced(context.gossip.members(), context.clock.now());
         if reconcile.absences.needs_explanation(&members) {
             let failures = timeout(FAILURES_MAX, context.gossip.failures()).await;
             let failures = failures.unwrap_or_default();
@@ -68,7 +70,6 @@ pub(super) async fn run(context: LeaderContext) {
         reconcile.silent_servers =
             servers.iter().map(|server| server.id).filter(is_silent).collect();
         let planned = context.clock.now();
-        reconcile.blocked.on_reports(reports.take(), planned);
         let plan = reconcile.plan(&members, &voters, &state, planned);
         drop(state);
         let mut commands = reconcile.blocked.take_for_copies();

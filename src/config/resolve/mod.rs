@@ -96,7 +96,7 @@ use crate::log::{FileSettings, OutputSettings};
 #[derive(Debug, Clone)]
 pub(crate) struct MachineFacts {
     host_name: String,
-    interfaces: Vec<InterfaceAddress>,
+    pub(super) interfaces: Vec<InterfaceAddress>,
     /// Maximum number of files and connections that this process may have open.
     open_files: usize,
 }

@@ -3,6 +3,7 @@
 mod churn;
 mod copies;
 mod dead_members;
+mod lost;
 mod replaced_servers;
 mod sockets;
 mod strangers;

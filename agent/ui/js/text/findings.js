@@ -18,7 +18,7 @@ const CHINESE = {
   'server-behind': ['Server {server} 跟不上 Leader。', '请查看 `muster operator autopilot state`，并检查其磁盘和网络。'],
   'quorum-at-risk': ['{voters} 个投票 Server 中只有 {alive} 个在运行。再有一个故障将无法进行任何更改。', '请立即启动或替换缺少的 Server。'],
   'few-servers': ['投票 Server 只有 {voters} 个，不能容忍任何故障。', '请运行三个或五个 Server。'],
-  'gossip-blocked': ['Agent {node} 能连接 Server，但 Gossip 无法通过 {address} 访问它。', '请为 UDP 和 TCP 开放该端口。在此之前，只有 Leader 能连接的实例会收到调用。'],
+  'gossip-blocked': ['Agent {node} 能连接 Server，但 Gossip 无法通过 {address} 访问它。', '请为 UDP 和 TCP 开放该端口。在此之前，只有 Leader 能连接的实例会收到调用。如果该地址不通向那台机器，请更正 advertise_addr。'],
   'members-failed': ['有 {count} 个 Client Agent 故障：{nodes}', '请启动它们。不再恢复的可用 `muster force-leave` 移除。'],
   'servers-outside': ['{datacenter} 的以下 Server 正在运行，但不在其 Raft 集群中：{servers}', '如果它们有自己的 Leader，说明两个集群已在 Gossip 中合并。请保留两个集群的数据，并将它们分开。其他原因见 Leader 的日志。'],
   'servers-removed': ['以下 Server 已故障或已离开，不再属于 Raft 集群：{servers}', '请启动或替换它们。不再恢复的可用 `muster force-leave -prune` 彻底移除。'],

@@ -20,6 +20,10 @@ use crate::text::case;
 /// to run.
 pub const RESTARTING_TAG: &str = "restarting";
 
+/// Name of the tag that a node has while its machine lacks the address at which members reach it.
+/// The value is that address.
+pub const LOST_ADDRESS_TAG: &str = "lost";
+
 /// The interface through which servers and request handlers use gossip.
 pub trait Membership: Send + Sync + 'static {
     /// All known members, including this node.
@@ -63,6 +67,11 @@ pub trait Membership: Send + Sync + 'static {
     /// its own, have stopped. They may soon mark it failed. Returns at once while that lasts.
     fn deafness(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
+    }
+
+    /// Whether this node has the tag [`LOST_ADDRESS_TAG`]. No firewall is then the cause of its deafness.
+    fn has_lost_address(&self) -> bool {
+        false
     }
 
     /// Sends an event to every agent of the datacenter, including this one. Delivery is not
@@ -223,6 +232,11 @@ impl Member {
     /// Whether the member has announced that its agent is restarting.
     pub fn is_restarting(&self) -> bool {
         self.tags.contains_key(RESTARTING_TAG)
+    }
+
+    /// Whether the member has announced that its address no longer leads to it.
+    pub fn has_lost_address(&self) -> bool {
+        self.tags.contains_key(LOST_ADDRESS_TAG)
     }
 
     /// Whether the member is a server, according to its tags.

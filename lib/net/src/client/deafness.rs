@@ -1,6 +1,6 @@
 //! Tells the servers that this agent still runs while it receives no gossip, or reaches a server only through
 //! another agent. Gossip then depends on that agent too, and may lose this one while its requests still
-//! arrive.
+//! arrive. An agent that has lost its address sends no reports, because they keep its services in use.
 
 use std::sync::Arc;
 
@@ -21,6 +21,11 @@ pub(super) async fn report(client: Arc<ClientInner>) {
             () = client.pool.until_detour() => {}
         }
         let pause = sleep(DEAF_REPORT_EVERY);
+        if client.gossip.has_lost_address() {
+            pause.await;
+            continue;
+        }
+
         let servers = client.with_servers(|servers| servers.preferred());
         let calls = servers.iter().take(asked_max).map(|server| {
             let (to, limit) = (server.address, DEAF_REPORT_EVERY);

@@ -5,6 +5,9 @@
 //! each of its instances, and takes out only those that it cannot reach. A dead machine sends no
 //! reports, so nothing delays its removal.
 //!
+//! An agent is also deaf if its address leads to another machine, whose ports prove nothing. It is then
+//! *displaced*, and counts as failed.
+//!
 //! | module | purpose |
 //! |---|---|
 //! | `reports` | the reports that have arrived, and those of this server about itself |

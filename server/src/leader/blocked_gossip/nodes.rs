@@ -1,12 +1,13 @@
 //! Decides which nodes are blocked, and which checks they have in the catalog (no I/O).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::catalog::blocked_gossip;
 use model::command::Command;
-use model::gossip::members::{Member, MemberState};
+use model::gossip::members::{Member, MemberState, Members};
 use model::instance::checker::PortState;
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, Status};
 use model::{Name, NodeId};
@@ -38,6 +39,8 @@ pub(in crate::leader) struct BlockedNodes {
     /// Up to this time, a new leader waits for the reports of the nodes that it finds blocked.
     takeover_end: Option<Instant>,
     reports: BTreeMap<NodeId, ReportSeries>,
+    /// The members whose address does not lead to them.
+    displaced: BTreeSet<NodeId>,
     /// For each blocked node, its ports by their service.
     ports: BTreeMap<NodeId, BTreeMap<ServiceKey, WatchedPort>>,
     /// The planned commands for namespaces other than `default`.
@@ -58,6 +61,41 @@ impl BlockedNodes {
         }
     }
 
+    /// Finds the displaced members: those that have announced the loss of their address, and deaf ones whose
+    /// address another live member has. Returns the members with these marked failed, because gossip finds
+    /// them alive whenever they connect to another member.
+    pub(in crate::leader) fn fail_displaced(
+        &mut self,
+        members: Arc<Members>,
+        now: Instant,
+    ) -> Arc<Members> {
+        let holders: BTreeSet<(SocketAddr, NodeId)> = match self.reports.is_empty() {
+            true => BTreeSet::new(),
+            false => members.alive().map(|member| (member.address, member.id)).collect(),
+        };
+        let is_taken = |member: &Member| {
+            let all = (member.address, NodeId([0; 16]))..=(member.address, NodeId([u8::MAX; 16]));
+            holders.range(all).any(|(_, id)| *id != member.id)
+        };
+        let is_deaf = |id| self.reports.get(id).is_some_and(|it| now < it.last + REPORT_LIFE);
+
+        let all = members.list.iter();
+        let displaced = all.filter(|it| it.has_lost_address() || is_deaf(&it.id) && is_taken(it));
+        self.displaced = displaced.map(|member| member.id).collect();
+        if self.displaced.is_empty() {
+            return members;
+        }
+
+        self.ports.retain(|node, _| !self.displaced.contains(node));
+        let mut members = Arc::unwrap_or_clone(members);
+        for member in &mut members.list {
+            if member.state == MemberState::Alive && self.displaced.contains(&member.id) {
+                Arc::make_mut(member).state = MemberState::Failed;
+            }
+        }
+        Arc::new(members)
+    }
+
     /// Forgets the agents that no longer report. Must precede each round of [`BlockedNodes::plan`].
     pub(in crate::leader) fn expire(&mut self, now: Instant) {
         self.reports.retain(|_, series| now < series.last + REPORT_LIFE);
@@ -68,7 +106,7 @@ impl BlockedNodes {
 
     /// Whether the plan can change although neither gossip nor the catalog does.
     pub(in crate::leader) fn is_active(&self) -> bool {
-        !self.ports.is_empty()
+        !self.ports.is_empty() || self.displaced.iter().any(|node| self.reports.contains_key(node))
     }
 
     /// Returns the commands for the node of a live or failed member, or `None` unless it is blocked.
@@ -83,9 +121,11 @@ impl BlockedNodes {
         now: Instant,
     ) -> Option<Vec<Command>> {
         let reports = self.reports.get(&member.id);
-        if reports.is_none() && self.takeover_end.is_none_or(|end| now >= end) {
+        let is_silent = reports.is_none() && self.takeover_end.is_none_or(|end| now >= end);
+        if is_silent || self.displaced.contains(&member.id) {
             return None;
         }
+
         let health = state.check(NAMESPACE, &node.name, SERF_HEALTH)?;
         let is_in_use = health.status == Status::Passing;
         let begins = |series: &ReportSeries| {

@@ -46,7 +46,8 @@ pub(crate) async fn report_own_deafness(
     loop {
         gossip.deafness().await;
         let pause = sleep(DEAF_REPORT_EVERY);
-        if let Some((_, leader)) = consensus.leadership().get().leader.filter(|(id, _)| *id != us) {
+        let leader = consensus.leadership().get().leader.filter(|(id, _)| *id != us);
+        if let Some((_, leader)) = leader.filter(|_| !gossip.has_lost_address()) {
             // The next report replaces one that has failed.
             let _ = peers.report_deaf(leader, us).await;
         }

@@ -188,6 +188,27 @@ async fn a_concurrent_registration_by_the_agent_is_kept() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_tag_of_a_moved_node_keeps_its_old_address() {
+    let tags = |lan: &str| {
+        Some([("lan_ipv4".into(), lan.into()), ("wan".into(), "198.51.100.1".into())].into())
+    };
+    let mut state = caught_up(&[member(2, Alive, false, &[])]);
+    let node = NodeV1 {
+        address: "127.0.0.9".into(),
+        tagged_addresses: tags("127.0.0.9"),
+        ..rows::node("n2", 2)
+    };
+    let register = RegisterV1 { node, skip_node_update: false, services: vec![], checks: vec![] };
+    apply(&mut state, vec![Command::RegisterV1(register)]);
+
+    let list = members(vec![member(2, Alive, false, &[])]);
+    let plan = reconcile().plan(&list, &[], &state, Instant::now());
+    apply(&mut state, plan);
+
+    assert_eq!(state.node(NAMESPACE, "n2").expect("there").tagged_addresses, tags("127.0.0.2"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_leader_ignores_itself_and_other_datacenters() {
     let now = Instant::now();
     let state = caught_up(&[member(1, Alive, true, &[])]);

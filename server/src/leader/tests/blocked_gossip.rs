@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use model::gossip::members::FailureKind;
+use model::gossip::members::{FailureKind, LOST_ADDRESS_TAG};
 use model::instance::checker::{InstanceCheckKind, PortState};
 use model::row::ServiceV1;
 
@@ -127,6 +127,34 @@ async fn node_without_reports_is_taken_out_at_once_although_its_ports_are_open()
     firewall.gossip_says(MemberState::Failed);
     assert_eq!(firewall.watch(60, false).await, [""]);
     assert_eq!(firewall.ports.probes.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_that_has_lost_its_address_is_out_of_use_whatever_gossip_says() {
+    let firewall = Firewall::blocked().await;
+    for state in [MemberState::Alive, MemberState::Failed, MemberState::Alive] {
+        let lost = member(2, state, false, &[(LOST_ADDRESS_TAG, "10.0.0.2")]);
+        firewall.stage.gossip.set(vec![member(1, MemberState::Alive, true, &[]), lost]);
+        assert_eq!(firewall.watch(20, true).await, [""], "{state:?}");
+    }
+
+    firewall.gossip_says(MemberState::Alive);
+    assert_eq!(firewall.watch(10, false).await.last().map(String::as_str), Some("1 2"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_firewall_is_assumed_at_the_address_of_another_member() {
+    for (port_offset, wanted) in [(0, ""), (1, "1")] {
+        let firewall = Firewall::blocked().await;
+        for state in [MemberState::Failed, MemberState::Alive] {
+            let deaf = member(2, state, false, &[]);
+            let mut other = member(3, MemberState::Alive, false, &[]);
+            let address = (deaf.address.ip(), deaf.address.port() + port_offset);
+            Arc::make_mut(&mut other).address = address.into();
+            firewall.stage.gossip.set(vec![member(1, MemberState::Alive, true, &[]), deaf, other]);
+            assert_eq!(firewall.watch(20, true).await, [wanted], "{state:?}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
