@@ -9,6 +9,7 @@ use agent::definition::{
 };
 use agent::local::{
     CHECKS_MAX, DefinitionSource, NAMESPACE_PART, SERVICES_MAX, permit_check, permit_service,
+    reason_to_skip_check, reason_to_skip_service,
 };
 
 use super::block::ConfigBlock;
@@ -18,7 +19,12 @@ fn service(block: &ConfigBlock, warnings: &mut Vec<String>) -> Result<ServiceDef
     let mut remarks = Vec::new();
     let read = definition::file_service(block.value(), &mut remarks);
     warnings.extend(remarks.iter().map(|remark| block.describe(remark)));
-    read.map_err(|remark| block.describe(&remark))
+    let service = read.map_err(|remark| block.describe(&remark))?;
+
+    let skipped = reason_to_skip_service(&service);
+    warnings
+        .extend(skipped.map(|why| format!("{}: this service is ignored: {why}", block.origin())));
+    Ok(service)
 }
 
 /// Reads a check that is not part of a service definition.
@@ -26,7 +32,11 @@ fn check(block: &ConfigBlock, warnings: &mut Vec<String>) -> Result<CheckDefinit
     let mut remarks = Vec::new();
     let read = definition::file_check(block.value(), &mut remarks);
     warnings.extend(remarks.iter().map(|remark| block.describe(remark)));
-    read.map_err(|remark| block.describe(&remark))
+    let check = read.map_err(|remark| block.describe(&remark))?;
+
+    let skipped = reason_to_skip_check(&check);
+    warnings.extend(skipped.map(|why| format!("{}: this check is ignored: {why}", block.origin())));
+    Ok(check)
 }
 
 /// Reads all services and checks, in the order of their blocks. Errors and warnings name the

@@ -6,6 +6,7 @@ mod appconfig;
 mod bad_input;
 mod blocking;
 mod changes;
+mod characters;
 mod check_results;
 mod checks;
 mod conditions;

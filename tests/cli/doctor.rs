@@ -181,9 +181,9 @@ fn doctor_and_top_show_other_namespaces_syncs_templates_and_limits() {
     assert_eq!(finds(&dev, &[], "templates-ok", "No template fails on"), 1);
 
     dev.put("/v1/namespace", r#"{"Name": "prod"}"#);
-    register(&dev, "?ns=prod", "pay\u{1b}[2J", "critical", &Value::Null);
+    register(&dev, "?ns=prod", "pay\u{202e}", "critical", &Value::Null);
     assert_eq!(finds(&dev, &[], "services-down", "namespace prod (1): pay"), 2);
-    assert!(!run(&dev, &["doctor"], &[]).1.contains('\u{1b}'));
+    assert!(!run(&dev, &["doctor"], &[]).1.contains('\u{202e}'));
     let top = run(&dev, &["top"], &[]).1;
     for part in ["default is shown, 1 critical in namespace prod", "No snapshots are scheduled"] {
         assert!(top.contains(part), "{part}: {top}");

@@ -7,6 +7,9 @@ use crate::{dev, eventually, run};
 
 const NAME: &str = "db\x1b[2J\r\nghost\u{9b}\u{202e}";
 const ESCAPED: &str = r"db\u{1b}[2J\r\nghost\u{9b}\u{202e}";
+/// The catalog refuses control characters in names, but accepts this one, which reverses the text.
+const CATALOG_NAME: &str = "ghost\u{202e}";
+const ESCAPED_END: &str = r"ghost\u{202e}";
 
 #[track_caller]
 fn assert_harmless(text: &str) {
@@ -17,8 +20,8 @@ fn assert_harmless(text: &str) {
 #[test]
 fn commands_escape_names_but_not_values() {
     let (_dir, dev) = dev();
-    let service = json!({"Service": NAME, "Tags": ["a  b"]});
-    let node = json!({"Node": NAME, "Address": "192.0.2.1", "Service": service});
+    let service = json!({"Service": CATALOG_NAME, "Tags": ["a  b"]});
+    let node = json!({"Node": CATALOG_NAME, "Address": "192.0.2.1", "Service": service});
     dev.put("/v1/catalog/register", node.to_string());
     dev.put("/v1/txn", json!([{"KV": {"Verb": "set", "Key": NAME}}]).to_string());
     dev.put("/v1/session/create", json!({"Name": NAME, "Checks": []}).to_string());
@@ -37,7 +40,9 @@ fn commands_escape_names_but_not_values() {
     ] {
         let (_, out, err) = run(&dev, words, rest);
         let text = out + &err;
-        assert!(text.contains(ESCAPED), "{words:?} {rest:?}: {text:?}");
+        let is_of_catalog = matches!(words[0], "catalog" | "top");
+        let escaped = if is_of_catalog { ESCAPED_END } else { ESCAPED };
+        assert!(text.contains(escaped), "{words:?} {rest:?}: {text:?}");
         assert_harmless(&text);
     }
     assert!(run(&dev, &["catalog", "services"], &["-tags"]).1.contains(r"a \u{20}b"));
@@ -59,11 +64,14 @@ fn log_and_monitor_escape_names() {
     let _monitor = BackgroundProcess::with_stdout_file(&["monitor", &address], &file);
     let mut number = 0;
     for log in [&file, &dev.log] {
-        let text = eventually("the expired check is logged", || {
+        let text = eventually("the reason of a drain is logged", || {
             number += 1;
-            let check =
-                json!({"Name": format!("{NAME}{number}"), "TTL": "10ms", "Status": "passing"});
-            dev.put("/v1/agent/check/register", check.to_string());
+            let service = format!("-service=web{number}");
+            dev.put(
+                "/v1/agent/service/register",
+                json!({"Name": format!("web{number}")}).to_string(),
+            );
+            assert_eq!(run(&dev, &["maint"], &["-enable", &service, "-reason", NAME]).0, 0);
             let text = std::fs::read_to_string(log).map_err(|error| error.to_string())?;
             if text.contains("ghost") { Ok(text) } else { Err(text) }
         });

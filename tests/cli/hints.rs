@@ -246,8 +246,12 @@ fn members_shows_the_release_of_muster_only_on_a_terminal() {
 #[test]
 fn carriage_return_in_a_name_is_named() {
     let (_dir, dev) = crate::dev();
-    for (words, argument) in [(["kv", "get"], "a\r"), (["services", "deregister"], "-id=web\r")] {
+    for (words, argument, said) in [
+        (["kv", "get"], "a\r", r"unprintable character '\r'"),
+        (["services", "register"], "-name=web\r", "Windows line ends"),
+        (["services", "deregister"], "-id=web\r", r#""web\r""#),
+    ] {
         let (code, _, err) = dev.command(&words, &[argument]);
-        assert!(code == 1 && err.contains(r"unprintable character '\r'"), "{err}");
+        assert!(code == 1 && err.contains(said), "{err}");
     }
 }

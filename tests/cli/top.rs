@@ -23,13 +23,13 @@ fn register(dev: &Muster, name: &str, status: &str) {
 fn top_prints_the_state_once_without_a_terminal() {
     let (_dir, dev) = dev();
     register(&dev, "web", "passing");
-    register(&dev, "db\u{1b}[2J", "critical");
+    register(&dev, "db\u{202e}", "critical");
     let text = eventually("both services are shown", || {
         let (code, out, err) = run(&dev, &["top"], &[]);
-        let has_both = out.contains("\nweb ") && out.contains("\ndb\\u{1b}[2J ");
+        let has_both = out.contains("\nweb ") && out.contains("\ndb\\u{202e} ");
         if code == 0 && has_both { Ok(out) } else { Err(format!("{out}{err}")) }
     });
-    assert!(!text.contains('\u{1b}'), "{text}");
+    assert!(!text.contains(['\u{1b}', '\u{202e}']), "{text}");
     for part in ["Leader      n, 1 of 1 servers healthy", "2 passing, 0 warning, 1 critical"] {
         assert!(text.contains(part), "{part}: {text}");
     }
@@ -37,7 +37,7 @@ fn top_prints_the_state_once_without_a_terminal() {
         serde_json::from_str(&run(&dev, &["top"], &["-format=json"]).1).expect("JSON");
     assert_eq!(found["Summary"]["Leader"], "n");
     assert_eq!(found["Members"][0]["Type"], "leader");
-    assert_eq!(found["Services"][0]["Service"], "db\u{1b}[2J", "the worst is first");
+    assert_eq!(found["Services"][0]["Service"], "db\u{202e}", "the worst is first");
     assert_eq!(found["Errors"], json!([]));
 
     let (code, _, err) = cli(&["top", "-http-addr=127.0.0.1:1"]);

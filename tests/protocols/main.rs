@@ -3,6 +3,7 @@
 mod allocations;
 mod apollo;
 mod audit;
+mod characters;
 mod etcd;
 mod eureka;
 mod failover;

@@ -7,6 +7,8 @@ import { Agent, open } from './support.js';
 
 /** Markup that runs a script if a page parses it. */
 const MARKUP = '<img src=x onerror="document.title=1">';
+/** Returns a word with markup. An address can have neither spaces nor quotes. */
+const marked = (word) => (['address', 'own'].includes(word) ? `${word}<img/src=x>` : `${word} ${MARKUP}`);
 
 /** @type {Agent} */
 let agent;
@@ -15,11 +17,11 @@ before(async () => {
   agent = await Agent.start('s1');
   await agent.put('/v1/catalog/register', {
     Node: `node ${MARKUP}`,
-    Address: `address ${MARKUP}`,
+    Address: marked('address'),
     NodeMeta: { key: MARKUP },
     Service: {
       Service: `service ${MARKUP}`, ID: `id ${MARKUP}`, Kind: `kind ${MARKUP}`, Tags: [`tag ${MARKUP}`],
-      Address: `own ${MARKUP}`, Port: 1, Meta: { team: `meta ${MARKUP}` },
+      Address: marked('own'), Port: 1, Meta: { team: `meta ${MARKUP}` },
     },
     Checks: [
       { CheckID: 'a', ServiceID: `id ${MARKUP}`, Name: `check ${MARKUP}`, Status: 'critical', Notes: `notes ${MARKUP}`, Output: `output ${MARKUP}`, Type: `type ${MARKUP}` },
@@ -30,7 +32,7 @@ before(async () => {
 
 /** Checks that a page shows these texts with their markup, and has no element from it. */
 async function shows(page, words) {
-  for (const word of words) await page.getByText(`${word} ${MARKUP}`).first().waitFor();
+  for (const word of words) await page.getByText(marked(word)).first().waitFor();
   assert.equal(await page.locator('img').count(), 0);
   assert.notEqual(await page.title(), '1');
 }

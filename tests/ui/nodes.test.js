@@ -7,6 +7,8 @@ import { Agent, PHONE, eventually, open } from './support.js';
 
 /** Markup that runs a script if a page parses it. */
 const MARKUP = '<img src=x onerror="document.title=1">';
+/** Returns a word with markup. An address can have neither spaces nor quotes. */
+const marked = (word) => (['address', 'tagged', 'own'].includes(word) ? `${word}<img/src=x>` : `${word} ${MARKUP}`);
 
 /** @type {Agent} */
 let agent;
@@ -112,8 +114,8 @@ test('a crashed agent is shown with the reason, and can be removed', async (t) =
 test('text of clients is shown as it is', async (t) => {
   const Node = `node ${MARKUP}`;
   await agent.put('/v1/catalog/register', {
-    Node, Address: `address ${MARKUP}`, NodeMeta: { key: `meta ${MARKUP}` }, TaggedAddresses: { lan: `tagged ${MARKUP}` },
-    Service: { Service: `service ${MARKUP}`, ID: `id ${MARKUP}`, Address: `own ${MARKUP}`, Port: 1 },
+    Node, Address: marked('address'), NodeMeta: { key: `meta ${MARKUP}` }, TaggedAddresses: { lan: marked('tagged') },
+    Service: { Service: `service ${MARKUP}`, ID: `id ${MARKUP}`, Address: marked('own'), Port: 1 },
     Checks: [
       { CheckID: 'a', Name: `check ${MARKUP}`, Status: 'critical', Notes: `notes ${MARKUP}`, Output: `output ${MARKUP}` },
       { CheckID: 'b', ServiceID: `id ${MARKUP}`, Name: `beat ${MARKUP}`, Status: 'critical', Output: `failure ${MARKUP}` },
@@ -124,7 +126,7 @@ test('text of clients is shown as it is', async (t) => {
 
   const page = await open(t, agent, '/ui/dc1/nodes');
   const shows = async (...words) => {
-    for (const word of words) await page.getByText(`${word} ${MARKUP}`).first().waitFor();
+    for (const word of words) await page.getByText(marked(word)).first().waitFor();
     assert.equal(await page.locator('img').count(), 0);
     assert.notEqual(await page.title(), '1');
   };

@@ -281,10 +281,9 @@ impl HttpDispatcher {
         let Some(decoded) = path::decode(raw) else {
             return Err(finish::text(StatusCode::BAD_REQUEST, "400 Bad Request"));
         };
-        // The names of configuration files have their own rules, which allow all kinds of spaces.
         if !self.context.config.disable_http_unprintable_char_filter
             && path::has_unprintable(&decoded)
-            && !decoded.starts_with(b"/v1/appconfig/")
+            && !path::allows_unprintable(&decoded)
         {
             return Err(finish::bare(StatusCode::BAD_REQUEST));
         }

@@ -57,6 +57,7 @@ impl LocalRegistry {
         }
         let (id, now) = (Arc::clone(&definition.service.id), self.clock().now());
         self.change(|state| {
+            state.check_service_characters(&definition)?;
             let is_new = !state.services.contains_key(&id);
             let edits = state.put_container_service(container, definition, now)?;
             if is_new {

@@ -66,6 +66,9 @@ pub enum LocalError {
          'enable_local_script_checks' to true"
     )]
     ScriptsDisabled,
+    /// A new name, id or address has a forbidden character.
+    #[error("{0}")]
+    Characters(String),
     /// Only the namespace `default` allows this.
     #[error("{0} can be registered only in the namespace \"default\"")]
     OnlyInDefault(String),

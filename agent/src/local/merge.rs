@@ -13,6 +13,7 @@ use model::{DEFAULT_NAMESPACE, Name};
 use tokio::time::Instant;
 
 use super::activity::own_removal;
+use super::characters::skip_in_files;
 use super::shared_ids::{CheckRanks, SharedCheck};
 use super::state::LocalState;
 use super::store::RowEdit;
@@ -29,8 +30,8 @@ pub(crate) fn namespaces_in_files(files: &ReloadableSettings) -> BTreeSet<Name> 
     named.filter(|name| file_namespace(name) != DEFAULT_NAMESPACE).cloned().collect()
 }
 
-/// Returns the settings with only the definitions of a namespace, and with each sidecar as a service of
-/// its own. `registered` are the services that the agent has now, each with whether a client has
+/// Returns the settings with only the usable definitions of a namespace, and with each sidecar as a service
+/// of its own. `registered` are the services that the agent has now, each with whether a client has
 /// registered it.
 pub(super) fn files_of_namespace<'a>(
     files: &ReloadableSettings,
@@ -41,6 +42,7 @@ pub(super) fn files_of_namespace<'a>(
     let mut files = files.clone();
     files.services.retain(|it| file_namespace(&it.namespace) == namespace);
     files.checks.retain(|it| file_namespace(&it.namespace) == namespace);
+    skip_in_files(&mut files, Some(namespace).filter(|name| *name != DEFAULT_NAMESPACE));
 
     files.services = with_sidecars(files.services, ports, registered).map_err(|cause| {
         let what = format!("service {:?}", &*cause.service);

@@ -8,6 +8,7 @@
 //! | `load` | creates the registries at the start, one for each namespace |
 //! | `merge` | adds definitions from configuration files and from disk to the state |
 //! | `restrictions` | the definitions that only `default` accepts |
+//! | `characters` | the names and addresses that no namespace accepts |
 //! | `containers` | services that belong to containers |
 //! | `node` | the node's own record |
 //! | `status` | statuses of TTL and alias checks; outputs (no I/O) |
@@ -24,6 +25,7 @@
 //! | [`LocalRegistry`] | the interface that HTTP endpoints, checks and reload use |
 
 mod activity;
+mod characters;
 mod containers;
 mod dormancy;
 mod entry;
@@ -45,6 +47,7 @@ mod sync;
 mod unplaced;
 
 pub use activity::Requester;
+pub use characters::{reason_to_skip_check, reason_to_skip_service};
 pub use entry::DefinitionSource;
 pub use error::LocalError;
 pub use paused::SyncPause;

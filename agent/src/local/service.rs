@@ -220,6 +220,7 @@ impl LocalRegistry {
             if !is_expected(state.services.get(id).map(|entry| &*entry.row)) {
                 return Err(LocalError::Changed(id.to_string()));
             }
+            state.check_service_characters(&definition)?;
 
             let registered = state.services.values().map(|entry| (&*entry.row, true));
             let services = with_sidecars(vec![definition], &self.shared.sidecar_ports, registered)?;
@@ -257,7 +258,11 @@ impl LocalRegistry {
         }
         self.permit_new(&definition, source)?;
         let now = self.shared.clock.now();
-        self.edit(|state| state.add_check(definition, source, now)).await
+        self.edit(|state| {
+            state.check_check_characters(&definition)?;
+            state.add_check(definition, source, now)
+        })
+        .await
     }
 
     /// Removes a check.

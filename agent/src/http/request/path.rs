@@ -99,6 +99,14 @@ pub(crate) fn cleaned(raw: &str) -> Option<String> {
     Some(out)
 }
 
+/// Whether the decoded path is exempt from the refusal of unprintable characters. The names of
+/// configuration files have their own rules, and whatever is registered can be deregistered.
+pub(crate) fn allows_unprintable(decoded: &[u8]) -> bool {
+    ["/v1/appconfig/", "/v1/agent/service/deregister/", "/v1/agent/check/deregister/"]
+        .iter()
+        .any(|prefix| decoded.starts_with(prefix.as_bytes()))
+}
+
 /// Whether the decoded path contains a character that Go considers unprintable.
 pub(crate) fn has_unprintable(decoded: &[u8]) -> bool {
     if decoded.iter().all(|byte| matches!(byte, 0x20..=0x7e)) {

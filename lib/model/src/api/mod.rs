@@ -21,12 +21,14 @@
 //! | [`definition`] | the `Definition` object of a check, normalised |
 //! | [`query`] | prepared queries and their results |
 //! | [`registration`] | the bodies of `/v1/catalog/register` and `/v1/catalog/deregister` |
+//! | [`characters`] | the characters that new names, ids and addresses must not have |
 //! | [`sizes`] | limits for the names, tags and notes of nodes, services and checks |
 //! | [`txn`] | the body of `/v1/txn` and its response |
 //! | [`ui`] | what web UIs show: full nodes, summaries of services |
 
 pub mod acl;
 pub mod catalog;
+pub mod characters;
 pub mod connect;
 pub mod coordinate;
 pub mod definition;

@@ -395,7 +395,8 @@ fn each_operation_is_authorised_for_itself() {
         txn_op(KvVerbV1::Delete, "other"),
         txn_op(KvVerbV1::CheckNotExists, "other"),
     ];
-    let errors = txn::check(&mut ops, 8, only_mine, |_| false).expect("a list");
+    let errors =
+        txn::check(&mut ops, 8, only_mine, &state::State::default(), "default").expect("a list");
     let found: Vec<_> = errors.iter().map(|error| (error.op_index, &*error.what)).collect();
     let denied = "Permission denied: lacks 'key:write'";
     assert_eq!(found, [(2, denied), (3, denied)]);

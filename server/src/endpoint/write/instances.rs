@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::Name;
+use model::api::characters;
 use model::client_lease::RenewalResult;
 use model::command::Command;
 use model::gossip::members::{Member, MemberState};
@@ -190,6 +191,7 @@ impl StatementJudge<'_> {
                     avoid_taken_keys(self.state, namespace, change);
                 }
                 permissions.change(kind, change, self.is_strict)?;
+                self.check_characters(change).map_err(rejected)?;
                 self.admit(change)?;
             }
             // An owner that has restarted has only its own token. It can end nothing but the time that this
@@ -227,6 +229,20 @@ impl StatementJudge<'_> {
             })
         };
         stored.or_else(named).cloned().unwrap_or_default()
+    }
+
+    fn check_characters(&self, change: &InstanceChangeV1) -> Result<(), String> {
+        let namespace = self.frame.namespace;
+        match change {
+            InstanceChangeV1::Register(new) => characters::check_instances(new, |key| {
+                self.state.service(namespace, &key.node, &key.id)
+            }),
+            InstanceChangeV1::PutSettings(new) => {
+                let stored = self.state.clients(namespace).settings(&new.name);
+                characters::check_name("service name", &new.name, stored.map(|it| &*it.name))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Fails if a change is beyond a limit of its namespace.

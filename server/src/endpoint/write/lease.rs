@@ -6,7 +6,7 @@ use model::row::{NodeV1, SERF_HEALTH};
 use model::rpc::{Body, CatalogLease, NewLease, RpcError};
 use model::{LeaseId, Name};
 
-use super::{WriteScope, register, session};
+use super::{WriteScope, session};
 use crate::endpoint::{Endpoint, WriteResult, rejected};
 
 impl Endpoint {
@@ -16,7 +16,7 @@ impl Endpoint {
         if !NewLease::TTL_MS.contains(&ttl_ms) {
             return Err(rejected("the TTL of a lease must be between 1s and 24h"));
         }
-        register::check_sizes(&new.registration)?;
+        self.check_texts(frame.namespace, &new.registration).await?;
         let register = Box::new(self.check_registration(frame.namespace, &new.registration).await?);
         self.await_health(frame.namespace, &register.node.name).await;
         if let Some(node) = self.node_with_agent(frame.namespace, &register.node) {

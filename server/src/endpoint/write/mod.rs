@@ -154,7 +154,7 @@ impl Endpoint {
         match op {
             Op::Register(registration) => {
                 if frame.agent.is_none() {
-                    register::check_sizes(registration)?;
+                    self.check_texts(frame.namespace, registration).await?;
                 }
                 let mut checked = self.check_registration(frame.namespace, registration).await?;
                 self.await_name(frame.namespace, registration).await;

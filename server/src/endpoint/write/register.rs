@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use model::Name;
-use model::api::{metadata, sizes};
+use model::api::{characters, metadata, sizes};
 use model::command::RegisterV1;
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
 use model::rpc::{Registration, RpcError};
@@ -31,6 +31,26 @@ impl Endpoint {
         // request again.
         consensus.confirm_lease().await?;
         check(asked, &consensus.state(), namespace)
+    }
+
+    /// Refuses a client's registration if a text is too large, or is new and has a forbidden character.
+    ///
+    /// Not for the writes of agents. An agent applies these rules when something is registered on it,
+    /// and must be able to report the health of whatever it has already stored.
+    pub(super) async fn check_texts(
+        &self,
+        namespace: &str,
+        asked: &Registration,
+    ) -> Result<(), RpcError> {
+        check_sizes(asked).map_err(rejected)?;
+
+        let consensus = &self.parts.consensus;
+        if check_characters(asked, &consensus.state(), namespace).is_ok() {
+            return Ok(());
+        }
+        // A new leader may not have applied the entry that has stored the text.
+        consensus.confirm_lease().await?;
+        check_characters(asked, &consensus.state(), namespace).map_err(rejected)
     }
 
     /// Waits while the catalog still lists the node's name for another machine that seems to be
@@ -109,15 +129,22 @@ pub(super) fn check(
     Ok(RegisterV1 { node, skip_node_update: asked.skip_node_update, services, checks })
 }
 
-/// Refuses a client's registration if its names, tags or notes are too large.
-///
-/// Not for the writes of agents. An agent applies the limits when something is registered on it,
-/// and must be able to report the health of whatever it has already stored.
-pub(super) fn check_sizes(asked: &Registration) -> Result<(), RpcError> {
-    sizes::check_node(&asked.node)
-        .and_then(|()| asked.services.iter().try_for_each(sizes::check_service))
-        .and_then(|()| asked.checks.iter().try_for_each(sizes::check_health_check))
-        .map_err(rejected)
+fn check_sizes(asked: &Registration) -> Result<(), String> {
+    sizes::check_node(&asked.node)?;
+    asked.services.iter().try_for_each(sizes::check_service)?;
+    asked.checks.iter().try_for_each(sizes::check_health_check)
+}
+
+fn check_characters(asked: &Registration, state: &State, namespace: &str) -> Result<(), String> {
+    let node = &asked.node.name;
+    characters::check_node(&asked.node, state.node(namespace, node).as_deref())?;
+
+    for service in &asked.services {
+        characters::check_service(service, state.service(namespace, node, &service.id).as_deref())?;
+    }
+    asked.checks.iter().try_for_each(|check| {
+        characters::check_health_check(check, state.check(namespace, node, &check.id).as_deref())
+    })
 }
 
 /// Returns whether a registration only changes the status and output of checks that the catalog has. A
@@ -242,6 +269,20 @@ mod tests {
                 Registration { skip_node_update: true, services: vec![], checks, ..asked() };
             assert_eq!(only_reports_health(&report, &state, "default"), is_report, "{report:?}");
         }
+    }
+
+    #[test]
+    fn stored_texts_with_forbidden_characters_can_be_registered_again() {
+        let mut old = asked();
+        old.node.address = "a b".into();
+        old.services[0].id = "web\r".into();
+        old.checks[0].id = "alive\r".into();
+        let mut state = State::default();
+        assert!(check_characters(&old, &state, "default").is_err());
+
+        let command = Command::RegisterV1(check(&old, &state, "default").expect("valid"));
+        state::apply(&mut state, &[(LogIndex(1), envelope(command))]);
+        assert_eq!(check_characters(&old, &state, "default"), Ok(()));
     }
 
     type Spoil = fn(&mut Registration);

@@ -3,11 +3,12 @@
 
 use model::Name;
 use model::acl::{Access, Resource};
-use model::api::sizes;
+use model::api::{characters, sizes};
 use model::range::KEY_BYTES_MAX;
 use model::row::CheckV1;
 use model::rpc::{Op, Request, RpcError, TxnOp};
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, OPERATIONS_MAX, TxnErrorV1, TxnOpV1};
+use state::State;
 
 use super::register;
 use crate::acl::{RequiredPermission, check_size};
@@ -34,21 +35,21 @@ impl Endpoint {
         let state = self.parts.consensus.state();
         let limit = self.parts.config.kv_value_bytes_max;
         let permit = |need: &RequiredPermission<'_>| need.check(&subject, &state, namespace);
-        check(ops, limit, permit, |key| state.lock_delayed(namespace, key))
+        check(ops, limit, permit, &state, namespace)
     }
 }
 
 /// Fills in defaults and returns the errors of the transaction's operations. `Err` rejects the
 /// request as a whole.
 ///
-/// `permit` fails if the caller lacks a permission. `delayed` returns whether a lock-delay is
-/// active for a key. Lock-delay errors are only returned together with other errors. If there are
-/// no other errors, the lock-delay is detected when the transaction is applied.
+/// `permit` fails if the caller lacks a permission. Lock-delay errors are only returned together with
+/// other errors. If there are no other errors, the lock-delay is detected when the transaction is applied.
 pub(in crate::endpoint) fn check(
     ops: &mut [TxnOp],
     value_bytes_max: usize,
     permit: impl Fn(&RequiredPermission<'_>) -> Result<(), RpcError>,
-    delayed: impl Fn(&[u8]) -> bool,
+    state: &State,
+    namespace: &str,
 ) -> Result<Vec<TxnErrorV1>, RpcError> {
     if ops.len() > OPERATIONS_MAX {
         return Err(rejected(format!(
@@ -56,11 +57,14 @@ pub(in crate::endpoint) fn check(
             ops.len()
         )));
     }
+    let delayed = |key: &[u8]| state.lock_delayed(namespace, key);
     let (mut errors, mut delays) = (Vec::new(), Vec::new());
     for (index, op) in ops.iter_mut().enumerate() {
         let checked = match op {
             TxnOp::Wrong(_, what) => Err(rejected(&**what)),
-            TxnOp::Do(op) => check_one(op, value_bytes_max).and_then(|()| permit(&need(op))),
+            TxnOp::Do(op) => check_one(op, value_bytes_max)
+                .and_then(|()| permit(&need(op)))
+                .and_then(|()| check_characters(op, state, namespace).map_err(rejected)),
         };
         match checked {
             Ok(()) => match op {
@@ -135,6 +139,24 @@ fn check_one(op: &mut TxnOpV1, value_bytes_max: usize) -> Result<(), RpcError> {
             }
             sizes::check_health_check(row).map_err(rejected)
         }
+    }
+}
+
+fn check_characters(op: &TxnOpV1, state: &State, namespace: &str) -> Result<(), String> {
+    use CatalogVerbV1::{Cas, Set};
+
+    match op {
+        TxnOpV1::Node(Set | Cas, row) => {
+            characters::check_node(row, state.node(namespace, &row.name).as_deref())
+        }
+        TxnOpV1::Service(Set | Cas, row) => {
+            characters::check_service(row, state.service(namespace, &row.node, &row.id).as_deref())
+        }
+        TxnOpV1::Check(Set | Cas, row) => {
+            let stored = state.check(namespace, &row.node, &row.id);
+            characters::check_health_check(row, stored.as_deref())
+        }
+        _ => Ok(()),
     }
 }
 

@@ -65,7 +65,7 @@ class EnvoyCases:
 
     def test_services_with_odd_names_do_not_stop_the_others(self):
         odd = ["a" * 600, "b" * 601, "c" * 2048, "*", "xdstp:", "xdstp://a/b/*", "~all", "~muster", "a~+aggregate"]
-        odd += ["a b", "a\nb", "a\0b", "a:80", "*.a", ".", "订单"]
+        odd += ["a b", "a:80", "*.a", ".", "订单"]
         old = self.start("usual", "a")
         with self.caller("usual") as caller:
             caller.expect("a")

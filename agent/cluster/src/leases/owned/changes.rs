@@ -1,8 +1,11 @@
 //! Records the registrations and removals of clients in the table, with or without a leader (no I/O).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::Name;
+use model::api::characters;
+use model::command::Rejection;
 use model::instance::owners::CLOCK_SKEW;
 use model::instance::{CatalogInstance, CatalogRegistration, InstanceChangeV1, InstanceLeaseV1};
 use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
@@ -83,14 +86,23 @@ impl OwnedTable {
         }
     }
 
-    /// Accepts a change without the leader, unless the table is full. `now` has the time at which the client
-    /// has made it.
+    /// Accepts a change without the leader, unless the table is full or the leader would refuse its
+    /// characters. `now` has the time at which the client has made it.
     pub(in crate::leases) fn accept(
         &mut self,
         made: &ClientChange<'_>,
         now: Moment,
     ) -> Result<(), RpcError> {
         let old = self.get(made.key);
+        if let InstanceChangeV1::Register(new) = made.change {
+            let stored = |key: &InstanceKeyV1| {
+                let found = old?.rows.iter().find(|row| row.key() == *key)?;
+                Some(Arc::clone(&found.rows.service))
+            };
+            characters::check_instances(new, stored)
+                .map_err(|text| RpcError::Rejected(Rejection::Other(text)))?;
+        }
+
         let mut entry = self.entry_for(made, old, None, now).ok_or(RpcError::Leaving)?;
         self.add_accepted_change(&mut entry, made, old, now);
 

@@ -123,6 +123,7 @@ impl From<LocalError> for ApiError {
             LocalError::Changed(_) => ApiError::Conflict(text),
             LocalError::SameId { .. }
             | LocalError::Taken { .. }
+            | LocalError::Characters(_)
             | LocalError::OnlyInDefault(_)
             | LocalError::MissingNamespace(_) => ApiError::BadRequest(text),
             LocalError::NotTtl(_)
