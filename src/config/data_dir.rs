@@ -4,6 +4,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use cmdline::escape::quoted;
 use model::NodeId;
 use model::text::encoding::decode;
 use rt::os::{self, AccountKind};
@@ -123,8 +124,10 @@ fn owner_advice(dir: &Path, error: &io::Error) -> String {
     let Some((user, group)) = account.filter(|_| is_denied) else { return String::new() };
 
     let create = if dir.exists() { "" } else { "create the directory and " };
+    let owner = quoted(&format!("{user}:{group}"));
+    let dir = quoted(&dir.to_string_lossy());
     format!(
-        "; as root, {create}run: chown -R {user}:{group} {dir:?} (for a container, name the \
+        "; as root, {create}run: chown -R {owner} {dir} (for a container, name the \
          volume's folder on the host)"
     )
 }

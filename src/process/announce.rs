@@ -2,6 +2,7 @@
 
 use adapter::EnabledAdapter;
 use agent::config::{Config, HttpListen};
+use cmdline::escape::quoted;
 use cmdline::out;
 use model::{CONSUL_VERSION, MUSTER_VERSION};
 
@@ -52,12 +53,14 @@ pub(super) fn announce(config: &Config, adapters: &[EnabledAdapter]) {
     let mut hints = Vec::new();
     if config.dev {
         if let Some(http) = http.first().filter(|http| http.starts_with("http")) {
-            hints.push(format!("curl -X PUT -d hello {http}/v1/kv/greeting"));
-            hints.push(format!("curl '{http}/v1/health/service/consul?pretty'"));
+            let url = |path: &str| quoted(&format!("{http}{path}"));
+            hints.push(format!("curl -X PUT -d hello {}", url("/v1/kv/greeting")));
+            hints.push(format!("curl {}", url("/v1/health/service/consul?pretty")));
         }
         if let Some(dns) = config.dns.first() {
             let (ip, port) = (dns.ip(), dns.port());
-            hints.push(format!("dig @{ip} -p {port} consul.service.{}", config.domain));
+            let name = quoted(&format!("consul.service.{}", config.domain));
+            hints.push(format!("dig @{ip} -p {port} {name}"));
         }
     }
     banner(&lines, &hints);

@@ -1,7 +1,9 @@
-//! Tests that names cannot forge lines of the log or of a command's output, or control the terminal.
+//! Tests that names cannot forge lines of the log or of a command's output, control the terminal, or run in a shell.
+
+use std::process::Command;
 
 use serde_json::{Value, json};
-use support::process::BackgroundProcess;
+use support::process::{BackgroundProcess, program};
 
 use crate::{dev, eventually, run};
 
@@ -77,4 +79,30 @@ fn log_and_monitor_escape_names() {
         });
         assert_harmless(&text);
     }
+}
+
+#[test]
+fn advice_of_doctor_can_be_pasted_into_a_shell() {
+    let (dir, dev) = dev();
+    let ids = ["api 1; touch RAN", "it's  $(touch RAN)", "a\u{202e}'; touch RAN; '"];
+    for id in ids {
+        dev.put("/v1/agent/service/register", json!({"Name": "api", "ID": id}).to_string());
+        assert_eq!(run(&dev, &["maint"], &["-enable", "-service", id]).0, 0);
+    }
+
+    let commands = eventually("doctor names each drain", || {
+        let report = run(&dev, &["doctor"], &["api"]).1;
+        let advised = report.split('`').filter_map(|part| part.strip_prefix("muster maint "));
+        let advised: Vec<String> = advised.map(str::to_owned).collect();
+        if advised.len() == ids.len() { Ok(advised) } else { Err(report) }
+    });
+    for flags in commands {
+        let line = format!("\"$0\" maint -http-addr={} {flags}", dev.address());
+        let mut shell = Command::new("bash");
+        let done = shell.args(["-c", &line, program()]).current_dir(&dir).output().expect("bash");
+        assert!(done.status.success(), "{flags}: {done:?}");
+    }
+
+    assert!(!dir.path().join("RAN").exists());
+    assert_eq!(dev.json("/v1/agent/checks"), json!({}));
 }

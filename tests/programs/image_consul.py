@@ -102,7 +102,7 @@ class ConsulScenarios(IsolatedPodman):
     def test_folders_of_the_host_work_after_the_advised_command(self) -> None:
         self.shell("""umask 022; mkdir data config; echo 'node_name = "mounted"' >config/a.hcl""")
         volumes = f"-v {HOME}/data:/consul/data -v {HOME}/config:/consul/config:ro"
-        assert 'chown -R 10001:10001 "/consul/data"' in self.container(volumes, SERVER, code=1)
+        assert "chown -R 10001:10001 /consul/data" in self.container(volumes, SERVER, code=1)
 
         self.shell("chown -R 10001:10001 data")
         self.container(f"-d --name=mounted --hostname=own -e CONSUL_CLIENT_INTERFACE=eth0 {volumes}", SERVER)

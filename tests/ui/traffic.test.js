@@ -33,4 +33,10 @@ test('the page explains each instance, for typed labels and after changes', asyn
   await agent.put('/v1/traffic/report/web', [{ Address: '10.0.0.9', Port: 2, OK: false, Count: 10 }]);
   await shows('new', 'Breaker open');
   await shows('old', '100%');
+
+  const Service = "it's  $(id)";
+  await agent.put('/v1/catalog/register', { Node: 'ext', Address: '10.0.0.9', Service: { Service } });
+  await page.goto(`${agent.url}/ui/dc1/services/${encodeURIComponent(Service)}`);
+  await page.getByRole('link', { name: 'Traffic' }).click();
+  await page.getByText(String.raw`muster traffic write 'it'\''s '' $(id)' rules.hcl`).waitFor();
 });

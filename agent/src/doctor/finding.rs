@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use model::text::shell::quoted;
 use serde_json::{Map, Value, json};
 
 use super::topics::topic_of;
@@ -31,7 +32,8 @@ impl FindingLevel {
     }
 }
 
-/// What all findings with one code share. In the texts, `{name}` stands for an argument.
+/// What all findings with one code share. In the texts, `{name}` stands for an argument. Between
+/// backticks, it is part of a command, and is quoted for a shell.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct FindingKind {
     pub(super) code: &'static str,
@@ -45,7 +47,16 @@ pub(crate) struct FindingKind {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub(super) kind: &'static FindingKind,
-    arguments: Vec<(&'static str, String)>,
+    arguments: Vec<FindingArgument>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct FindingArgument {
+    name: &'static str,
+    /// The value in a sentence.
+    text: String,
+    /// The value in a command. It is never shortened, because it would then name something else.
+    words: String,
 }
 
 impl FindingKind {
@@ -61,13 +72,24 @@ impl FindingKind {
 }
 
 impl Finding {
-    /// Adds an argument, as one line of limited length.
+    /// Adds an argument. Sentences have it as one line of limited length.
     pub(super) fn with(mut self, name: &'static str, value: impl Display) -> Self {
-        let mut text = value.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+        let value = value.to_string();
+        let mut text = value.split_whitespace().collect::<Vec<_>>().join(" ");
         if let Some((end, _)) = text.char_indices().nth(ARGUMENT_CHARS_MAX) {
             text.replace_range(end.., "…");
         }
-        self.arguments.push((name, text));
+
+        self.arguments.push(FindingArgument { name, text, words: quoted(&value) });
+        self
+    }
+
+    /// Adds an argument that stands for several flags of a command, each with its value.
+    pub(super) fn with_flags(mut self, name: &'static str, flags: &[(&str, &str)]) -> Self {
+        let flags = flags.iter().map(|(flag, value)| format!("-{flag}={}", quoted(value)));
+        let words = flags.collect::<Vec<_>>().join(" ");
+
+        self.arguments.push(FindingArgument { name, text: words.clone(), words });
         self
     }
 
@@ -83,17 +105,26 @@ impl Finding {
     /// Inserts the arguments into a text. Braces in their values stay as they are.
     fn filled(&self, text: &str) -> String {
         let mut parts = text.split('{');
-        let mut filled = parts.next().unwrap_or_default().to_owned();
+        let mut before = parts.next().unwrap_or_default();
+        let mut filled = before.to_owned();
+        let mut is_in_command = false;
+
         for part in parts {
+            is_in_command ^= before.matches('`').count() % 2 == 1;
             let (name, rest) = part.split_once('}').unwrap_or(("", part));
-            let value = self.arguments.iter().find(|(known, _)| *known == name);
-            filled.extend([value.map_or("?", |(_, value)| value.as_str()), rest]);
+            let value = match self.arguments.iter().find(|argument| argument.name == name) {
+                Some(argument) if is_in_command => &argument.words,
+                Some(argument) => &argument.text,
+                None => "?",
+            };
+            filled.extend([value, rest]);
+            before = rest;
         }
         filled
     }
 
     fn json(&self) -> Value {
-        let argument = |(name, value): &(&str, String)| ((*name).to_owned(), json!(value));
+        let argument = |it: &FindingArgument| (it.name.to_owned(), json!(it.text));
         json!({
             "Level": self.kind.level.word(),
             "Subject": self.kind.subject,

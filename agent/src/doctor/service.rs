@@ -198,7 +198,7 @@ fn problem(instance: &InstanceEvidence, evidence: &ServiceEvidence) -> Option<Fi
     let failing = || checks.iter().filter(|check| check.status != Status::Passing);
     if let Some(check) = failing().find(|check| is_drain(check)) {
         let flags = drain_flags(&instance.rows, check, &evidence.namespace);
-        let finding = about(&IN_MAINTENANCE).with("flags", flags);
+        let finding = about(&IN_MAINTENANCE).with_flags("flags", &flags);
         return Some(finding.with("reason", or(&check.notes, &check.name)));
     }
     if let Some(check) = failing().find(|check| is_maintenance_check(&check.id)) {
@@ -234,20 +234,24 @@ fn problem(instance: &InstanceEvidence, evidence: &ServiceEvidence) -> Option<Fi
 }
 
 /// Returns the flags with which `muster maint` names a drain.
-fn drain_flags(instance: &Instance, drain: &CheckV1, namespace: &str) -> String {
+fn drain_flags<'a>(
+    instance: &'a Instance,
+    drain: &'a CheckV1,
+    namespace: &'a str,
+) -> Vec<(&'static str, &'a str)> {
     if let Some(node) = drained_with(drain) {
-        return format!("-node={node}");
+        return vec![("node", node)];
     }
 
-    let mut flags = format!("-node={}", instance.node.name);
+    let mut flags = vec![("node", &*instance.node.name)];
     let is_of_node = drain.service_id.is_empty();
     if !is_of_node {
-        flags += &format!(" -service={}", drain.service_id);
+        flags.push(("service", &drain.service_id));
     }
     // The node of an agent belongs to `default`.
     let has_agent = instance.checks.iter().any(|check| &*check.id == SERF_HEALTH);
     if namespace != DEFAULT_NAMESPACE && !(is_of_node && has_agent) {
-        flags += &format!(" -namespace={namespace}");
+        flags.push(("namespace", namespace));
     }
     flags
 }

@@ -2,6 +2,7 @@
 
 use client::fields::text;
 use client::{ApiResult, BlockingClient, parse};
+use cmdline::escape::quoted;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{FORMAT, input, out, wants_json};
 use model::DEFAULT_NAMESPACE;
@@ -200,6 +201,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     }
     let (app, password) =
         (TeamRole::App.name(&name), if is_new { "" } else { ", and keeps the password" });
+    let login = quoted(user);
     let next = format!(
         "{user} owns the namespace {name}{password}.
 
@@ -207,7 +209,7 @@ Next, create a login for the team's applications, and users for its people:
   muster acl user create -name={app} -role-name={app}
   muster acl user create -name=USER
 {user} then gives them roles, in the web UI under Namespaces, or with:
-  muster login -user={user} -token-sink-file=token
+  muster login -user={login} -token-sink-file=token
   muster team grant {name} -user=USER -role=editor -token-file=token"
     );
     out::lines(next.lines());

@@ -2,6 +2,7 @@
 
 use archives::FileName;
 use client::BlockingClient;
+use cmdline::escape::quoted;
 use cmdline::flags::{self, Flag, Kind, ParsedArgs, flag};
 use cmdline::signals::Signals;
 use cmdline::{CommandResult, Failure, out};
@@ -81,7 +82,9 @@ fn require_known(agent: &BlockingClient, names: &[String]) -> CommandResult {
     let Some(name) = names.iter().find(|name| !is_known(name)) else { return Ok(()) };
 
     let advice = match client::means_all_datacenters(name) {
-        true => format!("; the order matters, so name each: -datacenters={}", known.join(",")),
+        true => {
+            format!("; the order matters, so name each: -datacenters={}", quoted(&known.join(",")))
+        }
         false => unmatched::suggestion(name, known.iter().map(String::as_str)),
     };
     Err(format!("nothing was published, because there is no datacenter {name:?}{advice}").into())

@@ -1,5 +1,6 @@
 //! `appconfig policy|bind|unbind`.
 
+use cmdline::escape::quoted;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, Failure, no_arguments, out, wants_json};
 use model::appconfig::ALL_APPS;
@@ -100,7 +101,10 @@ fn policy(given: &ParsedArgs) -> CommandResult {
         warn_about_approvals(&api, app, wanted, &policy);
     }
     if given.is("secret") {
-        out::error(format!("To encrypt an existing file: muster appconfig secret {app}/<name>"));
+        out::error(format!(
+            "To encrypt an existing file: muster appconfig secret {}/NAME",
+            quoted(app)
+        ));
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::{BlockingClient, parse};
+use cmdline::escape::quoted;
 use cmdline::flags::ParsedArgs;
 use cmdline::{Command, CommandResult, FORMAT, out, wants_json};
 use reqwest::Method;
@@ -54,8 +55,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
         rows.push(vec![place, id, or_hyphen(node), or_hyphen(name)]);
     }
     if rows.is_empty() && !key.ends_with("/.lock") {
-        let prefix = key.trim_end_matches('/');
-        out::error(format!("nobody holds this key; for muster lock, name {prefix}/.lock"));
+        let lock = quoted(&format!("{}/.lock", key.trim_end_matches('/')));
+        out::error(format!("nobody holds this key; for muster lock, name {lock}"));
     }
     out::print_table(&["Place", "Session", "Node", "Name"], rows);
     Ok(())

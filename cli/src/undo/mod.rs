@@ -3,6 +3,7 @@
 mod report;
 
 use client::{ApiResponse, BlockingClient, parse};
+use cmdline::escape::quoted;
 use cmdline::flags::{Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, input, out, wants_json};
 use model::DEFAULT_NAMESPACE;
@@ -116,7 +117,8 @@ pub fn hint(agent: &BlockingClient, response: &ApiResponse) {
 fn hint_at(agent: &BlockingClient, index: u64) {
     let events = Overview::of(agent, index).map(|overview| overview.events).unwrap_or_default();
     if let Some(event) = events.iter().find(|event| event.available) {
-        let datacenter = agent.named_datacenter().map(|name| format!("-datacenter={name} "));
+        let datacenter =
+            agent.named_datacenter().map(|name| format!("-datacenter={} ", quoted(name)));
         let datacenter = datacenter.unwrap_or_default();
         out::error(format!(
             "{}. To take this back: muster undo {datacenter}{index}",

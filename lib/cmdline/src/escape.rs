@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use model::api::json::is_printable;
+pub use model::text::shell::quoted;
 
 /// Returns whether a character must be escaped: control characters, line separators, and invisible
 /// characters such as those that change the direction of text.
@@ -50,14 +51,6 @@ pub fn json(json: &str) -> Cow<'_, str> {
         }
     };
     replace(json, |c| !matches!(c, '\n' | '\t') && is_unsafe(c), push)
-}
-
-/// Returns a text as one word for a POSIX shell.
-pub fn quoted(text: &str) -> String {
-    match text.chars().all(|c| c.is_alphanumeric() || "_-.:@/+".contains(c)) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
 }
 
 fn push_escape(escaped: &mut String, c: char) {
@@ -117,17 +110,5 @@ mod tests {
         assert!(escaped.replace('é', "").is_ascii() && !escaped.contains('\x7f'), "{escaped}");
         assert_eq!(escaped.lines().count(), raw.lines().count());
         assert_eq!(serde_json::from_str::<serde_json::Value>(&escaped).expect("JSON"), value);
-    }
-
-    #[test]
-    fn words_are_quoted_only_if_a_shell_would_change_them() {
-        for (text, word) in [
-            ("./a-b/env", "./a-b/env"),
-            ("my cluster", "'my cluster'"),
-            ("https://[::1]:8501", "'https://[::1]:8501'"),
-            ("it's $HOME", r"'it'\''s $HOME'"),
-        ] {
-            assert_eq!(super::quoted(text), word);
-        }
     }
 }

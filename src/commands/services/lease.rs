@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use agent::definition::ServiceDefinition;
 use client::{BlockingClient, parse};
+use cmdline::escape::quoted;
 use cmdline::flags::ParsedArgs;
 use cmdline::signals::Signals;
 use cmdline::{CommandResult, out};
@@ -63,7 +64,8 @@ impl<'a> LeasedService<'a> {
         }
         if !namespace.is_empty() {
             return Err(format!(
-                "with -lease, write -namespace={namespace} instead of naming it in the file"
+                "with -lease, write -namespace={} instead of naming it in the file",
+                quoted(namespace)
             ));
         }
         if sidecar.is_some() {

@@ -7,6 +7,7 @@ use std::path::Path;
 use cli::undo::{self, Overview, Report};
 use client::agent::AgentIdentity;
 use client::{ApiResponse, BlockingClient};
+use cmdline::escape::quoted;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::progress::Progress;
 use cmdline::{CommandResult, FORMAT, Failure, input, out};
@@ -100,10 +101,11 @@ fn part(
     }
     if given.get("namespace").or(given.get("prefix")).is_none() {
         return match agent.pinned_namespace() {
- None => Ok(None),
- Some(name) => Err(format!(
-                "MUSTER_NAMESPACE is {name}; give -namespace={name} to restore only that one, or unset \
-                 it to replace all data"
+            None => Ok(None),
+            Some(name) => Err(format!(
+                "MUSTER_NAMESPACE is {name}; give -namespace={} to restore only that one, or unset \
+                 it to replace all data",
+                quoted(name)
             )
             .into()),
         };

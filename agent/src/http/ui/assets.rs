@@ -218,6 +218,7 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "js/pages/services.js",
     "js/pages/znodes.js",
     "js/permissions.js",
+    "js/quoting.js",
     "js/rights.js",
     "js/router.js",
     "js/routes.js",

@@ -1,6 +1,7 @@
 /** Texts of the page "Connect an application". */
 
 import { texts } from '../i18n.js';
+import { shellWord } from '../quoting.js';
 
 export const say = texts({
   about: (/** @type {string} */ node, /** @type {string} */ namespace) => ({
@@ -48,8 +49,8 @@ export const say = texts({
   balancer: { en: 'Load balancer, if any', zh: '负载均衡器（可选）' },
   hostForm: { en: 'Write a host name or an IP address, without a port.', zh: '请填写主机名或 IP 地址，不带端口。' },
   inCertificates: (/** @type {string} */ host) => ({
-    en: `The servers' certificates must have this name: muster init -update -extra-name=${host}`,
-    zh: `Server 的证书必须包含此名称：muster init -update -extra-name=${host}`,
+    en: `The servers' certificates must have this name: muster init -update -extra-name=${shellWord(host)}`,
+    zh: `Server 的证书必须包含此名称：muster init -update -extra-name=${shellWord(host)}`,
   }),
   tlsOfProgram: {
     en: "This port needs TLS. Set MUSTER_CACERT to the file of the cluster's CA. With verify_incoming, the client also needs a certificate.",

@@ -1,6 +1,7 @@
 /** Texts of the findings of `muster doctor`. The agent sends the English ones. */
 
 import { texts } from '../i18n.js';
+import { shellWord } from '../quoting.js';
 import { CHINESE_TASKS } from './tasks.js';
 
 /**
@@ -91,7 +92,11 @@ function filled(text, { Arguments }) {
   const [action, remedy] = CHINESE_TASKS[Arguments.task ?? ''] ?? [];
   /** @type {Record<string, string | undefined>} */
   const translated = { action, remedy };
-  return text?.replace(/\{(\w+)\}/g, (_, name) => translated[name] ?? Arguments[name] ?? '');
+  return text?.replace(/\{(\w+)\}/g, (_, name, at) => {
+    const value = translated[name] ?? Arguments[name] ?? '';
+    const isInCommand = text.slice(0, at).split('`').length % 2 === 0;
+    return isInCommand ? shellWord(value) : value;
+  });
 }
 
 export const say = texts({

@@ -2,6 +2,7 @@
 
 import { h } from '../dom.js';
 import { texts } from '../i18n.js';
+import { shellWord } from '../quoting.js';
 
 export const say = texts({
   about: {
@@ -37,13 +38,13 @@ export const say = texts({
     zh: '策略中针对此名称的规则将保留，并适用于今后的同名命名空间。',
   },
   rolesStay: (/** @type {string} */ name, /** @type {string} */ roles) => ({
-    en: [`The team keeps its roles (${roles}), and would own a new namespace of this name. `, h('code', `muster team delete ${name}`), ' removes them too.'],
-    zh: [`该团队的角色（${roles}）将保留，今后的同名命名空间仍归其所有。`, h('code', `muster team delete ${name}`), ' 可一并删除这些角色。'],
+    en: [`The team keeps its roles (${roles}), and would own a new namespace of this name. `, h('code', `muster team delete ${shellWord(name)}`), ' removes them too.'],
+    zh: [`该团队的角色（${roles}）将保留，今后的同名命名空间仍归其所有。`, h('code', `muster team delete ${shellWord(name)}`), ' 可一并删除这些角色。'],
   }),
   oldTeamTitle: { en: 'This name belongs to a team', zh: '此名称属于一个团队' },
   oldTeam: (/** @type {string} */ name, /** @type {string} */ roles) => ({
-    en: [`The roles ${roles} still exist, so their members get their rights in the new namespace. `, h('code', `muster team delete ${name}`), ' removes the old team.'],
-    zh: [`角色 ${roles} 仍然存在，其成员将获得新命名空间中的权限。`, h('code', `muster team delete ${name}`), ' 可删除原团队。'],
+    en: [`The roles ${roles} still exist, so their members get their rights in the new namespace. `, h('code', `muster team delete ${shellWord(name)}`), ' removes the old team.'],
+    zh: [`角色 ${roles} 仍然存在，其成员将获得新命名空间中的权限。`, h('code', `muster team delete ${shellWord(name)}`), ' 可删除原团队。'],
   }),
   createForTeam: { en: 'Create it for this team', zh: '为该团队创建' },
   chooseOther: { en: 'Choose another name, or delete the old team first', zh: '请换一个名称，或先删除原团队' },

@@ -2,14 +2,15 @@
 
 import { h } from '../dom.js';
 import { texts } from '../i18n.js';
+import { shellWord } from '../quoting.js';
 
 export const say = texts({
   title: { en: 'Traffic', zh: '流量' },
   noRules: { en: 'This service has no traffic rules.', zh: '该服务没有流量规则。' },
   noOwnRules: { en: 'This service has no traffic rules of its own.', zh: '该服务没有自己的流量规则。' },
   noRulesText: (/** @type {string} */ name) => ({
-    en: ['Its healthy instances share the calls by weight. Add rules with ', h('code', `muster traffic write ${name} rules.hcl`), '.'],
-    zh: ['健康实例按权重分担调用。可使用 ', h('code', `muster traffic write ${name} rules.hcl`), ' 添加规则。'],
+    en: ['Its healthy instances share the calls by weight. Add rules with ', h('code', `muster traffic write ${shellWord(name)} rules.hcl`), '.'],
+    zh: ['健康实例按权重分担调用。可使用 ', h('code', `muster traffic write ${shellWord(name)} rules.hcl`), ' 添加规则。'],
   }),
   labels: { en: 'Labels of the caller', zh: '调用方的标签' },
   callerText: {

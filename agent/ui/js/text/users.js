@@ -2,6 +2,7 @@
 
 import { h } from '../dom.js';
 import { texts } from '../i18n.js';
+import { shellWord } from '../quoting.js';
 
 export const teamRoles = texts({
   reader: { en: 'Reader', zh: '只读' },
@@ -58,8 +59,8 @@ export const say = texts({
   noMembers: { en: 'No members yet', zh: '暂无成员' },
   noTeam: { en: 'This namespace has no team', zh: '此命名空间还没有团队' },
   noTeamText: (/** @type {string} */ name) => ({
-    en: ['Create its roles and its owner with ', h('code', `muster team create ${name} -user=USER`), '.'],
-    zh: ['请使用 ', h('code', `muster team create ${name} -user=USER`), ' 创建其角色和负责人。'],
+    en: ['Create its roles and its owner with ', h('code', `muster team create ${shellWord(name)} -user=USER`), '.'],
+    zh: ['请使用 ', h('code', `muster team create ${shellWord(name)} -user=USER`), ' 创建其角色和负责人。'],
   }),
   named: (/** @type {string} */ name) => ({ en: `User ${name}`, zh: `用户 ${name}` }),
   alreadyMember: { en: 'This user is already a member. Change the role in the list.', zh: '该用户已是成员，请在列表中更改其角色。' },

@@ -23,6 +23,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use client::{ApiClient, ApiRequest, ApiResult};
+use cmdline::escape::quoted;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{CommandResult, Failure, out, signals};
 
@@ -383,7 +384,7 @@ impl SyncDriver {
         Some(format!(
             "kept {shown}{more}: this run does not select them, so they may be another sync's; to remove \
              them, run it with -name={}",
-            self.name
+            quoted(&self.name)
         ))
     }
 }

@@ -3,6 +3,7 @@
 //! The address `kubernetes://` is the same for all clusters, and so is the name that follows from it. The
 //! sync of a second cluster would take the copies of the first one for its own, and remove them.
 
+use cmdline::escape::quoted;
 use reqwest::Method;
 
 use super::{SyncDriver, key_path, request};
@@ -18,9 +19,10 @@ impl SyncDriver {
         match stored {
             Some(stored) if stored == source_id => Ok(()),
             Some(_) if !self.is_named => Err(format!(
-                "the sync {0} belongs to another cluster; give this one its own -name, or -name={0} \
+                "the sync {0} belongs to another cluster; give this one its own -name, or -name={1} \
                  if it replaces the other",
-                self.name
+                self.name,
+                quoted(&self.name)
             )),
             _ if self.is_dry_run || self.is_cleanup => Ok(()),
             _ => {

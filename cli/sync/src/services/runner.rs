@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cmdline::escape::quoted;
 use cmdline::out;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -235,7 +236,7 @@ impl<'a> ServiceRunner<'a> {
 }
 
 fn note_about_namesake(owner: &str) -> String {
-    let id = owner.rsplit('.').next().unwrap_or_default();
+    let id = quoted(owner.rsplit('.').next().unwrap_or_default());
     format!(
         "the other system has exports of {owner}; unless another cluster makes them, remove them with \
          -cleanup-id={id}"

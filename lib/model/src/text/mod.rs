@@ -10,6 +10,7 @@
 //! | [`percent`] | escapes the values of a query, as Go does |
 //! | [`regexp`] | compiles regular expressions of users |
 //! | [`remark`] | messages about the values in a configuration file |
+//! | [`shell`] | quotes the arguments of commands that users paste |
 //! | [`strconv`] | parses numbers, booleans and escapes in Go's syntax |
 //! | [`suggest`] | finds the name that was meant by a mistyped one |
 //! | [`wildcard`] | patterns in which `*` stands for any text |
@@ -26,6 +27,7 @@ pub mod network;
 pub mod percent;
 pub mod regexp;
 pub mod remark;
+pub mod shell;
 pub mod strconv;
 pub mod suggest;
 pub mod wildcard;

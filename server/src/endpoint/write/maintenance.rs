@@ -5,6 +5,7 @@ use model::catalog::maintenance::{drained_with, is_request, request_output};
 use model::command::DeregisterV1;
 use model::row::{CheckV1, NODE_MAINTENANCE, SERF_HEALTH};
 use model::rpc::RpcError;
+use model::text::shell::quoted;
 
 use super::WriteScope;
 use crate::endpoint::{Endpoint, rejected};
@@ -50,7 +51,8 @@ impl Endpoint {
         match check.as_deref().and_then(drained_with) {
             Some(node) => Err(rejected(format!(
                 "this address is drained with its machine; end that with \
-                 `muster maint -disable -node={node}`"
+                 `muster maint -disable -node={}`",
+                quoted(node)
             ))),
             None => Ok(()),
         }
