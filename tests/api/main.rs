@@ -21,6 +21,7 @@ mod intentions;
 mod kv;
 mod leases;
 mod limits;
+mod log_secrets;
 mod metrics;
 mod namespaces;
 mod parameters;

@@ -21,13 +21,13 @@ pub(super) fn is_error_page(result: &ProbeResult) -> bool {
 #[cfg(test)]
 mod tests;
 
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::client::proxy::matcher::Matcher;
 use model::row::Status;
 use model::text::duration::quote;
+use model::text::url::without_password;
 use tokio::time::{Instant, timeout_at};
 
 use self::request::ProbeRequest;
@@ -138,16 +138,4 @@ fn failure(template: &RequestTemplate<'_>, text: &str) -> String {
     let verb: String =
         letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect();
     format!("{verb} {}: {text}", quote(&without_password(template.url)))
-}
-
-/// Returns a URL with `***` instead of its password, because all clients that can read the catalog
-/// see the output of a check.
-fn without_password(url: &str) -> Cow<'_, str> {
-    let Some((scheme, rest)) = url.split_once("://") else { return url.into() };
-    let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-    let login = authority.rsplit_once('@');
-    match login.and_then(|(login, host)| Some((login.split_once(':')?.0, host))) {
-        Some((user, host)) => format!("{scheme}://{user}:***@{host}{path}").into(),
-        None => url.into(),
-    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cmdline::flags::{ParsedArgs, invalid};
 use model::text::network::HostPort;
+use model::text::url::without_password;
 use reqwest::Url;
 use serde_json::{Value, json};
 
@@ -54,7 +55,7 @@ fn interval(given: &ParsedArgs) -> Result<&str, String> {
 }
 
 fn validate_url(url: &str) -> Result<(), String> {
-    let refusal = |why: &str| invalid(url, "check-http", why);
+    let refusal = |why: &str| invalid(&without_password(url), "check-http", why);
 
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     if !scheme.eq_ignore_ascii_case("http") && !scheme.eq_ignore_ascii_case("https") {

@@ -39,6 +39,7 @@ use adapter::{
     SettingKind,
 };
 use model::rpc::ClientProtocol;
+use model::text::url::without_password;
 
 use self::handler::ApolloHandler;
 
@@ -77,6 +78,7 @@ impl Adapter for ApolloAdapter {
         let is_url = |url: &str| url.starts_with("http://") || url.starts_with("https://");
         match settings.texts("advertise").into_iter().find(|url| !is_url(url)) {
             Some(url) => {
+                let url = without_password(url);
                 Err(format!("apollo.advertise: {url:?} must begin with http:// or https://"))
             }
             None => Ok(()),

@@ -4,6 +4,7 @@ use model::Name;
 use model::instance::CatalogInstance;
 use model::instance::aliases::group_alias;
 use model::row::{CheckV1, ClientKindV1};
+use model::text::url::without_password;
 use serde_json::Value;
 
 use crate::instance::{Instance, Port, app_name};
@@ -47,7 +48,8 @@ fn checked_url(check: &CheckV1, host: &str) -> Option<String> {
         let answered = || check.output.strip_prefix("HTTP GET ")?.split_once(": ");
         Some(answered().or_else(|| check.output.strip_prefix("Get \"")?.split_once('"'))?.0)
     };
-    let url = definition["HTTP"].as_str().or_else(in_output)?.split(['?', '#']).next()?;
+    let url = without_password(definition["HTTP"].as_str().or_else(in_output)?);
+    let url = url.split(['?', '#']).next()?;
     let (scheme, rest) = url.split_once("://").filter(|it| matches!(it.0, "http" | "https"))?;
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     let authority = authority.rsplit('@').next()?;

@@ -13,6 +13,7 @@
 //! | [`shell`] | quotes the arguments of commands that users paste |
 //! | [`strconv`] | parses numbers, booleans and escapes in Go's syntax |
 //! | [`suggest`] | finds the name that was meant by a mistyped one |
+//! | [`url`] | shows URLs without their passwords |
 //! | [`wildcard`] | patterns in which `*` stands for any text |
 //! | [`filter`] | the expression language of `filter=` |
 //! | [`hcl`] | HCL, the language of configuration files and policies |
@@ -30,6 +31,7 @@ pub mod remark;
 pub mod shell;
 pub mod strconv;
 pub mod suggest;
+pub mod url;
 pub mod wildcard;
 
 /// Maximum number of characters of a user's text that a message quotes.

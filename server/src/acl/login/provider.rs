@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use model::Name;
 use model::text::duration::quote;
+use model::text::url::without_password;
 use reqwest::Url;
 use rt::SharedRequests;
 use serde_json::Value;
@@ -121,7 +122,7 @@ impl KeyProvider {
             return Err(format!(
                 "error validating signature: id token issued by a different provider, expected {} \
                  got {}",
-                quote(&self.url),
+                quote(&without_password(&self.url)),
                 quote(issuer)
             ));
         }
@@ -220,7 +221,7 @@ impl KeyProvider {
         let issuer = configuration["issuer"].as_str().unwrap_or_default();
         if issuer != self.url {
             // The error goes to anyone who tries to log in, so it does not name the servers.
-            tracing::warn!(expected = %self.url, %issuer,
+            tracing::warn!(expected = %without_password(&self.url), %issuer,
                 "login failed: the provider's issuer differs from OIDCDiscoveryURL of the auth \
                  method; set OIDCDiscoveryURL to the provider's issuer");
             return Err("issuer did not match the issuer returned by provider".to_owned());
