@@ -102,7 +102,7 @@ fn five_incidents_can_be_found_after_a_restart_of_the_leader() {
     let log = agent.wait_for_log("maintenance mode enabled");
     for part in [
         "service registered",
-        "output=\"pool exhausted\"",
+        "check is now critical: check=pool",
         "service deregistered",
         "reason=\"new disk\"",
     ] {
@@ -141,7 +141,7 @@ fn instances_of_nacos_have_events_and_the_leader_logs_checks_without_an_agent() 
             .extend(body.as_object().cloned().unwrap_or_default());
         dev.put("/v1/catalog/register", node.to_string());
     }
-    assert!(!dev.wait_for_log("check is now critical").contains('\u{1b}'));
+    assert!(!dev.wait_for_log("check is now critical").contains("no route"));
     assert!(!history(&dev, &["-node=db"], &["critical: no route"]).contains('\u{1b}'));
 }
 

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 
 use model::catalog::agent_action::{AgentAction, AgentActionKind};
+use model::catalog::logged_output::logged_output;
 use model::row::{CheckV1, Status};
 use model::rpc::Op;
 use model::timeline::CauseV1;
@@ -56,7 +57,8 @@ enum LocalEvent {
         check: Name,
         service: Name,
         status: Status,
-        output: Name,
+        /// See [`logged_output`].
+        output: Option<Name>,
     },
     Registered {
         id: Name,
@@ -79,7 +81,7 @@ impl LocalActivity {
             check: Name::clone(&row.id),
             service: Name::clone(&row.service_id),
             status: row.status,
-            output: Name::clone(&row.output),
+            output: logged_output(&row.kind, &row.output).map(Name::from),
         });
     }
 
@@ -200,7 +202,7 @@ impl LocalEvent {
                 tracing::info!(namespace, %check, service = given(service), events_not_logged, "check is now passing");
             }
             Self::Status { check, service, status, output } => {
-                tracing::warn!(namespace, %check, service = given(service), output = given(beginning(output)),
+                tracing::warn!(namespace, %check, service = given(service), output = output.as_deref(),
                     events_not_logged, "check is now {}", status.as_str());
             }
             Self::Registered { id, name } => {
@@ -232,7 +234,7 @@ impl LocalEvent {
     }
 }
 
-/// The output of a check can be a whole page.
+/// The reason of a drain can be a whole page.
 fn beginning(text: &str) -> &str {
     const BYTES_MAX: usize = 256;
     text[..text.floor_char_boundary(BYTES_MAX)].trim()

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Name;
+use model::catalog::logged_output::logged_output;
 use model::row::Status;
 use model::timeline::{EventKindV1, TimelineEventV1};
 use rt::LogLimiter;
@@ -106,7 +107,7 @@ fn log((namespace, event): &LoggedEvent, events_not_logged: Option<u64>) {
                 node,
                 service,
                 check,
-                output = detail,
+                output = detail.and_then(|output| logged_output("", output)),
                 events_not_logged,
                 "check is now {}",
                 status.as_str()

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use model::catalog::logged_output::TTL_EXPIRED;
 use tokio::time::Instant;
 
 /// Minimum time until an expired check is examined again. Without this limit, a check with a TTL of
@@ -46,19 +47,16 @@ impl TtlCheck {
     }
 }
 
-/// Start of the output of an expired check.
-const EXPIRED: &str = "TTL expired";
-
 /// Returns the output of an expired check. If the last output already says that the TTL has
 /// expired, returns it unchanged. This happens if a check has expired, is registered again, and
 /// expires again without a heartbeat.
 pub(crate) fn expired_text(last_output: &str) -> String {
     if last_output.is_empty() {
-        EXPIRED.to_owned()
-    } else if last_output.starts_with(EXPIRED) {
+        TTL_EXPIRED.to_owned()
+    } else if last_output.starts_with(TTL_EXPIRED) {
         last_output.to_owned()
     } else {
-        format!("{EXPIRED} (last output before timeout follows): {last_output}")
+        format!("{TTL_EXPIRED} (last output before timeout follows): {last_output}")
     }
 }
 

@@ -12,6 +12,7 @@
 //! | [`overview`] | nodes with everything on them, and numbers of healthy objects |
 //! | [`agent_action`] | who has asked an agent for a removal or a drain |
 //! | [`blocked_gossip`] | the checks of a node whose agent runs although gossip cannot reach it |
+//! | [`logged_output`] | the part of a check's output that may be logged |
 //! | [`maintenance`] | the checks that hold a drain, and requests to begin or end one |
 //! | [`node_copy`] | the copy of an agent's node in another namespace |
 //! | [`serf_health`] | the check that shows the state of a node in gossip |
@@ -21,6 +22,7 @@ pub mod blocked_gossip;
 pub mod compare;
 pub mod delta;
 pub mod filtered;
+pub mod logged_output;
 pub mod maintenance;
 pub mod node_copy;
 pub mod overview;
