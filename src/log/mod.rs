@@ -11,6 +11,7 @@ mod file;
 mod monitor;
 mod outputs;
 mod queue;
+mod subjects;
 mod syslog;
 
 use std::fmt::{self, Write as _};
@@ -178,7 +179,15 @@ struct LogFields {
 }
 
 impl Visit for LogFields {
+    fn record_bytes(&mut self, field: &Field, value: &[u8]) {
+        self.record_str(field, &String::from_utf8_lossy(value));
+    }
+
     fn record_str(&mut self, field: &Field, value: &str) {
+        if subjects::resource_of(field).is_some() {
+            return;
+        }
+
         if field.name() == "message" {
             self.message.push_str(value);
         } else if value.is_empty() || value.contains([' ', '"', '=', '\n']) {
@@ -232,6 +241,12 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
+        self.write(&mut writer, event)
+    }
+}
+
+impl LineFormat {
+    fn write(&self, writer: &mut impl fmt::Write, event: &Event<'_>) -> fmt::Result {
         let module = module_of(event.metadata().target());
         if self.json {
             let mut fields = JsonFields::default();
@@ -278,6 +293,10 @@ struct JsonFields {
 
 impl JsonFields {
     fn put(&mut self, field: &Field, value: Value) {
+        if subjects::resource_of(field).is_some() {
+            return;
+        }
+
         // A field written as `r#type` in the code appears as `type` in the log.
         let name = field.name().trim_start_matches("r#").to_owned();
         self.rest.insert(name, value);

@@ -3,19 +3,19 @@
 //! For these clients, the log has two more outputs: one for text and one for JSON. Each is off
 //! while no client follows it. A client may see more levels than the agent's own log has.
 
-use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
 
-use agent::http::LogSource;
+use agent::http::{LogPermission, LogSource};
 use bytes::{Bytes, BytesMut};
 use futures_util::stream;
 use model::backend::ByteStream;
 use tokio::sync::mpsc;
-use tracing::{Level, Metadata};
-use tracing_subscriber::fmt::MakeWriter;
+use tracing::{Event, Level};
+use tracing_subscriber::layer::Context;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
+use super::subjects::LineSubjects;
 use super::{CRATES, LineFormat, object, timestamp};
 
 /// Maximum number of lines that wait for a client, as in Consul. Further lines are dropped until
@@ -46,6 +46,7 @@ struct Feed {
 struct Client {
     id: u64,
     level: Level,
+    may_read: LogPermission,
     lines: mpsc::Sender<Bytes>,
     /// Number of lines that were dropped since the last one that was sent.
     dropped: u64,
@@ -53,21 +54,16 @@ struct Client {
 
 /// Returns the outputs of the log for clients.
 pub(super) fn layers() -> Vec<Box<dyn Layer<Registry> + Send + Sync>> {
-    let layer =
-        |json| tracing_subscriber::fmt::layer().with_ansi(false).event_format(LineFormat { json });
-    vec![
-        layer(false).with_writer(&TEXT).with_filter(TEXT.filter()).boxed(),
-        layer(true).with_writer(&JSON).with_filter(JSON.filter()).boxed(),
-    ]
+    [&TEXT, &JSON].map(|feed| feed.with_filter(feed.filter()).boxed()).into()
 }
 
 /// The log of this process.
 pub(crate) struct LogMonitor;
 
 impl LogSource for LogMonitor {
-    fn follow(&self, level: Level, json: bool) -> Option<ByteStream> {
+    fn follow(&self, level: Level, json: bool, may_read: LogPermission) -> Option<ByteStream> {
         let feed = if json { &JSON } else { &TEXT };
-        let follower = feed.follow(level)?;
+        let follower = feed.follow(level, may_read)?;
         Some(Box::pin(stream::unfold(follower, |mut follower| async move {
             let lines = follower.next().await?;
             Some((Ok(lines), follower))
@@ -94,7 +90,7 @@ impl Feed {
     }
 
     /// Adds a client, unless there are too many.
-    fn follow(&'static self, level: Level) -> Option<Follower> {
+    fn follow(&'static self, level: Level, may_read: LogPermission) -> Option<Follower> {
         let (sender, lines) = mpsc::channel(LINES_MAX);
         let id = self.last_id.fetch_add(1, Ordering::Relaxed);
         {
@@ -102,7 +98,7 @@ impl Feed {
             if clients.len() >= CLIENTS_MAX {
                 return None;
             }
-            clients.push(Client { id, level, lines: sender, dropped: 0 });
+            clients.push(Client { id, level, may_read, lines: sender, dropped: 0 });
         }
         self.adjust();
         Some(Follower { feed: self, id, lines })
@@ -118,11 +114,13 @@ impl Feed {
         let _ = filter.reload(directives(level));
     }
 
-    /// Passes a line to the clients that want its level. Never waits.
-    fn send(&self, level: Level, line: &[u8]) {
+    /// Passes a line to the clients that want its level and may read it. Never waits.
+    fn send(&self, level: Level, subjects: &LineSubjects, line: &[u8]) {
         let line = (line.len() <= LINE_BYTES_MAX).then(|| Bytes::copy_from_slice(line));
         let mut clients = rt::lock(&self.clients);
-        for client in clients.iter_mut().filter(|client| level <= client.level) {
+        let gets_it =
+            |client: &&mut Client| level <= client.level && subjects.are_readable(&client.may_read);
+        for client in clients.iter_mut().filter(gets_it) {
             match (&line, client.lines.try_reserve()) {
                 (Some(line), Ok(place)) => {
                     place.send(match std::mem::take(&mut client.dropped) {
@@ -181,38 +179,25 @@ impl Drop for Follower {
     }
 }
 
-/// Receives one formatted event.
-struct LineWriter {
-    feed: &'static Feed,
-    level: Level,
-}
+impl Layer<Registry> for &'static Feed {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, Registry>) {
+        let mut subjects = LineSubjects::default();
+        event.record(&mut subjects);
 
-impl io::Write for LineWriter {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.feed.send(self.level, line);
-        Ok(line.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl MakeWriter<'_> for &'static Feed {
-    type Writer = LineWriter;
-
-    fn make_writer(&self) -> LineWriter {
-        LineWriter { feed: self, level: Level::ERROR }
-    }
-
-    fn make_writer_for(&self, event: &Metadata<'_>) -> LineWriter {
-        LineWriter { feed: self, level: *event.level() }
+        let mut line = String::new();
+        if (LineFormat { json: self.json }).write(&mut line, event).is_ok() {
+            self.send(*event.metadata().level(), &subjects, line.as_bytes());
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn everything() -> LogPermission {
+        Box::new(|_, _, _| true)
+    }
 
     fn text(bytes: Option<Bytes>) -> String {
         String::from_utf8(bytes.expect("a part").to_vec()).expect("text")
@@ -221,10 +206,10 @@ mod tests {
     #[tokio::test]
     async fn clients_get_the_lines_of_their_level() {
         static FEED: Feed = Feed::new(false);
-        let mut all = FEED.follow(Level::TRACE).expect("a place");
-        let mut few = FEED.follow(Level::WARN).expect("a place");
+        let mut all = FEED.follow(Level::TRACE, everything()).expect("a place");
+        let mut few = FEED.follow(Level::WARN, everything()).expect("a place");
         for level in [Level::DEBUG, Level::ERROR, Level::INFO, Level::WARN] {
-            FEED.send(level, format!("{level}\n").as_bytes());
+            FEED.send(level, &LineSubjects::default(), format!("{level}\n").as_bytes());
         }
         assert_eq!(text(all.next().await), "DEBUG\nERROR\nINFO\nWARN\n");
         assert_eq!(text(few.next().await), "ERROR\nWARN\n");
@@ -235,17 +220,17 @@ mod tests {
     #[tokio::test]
     async fn slow_client_loses_lines_and_learns_how_many() {
         static FEED: Feed = Feed::new(true);
-        let mut client = FEED.follow(Level::INFO).expect("a place");
+        let mut client = FEED.follow(Level::INFO, everything()).expect("a place");
         for n in 0..LINES_MAX + 3 {
-            FEED.send(Level::INFO, format!("{{\"n\":{n}}}\n").as_bytes());
+            FEED.send(Level::INFO, &LineSubjects::default(), format!("{{\"n\":{n}}}\n").as_bytes());
         }
-        FEED.send(Level::INFO, &[b'x'; LINE_BYTES_MAX + 1]);
+        FEED.send(Level::INFO, &LineSubjects::default(), &[b'x'; LINE_BYTES_MAX + 1]);
         let mut received = String::new();
         while received.lines().count() < LINES_MAX {
             received.push_str(&text(client.next().await));
         }
         assert!(received.ends_with("{\"n\":511}\n"), "{received}");
-        FEED.send(Level::INFO, b"{\"n\":\"last\"}\n");
+        FEED.send(Level::INFO, &LineSubjects::default(), b"{\"n\":\"last\"}\n");
         let rest = text(client.next().await);
         let lines: Vec<serde_json::Value> =
             rest.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
@@ -255,9 +240,12 @@ mod tests {
     #[test]
     fn number_of_clients_is_limited() {
         static FEED: Feed = Feed::new(false);
-        let clients: Vec<_> = (0..CLIENTS_MAX).map(|_| FEED.follow(Level::INFO)).collect();
-        assert!(clients.iter().all(Option::is_some) && FEED.follow(Level::INFO).is_none());
+        let clients: Vec<_> =
+            (0..CLIENTS_MAX).map(|_| FEED.follow(Level::INFO, everything())).collect();
+        assert!(
+            clients.iter().all(Option::is_some) && FEED.follow(Level::INFO, everything()).is_none()
+        );
         drop(clients);
-        assert!(FEED.follow(Level::INFO).is_some());
+        assert!(FEED.follow(Level::INFO, everything()).is_some());
     }
 }

@@ -4,6 +4,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
 use serde_json::json;
+use support::appconfig::AppClient;
+use support::process::BackgroundProcess;
 use support::{Muster, Network, eventually};
 
 #[test]
@@ -52,4 +54,77 @@ fn query_and_body_of_a_check_stay_in_its_output_and_the_timeline() {
     });
     let log = dev.wait_for_log("check is now critical: check=alias");
     assert!(!log.contains("s3cret"), "{log}");
+}
+
+#[test]
+fn monitor_shows_only_the_events_that_its_token_may_read() {
+    const ROOT: &str = "5d0e6a52-7c1b-4f0a-8e43-2b9a1c7d3e60";
+    let dir = tempfile::tempdir().expect("a directory");
+    let acl = format!(
+        r#"-hcl=acl {{ enabled = true, default_policy = "deny"
+        tokens {{ initial_management = "{ROOT}", agent = "{ROOT}" }} }}"#
+    );
+    let dev = Muster::dev(dir.path(), &Network::new().ip(1), &["-node=n", &acl]);
+    let admin = AppClient::of(&dev).with("X-Consul-Token", ROOT);
+    dev.wait_for_leader();
+    admin.wait_until_ready();
+    admin.put("/v1/namespace/team", "{}");
+    let change = |path: &str, body: String| {
+        let answer = admin.send("PUT", path, body);
+        assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+    };
+
+    let rules = r#"agent "n" { policy = "read" } service "mine" { policy = "read" }
+        session "db" { policy = "read" } key_prefix "mine/" { policy = "read" }"#;
+    admin.put("/v1/acl/policy", json!({"Name": "p", "Rules": rules}).to_string());
+    let token = admin.put("/v1/acl/token", json!({"Policies": [{"Name": "p"}]}).to_string());
+    let file = dir.path().join("monitor");
+    let address = format!("-http-addr={}", dev.address());
+    let token = format!("-token={}", token["SecretID"].as_str().expect("a secret"));
+    let _monitor = BackgroundProcess::with_stdout_file(&["monitor", &address, &token], &file);
+    let shown = |text: &str| {
+        let lines = std::fs::read_to_string(&file).expect("the output");
+        if lines.contains(text) { Ok(lines) } else { Err(lines) }
+    };
+    let mut number = 0;
+    eventually("the monitor runs", || {
+        number += 1;
+        let service = json!({"Name": "mine", "ID": format!("probe-{number}")});
+        change("/v1/agent/service/register", service.to_string());
+        shown("service registered")
+    });
+
+    for (namespace, name, id) in [("default", "other", "hidden-1"), ("team", "mine", "hidden-2")] {
+        let agent =
+            |path: &str, body: String| change(&format!("/v1/agent/{path}ns={namespace}"), body);
+        let check = json!({"CheckID": id, "TTL": "1h", "Status": "passing"});
+        agent("service/register?", json!({"Name": name, "ID": id, "Check": check}).to_string());
+        agent(&format!("check/fail/{id}?"), String::new());
+        agent(&format!("service/maintenance/{id}?enable=true&"), String::new());
+        agent(&format!("check/deregister/{id}?"), String::new());
+        agent(&format!("service/deregister/{id}?"), String::new());
+    }
+    change("/v1/agent/maintenance?enable=true&reason=hidden-3", String::new());
+    for status in ["passing", "critical"] {
+        let check = json!({"Name": "hidden-4", "Status": status});
+        admin.put(
+            "/v1/catalog/register",
+            json!({"Node": "x", "Address": "a", "Check": check}).to_string(),
+        );
+    }
+    admin.put("/v1/catalog/register", json!({"Node": "db", "Address": "a"}).to_string());
+    for key in ["hidden-5", "mine/lock"] {
+        let session =
+            admin.put("/v1/session/create", json!({"Node": "db", "Checks": []}).to_string());
+        let id = session["ID"].as_str().expect("an id");
+        admin.put(&format!("/v1/kv/{key}?acquire={id}"), "");
+        admin.put("/v1/catalog/deregister", json!({"Node": "db"}).to_string());
+        admin.put("/v1/catalog/register", json!({"Node": "db", "Address": "a"}).to_string());
+    }
+
+    let lines = eventually("the lost lock is shown", || shown("mine/lock"));
+    assert!(!lines.contains("hidden") && !lines.contains("reads."), "{lines}");
+    for number in 1..=5 {
+        dev.wait_for_log(&format!("hidden-{number}"));
+    }
 }

@@ -9,13 +9,13 @@ use cluster::pacing::ListPacer;
 use cluster::traffic::Traffic;
 use cluster::view::View;
 use model::acl::{Access, Resource};
-use model::backend::{Backend, BackendControl, ByteStream};
+use model::backend::{Backend, BackendControl};
 use model::catalog::protection::HealthyThreshold;
 use model::gossip::members::Membership;
 use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot, watch};
-use tracing::Level;
 
+use super::LogSource;
 use crate::config::{Config, ReloadableSettings};
 use crate::telemetry::Telemetry;
 
@@ -63,15 +63,6 @@ impl ApiContext {
     pub(crate) fn protection_threshold(&self) -> HealthyThreshold {
         self.reloadable.borrow().protection_threshold
     }
-}
-
-/// The log of this process, for clients that follow it.
-pub trait LogSource: Send + Sync {
-    /// Returns the lines of this level and above that are logged from now on, as JSON or as text.
-    /// Each item has one or more whole lines. Returns `None` if too many clients follow the log.
-    ///
-    /// A slow client loses lines. It never delays the process.
-    fn follow(&self, level: Level, json: bool) -> Option<ByteStream>;
 }
 
 /// A command to the whole agent. Its result is sent when the command has been carried out.

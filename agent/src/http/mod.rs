@@ -7,6 +7,7 @@
 //! | `route` | the route table |
 //! | `request` | reads the path, the parameters and the body |
 //! | `call`, `context` | a request as its handler sees it, and the dependencies of handlers |
+//! | `log_source` | the log, for clients that follow it |
 //! | `reads` | caches reads, and shares them between requests that wait for the same data |
 //! | `response`, `error` | results of handlers, and their encoding |
 //! | `home_namespace` | lets the token choose the namespace of a request that names none |
@@ -32,6 +33,7 @@ mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod home_namespace;
+mod log_source;
 mod namespace_errors;
 mod openapi;
 mod public_clients;
@@ -56,9 +58,10 @@ pub(crate) use api::keyring::routes as keyring_routes;
 pub(crate) use api::node_routes;
 pub use api::{agent, event};
 pub use call::Call;
-pub use context::{AgentCommand, ApiContext, LogSource, RoutePermission};
+pub use context::{AgentCommand, ApiContext, RoutePermission};
 pub use dispatcher::ContextRef;
 pub use error::ApiError;
+pub use log_source::{LogPermission, LogSource};
 pub use response::ApiResponse;
 pub use route::{Route, RouteFn, RouteFuture};
 

@@ -52,7 +52,14 @@ pub(super) fn own_removal(id: &str, cause: CauseV1) -> AgentAction {
 
 /// Something that gets a line in the log.
 #[derive(Debug, Clone)]
-enum LocalEvent {
+struct LocalEvent {
+    /// The name of the service that it concerns; empty for the node itself.
+    service_name: Name,
+    kind: LocalEventKind,
+}
+
+#[derive(Debug, Clone)]
+enum LocalEventKind {
     Status {
         check: Name,
         service: Name,
@@ -60,10 +67,8 @@ enum LocalEvent {
         /// See [`logged_output`].
         output: Option<Name>,
     },
-    Registered {
-        id: Name,
-        name: Name,
-    },
+    /// With the id of the service.
+    Registered(Name),
     /// With the reason of a drain.
     Action(AgentAction, Name),
 }
@@ -77,26 +82,30 @@ pub(super) struct LocalActivity {
 
 impl LocalActivity {
     pub(super) fn note_status(&mut self, row: &CheckV1) {
-        self.unlogged.push(LocalEvent::Status {
+        let kind = LocalEventKind::Status {
             check: Name::clone(&row.id),
             service: Name::clone(&row.service_id),
             status: row.status,
             output: logged_output(&row.kind, &row.output).map(Name::from),
-        });
+        };
+        self.unlogged.push(LocalEvent { service_name: Name::clone(&row.service_name), kind });
     }
 
     pub(super) fn note_registration(&mut self, id: &Name, name: &Name) {
-        self.unlogged.push(LocalEvent::Registered { id: Name::clone(id), name: Name::clone(name) });
+        let kind = LocalEventKind::Registered(Name::clone(id));
+        self.unlogged.push(LocalEvent { service_name: Name::clone(name), kind });
     }
 
     /// Notes an action for the log alone, because the leader has caused it.
-    pub(super) fn note_followed(&mut self, action: AgentAction, reason: &str) {
-        self.unlogged.push(LocalEvent::Action(action, reason.into()));
+    pub(super) fn note_followed(&mut self, action: AgentAction, service_name: Name, reason: &str) {
+        let kind = LocalEventKind::Action(action, reason.into());
+        self.unlogged.push(LocalEvent { service_name, kind });
     }
 
-    /// Notes an action for the log and for the leader. `reason` is that of a drain.
-    pub(super) fn note_action(&mut self, action: AgentAction, reason: &str) {
-        self.note_followed(action.clone(), reason);
+    /// Notes an action for the log and for the leader. `service_name` is empty for the node itself, and
+    /// `reason` is that of a drain.
+    pub(super) fn note_action(&mut self, action: AgentAction, service_name: Name, reason: &str) {
+        self.note_followed(action.clone(), service_name, reason);
         self.report(action);
     }
 
@@ -152,6 +161,7 @@ impl ActivityLog {
         &mut self,
         activity: &mut LocalActivity,
         namespace: Option<&str>,
+        node: &str,
         now: Instant,
     ) {
         for (limiter, what) in [
@@ -160,7 +170,10 @@ impl ActivityLog {
             (&mut self.drains, "changes of maintenance mode"),
         ] {
             let Some(summary) = limiter.take_summary(now) else { continue };
-            summary.repeated.iter().for_each(|(event, count)| event.log(namespace, Some(*count)));
+            summary
+                .repeated
+                .iter()
+                .for_each(|(event, count)| event.log(namespace, node, Some(*count)));
             if summary.others > 0 {
                 tracing::info!(
                     namespace,
@@ -171,10 +184,10 @@ impl ActivityLog {
         }
 
         for event in activity.unlogged.drain(..) {
-            let (limiter, subject) = match &event {
-                LocalEvent::Status { check, .. } => (&mut self.statuses, check),
-                LocalEvent::Registered { id, .. } => (&mut self.registrations, id),
-                LocalEvent::Action(action, _) => match action.kind {
+            let (limiter, subject) = match &event.kind {
+                LocalEventKind::Status { check, .. } => (&mut self.statuses, check),
+                LocalEventKind::Registered(id) => (&mut self.registrations, id),
+                LocalEventKind::Action(action, _) => match action.kind {
                     AgentActionKind::BeginDrain | AgentActionKind::EndDrain => {
                         (&mut self.drains, &action.id)
                     }
@@ -184,7 +197,7 @@ impl ActivityLog {
                 },
             };
             if let Some(event) = limiter.admit(&Name::clone(subject), event, now) {
-                event.log(namespace, None);
+                event.log(namespace, node, None);
             }
         }
     }
@@ -192,23 +205,30 @@ impl ActivityLog {
 
 impl LocalEvent {
     /// `events_not_logged` is set in the summary of a minute, which shows the last of these events.
-    fn log(&self, namespace: Option<&str>, events_not_logged: Option<u64>) {
+    fn log(&self, namespace: Option<&str>, node: &str, events_not_logged: Option<u64>) {
         fn given(text: &str) -> Option<&str> {
             Some(text).filter(|text| !text.is_empty())
         }
 
-        match self {
-            Self::Status { check, service, status: Status::Passing, .. } => {
-                tracing::info!(namespace, %check, service = given(service), events_not_logged, "check is now passing");
+        // These decide who gets the line from `muster monitor`.
+        let name = given(&self.service_name);
+        let node = name.is_none().then_some(node);
+
+        match &self.kind {
+            LocalEventKind::Status { check, service, status: Status::Passing, .. } => {
+                tracing::info!(namespace, %check, service = given(service), events_not_logged,
+                    reads.node = node, reads.service = name, "check is now passing");
             }
-            Self::Status { check, service, status, output } => {
+            LocalEventKind::Status { check, service, status, output } => {
                 tracing::warn!(namespace, %check, service = given(service), output = output.as_deref(),
-                    events_not_logged, "check is now {}", status.as_str());
+                    events_not_logged, reads.node = node, reads.service = name,
+                    "check is now {}", status.as_str());
             }
-            Self::Registered { id, name } => {
-                tracing::info!(namespace, service = %id, %name, events_not_logged, "service registered");
+            LocalEventKind::Registered(id) => {
+                tracing::info!(namespace, service = %id, name, events_not_logged, reads.service = name,
+                    "service registered");
             }
-            Self::Action(action, reason) => {
+            LocalEventKind::Action(action, reason) => {
                 let id = given(&action.id);
                 let (message, service, check) = match action.kind {
                     AgentActionKind::DeregisterService => ("service deregistered", id, None),
@@ -227,6 +247,8 @@ impl LocalEvent {
                     accessor,
                     client,
                     events_not_logged,
+                    reads.node = node,
+                    reads.service = name,
                     "{message}"
                 );
             }

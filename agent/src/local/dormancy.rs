@@ -93,7 +93,8 @@ impl LocalState {
             };
             let is_from_file = entry.source == DefinitionSource::File;
             let reason = format!("the check {check} is critical");
-            self.activity.note_action(own_removal(&service, CauseV1::CriticalTooLong), &reason);
+            let action = own_removal(&service, CauseV1::CriticalTooLong);
+            self.activity.note_action(action, self.service_name(&service), &reason);
             if is_from_file {
                 self.make_dormant(&service);
             } else {

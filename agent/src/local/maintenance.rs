@@ -76,7 +76,8 @@ impl LocalRegistry {
             edits.push(RowEdit::PutCommand(id, wall_ms));
 
             let action = by.action(drain(reason.is_some()), service.unwrap_or_default());
-            state.activity.note_action(action, reason.unwrap_or_default());
+            let name = state.service_name(&action.id);
+            state.activity.note_action(action, name, reason.unwrap_or_default());
             Ok(edits)
         })
         .await
@@ -227,7 +228,11 @@ impl LocalState {
         if is_enabled != old_reason.is_some() {
             let action = Requester::default().action(drain(is_enabled), &request.service_id);
             let action = AgentAction { cause: CauseV1::Request, ..action };
-            self.activity.note_followed(action, &request.notes);
+            self.activity.note_followed(
+                action,
+                self.service_name(&request.service_id),
+                &request.notes,
+            );
         }
         Ok(edits)
     }

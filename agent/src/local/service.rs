@@ -274,8 +274,10 @@ impl LocalRegistry {
             }
             None => {
                 self.edit(|state| {
+                    let service = state.checks.get(id).map(|it| Name::clone(&it.row.service_name));
                     let edits = state.remove_check(id)?;
-                    state.activity.note_action(by.action(AgentActionKind::DeregisterCheck, id), "");
+                    let action = by.action(AgentActionKind::DeregisterCheck, id);
+                    state.activity.note_action(action, service.unwrap_or_default(), "");
                     Ok(edits)
                 })
                 .await
@@ -559,6 +561,7 @@ impl LocalRegistry {
         rt::lock(&self.log).write(
             &mut state.activity,
             self.logged_namespace(),
+            &state.node.name,
             self.shared.clock.now(),
         );
     }

@@ -296,9 +296,15 @@ impl LocalState {
 
     /// Like [`Self::remove_service`], and notes why for the log and the leader.
     pub(super) fn deregister(&mut self, action: AgentAction) -> Result<Vec<RowEdit>, LocalError> {
+        let name = self.service_name(&action.id);
         let edits = self.remove_service(&action.id)?;
-        self.activity.note_action(action, "");
+        self.activity.note_action(action, name, "");
         Ok(edits)
+    }
+
+    /// Returns the name of the service with this id; empty if there is none.
+    pub(super) fn service_name(&self, id: &str) -> Name {
+        self.services.get(id).map(|entry| Name::clone(&entry.row.name)).unwrap_or_default()
     }
 
     /// Removes a service, its checks and its sidecar.

@@ -79,17 +79,19 @@ fn sum_up(limiter: &mut LogLimiter<LoggedEvent>, what: &str, context: &LeaderCon
 }
 
 /// `events_not_logged` is set in the summary of a minute, which shows the last of these events.
+/// The fields `reads.…` have the permissions that `muster monitor` requires, which are those of the timeline.
 fn log((namespace, event): &LoggedEvent, events_not_logged: Option<u64>) {
     let namespace = Some(&**namespace).filter(|name| *name != model::DEFAULT_NAMESPACE);
     let (node, detail) = (event.node.as_deref(), event.detail.as_deref());
     let service = event.instance.as_ref().map(|(_, id)| &**id);
+    let service_name = event.instance.as_ref().map(|(name, _)| &**name);
     let check = event.check.as_deref();
 
     match &event.kind {
         EventKindV1::LockLost { key, others, cause } => {
             tracing::warn!(namespace, key = %String::from_utf8_lossy(key), other_keys = others, node,
                 session_name = detail, cause = cause.text(), events_not_logged,
-                "a session ended while it held a lock");
+                reads.session = node, reads.key = &key[..], "a session ended while it held a lock");
         }
         EventKindV1::Check(Status::Passing) => {
             tracing::info!(
@@ -98,6 +100,8 @@ fn log((namespace, event): &LoggedEvent, events_not_logged: Option<u64>) {
                 service,
                 check,
                 events_not_logged,
+                reads.node = node,
+                reads.service = service_name,
                 "check is now passing"
             );
         }
@@ -109,6 +113,8 @@ fn log((namespace, event): &LoggedEvent, events_not_logged: Option<u64>) {
                 check,
                 output = detail.and_then(|output| logged_output("", output)),
                 events_not_logged,
+                reads.node = node,
+                reads.service = service_name,
                 "check is now {}",
                 status.as_str()
             );

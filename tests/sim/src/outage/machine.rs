@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use agent::dns::DirectDns;
-use agent::http::LogSource;
+use agent::http::{LogPermission, LogSource};
 use agent::telemetry::Telemetry;
 use model::backend::ByteStream;
 use node::{LEAVE_MAX, Node, NodeConfig, NodeTasks, ProcessServices};
@@ -229,7 +229,7 @@ async fn serve_dns(socket: Arc<UdpSocket>, dns: DirectDns, tasks: Tasks) {
 struct NoLogFollowers;
 
 impl LogSource for NoLogFollowers {
-    fn follow(&self, _level: tracing::Level, _json: bool) -> Option<ByteStream> {
+    fn follow(&self, _level: tracing::Level, _json: bool, _: LogPermission) -> Option<ByteStream> {
         None
     }
 }
