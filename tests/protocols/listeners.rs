@@ -130,10 +130,16 @@ fn ports_on_loopback_refuse_names_that_a_stranger_could_own() {
 
     for port in [8500, 8848, 8761, 8080, 8888, 2379] {
         assert!(refuses_host(&agent, port, "/", "page.test:8500", &token), "{port}");
-        for host in ["localhost:1", "ui.ours.test", "consul.service.consul", &rt::os::host_name()] {
+        let own = ["localhost:1", "ui.ours.test", "consul.service.consul", &rt::os::host_name()];
+        let reserved = ["consul.home.arpa", "muster.default.svc", "localhost.localdomain"];
+        for host in own.into_iter().chain(reserved) {
             assert!(!refuses_host(&agent, port, "/", host, ""), "{port} {host}");
         }
     }
+
+    assert!(refuses_host(&agent, 8848, "/", "last.test", ""));
+    let log = agent.wait_for_log("host=last.test");
+    assert_eq!(log.matches("host=page.test").count(), 1, "{log}");
 }
 
 #[test]

@@ -8,11 +8,19 @@ use std::net::Ipv4Addr;
 use std::sync::LazyLock;
 
 use hyper::{HeaderMap, Version, header};
+use rt::MinuteGate;
+use tokio::time::Instant;
 
 use crate::hosts_file::HostsFile;
 
-/// Top-level domains in which no public name can be registered.
-const RESERVED_DOMAINS: [&str; 3] = ["localhost", "local", "internal"];
+/// Domains in which no public name can be registered.
+const RESERVED_DOMAINS: [&str; 6] =
+    ["localhost", "local", "internal", "home.arpa", "svc", "localdomain"];
+
+/// Maximum length of a name in the log, in bytes. No valid name is longer.
+const LOGGED_BYTES_MAX: usize = 253;
+
+static LOGGED_NAMES: MinuteGate = MinuteGate::new();
 
 static HOSTS_FILE: LazyLock<HostsFile> = LazyLock::new(|| HostsFile::new(rt::os::HOSTS_FILE));
 
@@ -81,10 +89,21 @@ impl HostRule {
 }
 
 impl UnknownHost {
-    /// The text with which a request for such a name is refused.
-    pub const REFUSAL: &str = "The name in the header Host is not known to belong to this machine, so the \
-        request may come from a web page (DNS rebinding). If the name is yours, as that of a reverse \
-        proxy is, add it to http_config.allowed_hosts";
+    /// Logs that the name was refused, once a minute. Returns the explanation for the client.
+    pub fn refusal(&self) -> &'static str {
+        let host = &self.0[..self.0.floor_char_boundary(LOGGED_BYTES_MAX)];
+        if LOGGED_NAMES.admits(host, Instant::now()) {
+            tracing::warn!(
+                host,
+                "refused a request because of its header Host; if the name is yours, add it to \
+                 http_config.allowed_hosts"
+            );
+        }
+
+        "The name in the header Host is not known to belong to this machine, so the request may come \
+         from a web page (DNS rebinding). If the name is yours, as that of a reverse proxy is, add it \
+         to http_config.allowed_hosts"
+    }
 
     /// Whether the machine's hosts file has the name, so that DNS has no say in its address.
     pub async fn is_in_hosts_file(&self) -> bool {

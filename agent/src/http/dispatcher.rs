@@ -220,7 +220,7 @@ impl HttpDispatcher {
         if host.is_in_hosts_file().await || self.context.authorizer.is_valid_secret(&secret).await {
             return self.answer(request).await;
         }
-        self.finished(refused(UnknownHost::REFUSAL))
+        self.finished(refused(host.refusal()))
     }
 
     /// Adds the headers that every response has.

@@ -11,7 +11,7 @@
 //! - limits for open connections ([`ConnectionLimit`]), rates of requests ([`RateLimit`]) and open
 //!   files ([`raise_open_files`]),
 //! - pauses between retries ([`Backoff`]), and the list of work that fails ([`problems`]),
-//! - a limit for lines in the log ([`LogLimiter`]),
+//! - limits for lines in the log ([`LogLimiter`], [`MinuteGate`]),
 //! - caches ([`BoundedCache`]),
 //! - a limit for wrong passwords ([`AttemptLimit`]),
 //! - requests that several callers share ([`SharedRequests`]),
@@ -38,6 +38,7 @@ pub mod host;
 mod large_work;
 mod log_limiter;
 mod memory_gauge;
+mod minute_gate;
 mod mutex;
 pub mod net;
 mod only_when_woken;
@@ -66,6 +67,7 @@ pub use fatal::{fatal, fatal_on_panic, panic_as_error};
 pub use large_work::{large_work, large_work_in_place};
 pub use log_limiter::{LogLimiter, LogSummary};
 pub use memory_gauge::MemoryGauge;
+pub use minute_gate::MinuteGate;
 pub use mutex::lock;
 pub use only_when_woken::only_when_woken;
 pub use os::{ProcessGroup, open_files, raise_open_files};

@@ -134,7 +134,7 @@ impl HttpServer {
         if host.is_in_hosts_file().await || self.has_valid_token(&request).await {
             return self.call(request, false).await;
         }
-        Ok(text(StatusCode::FORBIDDEN, UnknownHost::REFUSAL))
+        Ok(text(StatusCode::FORBIDDEN, host.refusal()))
     }
 
     async fn has_valid_token(&self, request: &HttpRequest) -> bool {

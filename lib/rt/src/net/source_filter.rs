@@ -162,12 +162,15 @@ fn interface_networks() -> Vec<IpNet> {
     if_addrs::get_if_addrs().unwrap_or_default().into_iter().filter_map(network).collect()
 }
 
-/// Whether an address is outside of loopback and the private, shared and link-local ranges (RFC 6890).
+/// Whether an address is outside of loopback and the private, shared, link-local and reserved ranges (RFC 6890).
 fn is_public(address: IpAddr) -> bool {
     let is_local = match address {
         IpAddr::V4(address) => {
             let is_shared = matches!(address.octets(), [100, 64..128, ..]);
-            address.is_private() || address.is_link_local() || is_shared
+            // The internet does not route these, so container networks and translators use them.
+            let is_reserved =
+                matches!(address.octets(), [192, 0, 0, _] | [198, 18 | 19, ..] | [240..=255, ..]);
+            address.is_private() || address.is_link_local() || is_shared || is_reserved
         }
         IpAddr::V6(address) => address.is_unique_local() || address.is_unicast_link_local(),
     };
@@ -189,10 +192,11 @@ mod tests {
     #[test]
     fn only_addresses_outside_of_the_local_ranges_are_public() {
         let local = "127.9.0.1 10.1.2.3 172.31.0.1 192.168.0.9 100.64.0.1 100.127.255.1 169.254.3.4 \
-                     ::1 fd00::1 fe80::1";
+                     198.18.0.1 198.19.249.3 240.10.0.7 192.0.0.4 ::1 fd00::1 fe80::1";
         assert!(local.split(' ').all(|text| !is_public(ip(text))));
 
-        let public = "172.32.0.1 100.63.0.1 100.128.0.1 203.0.113.7 2001:db8::1";
+        let public = "172.32.0.1 100.63.0.1 100.128.0.1 203.0.113.7 198.17.0.1 198.20.0.1 \
+                      192.0.1.1 2001:db8::1";
         assert!(public.split(' ').all(|text| is_public(ip(text))));
     }
 
