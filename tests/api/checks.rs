@@ -1,7 +1,7 @@
 //! Health checks against real programs: nginx, Redis, databases, a script.
 
 use std::io::{Read as _, Write as _};
-use std::net::{TcpStream, UdpSocket};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -205,6 +205,44 @@ fn http2_and_tls_checks_follow_nginx() {
     drop(server);
     for (id, _) in &checks {
         status(&dev, id, "critical");
+    }
+}
+
+#[test]
+fn with_the_agents_tls_a_check_sends_its_own_host_and_accepts_that_name_or_the_agents() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let authority = Authority::new(dir.path(), "authority");
+    let tls = format!(
+        "-hcl=enable_agent_tls_for_checks = true tls {{ defaults {{ ca_file = {:?} }} }}",
+        authority.file
+    );
+    let dev = Muster::dev(dir.path(), &Network::new().ip(1), &["-node=n", &tls]);
+    dev.wait_for_leader();
+
+    let names = ["localhost", "n", "other"];
+    let sockets = names.map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    let ports = sockets.map(|socket| socket.local_addr().expect("an address").port());
+    let server = |(name, port): (&&str, u16)| {
+        let issued = authority.issue(name);
+        format!(
+            "server {{ listen 127.0.0.1:{port} ssl; ssl_certificate {:?}; ssl_certificate_key {:?}; \
+             return 200 sni=$ssl_server_name; }}",
+            issued.certificate, issued.key
+        )
+    };
+    let _nginx = nginx_with(dir.path(), &names.iter().zip(ports).map(server).collect::<String>());
+
+    let urls = ports.map(|port| format!("https://localhost:{port}/"));
+    for (name, url) in names.iter().zip(&urls) {
+        register(&dev, name, &json!({"HTTP": url}));
+    }
+    register(&dev, "named", &json!({"HTTP": urls[1], "TLSServerName": "localhost"}));
+
+    for name in ["localhost", "n"] {
+        assert!(status(&dev, name, "passing").ends_with("sni=localhost"), "{name}");
+    }
+    for name in ["other", "named"] {
+        fails_with(&dev, name, "not for the name localhost");
     }
 }
 

@@ -91,7 +91,7 @@ impl TlsServer {
     /// server accepts.
     pub(super) fn client(&self) -> CheckTls {
         let trust = ClientTls::new(self.credentials.clone(), None);
-        CheckTls { trust, server_name: String::new() }
+        CheckTls { trust, trust_with_agent_name: None }
     }
 
     /// Accepts one connection, and passes it to `answer` if its handshake succeeds. Returns the

@@ -21,8 +21,7 @@ pub(super) type ProbeConnection = Box<dyn ProbeStream>;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct TlsVerification<'a> {
     pub(super) skip_verify: bool,
-    /// Name for SNI and verification. If it is empty, [`CheckTls::server_name`] is used, or else
-    /// the host of the address.
+    /// Name for SNI and verification. If it is empty, the host of the address is used.
     pub(super) server_name: &'a str,
 }
 
@@ -42,10 +41,12 @@ impl TlsVerification<'_> {
         protocol: Option<&[u8]>,
         connection: ProbeConnection,
     ) -> Result<ProbeConnection, String> {
-        let names = [self.server_name, &shared.server_name, host];
-        let name = names.into_iter().find(|name| !name.is_empty()).unwrap_or_default();
+        let (name, trust) = match self.server_name {
+            "" => (host, shared.trust_with_agent_name.as_ref().unwrap_or(&shared.trust)),
+            name => (name, &shared.trust),
+        };
         let name = ServerName::try_from(name.to_owned()).map_err(|error| error.to_string())?;
-        let mut settings = shared.trust.settings(self.skip_verify).await?;
+        let mut settings = trust.settings(self.skip_verify).await?;
         let protocols: Vec<Vec<u8>> = protocol.into_iter().map(<[u8]>::to_vec).collect();
         if settings.alpn_protocols != protocols {
             Arc::make_mut(&mut settings).alpn_protocols = protocols;

@@ -327,10 +327,9 @@ impl ReloadableSettings {
 pub struct CheckTls {
     /// Trusted authorities, and the certificate that the agent shows.
     pub trust: ClientTls,
-    /// Name that the certificates of services must have, unless a check sets another name. If
-    /// neither this name nor the check's own name is set, certificates must have the host in the
-    /// address of the check.
-    pub server_name: String,
+    /// Replaces `trust` for checks without `tls_server_name`. It accepts a certificate for the agent's name
+    /// too, because Consul before 1.17 requires that one.
+    pub trust_with_agent_name: Option<ClientTls>,
 }
 
 /// Settings of DNS responses.

@@ -22,8 +22,8 @@ pub struct ClientTls {
     credentials: Option<Credentials>,
     /// Authorities that are trusted instead of those of `credentials`.
     authorities: Option<Arc<TrustedCertificates>>,
-    /// Name that certificates must have. `None` for the name in the URL.
-    server_name: Option<ServerName<'static>>,
+    /// Names that certificates must have. `None` for the name in the URL.
+    names: Option<ServerNames>,
     verifying: OnceCell<Arc<ClientConfig>>,
     trusting: OnceLock<Arc<ClientConfig>>,
 }
@@ -33,7 +33,15 @@ impl ClientTls {
     /// authorities, those of the system are trusted. `server_name` is the name that certificates
     /// must have, if it is not the one in the URL.
     pub fn new(credentials: Credentials, server_name: Option<ServerName<'static>>) -> Self {
-        Self { credentials: Some(credentials), server_name, ..Self::default() }
+        let names = server_name.map(ServerNames::Fixed);
+        Self { credentials: Some(credentials), names, ..Self::default() }
+    }
+
+    /// Like [`Self::new`], but accepts a certificate for the name in the URL or for `other`. Returns `None`
+    /// if no certificate can have that name.
+    pub fn with_other_name(credentials: Credentials, other: &str) -> Option<Self> {
+        let names = ServerNames::RequestedOr(ServerName::try_from(other.to_owned()).ok()?);
+        Some(Self { credentials: Some(credentials), names: Some(names), ..Self::default() })
     }
 
     /// Trusts only the authorities in this text in PEM format.
@@ -74,7 +82,7 @@ impl ClientTls {
             Some(authorities) => Arc::clone(authorities),
             None => trusted_by_system(system_certificates().await?)?,
         };
-        let names = self.server_name.clone().map_or(ServerNames::Requested, ServerNames::Fixed);
+        let names = self.names.clone().unwrap_or(ServerNames::Requested);
         let verifier = PeerVerifier::new(trusted).with_names(names);
         Ok(settings(Arc::new(verifier), self.certificate()))
     }

@@ -35,6 +35,8 @@ pub enum ServerNames {
     Requested,
     /// The same, unless the user trusts exactly this certificate. It then needs no name.
     RequestedUnlessListed,
+    /// The requested name, or else this one.
+    RequestedOr(ServerName<'static>),
     /// This name, whichever was requested.
     Fixed(ServerName<'static>),
 }

@@ -11,7 +11,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use webpki::KeyUsage;
 
-use crate::names::is_for_agent;
+use crate::names::{is_for_agent, is_for_server};
 use crate::provider::provider;
 use crate::rpc::ServerNames;
 use crate::trusted::TrustedCertificates;
@@ -57,7 +57,10 @@ impl ServerCertVerifier for PeerVerifier {
             ServerNames::RequestedUnlessListed if self.trusted.lists(shown) => {
                 return Ok(ServerCertVerified::assertion());
             }
-            ServerNames::Requested | ServerNames::RequestedUnlessListed => requested,
+            ServerNames::RequestedOr(other) if is_for_server(shown, &other.to_str()) => other,
+            ServerNames::Requested
+            | ServerNames::RequestedUnlessListed
+            | ServerNames::RequestedOr(_) => requested,
             ServerNames::Fixed(name) => name,
         };
         verify_server_name(&ParsedCertificate::try_from(shown)?, name)?;

@@ -71,9 +71,10 @@ pub(super) fn checks(tree: &SettingsTree, warnings: &mut Vec<String>) -> Result<
     let credentials = Credentials::load(&block.settings(warnings)?);
     let credentials = credentials.map_err(|error| block.describe(&error))?;
     let name = tree.filled("server_name").or_else(|| tree.filled("node_name"));
+    let name = name.map_or_else(host_name, str::to_owned);
     Ok(CheckTls {
+        trust_with_agent_name: ClientTls::with_other_name(credentials.clone(), &name),
         trust: ClientTls::new(credentials, None),
-        server_name: name.map_or_else(host_name, str::to_owned),
     })
 }
 

@@ -179,9 +179,9 @@ fn checks_use_the_certificate_of_the_agent_if_that_is_enabled() {
             "node_name": "n1"});
         checks(&tree(&object), &mut Vec::new()).expect("valid")
     };
-    for (on, name) in [(false, ""), (true, "n1")] {
+    for on in [false, true] {
         let found = read(on);
-        assert_eq!(found.server_name, name);
+        assert_eq!(found.trust_with_agent_name.is_some(), on);
         assert_eq!(found.trust.unverified().client_auth_cert_resolver.has_certs(), on);
     }
 }
