@@ -1,4 +1,4 @@
-//! The weights that routing uses for instances of other protocols.
+//! The weights that routing and DNS use for instances of other protocols.
 //!
 //! The rows of Consul's API have whole weights of at least 1. Fractions and the weight 0, which drains
 //! an instance, are only in the details, and so take a second read.
@@ -30,6 +30,14 @@ impl ExactWeights {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Removes the instances whose details have the weight 0, unless no other one has a weight. This is
+    /// for answers that no traffic rule shapes, in which Consul's own weights exclude nothing.
+    pub(crate) fn remove_weightless(&self, usable: &mut Vec<&Instance>) {
+        if !self.is_empty() && usable.iter().any(|rows| self.candidate(rows, true).weight > 0.0) {
+            usable.retain(|rows| self.0.get(&key(rows)).is_none_or(|weight| *weight > 0.0));
+        }
     }
 
     pub(crate) fn candidate<'a>(

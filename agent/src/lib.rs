@@ -29,7 +29,7 @@
 //! | [`definition`] | definitions of services and checks, as files and clients write them |
 //! | [`telemetry`] | metrics and profiles of the process |
 //! | `token_backend` | asks the servers about tokens before the agent has a certificate |
-//! | `exact_weights` | the weights that routing uses for instances of other protocols |
+//! | `exact_weights` | the weights that routing and DNS use for instances of other protocols |
 //! | `file_shares` | divides the open files among the parts of the agent |
 
 mod checks;

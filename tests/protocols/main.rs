@@ -19,5 +19,6 @@ mod shared_files;
 mod spellings;
 mod spring;
 mod tls_client;
+mod weights;
 mod xds;
 mod zookeeper;

@@ -375,16 +375,19 @@ impl DnsResponder {
         }
     }
 
-    /// Reads rows. During an outage, the names of all services are not awaited beyond the deadline.
+    /// Reads rows. During an outage, reads that only improve an answer are not awaited beyond the deadline.
     async fn ask(
         &self,
         question: ViewQuery,
         max_stale: Duration,
         deadline: Deadline,
     ) -> ReadResult {
-        // The label of a service without instances could be an alias of another name.
-        let is_for_alias = InstanceRead::of(&question.op) == Some(&InstanceRead::ServiceNames);
-        if is_for_alias && self.view.contact().phase().is_outage() {
+        // These find the aliases of names, and the exact weights.
+        let is_optional = matches!(
+            InstanceRead::of(&question.op),
+            Some(InstanceRead::ServiceNames | InstanceRead::Service(_))
+        );
+        if is_optional && self.view.contact().phase().is_outage() {
             let left = deadline.for_answer(self.clock.now());
             let asking = timeout(left, self.ask_servers(question, max_stale, deadline));
             return Box::pin(asking).await.unwrap_or(Err(ViewError::Outage));

@@ -163,8 +163,11 @@ impl QueryRunner<'_> {
         outcome.instances.truncate(limit(execution.limit));
         let context =
             ListContext { state: &self.state, subject: &self.subject, process: self.process };
-        // Protection adds instances that have not changed.
-        let definition = (query.id, query.modify_index, outcome.protected);
+        // Protection adds instances that have not changed, and so does the loss of the last one with a weight.
+        let first = outcome.instances.first();
+        let is_weightless =
+            first.is_some_and(|it| select::is_weightless(&self.state, &request.namespace, it));
+        let definition = (query.id, query.modify_index, outcome.protected, is_weightless);
         if some_healthy
             && execution.limit == 0
             && let Some(changes) =

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use model::catalog::protection::{HealthyThreshold, ProtectionDecision, in_maintenance};
 use model::gossip::coordinate::distance;
+use model::instance::names::NODE_PREFIX;
 use model::query::{InstanceSelector, NEAR_AGENT, NEAR_CLIENT, QueryExecution};
-use model::row::{NameMap, QueryServiceV1};
+use model::row::{InstanceKeyV1, InstanceWeightV1, NameMap, QueryServiceV1};
 use model::rpc::{AddressOwner, Body, Instance, Op};
 use model::{DEFAULT_NAMESPACE, Name, rpc};
 use state::State;
@@ -17,7 +18,8 @@ const OWN_RESULT_DEPTH: usize = 10;
 
 /// Returns the healthy instances that match, ordered by node and id. If too few instances of the
 /// service are healthy, also returns the unhealthy instances that match. `default` is the
-/// protection threshold of services that have none of their own.
+/// protection threshold of services that have none of their own. Instances with the weight 0 are left
+/// out, unless all have it.
 pub(super) fn instances(
     state: &State,
     namespace: &str,
@@ -44,10 +46,28 @@ pub(super) fn instances(
     let is_wanted = |instance: &Instance| {
         protection.admits(instance, healthy(instance)) && selector.matches(instance)
     };
-    if found.iter().all(is_wanted) {
+    let has_weight = |instance: &Instance| !is_weightless(state, namespace, instance);
+    if found.iter().all(|instance| is_wanted(instance) && has_weight(instance)) {
         return found;
     }
-    found.iter().filter(|instance| is_wanted(instance)).cloned().collect()
+
+    let mut usable: Vec<&Instance> = found.iter().filter(|it| is_wanted(it)).collect();
+    if usable.iter().any(|it| has_weight(it)) {
+        usable.retain(|it| has_weight(it));
+    }
+    usable.into_iter().cloned().collect()
+}
+
+/// Whether an instance of another protocol has the weight 0, which its row cannot show.
+pub(super) fn is_weightless(state: &State, namespace: &str, instance: &Instance) -> bool {
+    let service = &instance.service;
+    if !service.node.starts_with(NODE_PREFIX) || service.weights.passing != 1 {
+        return false;
+    }
+
+    let key = InstanceKeyV1 { node: Name::clone(&service.node), id: Name::clone(&service.id) };
+    let details = state.clients(namespace).details(&key);
+    details.is_some_and(|details| details.effective_weight() == InstanceWeightV1::ZERO)
 }
 
 /// Counts the instances that match in any health, without those in maintenance mode.

@@ -86,10 +86,12 @@ impl SpillOver<'_> {
         rows.map(|rows| rows.filtered(&read.service)).transpose()
     }
 
-    /// Returns the healthy instances that the query selects, in random order.
+    /// Returns the healthy instances that the query selects, in random order, without those of other
+    /// protocols that have the weight 0.
     fn healthy(&self, dc: &Name, service: &RemoteService) -> Vec<Instance> {
         let selector = InstanceSelector::new(self.wanted);
-        let all = service.instances.iter().flatten().map(|instance| &instance.rows);
+        let all = service.instances.iter().flatten();
+        let all = all.filter(|it| it.details.is_none() || it.weight() > 0.0).map(|it| &it.rows);
         let is_wanted = |it: &&Instance| {
             self.wanted.is_healthy(it)
                 && !in_maintenance(it)

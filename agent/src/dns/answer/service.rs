@@ -43,7 +43,7 @@ pub(crate) fn service(
         tag.is_none_or(|tag| tags.iter().any(|have| have.to_lowercase() == tag))
             && port.is_none_or(|name| named_port(instance, name).is_some())
     };
-    let found: Vec<&Instance> = instances.usable().filter(|it| is_wanted(it)).collect();
+    let mut found: Vec<&Instance> = instances.usable().filter(|it| is_wanted(it)).collect();
     let datacenter = resolver.datacenter(scope);
     let context = AnswerContext {
         ttl: resolver.settings.service_ttl(name),
@@ -56,11 +56,13 @@ pub(crate) fn service(
         are_borrowed_translated: true,
     };
 
+    // Without traffic rules, a single instance is in the answer whatever its weight.
+    let needs_weights = instances.routing.is_some() || found.len() > 1;
+    let read = ExactWeights::read(found.iter().copied()).filter(|_| needs_weights);
+    let details = read.and_then(|op| resolver.rows(op, scope).ok());
+    let weights = details.map(|answer| ExactWeights::of(&answer.reply.body)).unwrap_or_default();
+
     if let Some(routing) = &instances.routing {
-        let details =
-            ExactWeights::read(found.iter().copied()).and_then(|op| resolver.rows(op, scope).ok());
-        let weights =
-            details.map(|answer| ExactWeights::of(&answer.reply.body)).unwrap_or_default();
         let wanted = instances.all().filter(|(instance, _)| is_wanted(instance));
         let candidates = wanted.map(|(instance, is_admitted)| {
             weights.candidate(instance, instances.is_healthy(instance)).admitted(is_admitted)
@@ -104,6 +106,8 @@ pub(crate) fn service(
         let is_parent = end.is_some_and(|end| tags.any(|have| have.to_lowercase().ends_with(&end)));
         return if is_parent { resolver.no_records() } else { resolver.no_such_name() };
     }
+
+    weights.remove_weightless(&mut found);
     answer(resolver, &found, &context)
 }
 

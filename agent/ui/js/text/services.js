@@ -70,7 +70,7 @@ export const say = texts({
   cluster: { en: 'Cluster', zh: '集群' },
   version: (/** @type {string} */ version) => ({ en: `version ${version}`, zh: `版本 ${version}` }),
   drained: { en: 'No calls', zh: '无流量' },
-  drainedText: { en: 'It is healthy, but its weight is 0', zh: '实例健康，但权重为 0' },
+  drainedText: { en: 'It is healthy, but its weight is 0. It gets calls only if all healthy instances have that weight.', zh: '实例健康，但权重为 0。仅当所有健康实例的权重都为 0 时才会被调用。' },
 
   // Instances of Nacos and Eureka
   registration: { en: 'Registration', zh: '注册信息' },
@@ -85,6 +85,10 @@ export const say = texts({
   znodesIgnoreOverrides: {
     en: 'Clients of ZooKeeper, such as Dubbo, ignore maintenance and weights that are set here, and keep calling this instance.',
     zh: 'ZooKeeper 的客户端（如 Dubbo）会忽略此处设置的维护状态和权重，并继续调用此实例。',
+  },
+  eurekaIgnoresWeights: {
+    en: 'Clients of Eureka ignore weights, and keep calling an instance with the weight 0. Use maintenance to take it out.',
+    zh: 'Eureka 的客户端会忽略权重，并继续调用权重为 0 的实例。如需摘除实例，请使用维护状态。',
   },
   overrideHint: {
     en: 'Stays when the client registers again. Leave it empty to use the weight from the client.',

@@ -137,6 +137,8 @@ impl InstanceStatusV1 {
 }
 
 impl InstanceWeightV1 {
+    /// The weight with which an instance gets no calls.
+    pub const ZERO: Self = Self(0);
     /// The weight of an instance that was given none.
     pub const ONE: Self = Self(1_000_000);
     /// The highest weight, which is that of DNS.

@@ -48,7 +48,9 @@ pub(super) async fn service(
         let shown: Vec<Instance> = match (pick.as_deref(), is_routed) {
             (None, false) => {
                 let candidates = selection.candidates(instances, dc, threshold).into_iter();
-                candidates.filter(|it| it.is_healthy).map(|it| it.rows.clone()).collect()
+                let mut usable = candidates.filter(|it| it.is_healthy).map(|it| it.rows).collect();
+                read.weights.remove_weightless(&mut usable);
+                usable.into_iter().cloned().collect()
             }
             (None, true) => list.weighted_instances(),
             (Some(""), false) => Vec::from_iter(list.pick(call.context.rng.unit())),

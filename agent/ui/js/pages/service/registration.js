@@ -80,6 +80,7 @@ export function registrationDetails({ Protocol, Registration, Override }) {
       [say.clientWeight, Override?.Weight !== undefined && String(Registration.Weight)],
     ]),
     Protocol === 'zookeeper' && h('p.muted', say.znodesIgnoreOverrides),
+    Protocol === 'eureka' && h('p.muted', say.eurekaIgnoresWeights),
   ];
 }
 
@@ -89,11 +90,12 @@ export function registrationDetails({ Protocol, Registration, Override }) {
  * @param {InstanceWatch} watch
  */
 export async function changeWeight(page, instance, watch) {
-  const { Node, ServiceID } = instance;
+  const { Node, ServiceID, Protocol } = instance;
+  const hint = Protocol === 'eureka' ? `${say.overrideHint} ${say.eurekaIgnoresWeights}` : say.overrideHint;
   const isDone = await askEdit(page, registeredVersion(page, instance), {
     title: `${say.changeWeight}: ${ServiceID}`,
     shownPart: ({ Override }) => ({ Weight: Override?.Weight }),
-    fields: (form, { Override }) => field(form, { name: 'weight', label: say.weight, value: String(Override?.Weight ?? ''), hint: say.overrideHint }),
+    fields: (form, { Override }) => field(form, { name: 'weight', label: say.weight, value: String(Override?.Weight ?? ''), hint }),
     submit: ({ weight = '' }, write) => {
       const Weight = weight.trim() === '' ? null : Number(weight);
       if (Weight !== null && !(Weight >= 0 && Weight <= WEIGHT_MAX)) throw new FieldError('weight', say.portRange);
