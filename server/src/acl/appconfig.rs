@@ -18,7 +18,7 @@ use model::appconfig::{
     AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, FileEditV1, FileSummary,
     PlainText, PresenceReport, ReviewChangeV1, SHARED_APP, file_name_hash,
 };
-use model::row::{AppFileIdV1, AppTagV1};
+use model::row::{AppFileIdV1, AppFileV1, AppTagV1};
 use model::rpc::{Body, RpcError};
 use state::{ListVisibility, State, query};
 
@@ -166,7 +166,10 @@ impl AppPermissions<'_> {
             }
             (AppReply::Files(views), AppRead::Layers { app, name, .. }) => {
                 // Without its own files, an app would get the public values that they replace.
-                let mut own = views.iter().filter(|view| view.file.id.app == *app);
+                let is_own = |file: &AppFileV1| {
+                    file.id.app == *app || !file.public && file.id.app.eq_ignore_ascii_case(app)
+                };
+                let mut own = views.iter().filter(|view| is_own(&view.file));
                 own.try_for_each(|view| self.file(Access::Read, &view.file.id))?;
                 let first = views.first().map(|view| view.file.id.clone());
                 removed = retain(views, limit, |view| self.reads(&view.file.id));

@@ -158,3 +158,25 @@ fn a_client_is_listed_with_the_release_and_the_label_of_its_last_read() {
     files.put(&format!("promote/{file}?rule=r1"), "");
     files.wait_for_subscriber(file, &json!({"Release": 3, "Rule": "", "State": "current"}));
 }
+
+#[test]
+fn an_app_id_in_another_case_finds_the_only_app_that_matches() {
+    let agent = DevAgent::start(PORTS);
+    let client = apollo(&agent);
+    let files = admin(&agent);
+    let path = "shop/default/application";
+    assert_eq!(values(&client, path), 404);
+
+    files.put("file/Shop/application.properties", "a=1");
+    wait_for_values(&client, path, &json!({"a": "1"}));
+    let first = notified(&client, "application", -1);
+    files.put("file/Shop/application.properties", "a=2");
+    assert!(notified(&client, "application", first) > first);
+    wait_for_values(&client, path, &json!({"a": "2"}));
+
+    files.put("file/SHOP/other.properties", "b=1");
+    wait_for_values(&client, path, &404.into());
+    files.put("file/shop/application.properties", "a=3");
+    wait_for_values(&client, path, &json!({"a": "3"}));
+    assert_eq!(values(&client, "shop/default/other"), 404);
+}

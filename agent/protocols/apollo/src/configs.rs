@@ -131,7 +131,11 @@ impl ConfigRequest<'_> {
                     return Ok(empty(StatusCode::NOT_MODIFIED));
                 }
                 let id = &first.view.file.id;
-                let used = if id.app == asked.app { names::cluster(&id.variant) } else { cluster };
+                let used = if id.app.eq_ignore_ascii_case(&asked.app) {
+                    names::cluster(&id.variant)
+                } else {
+                    cluster
+                };
                 let head = format!(
                     r#"{{"appId":"{app}","cluster":{},"namespaceName":{},"releaseKey":"{key}","configurations":"#,
                     Value::from(used),

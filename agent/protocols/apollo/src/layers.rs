@@ -60,10 +60,11 @@ impl NamespaceQuery {
         files: &'a [FileView],
         client: &AppClient,
     ) -> Vec<ReleasedFile<'a>> {
-        let own = self.file_of(&self.app, files);
+        let app = self.own_app(files);
+        let own = self.file_of(app, files);
         let is_complete = own.is_some_and(|own| own.file.public)
             || self.name.eq_ignore_ascii_case(names::APPLICATION);
-        let others = files.iter().filter(|it| it.file.id.app != self.app && !it.file.deleted);
+        let others = files.iter().filter(|it| it.file.id.app != *app && !it.file.deleted);
         let oldest = others.min_by_key(|view| view.file.create_index).filter(|_| !is_complete);
         let public = oldest.and_then(|oldest| self.file_of(&oldest.file.id.app, files));
         let layer = |view: &'a FileView| {
@@ -71,6 +72,12 @@ impl NamespaceQuery {
             ReleasedFile { view, release, rule }
         };
         own.into_iter().chain(public).map(layer).collect()
+    }
+
+    /// Returns the client's app as the files spell it. The servers list its files first.
+    fn own_app<'a>(&'a self, files: &'a [FileView]) -> &'a Name {
+        let first = files.first().map(|view| &view.file.id.app);
+        first.filter(|app| app.eq_ignore_ascii_case(&self.app)).unwrap_or(&self.app)
     }
 
     fn file_of<'a>(&self, app: &Name, files: &'a [FileView]) -> Option<&'a FileView> {

@@ -71,7 +71,7 @@ impl FileReader {
         }
         let found = writes.iter().rfind(|(file, ..)| {
             file.name.eq_ignore_ascii_case(&query.name)
-                && (file.app == query.app || &*file.name != names::APPLICATION)
+                && (file.app.eq_ignore_ascii_case(&query.app) || &*file.name != names::APPLICATION)
         });
         found.map_or(LogIndex::ZERO, |(_, index, _)| *index)
     }

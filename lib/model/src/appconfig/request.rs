@@ -130,6 +130,7 @@ pub enum AppRead {
     /// The files of an app that have this name in upper or lower case, followed by the public files
     /// of other apps that have it, all in one of the `variants`. Includes deleted files. Reply:
     /// `Files`. A blocking read does not wake when a file ceases to be public.
+    /// If the app has no files at all, the only one with its name in another case takes its place.
     Layers { app: Name, name: Name, variants: Vec<Name> },
     /// The files of an app, or of one of its tags, that have no variant and that the token may not
     /// read. The state answers as for `Files` or `Tag`, and the server reduces that to hashes. The tag `+NAME`

@@ -157,6 +157,8 @@ pub(super) async fn public_file(
 ) -> ApolloResult<Option<AppFileIdV1>> {
     let read = AppRead::Layers { app: Name::clone(app), name, variants: vec![Name::default()] };
     let AppReply::Files(views) = call.ask(read.into()).await? else { return Err(unexpected()) };
-    let found = views.iter().find(|view| view.file.id.app != *app && !view.file.deleted);
+    let found = views
+        .iter()
+        .find(|view| view.file.id.app != *app && view.file.public && !view.file.deleted);
     Ok(found.map(|view| view.file.id.clone()))
 }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use model::appconfig::limits::LISTED_REVIEWS_MAX;
 use model::appconfig::{ALL_APPS, AppRead, AppReply, ReleaseSelector};
 use model::row::{AppFileIdV1, AppPolicyV1};
+use model::text::case::fold;
 use model::{LogIndex, Name};
 
 pub use self::lists::ListVisibility;
@@ -47,8 +48,9 @@ fn read_for(space: &Space, read: &AppRead, visibility: &dyn ListVisibility) -> Q
             AppReply::Files(files.into_iter().filter_map(|file| views.file(file)).collect())
         }
         AppRead::Layers { app, name, variants } => {
+            let (app, spelling_index) = spelling(tables, app, name);
             let files = layers(tables, app, name, variants);
-            let indexes = files.iter().map(|file| file.row.modify_index);
+            let indexes = files.iter().map(|file| file.row.modify_index).chain(spelling_index);
             own_index = Some(indexes.fold(space.indexes.file_extinction, LogIndex::max));
             let mut views = ViewBuilder::limited(tables, u32::MAX);
             AppReply::Files(files.into_iter().filter_map(|file| views.file(file)).collect())
@@ -130,7 +132,7 @@ fn read_for(space: &Space, read: &AppRead, visibility: &dyn ListVisibility) -> Q
 pub(super) fn watched(read: &AppRead) -> Vec<WatchedData> {
     use Table::{AppDataKeys, AppDrafts, AppFiles, AppPolicies, AppReleases, AppReviews, AppTags};
     let of_file = |table, id: &AppFileIdV1| WatchedData::AppFile(table, Arc::new(id.clone()));
-    let of_app = |table, app: &Name| WatchedData::App(table, Name::clone(app));
+    let of_app = |table, app: &Name| WatchedData::App(table, fold(app));
     match read {
         AppRead::File(id) => vec![of_file(AppFiles, id)],
         AppRead::Files { app, .. } => match named_files(read) {
@@ -228,6 +230,23 @@ fn files_of_app<'a>(
         has_variant(id, variant) && names.as_ref().is_none_or(|names| names.contains(&id.name))
     });
     (files.map(|(_, file)| &**file).collect(), app.files_index.max(extinction))
+}
+
+/// Returns the app that a client means which asks for the file `name`. If no app with files has exactly this
+/// name, it is the only one that has it in another case. Also returns the index of that choice, if there was one.
+fn spelling<'a>(tables: &'a AppConfig, app: &'a str, name: &str) -> (&'a str, Option<LogIndex>) {
+    let exact = tables.app(app).filter(|rows| !rows.files.is_empty());
+    if exact.is_some_and(|rows| rows.files.keys().any(|id| id.name.eq_ignore_ascii_case(name))) {
+        return (app, None);
+    }
+
+    let with_files = tables.apps().iter().filter(|(_, rows)| !rows.files.is_empty());
+    let alike: Vec<_> = with_files.filter(|(other, _)| other.eq_ignore_ascii_case(app)).collect();
+    match alike[..] {
+        [_] if exact.is_some() => (app, None),
+        [(only, rows)] => (only, Some(rows.files_index)),
+        _ => (app, alike.iter().map(|(_, rows)| rows.files_index).max()),
+    }
 }
 
 fn layers<'a>(

@@ -7,6 +7,7 @@ use model::row::{
     AppAuthorV1, AppContentV1, AppDataKeyV1, AppDraftV1, AppFileIdV1, AppFileV1, AppPolicyV1,
     AppReleaseV1, AppTagV1,
 };
+use model::text::case::fold;
 use model::{LogIndex, Name, wire};
 
 use super::{AppConfig, AppRows, public_files_id, verify};
@@ -48,8 +49,9 @@ pub(super) fn touch_file(id: &AppFileIdV1, change: &Change, touched: &mut Affect
     touched.key(change, WatchedData::AppFile(change.table, Arc::new(id.clone())));
 }
 
+/// Wakes the reads of all spellings of the app, because Apollo's clients find it in any case.
 pub(super) fn touch_app(app: &Name, change: &Change, touched: &mut AffectedData) {
-    touched.key(change, WatchedData::App(change.table, Name::clone(app)));
+    touched.key(change, WatchedData::App(change.table, fold(app)));
 }
 
 fn admit_content(content: Option<&AppContentV1>, space: &Space) -> Result<(), &'static str> {
