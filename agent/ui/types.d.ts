@@ -268,7 +268,7 @@ interface ArchivedFile extends FileName, Partial<Pick<AppFile, 'Format' | 'Descr
 
 interface UnpackedArchive {
   Files: ArchivedFile[];
-  Warnings: { Kind: 'no-app' | 'unlisted' | 'empty' | 'all-private'; Path: string }[];
+  Warnings: { Kind: 'no-app' | 'unlisted' | 'missing' | 'empty' | 'all-private'; Path: string }[];
   /** Those of Apollo, if the request must name one. */
   Environments: string[];
 }

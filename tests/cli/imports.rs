@@ -174,3 +174,17 @@ fn an_export_says_that_files_are_left_out_and_a_publication_that_it_assumes_lati
     );
     assert!(said.contains("taken for Latin-1"), "{said}");
 }
+
+#[test]
+fn entries_of_nacos_metadata_without_a_file_are_named() {
+    let (dir, dev) = dev();
+    publish(&dev, "a/ready", "x");
+    let metadata = "metadata:\n- {group: shop, dataId: a.yml}\n- {group: shop, dataId: gone.yml}\n\
+                    - {group: PAY, dataId: b.yml}\n";
+    let entries = [(".metadata.yml", metadata), ("shop/a.yml", "a: 1"), ("pay/b.yml", "b: 1")];
+
+    let said = done(&dev, "appconfig import", &[&archive(dir.path(), &entries)]);
+    for (entry, is_named) in [("shop/gone.yml", true), ("PAY/b.yml", true), ("shop/a.yml", false)] {
+        assert_eq!(said.contains(&format!("skipped the entry {entry}")), is_named, "{said}");
+    }
+}

@@ -40,6 +40,20 @@ pub(crate) fn listed_path(item: &BTreeMap<String, String>) -> Option<String> {
     Some(format!("{}/{}", item.get("group")?, item.get("dataId")?))
 }
 
+/// Returns the listed paths that are neither the name nor the place of one of the files.
+pub(crate) fn missing_paths(
+    mut listed: BTreeSet<String>,
+    root: &Path,
+    files: &[(PathBuf, ManifestEntry)],
+) -> impl Iterator<Item = String> {
+    for (_, entry) in files {
+        listed.remove(&entry.file.path());
+    }
+
+    let places: BTreeSet<&PathBuf> = files.iter().map(|(path, _)| path).collect();
+    listed.into_iter().filter(move |path| !places.contains(&root.join(path)))
+}
+
 /// Adds to the files what the metadata says.
 pub(crate) fn describe(items: &ListedItems, files: &mut [(PathBuf, ManifestEntry)]) {
     let by_name: BTreeMap<_, _> =

@@ -83,6 +83,7 @@ impl ImportSource {
         let items = nacos::listed_items(&tree, root)?;
         let listed = nacos::listed_paths(&items);
         let mut files = folder::read(&tree, root, options.app, &listed, &mut warnings)?;
+        warnings.extend(nacos::missing_paths(listed, root, &files).map(ImportWarning::Missing));
         nacos::describe(&items, &mut files);
         nacos::add_old_app_names(&tree, root, &mut files)?;
         Ok(Self { tree, files, warnings, environments: Vec::new() })

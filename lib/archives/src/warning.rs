@@ -11,6 +11,8 @@ pub enum ImportWarning {
     NoApp(String),
     /// A hidden file or a backup that the export does not list.
     Unlisted(String),
+    /// A file that the metadata of Nacos lists, but that the export lacks.
+    Missing(String),
     /// A namespace of Apollo that its clients never get.
     Empty(String),
     /// An export of Apollo does not say which namespaces are public.
@@ -26,6 +28,12 @@ impl fmt::Display for ImportWarning {
             }
             Self::Unlisted(path) => {
                 write!(f, "skipped {path}: it is imported only if .muster.json lists it")
+            }
+            Self::Missing(path) => {
+                write!(
+                    f,
+                    "skipped the entry {path} of .metadata.yml: no file has exactly this path"
+                )
             }
             Self::Empty(file) => write!(f, "skipped {file}: it is empty"),
             Self::AllPrivate => f.write_str(

@@ -39,6 +39,7 @@ export const say = texts({
   emptyArchive: { en: 'The archive has no files to import.', zh: '压缩包中没有可导入的文件。' },
   skippedNoApp: { en: 'Files outside the folder of an app are left out:', zh: '已跳过不在应用目录中的文件：' },
   skippedHidden: { en: 'Hidden files and backups are left out:', zh: '已跳过隐藏文件和备份文件：' },
+  skippedMissing: { en: 'The metadata lists these files, but the archive lacks them:', zh: '元数据中列出了以下文件，但压缩包中没有：' },
   skippedEmpty: { en: 'Empty namespaces of Apollo are left out:', zh: '已跳过 Apollo 的空命名空间：' },
   allPrivate: {
     en: 'The export does not say which files are public, so all become private.',

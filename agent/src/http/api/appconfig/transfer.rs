@@ -112,6 +112,7 @@ fn warning(fields: &mut ObjectWriter<'_>, warning: &ImportWarning) {
             ("unlisted", path.as_str())
         }
         ImportWarning::NoApp(path) => ("no-app", path.as_str()),
+        ImportWarning::Missing(path) => ("missing", path.as_str()),
         ImportWarning::Empty(file) => ("empty", file.as_str()),
         ImportWarning::AllPrivate => ("all-private", ""),
     };

@@ -70,7 +70,7 @@ export async function importFiles(page, shownApp) {
 
 /** @param {UnpackedArchive['Warnings']} warnings */
 function warningNotices(warnings) {
-  const texts = { 'no-app': say.skippedNoApp, unlisted: say.skippedHidden, empty: say.skippedEmpty, 'all-private': say.allPrivate };
+  const texts = { 'no-app': say.skippedNoApp, unlisted: say.skippedHidden, missing: say.skippedMissing, empty: say.skippedEmpty, 'all-private': say.allPrivate };
   return [...Map.groupBy(warnings, ({ Kind }) => Kind)].map(([kind, all]) => notice(
     texts[kind], ' ', all.slice(0, PATHS_SHOWN).map(({ Path }) => Path).join(', '), all.length > PATHS_SHOWN && [' ', say.further(all.length - PATHS_SHOWN)]));
 }
