@@ -33,7 +33,7 @@ pub struct NacosFile {
 pub enum NacosLayout {
     /// `.meta.yml`, with only the names of applications.
     Old,
-    /// `.metadata.yml`, also with types and descriptions.
+    /// `.metadata.yml`, also with types, descriptions and tags.
     Current,
 }
 
@@ -134,8 +134,12 @@ fn old_line(file: &NacosFile) -> Option<String> {
 }
 
 fn item(file: &NacosFile) -> String {
+    let tags = match &file.entry.labels[..] {
+        [] => String::new(),
+        labels => format!("  configTags: {}\n", quoted(&labels.join(","))),
+    };
     format!(
-        "- appName: {}\n  dataId: {}\n  desc: {}\n  group: {}\n  type: {}\n",
+        "- appName: {}\n{tags}  dataId: {}\n  desc: {}\n  group: {}\n  type: {}\n",
         quoted(file.app_name.as_deref().unwrap_or_default()),
         quoted(&file.entry.file.name),
         quoted(&file.entry.description),

@@ -244,14 +244,16 @@ fn attributes_survive_each_kind_of_publication_and_an_export() {
     std::fs::write(path("own"), files.send("POST", "export", wanted).body).expect("written");
     let of_nacos = http.send("GET /v1/cs/configs?exportV2=true&appName=cart&tenant=");
     std::fs::write(path("nacos"), of_nacos.body).expect("written");
-    for source in ["folder", "own", "nacos"] {
+    let of_v3 = http.send("GET /v3/admin/cs/config/export?appName=cart");
+    std::fs::write(path("v3"), of_v3.body).expect("written");
+    for source in ["folder", "own", "nacos", "v3"] {
         files.put(&format!("/v1/namespace/{source}"), "{}");
         for said in ["Published 1", "0 of 1 file would change"] {
             let rest = [&*format!("-namespace={source}"), &path(source)];
             let (_, out, err) = agent.command(&["appconfig", "import"], &rest);
             assert!(out.contains(said), "{source}: {out}{err}");
         }
-        // An export of Nacos has no tags.
+        // An export of version 1 of Nacos's API has no tags.
         let labels = if source == "nacos" { json!(null) } else { expected[0].clone() };
         assert_eq!(described(source), json!([labels, expected[1]]), "{source}");
     }

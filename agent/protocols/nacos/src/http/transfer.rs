@@ -43,7 +43,7 @@ impl HttpApi {
             else {
                 continue;
             };
-            let file = archived(&view)?;
+            let file = archived(&view, call.version.is_v3())?;
             bytes += file.content.len() + file.entry.description.len();
             if bytes as u64 > LIMITS.bytes {
                 return Err(too_large());
@@ -137,12 +137,16 @@ fn named_ids(call: &HttpCall) -> NacosResult<BTreeSet<u64>> {
     ids.map_err(|_| NacosError::illegal("ids", "numbers with commas between them"))
 }
 
-fn archived(view: &FileView) -> NacosResult<NacosFile> {
+/// Only the exports of version 3 of the API have tags, as in Nacos.
+fn archived(view: &FileView, has_tags: bool) -> NacosResult<NacosFile> {
     let attributes = ConfigAttributes::of(&view.current.info);
-    // Nacos exports and clones a file without its tags.
-    let entry = ManifestEntry::of(&view.file, &view.current.info);
+    let mut entry = ManifestEntry::of(&view.file, &view.current.info);
+    if !has_tags {
+        entry.labels.clear();
+    }
+
     Ok(NacosFile {
-        entry: ManifestEntry { labels: Vec::new(), ..entry },
+        entry,
         content_type: Some(attributes.content_type(&view.current.info).to_owned()),
         app_name: Some(attributes.get("appName").to_owned()),
         content: bytes_of(&view.current)?.to_vec(),
