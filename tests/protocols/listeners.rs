@@ -1,5 +1,6 @@
 //! The features that the listeners of all adapters share: namespaces, tokens, TLS, limits and metrics.
 
+use std::io::Write as _;
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
@@ -167,4 +168,17 @@ fn only_a_valid_token_of_the_client_allows_any_name() {
     }
     assert!(!refuses_host(&agent, 8500, &format!("/?token={ROOT}"), "page.test", ""));
     assert!(!refuses_host(&agent, 8848, &format!("/?accessToken={ROOT}"), "page.test", ""));
+}
+
+#[test]
+fn a_url_as_the_authority_of_http2_is_explained_in_the_log() {
+    let agent = DevAgent::start("ports { etcd = 2379 }");
+    // `:method: POST`, `:scheme: http`, `:path: /`, and the literal `:authority` (RFC 7541 §6.2.2).
+    let headers = b"\x83\x86\x84\x01\x08http://a";
+    let preface_and_settings = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    let frame_head = [0, 0, headers.len() as u8, 1, 5, 0, 0, 0, 1];
+
+    let mut stream = TcpStream::connect((&*agent.ip, 2379)).expect("listening");
+    stream.write_all(&[&preface_and_settings[..], &frame_head, headers].concat()).expect("sent");
+    agent.wait_for_log("write the endpoint without http://");
 }

@@ -7,6 +7,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -22,6 +23,7 @@ use tokio::task::coop::unconstrained;
 use tokio::task::yield_now;
 
 use super::gathered_writes::GatheredWrites;
+use super::malformed_request;
 
 /// Maximum number of bytes that wait for the step of sending. A push can reach thousands of connections
 /// at once, and each has its own copy then.
@@ -70,13 +72,25 @@ pub struct ConnectionTask<S> {
     socket: GatheredWrites<S>,
     new: NewStreams,
     running: FuturesUnordered<BoxFuture<'static, ()>>,
+    /// The address of the client, until hyper has accepted one of its requests.
+    unproven_client: Option<IpAddr>,
 }
 
 impl<S: AsyncWrite + Unpin> ConnectionTask<S> {
     /// Takes over the socket of a new connection.
     pub fn new(socket: S) -> Self {
         let socket = GatheredWrites::new(socket);
-        Self { socket, new: NewStreams::default(), running: FuturesUnordered::new() }
+        Self {
+            socket,
+            new: NewStreams::default(),
+            running: FuturesUnordered::new(),
+            unproven_client: None,
+        }
+    }
+
+    /// Names the client for the warning that its first request is malformed.
+    pub(super) fn of_client(self, client: IpAddr) -> Self {
+        Self { unproven_client: Some(client), ..self }
     }
 
     /// Returns the executor and the socket from which hyper makes its future.
@@ -104,7 +118,11 @@ impl<S: AsyncWrite + Unpin> ConnectionTask<S> {
                 continue;
             }
             let state = connection.as_mut().poll(&mut Context::from_waker(&frames_waker));
+            if let Some(client) = self.unproven_client {
+                malformed_request::report(&self.socket, client);
+            }
             for stream in rt::lock(&self.new.0).drain(..) {
+                self.unproven_client = None;
                 self.running.push(stream);
                 streams.wake_by_ref();
             }

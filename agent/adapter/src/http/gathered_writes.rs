@@ -43,6 +43,10 @@ impl<S: AsyncWrite + Unpin> GatheredWrites<S> {
         rt::lock(&self.0).unsent.len()
     }
 
+    pub(super) fn has_unsent(&self, part: &[u8]) -> bool {
+        rt::lock(&self.0).unsent.windows(part.len()).any(|window| window == part)
+    }
+
     /// Sends all that was written.
     pub(super) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         rt::lock(&self.0).poll_send(cx)

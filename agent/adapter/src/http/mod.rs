@@ -5,6 +5,7 @@
 //! | `server` | serves a connection |
 //! | `connection_task` | runs an HTTP/2 connection and its streams in one task |
 //! | `gathered_writes` | joins the writes of such a connection |
+//! | `malformed_request` | explains in the log why its first request was refused |
 //! | `layers` | the tower layers around each router: metrics, limits and errors |
 //! | `router` | passes a request to an adapter's router |
 //! | `error` | a refusal or failure with its status |
@@ -19,6 +20,7 @@ mod counted_body;
 mod error;
 mod gathered_writes;
 mod layers;
+mod malformed_request;
 mod params;
 mod request;
 mod response;

@@ -204,7 +204,7 @@ impl HttpServer {
         let _never_idle = stream.activity().begin();
         let own = Arc::clone(&connection);
         let service = service_fn(move |request| self.answer(request, &own, None));
-        let mut task = ConnectionTask::new(stream);
+        let mut task = ConnectionTask::new(stream).of_client(connection.peer.ip());
         let (executor, socket) = task.parts();
         let served = http2::Builder::new(executor)
             .timer(TokioTimer::new())
