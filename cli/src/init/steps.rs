@@ -143,9 +143,9 @@ pub(super) fn after_round(dir: &str, round: AuthorityRound) -> String {
 /// Returns the instructions for a server that `-remove` has named.
 pub(super) fn after_removal(server: &PlannedServer) -> String {
     format!(
-        "\nDelete the folder {}. If that server still runs, stop it:\n\n    muster leave -http-addr=https://{}",
+        "\nDelete the folder {}. If that server still runs, stop it:\n\n    muster leave -http-addr={}",
         server.name,
-        server.https_address()
+        quoted(&format!("https://{}", server.https_address()))
     )
 }
 
@@ -231,5 +231,5 @@ fn start(folder: &str) -> String {
 }
 
 fn install(folder: &str) -> String {
-    format!("sudo install -b -o muster -m 600 -t {CONFIG_DIR} {folder}/*")
+    format!("sudo install -b -o muster -m 600 -t {CONFIG_DIR} {}/*", quoted(folder))
 }
