@@ -183,8 +183,8 @@ enum Cause {
     /// See [`Consensus::has_other_lineage`].
     OtherLineage,
     /// This server has no Raft configuration yet. `others` is the number of other servers that it
-    /// knows.
-    NoCluster { bootstrap: BootstrapMode, others: usize },
+    /// knows, and `non_voting` names those of them that never vote.
+    NoCluster { bootstrap: BootstrapMode, others: usize, non_voting: Vec<Name> },
     /// Too few servers with data run, and the servers `empty` cannot take the place of the others.
     /// `holders` have the data.
     LostData { empty: Vec<Name>, holders: Vec<Name> },
@@ -231,7 +231,11 @@ impl LeaderlessContext {
         let asking = ask_servers(&self.config, &*self.consensus, &*self.peers);
         let (answers, running) = tokio::join!(asking, self.running_servers(&others));
         if answers.servers.is_empty() {
-            let cause = Cause::NoCluster { bootstrap: self.config.bootstrap, others: others.len() };
+            let cause = Cause::NoCluster {
+                bootstrap: self.config.bootstrap,
+                others: others.len(),
+                non_voting: self.non_voting(&others),
+            };
             return (lost_data(&running).unwrap_or(cause), others);
         }
 
@@ -254,6 +258,15 @@ impl LeaderlessContext {
         });
         let servers = others.filter(|member| member.is_server());
         servers.filter_map(|it| Some((it.name.clone(), it.rpc_address()?))).collect()
+    }
+
+    /// Returns the names of those servers that never vote.
+    fn non_voting(&self, servers: &[(Name, SocketAddr)]) -> Vec<Name> {
+        let members = self.gossip.members();
+        let never_votes = |name: &&Name| {
+            members.alive().any(|it| it.name == **name && it.tags.contains_key("nonvoter"))
+        };
+        servers.iter().map(|(name, _)| name).filter(never_votes).cloned().collect()
     }
 
     /// Returns the names of this server and of those that answer, each with whether it has data. Returns
@@ -328,20 +341,20 @@ fn judge(
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoCluster { bootstrap: BootstrapMode::Wait, others: 0 } => f.write_str(
+            Self::NoCluster { bootstrap: BootstrapMode::Wait, others: 0, .. } => f.write_str(
                 "no leader: this server belongs to no cluster and knows no other server. To start a \
                  new cluster, set bootstrap_expect on each of its servers to the number of these \
                  servers (1 for a single server). To join an existing cluster, set retry_join to the \
                  address of one of its members",
             ),
-            Self::NoCluster { bootstrap: BootstrapMode::Wait, others } => write!(
+            Self::NoCluster { bootstrap: BootstrapMode::Wait, others, .. } => write!(
                 f,
                 "no leader: this server belongs to no cluster. It knows {others} other server(s) \
                  and waits for their leader to add it. If they have no leader either, set \
                  bootstrap_expect on each server to the number of all servers, and restart them"
             ),
-            Self::NoCluster { bootstrap: BootstrapMode::Expect(expected), others }
-                if *others as u64 + 1 >= u64::from(*expected) =>
+            Self::NoCluster { bootstrap: BootstrapMode::Expect(expected), others, non_voting }
+                if others.saturating_sub(non_voting.len()) as u64 + 1 >= u64::from(*expected) =>
             {
                 write!(
                     f,
@@ -350,7 +363,19 @@ impl fmt::Display for Cause {
                      port for RPC"
                 )
             }
-            Self::NoCluster { bootstrap: BootstrapMode::Expect(expected), others } => write!(
+            Self::NoCluster { bootstrap: BootstrapMode::Expect(expected), others, non_voting }
+                if !non_voting.is_empty() =>
+            {
+                write!(
+                    f,
+                    "no leader: bootstrap_expect is {expected}, and {} voting server(s) are known, \
+                     this one included. Non-voting servers do not count: {}. Start the missing \
+                     voters, or set bootstrap_expect to the number of voters and restart them",
+                    others.saturating_sub(non_voting.len()) + 1,
+                    non_voting.join(", ")
+                )
+            }
+            Self::NoCluster { bootstrap: BootstrapMode::Expect(expected), others, .. } => write!(
                 f,
                 "no leader: bootstrap_expect is {expected}, and {} server(s) are known, this one \
                  included. The cluster starts when {expected} servers with this setting have joined \
@@ -565,9 +590,39 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn non_voting_servers_do_not_count_for_a_new_cluster() {
+        let members = vec![
+            fake::member(1, MemberState::Alive, true, &[]),
+            fake::member(2, MemberState::Alive, true, &[]),
+            fake::member(3, MemberState::Alive, true, &[("nonvoter", "1")]),
+        ];
+        let name = members[2].name.clone();
+        let context = LeaderlessContext {
+            config: Arc::new(fake::config()),
+            consensus: FakeConsensus::new(),
+            gossip: FakeMembership::new(members),
+            peers: FakePeers::silent(),
+            duties: Arc::default(),
+            clock: Clock::system(),
+        };
+        let others = context.other_servers();
+        let text = |expected| {
+            let bootstrap = BootstrapMode::Expect(expected);
+            let non_voting = context.non_voting(&others);
+            Cause::NoCluster { bootstrap, others: others.len(), non_voting }.to_string()
+        };
+
+        assert!(text(2).contains("enough servers are known"), "{}", text(2));
+        assert!(text(3).contains("2 voting server(s) are known"), "{}", text(3));
+        assert!(text(3).contains(&format!("do not count: {name}.")), "{}", text(3));
+    }
+
     #[test]
     fn a_server_without_a_cluster_is_told_what_to_set() {
-        let text = |bootstrap, others| Cause::NoCluster { bootstrap, others }.to_string();
+        let text = |bootstrap, others| {
+            Cause::NoCluster { bootstrap, others, non_voting: Vec::new() }.to_string()
+        };
         let nothing_set = text(BootstrapMode::Wait, 0);
         for setting in ["bootstrap_expect", "retry_join"] {
             assert!(nothing_set.contains(setting), "{nothing_set}");
