@@ -28,6 +28,9 @@ pub(crate) static CA_CREATION: ProblemKind = ProblemKind::new(
     "Check connect.ca_config, and finish an upgrade that has begun.",
 );
 
+pub(crate) static CA_RENEWAL: ProblemKind =
+    ProblemKind::new("ca-renewal", "renew a root certificate", "Finish an upgrade that has begun.");
+
 pub(crate) static CONFIG_BOOTSTRAP: ProblemKind = ProblemKind::new(
     "config-bootstrap",
     "create a config entry from its settings",

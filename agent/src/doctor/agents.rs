@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::diagnosis::AgentFacts;
+use model::diagnosis::{
+    AgentFacts, ExpiringCertificate, FIRST_ROOT, RENEWED_FIRST_ROOT, SERVICES_ROOT,
+};
 use model::text::date::rfc3339;
 
 use super::finding::{Finding, FindingKind, listed};
@@ -137,21 +139,34 @@ fn security(agents: &[ReportingAgent<'_>]) -> Vec<Finding> {
 }
 
 fn certificates(agents: &[ReportingAgent<'_>]) -> Vec<Finding> {
-    let mut holders: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+    let mut holders: BTreeMap<_, (&FindingKind, BTreeSet<&str>)> = BTreeMap::new();
     for agent in agents {
         for it in &agent.facts.expiring_certificates {
-            let is_valid = (it.begins_ms..=it.ends_ms).contains(&agent.facts.now_ms);
-            let certificate = (it.ends_ms, it.begins_ms, &it.place, is_valid);
-            holders.entry(certificate).or_default().insert(agent.node);
+            let kind = certificate_kind(it, agent.facts.now_ms);
+            let certificate = (it.ends_ms, it.begins_ms, &it.place, kind.code);
+            holders.entry(certificate).or_insert((kind, BTreeSet::new())).1.insert(agent.node);
         }
     }
     let mut found = Vec::new();
-    for ((ends_ms, begins_ms, place, is_valid), nodes) in holders {
-        let kind = if is_valid { &CERTIFICATE_EXPIRES } else { &CERTIFICATE_INVALID };
+    for ((ends_ms, begins_ms, place, _), (kind, nodes)) in holders {
         let finding = kind.with("place", place).with("nodes", listed(nodes));
         found.push(finding.with("begins", rfc3339(begins_ms)).with("ends", rfc3339(ends_ms)));
     }
     found
+}
+
+fn certificate_kind(certificate: &ExpiringCertificate, now_ms: u64) -> &'static FindingKind {
+    let is_valid = (certificate.begins_ms..=certificate.ends_ms).contains(&now_ms);
+    match (&*certificate.place, is_valid) {
+        (RENEWED_FIRST_ROOT, _) if certificate.is_near_end_for_root(now_ms) => &ROOT_RENEWED,
+        (RENEWED_FIRST_ROOT, _) => &ROOT_RENEWED_EARLY,
+        (FIRST_ROOT, true) => &FIRST_ROOT_ENDS,
+        (FIRST_ROOT, false) => &FIRST_ROOT_ENDED,
+        (SERVICES_ROOT, true) => &SERVICES_ROOT_ENDS,
+        (SERVICES_ROOT, false) => &SERVICES_ROOT_ENDED,
+        (_, true) => &CERTIFICATE_EXPIRES,
+        (_, false) => &CERTIFICATE_INVALID,
+    }
 }
 
 fn limits(agents: &[ReportingAgent<'_>]) -> Vec<Finding> {

@@ -173,6 +173,29 @@ pub(super) static CERTIFICATE_EXPIRES: FindingKind = problem(
     "The certificate {place} of {nodes} expires at {ends}.",
     "Replace it before then, and reload the agent.",
 );
+pub(super) static SERVICES_ROOT_ENDS: FindingKind = problem(
+    ("services-root-ends", Warning, "certificates"),
+    "The root certificate of services is valid only until {ends}.",
+    "In the primary datacenter, give a new root of your own to `muster connect ca set-config`, or run \
+     `muster connect ca rotate`.",
+);
+pub(super) static SERVICES_ROOT_ENDED: FindingKind =
+    FindingKind { level: Failure, ..SERVICES_ROOT_ENDS };
+pub(super) static FIRST_ROOT_ENDS: FindingKind = problem(
+    ("first-root-ends", Warning, "certificates"),
+    "The root that signs the certificates of agents is valid only until {ends}.",
+    "In the primary datacenter, give a new certificate with the same key and name to \
+     `muster connect ca set-config`. Or give the agents certificate files instead of auto_encrypt.",
+);
+pub(super) static FIRST_ROOT_ENDED: FindingKind = FindingKind { level: Failure, ..FIRST_ROOT_ENDS };
+pub(super) static ROOT_RENEWED: FindingKind = problem(
+    ("root-renewed", Warning, "certificates"),
+    "The root that signs the certificates of agents was renewed. Programs that trust a copy of it \
+     must fetch it again before {ends}.",
+    "See `muster docs operating/tls#certificates-from-the-servers`.",
+);
+/// The previous certificate lasts for years, and nothing can say that all programs have the new one.
+pub(super) static ROOT_RENEWED_EARLY: FindingKind = FindingKind { level: Fine, ..ROOT_RENEWED };
 pub(super) static CERTIFICATES_OK: FindingKind =
     fine("certificates-ok", "certificates", "No certificate of a server expires soon.");
 pub(super) static MASTER_KEY_MISSING: FindingKind = problem(

@@ -97,6 +97,23 @@ fn each_bad_fact_has_its_finding() {
 }
 
 #[test]
+fn roots_have_findings_of_their_own() {
+    use model::diagnosis::{FIRST_ROOT, RENEWED_FIRST_ROOT, SERVICES_ROOT};
+
+    for (place, ends_ms, wanted) in [
+        (SERVICES_ROOT, 60, "services-root-ends"),
+        (FIRST_ROOT, 40, "first-root-ends"),
+        (RENEWED_FIRST_ROOT, 60, "root-renewed"),
+        (RENEWED_FIRST_ROOT, 600, ""),
+    ] {
+        let mut facts = sound();
+        facts.agent.expiring_certificates =
+            vec![ExpiringCertificate { place: place.into(), begins_ms: 1, ends_ms }];
+        assert_eq!(codes(Some(Ok(facts)), false), wanted);
+    }
+}
+
+#[test]
 fn nothing_about_servers_is_fine_while_one_has_not_reported() {
     for (third, wanted) in [
         (Some(Err(RpcError::Protocol("unknown".into()))), "server-unknown"),

@@ -158,6 +158,8 @@ pub enum Command {
     MarkedSessionCreateV1(SessionV1),
     /// Change this datacenter's part in replication. The namespace does not matter.
     PrimaryV1(Box<crate::primary::PrimaryCommandV1>),
+    /// Replace the roots of the [`ConnectCaV1`], unless it has another modify index than this one.
+    ConnectCaRenewV1(LogIndex, Vec<crate::row::ConnectRootV1>),
 }
 
 /// Identifies one restore; chosen by the leader.

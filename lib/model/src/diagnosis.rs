@@ -26,6 +26,13 @@ pub const SYNC_RECORD_PREFIX: &str = "muster-sync/.status/";
 /// is in the group `consul`, and missing if there is none.
 pub const INDIRECT_SERVERS: &str = "indirect_servers";
 
+/// The [`ExpiringCertificate::place`] of the root that signs for services.
+pub const SERVICES_ROOT: &str = "connect ca";
+/// The [`ExpiringCertificate::place`] of the root that signs for agents.
+pub const FIRST_ROOT: &str = "of the first root";
+/// The [`ExpiringCertificate::place`] of the certificate that the first root had before its renewal.
+pub const RENEWED_FIRST_ROOT: &str = "of the first root before its renewal";
+
 /// Returns the name and the value of the statistic [`INDIRECT_SERVERS`], unless there are no such servers.
 pub fn indirect_servers(
     servers: impl IntoIterator<Item = std::net::SocketAddr>,
@@ -205,6 +212,16 @@ pub struct ExpiringCertificate {
     pub begins_ms: u64,
     /// End of its validity, in Unix milliseconds.
     pub ends_ms: u64,
+}
+
+impl ExpiringCertificate {
+    /// Whether a root with this validity needs an operator: in its last 90 days, but only in the last
+    /// quarter of its life. The leader renews a generated root before that.
+    pub fn is_near_end_for_root(&self, now_ms: u64) -> bool {
+        const WARNING_MS: u64 = 90 * 24 * 3_600_000;
+        let life_ms = self.ends_ms.saturating_sub(self.begins_ms);
+        self.ends_ms.saturating_sub(now_ms) <= WARNING_MS.min(life_ms / 4)
+    }
 }
 
 /// The use of something that has a maximum.

@@ -525,7 +525,8 @@ pub struct NodeCoordinateV1 {
 pub struct ConnectCaV1 {
     /// Id of the cluster in the mesh, a UUID. The trust domain is this id followed by `.consul`.
     pub cluster_id: Name,
-    /// Root certificates, one of them active.
+    /// The last certificate is active and has the key. After a renewal, the previous one precedes it
+    /// until it expires.
     pub roots: Vec<ConnectRootV1>,
     /// Index of the log entry that created the authority. Set when the command is applied; zero in
     /// commands.

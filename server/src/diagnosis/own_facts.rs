@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use model::Name;
 use model::appconfig::limits::NAMESPACE_FILES_MAX;
-use model::diagnosis::{DiskFacts, ExpiringCertificate, LimitUsage, ServerFacts};
+use model::diagnosis::{DiskFacts, LimitUsage, ServerFacts};
 use model::namespace::NAMESPACES_MAX;
+use model::row::CaSettingsV1;
 use model::text::duration::GoDuration;
 use model::znode::SESSIONS_MAX;
 use state::State;
 
+use super::roots::ending_roots;
 use crate::appconfig::missing_master_keys;
 use crate::backups;
 use crate::config::Config;
@@ -18,8 +20,6 @@ use crate::raft::free_bytes;
 
 /// The setting under which a server reports the ids of its master keys, the newest last.
 pub(super) const MASTER_KEYS_SETTING: &str = "appconfig.master_key_file";
-/// The root certificate of services is reported this long before it expires.
-const ROOT_WARNING_MS: u64 = 30 * 24 * 3_600_000;
 
 /// Returns all facts except those that only a leader has. Blocks the thread.
 pub(crate) fn own_facts(config: &Config, state: &State) -> ServerFacts {
@@ -27,15 +27,10 @@ pub(crate) fn own_facts(config: &Config, state: &State) -> ServerFacts {
     let now_ms = agent.now_ms;
     agent.settings.extend(settings(config).map(|(name, value)| (name.into(), value.into())));
     agent.limits.extend(limits(state).into_iter().filter(LimitUsage::is_high));
-    let authority = state.connect();
-    let roots = authority.iter().flat_map(|authority| &authority.roots);
-    let ending =
-        roots.filter(|it| it.active && it.not_after_ms < now_ms.saturating_add(ROOT_WARNING_MS));
-    agent.expiring_certificates.extend(ending.map(|root| ExpiringCertificate {
-        place: "connect ca".into(),
-        begins_ms: root.not_before_ms,
-        ends_ms: root.not_after_ms,
-    }));
+    let signs_for_agents = tls::current(&config.tls).issues_certificates();
+    let first = state.connect().filter(|_| signs_for_agents);
+    let services = state.service_ca_or_first(&CaSettingsV1::default());
+    agent.expiring_certificates.extend(ending_roots(first.as_deref(), services.as_deref(), now_ms));
     let disk = config.data_dir.as_deref().map(|dir| match free_bytes(dir) {
         Ok(free) => Ok(DiskFacts { free, reserve: config.disk_reserve_bytes }),
         Err(error) => Err(error.to_string().into()),

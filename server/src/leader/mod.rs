@@ -305,6 +305,7 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     tasks.spawn_until_stop("event log", event_log::run(context.clone()));
     tasks.spawn_until_stop("drain notices", drain_notices::run(context.clone()));
     tasks.spawn_until_stop("autopilot seed", autopilot::seed(context.clone()));
+    tasks.spawn_until_stop("root renewal", connect::renewal::run(context.clone()));
     tasks.spawn_until_stop("coordinates", coordinates::run(context.clone()));
     tasks.spawn_until_stop(
         "datacenter role",

@@ -222,7 +222,7 @@ pub struct RaisedIndexes {
 }
 
 /// A row that a log entry changed. `before` is `None` if the row was created, and `after` is `None`
-/// if it was deleted.
+/// if it was deleted. A change with neither only wakes the reads of its table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// Namespace of the row.

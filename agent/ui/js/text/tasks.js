@@ -14,6 +14,7 @@ export const CHINESE_TASKS = {
   'audit-log': ['写入审计日志', '日志行正在丢失。请检查文件的所有者、剩余空间和 logrotate 规则。'],
   'bootstrap': ['创建新集群', '请为所有 Server 设置相同的 bootstrap_expect，并检查它们的 8300 端口。'],
   'ca-creation': ['创建服务的证书颁发机构', '请检查 connect.ca_config，并完成已开始的升级。'],
+  'ca-renewal': ['续期根证书', '请完成已开始的升级。'],
   'ca-replication': ['从主数据中心获取服务的证书颁发机构', '请检查到其 Server 的网络以及 acl.tokens.replication 的权限。'],
   'catalog-sync': ['将其节点、服务或检查写入目录', '请检查 acl.tokens.agent 及其服务的令牌。'],
   'certificate-lifetime': ['依赖即将过期或无效的证书', '请检查时钟；否则请更换证书并重新加载 Agent。'],

@@ -81,6 +81,7 @@ impl Command {
                 ("transaction", RELEASED, total)
             }
             Command::ConnectCaSeedV1(_) => ("certificate authority", RELEASED, NO_PAYLOAD),
+            Command::ConnectCaRenewV1(..) => ("renewal of the first root", 14, NO_PAYLOAD),
             Command::ServiceCaV1(_) => ("authority of services", RELEASED, NO_PAYLOAD),
             Command::CoordinatesV1(_) => ("coordinates", RELEASED, NO_PAYLOAD),
             Command::NodeWriteV1(NodeWriteV1 { write, .. }) => {

@@ -69,7 +69,10 @@ pub struct CaSettingsV1 {
 impl ServiceCaV1 {
     /// Returns the authority of a primary datacenter that has no row.
     pub fn of_first_root(first: &ConnectCaV1, settings: CaSettingsV1) -> Self {
-        let trusted = |root: &ConnectRootV1| ServiceRootV1 { root: root.clone(), removal_ms: None };
+        let trusted = |root: &ConnectRootV1| ServiceRootV1 {
+            root: root.clone(),
+            removal_ms: (!root.active).then_some(root.not_after_ms),
+        };
         Self {
             cluster_id: Name::clone(&first.cluster_id),
             settings,

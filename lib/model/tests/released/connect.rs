@@ -134,5 +134,9 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
 }
 
 pub(super) fn commands() -> Vec<(&'static str, Command)> {
-    vec![("authority of services", Command::ServiceCaV1(Box::new(authority())))]
+    let roots = authority().roots.into_iter().map(|trusted| trusted.root).collect();
+    vec![
+        ("authority of services", Command::ServiceCaV1(Box::new(authority()))),
+        ("renewal of the first root", Command::ConnectCaRenewV1(LogIndex(300), roots)),
+    ]
 }

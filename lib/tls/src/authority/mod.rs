@@ -5,8 +5,10 @@
 //! | module | purpose |
 //! |---|---|
 //! | `root` | creates, imports and rotates roots |
+//! | `renew` | gives a root a new certificate with the same key and name |
 //! | `sign` | signs the certificates of services, agents and secondary datacenters |
 
+mod renew;
 mod root;
 mod sign;
 #[cfg(test)]
@@ -21,6 +23,7 @@ use rcgen::{
     SanType, SerialNumber,
 };
 
+pub use self::renew::{renew_first_root, renew_services_root};
 pub use self::root::{configure, first_root};
 pub use self::sign::{
     intermediate_end_ms, is_intermediate, sign_agent, sign_intermediate, sign_leaf,

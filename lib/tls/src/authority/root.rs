@@ -95,7 +95,11 @@ fn section(text: &str, label: &str) -> Option<String> {
 }
 
 /// Checks that a certificate can serve as a root with this key, and returns its row.
-fn describe(cert_pem: String, key_pem: String, now_ms: u64) -> Result<ConnectRootV1, String> {
+pub(super) fn describe(
+    cert_pem: String,
+    key_pem: String,
+    now_ms: u64,
+) -> Result<ConnectRootV1, String> {
     let der = pem::parse(&cert_pem).map_err(|_| BAD_ROOT)?.into_contents();
     let (_, certificate) = x509_parser::parse_x509_certificate(&der).map_err(|_| BAD_ROOT)?;
     let key = KeyPair::from_pem(&key_pem).map_err(|_| BAD_KEY)?;

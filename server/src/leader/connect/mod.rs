@@ -3,6 +3,7 @@
 //! A promoted datacenter first needs a root of its own (`promoted`). [`tls::authority`] makes the certificates.
 
 mod promoted;
+pub(super) mod renewal;
 mod secondary;
 #[cfg(test)]
 mod tests;

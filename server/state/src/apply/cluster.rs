@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use model::LogIndex;
 use model::command::{AutopilotCommandV1, Outcome};
-use model::row::{AutopilotV1, ConnectCaV1, ServiceCaV1};
+use model::row::{AutopilotV1, ConnectCaV1, ConnectRootV1, ServiceCaV1};
 use model::wire::{self, WireKind};
 
 use super::ApplyContext;
-use crate::change::Changes;
+use crate::change::{Change, Changes, Table};
 use crate::hash::RunningHash;
 use crate::state::State;
 
@@ -56,6 +56,32 @@ pub(super) fn connect(
         state.connect = Some(Arc::new(row));
     }
     (Outcome::Bool(holds), Vec::new())
+}
+
+/// Replaces the certificates of the first root, unless it has changed after the index `seen`.
+pub(super) fn renew(
+    state: &mut State,
+    index: LogIndex,
+    seen: LogIndex,
+    roots: &[ConnectRootV1],
+) -> (Outcome, Changes) {
+    let Some(row) = state.connect.as_mut().filter(|row| row.modify_index == seen) else {
+        return (Outcome::Bool(false), Vec::new());
+    };
+    let row = Arc::make_mut(row);
+    row.roots = roots.to_vec();
+    row.modify_index = index;
+
+    // Reads of the roots watch this table. While it has no row, they show the first root.
+    let wake = state.service_ca().is_none().then(|| Change {
+        namespace: model::DEFAULT_NAMESPACE.into(),
+        index,
+        table: Table::ServiceCa,
+        before: None,
+        after: None,
+        raised: None,
+    });
+    (Outcome::Bool(true), wake.into_iter().collect())
 }
 
 impl ApplyContext<'_> {

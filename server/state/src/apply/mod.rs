@@ -123,6 +123,7 @@ fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (O
         | Command::AutopilotV1(_)
         | Command::ConnectCaSeedV1(_)
         | Command::PrimaryV1(_)
+        | Command::ConnectCaRenewV1(..)
         | Command::AclV1(AclCommandV1::Bootstrap { .. } | AclCommandV1::RecordSecret { .. }) => {
             cluster::hash(state, &mut hash);
         }
@@ -169,6 +170,9 @@ fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, C
         Command::StateVersionV1(version) => return cluster::raise(state, *version),
         Command::AutopilotV1(command) => return cluster::autopilot(state, index, command),
         Command::ConnectCaSeedV1(made) => return cluster::connect(state, index, made),
+        Command::ConnectCaRenewV1(seen, roots) => {
+            return cluster::renew(state, index, *seen, roots);
+        }
         Command::NamespaceV1(command) => return namespace::apply(state, index, command),
         Command::UndoV1(command) => {
             let (outcome, mut changes) = undo::apply(state, envelope, command);
@@ -330,6 +334,7 @@ impl<'a> ApplyContext<'a> {
             | Command::StateVersionV1(_)
             | Command::AutopilotV1(_)
             | Command::ConnectCaSeedV1(_)
+            | Command::ConnectCaRenewV1(..)
             | Command::NamespaceV1(_)
             | Command::PrimaryV1(_)
             | Command::UndoV1(_)

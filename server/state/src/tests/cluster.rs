@@ -66,6 +66,25 @@ fn the_authority_of_services_replaces_the_first_root_and_refuses_outdated_change
 }
 
 #[test]
+fn a_renewal_of_the_first_root_is_hashed_and_refused_if_it_is_outdated() {
+    let renewed = |n| {
+        let mut machine = Machine::at(10);
+        let renew = |seen| Command::ConnectCaRenewV1(LogIndex(seen), authority(n).roots);
+        assert_eq!(machine.run(renew(0)), Outcome::Bool(false));
+        machine.run(Command::ConnectCaSeedV1(Box::new(authority(1)))); // log index 12
+        assert_eq!(machine.run(renew(12)), Outcome::Bool(true));
+        assert_eq!(machine.run(renew(12)), Outcome::Bool(false));
+        machine.state
+    };
+
+    let state = renewed(2);
+    let first = state.connect().expect("an authority");
+    assert_eq!((&*first.cluster_id, &first.roots), ("c1", &authority(2).roots));
+    assert_eq!(query(&state, NS, &Op::ConnectRoots).expect("a read").index, LogIndex(13));
+    assert_ne!(state.hash(), renewed(3).hash());
+}
+
+#[test]
 fn the_state_version_only_rises() {
     let mut machine = Machine::default();
     assert_eq!(machine.state.version(), 1);
