@@ -120,6 +120,7 @@ fn keys_servers_and_releases_are_replaced_and_all_servers_are_lost() {
         save,
         update,
         restore,
+        _retire,
     ] = &blocks[..]
     else {
         panic!("{blocks:?}")

@@ -1,80 +1,11 @@
 //! `init` replaces tokens and the authority, and never brings old ones back. Also other changes of
 //! such a cluster, as its administrator sees them.
 
-use std::fs;
 use std::net::TcpListener;
 
-use support::{Muster, Network};
-use tempfile::TempDir;
+use crate::small_cluster::SmallCluster;
 
-use crate::secure_setup::{Machine, expect_output, shell};
-
-const SOURCE: &str = ". ./muster-cluster/admin/env";
 const TOKEN_FILE: &str = "muster-cluster/admin/management.token";
-
-/// A cluster from `init` with one server, and the agents that a test adds.
-struct SmallCluster {
-    /// Each agent with its folder. The first one is the server.
-    agents: Vec<(&'static str, Machine, Muster)>,
-    network: Network,
-    dir: TempDir,
-}
-
-fn installation(folder: &str) -> String {
-    format!("install -m 600 -t /etc/muster.d {folder}/* && sudo systemctl restart muster")
-}
-
-impl SmallCluster {
-    fn start() -> Self {
-        let dir = tempfile::tempdir().expect("a directory");
-        let network = Network::new();
-        shell(dir.path(), &format!("muster init {}", network.ip(1))).expect("written");
-
-        let mut cluster = Self { agents: Vec::new(), network, dir };
-        cluster.add("muster-cluster/server-1", 1);
-        cluster.wait_for("muster init -finish", "All tokens");
-        cluster
-    }
-
-    /// Starts an agent on an empty machine.
-    fn add(&mut self, folder: &'static str, number: u8) {
-        let ip = self.network.ip(number);
-        let _ = fs::remove_dir_all(self.dir.path().join(&ip));
-        let machine = Machine::new(self.dir.path(), &ip);
-        let node = if folder.ends_with("clients") { "-node=app" } else { "-node=server-1" };
-        let args = [node, &format!("-bind={ip}")];
-        let mut agent = machine.prepare(self.dir.path(), &installation(folder), &args);
-        agent.start();
-        self.agents.push((folder, machine, agent));
-    }
-
-    fn run(&self, commands: &str) -> Result<String, String> {
-        shell(self.dir.path(), &format!("{SOURCE}\n{commands}"))
-    }
-
-    fn wait_for(&self, commands: &str, text: &str) {
-        expect_output(self.dir.path(), &format!("{SOURCE}\n{commands}"), &[text]);
-    }
-
-    fn assert_refused(&self, commands: &str, text: &str) {
-        let error = self.run(commands).expect_err(text);
-        assert!(error.contains(text), "{error}");
-    }
-
-    fn install_and_reload(&self, number: usize) {
-        let (folder, machine, agent) = &self.agents[number];
-        machine.install(self.dir.path(), &installation(folder));
-        self.wait_for(&format!("muster reload -http-addr={}", agent.address()), "triggered");
-    }
-
-    fn restart(&mut self, number: usize) {
-        let (_, _, agent) = &mut self.agents[number];
-        agent.kill();
-        agent.start();
-        let write = format!("muster kv put -http-addr={} a b", agent.address());
-        self.wait_for(&write, "Success");
-    }
-}
 
 #[test]
 fn replaced_tokens_stay_deleted_after_an_update_and_a_restore() {

@@ -299,7 +299,8 @@ fn init_checks_its_options_and_writes_valid_settings_for_all_adapters() {
     shell(dir, "muster init -primary=muster-cluster -datacenter=dc2 127.0.0.3").expect("written");
     let script = "cp -r muster-cluster old && muster init -update -dir=old && rm muster-dc2/admin/cluster.json
         muster init -update -dir=muster-dc2 -remove=server-1 127.0.0.5
-        cmp old/server-1/muster.hcl muster-cluster/server-1/muster.hcl
+        grep -v 'retry_join_wan .*127.0.0.3' old/server-1/muster.hcl | cmp - muster-cluster/server-1/muster.hcl
+        grep -q 'retry_join_wan .*127.0.0.3' old/server-1/muster.hcl
         cmp old/admin/agent-tokens.json muster-cluster/admin/agent-tokens.json
         cmp old/clients/.muster.hcl.old muster-cluster/clients/muster.hcl";
     shell(dir, script).expect("an update changes only what the user has changed");
@@ -327,6 +328,8 @@ fn init_checks_its_options_and_writes_valid_settings_for_all_adapters() {
         ("-primary=muster-cluster -datacenter=dc3 127.0.0.2", "address of a server in dc1"),
         ("-primary=muster-dc2 -datacenter=dc3 127.0.0.4", "name the directory of dc1"),
         ("-update", "-dir names a directory that init wrote"),
+        ("-non-voting=127.0.0.4 127.0.0.4", "at least one server must vote"),
+        ("-retire=dc2 -update", "give only one of -retire and -update"),
         ("-remove=server-1 127.0.0.4", "-remove needs -update"),
     ] {
         let error = shell(dir, &format!("muster init -dir=new {arguments}")).expect_err(said);

@@ -6,14 +6,12 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use client::agent::Member;
 use cmdline::out;
 
-use super::cluster::{ADMIN, ClusterPlan, HTTPS_PORT};
+use super::cluster::{ADMIN, ClusterPlan};
 use super::directory::ClusterDirectory;
-use super::finish::client_for;
-use super::folders;
 use super::probe::{self, ServerReaction};
+use super::{folders, promotion};
 use crate::offline::certificates::{self, CA_DAYS, CertificateWithKey};
 
 /// These two files have the new authority until the last round is written.
@@ -33,10 +31,10 @@ pub(super) fn write_next_round(
     directory: &ClusterDirectory<'_>,
     cluster: &mut ClusterPlan,
 ) -> Result<AuthorityRound, String> {
-    if let Some(primary) = &cluster.primary {
+    if !cluster.is_primary() {
         return Err(format!(
             "all datacenters share the authority; replace it in the directory of {}",
-            primary.name
+            cluster.primary_name()
         ));
     }
 
@@ -110,12 +108,7 @@ fn other_datacenters(
     directory: &ClusterDirectory<'_>,
     own: &str,
 ) -> Result<Vec<SocketAddr>, String> {
-    let agent = client_for(server, directory)?;
-    let members = agent.read(agent.members().query(&[("wan", "1")]))?;
-    let address = |member: &Member| {
-        let ip = member.address.parse().ok()?;
-        (member.tag("dc") != own && member.status() != "left")
-            .then(|| SocketAddr::new(ip, HTTPS_PORT))
-    };
-    Ok(members.iter().flatten().filter_map(address).collect())
+    let members = promotion::wan_members(server, directory)?;
+    let others = members.iter().filter(|member| member.tag("dc") != own);
+    Ok(others.filter_map(promotion::https_address).collect())
 }

@@ -5,13 +5,14 @@ use std::net::{IpAddr, SocketAddr};
 use model::AclId;
 use model::text::hex;
 use rt::Rng;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::acl_setup::{AclSetup, OldSecrets};
+use super::datacenters::KnownDatacenters;
 use super::extra_names::ExtraNames;
 use super::features::ClusterFeatures;
+use super::folders::MANAGEMENT_FILE;
 use crate::control::keyring;
 use crate::offline::certificates::{self, CA_DAYS, CertificateWithKey};
 
@@ -49,15 +50,19 @@ pub(super) struct ClusterPlan {
     pub(super) client_token: PlannedToken,
     /// Token with which all agents answer DNS queries.
     pub(super) dns_token: PlannedToken,
-    /// Token with which the servers copy from `primary`.
-    pub(super) replication_token: PlannedToken,
+    /// Token with which the servers copy from the primary datacenter. The first datacenter has none until
+    /// `init -finish` finds another one in that role.
+    pub(super) replication_token: Option<PlannedToken>,
     /// Accessor ids of the tokens of servers that were removed.
     pub(super) retired_tokens: Vec<String>,
     pub(super) old_secrets: OldSecrets,
     /// Whether the servers start without data, so that their settings must create the management token.
     pub(super) has_empty_servers: bool,
-    /// `None` if this is the first datacenter.
-    pub(super) primary: Option<PrimaryDatacenter>,
+    /// Whether this datacenter was created without `-primary`. A promotion does not change that.
+    pub(super) is_first: bool,
+    pub(super) datacenters: KnownDatacenters,
+    /// The servers of all datacenters that have just named the primary one.
+    pub(super) answering_servers: Vec<SocketAddr>,
     pub(super) features: ClusterFeatures,
     pub(super) extra_names: ExtraNames,
 }
@@ -66,6 +71,7 @@ pub(super) struct PlannedServer {
     /// Name of the node, and of its folder.
     pub(super) name: String,
     pub(super) address: IpAddr,
+    pub(super) is_voter: bool,
     /// Token that the server's agent uses for its own requests.
     pub(super) token: PlannedToken,
 }
@@ -73,15 +79,6 @@ pub(super) struct PlannedServer {
 pub(super) struct PlannedToken {
     pub(super) accessor: String,
     pub(super) secret: String,
-}
-
-/// The datacenter that owns the policies and tokens.
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct PrimaryDatacenter {
-    pub(super) name: String,
-    /// HTTPS addresses of its servers.
-    pub(super) servers: Vec<SocketAddr>,
 }
 
 impl PlannedToken {
@@ -101,11 +98,13 @@ impl ClusterPlan {
             management_token: random_id(),
             client_token: PlannedToken::random(),
             dns_token: PlannedToken::random(),
-            replication_token: PlannedToken::random(),
+            replication_token: None,
             retired_tokens: Vec::new(),
             old_secrets: OldSecrets::default(),
             has_empty_servers: true,
-            primary: None,
+            is_first: true,
+            datacenters: KnownDatacenters::default(),
+            answering_servers: Vec::new(),
             features: ClusterFeatures::default(),
             extra_names: ExtraNames::default(),
         };
@@ -116,18 +115,16 @@ impl ClusterPlan {
     }
 
     /// Removes these servers or extra names. Then each argument adds a server, or gives the one with its
-    /// name another address.
+    /// name another address. Each of `non_voting` is like an argument, and takes away the server's vote. It
+    /// may also be just the address of a server.
     pub(super) fn change_servers(
         &mut self,
         removed: &[String],
         arguments: &[String],
+        non_voting: &[String],
     ) -> Result<(), String> {
         // A new server must not get the name of one that still runs.
-        let numbers = self
-            .servers
-            .iter()
-            .filter_map(|it| it.name.strip_prefix("server-")?.parse::<u16>().ok());
-        let next = numbers.max().map_or(self.servers.len(), usize::from) + 1;
+        let next = self.next_number();
         for name in removed {
             let position = self.servers.iter().position(|it| it.name.eq_ignore_ascii_case(name));
             match position {
@@ -136,14 +133,31 @@ impl ClusterPlan {
                 None => return Err(format!("-remove: there is no server {name}")),
             }
         }
-        for (number, argument) in (next..).zip(arguments) {
-            let server = PlannedServer::parse(argument, number)?;
-            match self.servers.iter_mut().find(|known| known.name == server.name) {
-                Some(known) => known.address = server.address,
+
+        let voters = arguments.iter().map(|argument| (argument.as_str(), true));
+        let others =
+            non_voting.iter().flat_map(|list| list.split(',')).map(|it| (it.trim(), false));
+        for (number, (argument, is_voter)) in (next..).zip(voters.chain(others)) {
+            let server = PlannedServer { is_voter, ..PlannedServer::parse(argument, number)? };
+            let is_meant = |known: &&mut PlannedServer| match is_voter || argument.contains('=') {
+                true => known.name == server.name,
+                false => known.address == server.address,
+            };
+            match self.servers.iter_mut().find(is_meant) {
+                Some(known) => {
+                    known.address = server.address;
+                    known.is_voter &= is_voter;
+                }
                 None => self.servers.push(server),
             }
         }
         self.check()
+    }
+
+    /// Returns the number for the name of the next server.
+    fn next_number(&self) -> usize {
+        let number = |it: &PlannedServer| it.name.strip_prefix("server-")?.parse::<u16>().ok();
+        self.servers.iter().filter_map(number).max().map_or(self.servers.len(), usize::from) + 1
     }
 
     /// Checks that all servers can be in one cluster.
@@ -155,36 +169,80 @@ impl ClusterPlan {
                 self.servers.len()
             ));
         }
+        if self.voter_count() == 0 {
+            return Err("at least one server must vote".to_owned());
+        }
         for (position, server) in self.servers.iter().enumerate() {
             self.servers[..position].iter().try_for_each(|other| server.check_against(other))?;
-            let is_taken =
-                |primary: &&PrimaryDatacenter| primary.servers.contains(&server.https_address());
-            if let Some(PrimaryDatacenter { name, .. }) = self.primary.as_ref().filter(is_taken) {
+            if self.datacenters.primary_servers().contains(&server.https_address()) {
+                let name = self.primary_name();
                 return Err(format!("{} is the address of a server in {name}", server.address));
             }
         }
         Ok(())
     }
 
-    /// Makes this a further datacenter of an existing cluster, with the secrets that all share.
+    /// Makes this a secondary datacenter of `primary`, with the secrets that all share, and with its list
+    /// of datacenters.
     pub(super) fn join(&mut self, primary: &Self) -> Result<(), String> {
-        let (servers, name) = (primary.https_addresses(), primary.datacenter.clone());
-        if let Some(first) = &primary.primary {
+        let name = &primary.datacenter;
+        if !primary.is_primary() {
             return Err(format!(
                 "{name} is not the primary datacenter; name the directory of {}",
-                first.name
+                primary.primary_name()
             ));
         }
-        if name.eq_ignore_ascii_case(&self.datacenter) {
+        if *name == self.datacenter {
             return Err(format!(
                 "{name} is the primary datacenter; name the new one with -datacenter"
             ));
         }
+        let OldSecrets { replaced, revoked } = &self.old_secrets;
+        if replaced.iter().chain(revoked).any(|old| *old == primary.management_token) {
+            return Err(format!(
+                "the directory of {name} has a management token that was replaced; first copy \
+                 {ADMIN}/{MANAGEMENT_FILE} from the directory of {} into it",
+                self.datacenter
+            ));
+        }
+
         self.authority.clone_from(&primary.authority);
         self.gossip_key.clone_from(&primary.gossip_key);
         self.management_token.clone_from(&primary.management_token);
-        self.primary = Some(PrimaryDatacenter { name, servers });
+        self.answering_servers.clone_from(&primary.answering_servers);
+
+        let promotions = self.datacenters.promotions.max(primary.datacenters.promotions);
+        self.datacenters = KnownDatacenters { promotions, ..primary.datacenters.clone() };
+        self.datacenters.primary = Some(name.clone());
+        self.datacenters.insert(name, primary.https_addresses());
+        self.datacenters.others.remove(&self.datacenter);
         self.check()
+    }
+
+    /// Whether this is the primary datacenter. Its directory owns the management token and the authority.
+    pub(super) fn is_primary(&self) -> bool {
+        self.datacenters.primary.is_none()
+    }
+
+    pub(super) fn primary_name(&self) -> &str {
+        self.datacenters.primary.as_ref().unwrap_or(&self.datacenter)
+    }
+
+    /// Returns the HTTPS addresses of the primary datacenter's servers.
+    pub(super) fn primary_servers(&self) -> Vec<SocketAddr> {
+        match self.is_primary() {
+            true => self.https_addresses(),
+            false => self.datacenters.primary_servers().to_vec(),
+        }
+    }
+
+    /// Whether this is a former primary datacenter that still needs `init -finish`.
+    pub(super) fn lacks_replication_token(&self) -> bool {
+        !self.is_primary() && self.replication_token.is_none()
+    }
+
+    pub(super) fn voter_count(&self) -> usize {
+        self.servers.iter().filter(|server| server.is_voter).count()
     }
 
     pub(super) fn https_addresses(&self) -> Vec<SocketAddr> {
@@ -208,9 +266,9 @@ impl ClusterPlan {
     /// Returns the description of the token for this purpose. All datacenters have the same policies and
     /// tokens, so their names must differ.
     pub(super) fn token_description(&self, purpose: &str) -> String {
-        match self.primary {
-            Some(_) => format!("{purpose} in {}", self.datacenter),
-            None => purpose.to_owned(),
+        match self.is_first && purpose != "replication" {
+            true => purpose.to_owned(),
+            false => format!("{purpose} in {}", self.datacenter),
         }
     }
 
@@ -233,23 +291,20 @@ impl ClusterPlan {
         let mut policies = vec![json!({"Name": name, "Rules": self.client_rules(),
             "Datacenters": [datacenter],
             "Description": "Lets an agent register any node except the servers"})];
-        let retired_tokens = self.retired_tokens.clone();
-        let old_secrets = self.old_secrets.clone();
-        let Some(primary) = &self.primary else {
-            return AclSetup {
-                servers: self.https_addresses(),
-                policies,
-                tokens,
-                retired_tokens,
-                old_secrets,
-            };
-        };
-        let name = format!("replication-{datacenter}");
-        let link = json!({"Name": name});
-        tokens.push(token("replication", &self.replication_token, "Policies", link));
-        policies.push(json!({"Name": name, "Rules": REPLICATION_RULES,
-            "Description": "Lets servers copy from the primary datacenter"}));
-        AclSetup { servers: primary.servers.clone(), policies, tokens, retired_tokens, old_secrets }
+        if let Some(replication) = &self.replication_token {
+            let name = format!("replication-{datacenter}");
+            tokens.push(token("replication", replication, "Policies", json!({"Name": name})));
+            policies.push(json!({"Name": name, "Rules": REPLICATION_RULES,
+                "Description": "Lets servers copy from the primary datacenter"}));
+        }
+
+        AclSetup {
+            servers: self.primary_servers(),
+            policies,
+            tokens,
+            retired_tokens: self.retired_tokens.clone(),
+            old_secrets: self.old_secrets.clone(),
+        }
     }
 
     /// Returns the rules for client agents. Their names are not known yet, so the rules allow all
@@ -288,7 +343,7 @@ impl PlannedServer {
         if address.is_unspecified() || address.is_multicast() {
             return Err(format!("{address} is not the address of one machine"));
         }
-        Ok(Self { name, address, token: PlannedToken::random() })
+        Ok(Self { name, address, is_voter: true, token: PlannedToken::random() })
     }
 
     /// Checks that both servers can be in one cluster.
@@ -352,12 +407,40 @@ mod tests {
         let mut plan = cluster("dc1", "10.0.0.1 10.0.0.2 10.0.0.3").expect("valid");
         let [first, last] = [0, 2].map(|at| plan.servers[at].token.accessor.clone());
         let arguments = ["10.0.0.4", "Server-1=10.0.0.3"].map(str::to_owned);
-        plan.change_servers(&["server-3".to_owned()], &arguments).expect("valid");
+        plan.change_servers(&["server-3".to_owned()], &arguments, &[]).expect("valid");
         let all: Vec<_> =
             plan.servers.iter().map(|it| format!("{}={}", it.name, it.address)).collect();
         assert_eq!(all, ["server-1=10.0.0.3", "server-2=10.0.0.2", "server-4=10.0.0.4"]);
         assert_eq!((&plan.servers[0].token.accessor, &plan.retired_tokens), (&first, &vec![last]));
-        assert!(plan.change_servers(&[], &["10.0.0.2".to_owned()]).is_err());
+        assert!(plan.change_servers(&[], &["10.0.0.2".to_owned()], &[]).is_err());
+    }
+
+    #[test]
+    fn a_server_stays_without_a_vote_until_it_is_added_again() {
+        let mut plan = cluster("dc1", "10.0.0.1 10.0.0.2").expect("valid");
+        let mut change = |lists: [&str; 3]| {
+            let [removed, arguments, non_voting] =
+                lists.map(|list| list.split_whitespace().map(str::to_owned).collect::<Vec<_>>());
+            plan.change_servers(&removed, &arguments, &non_voting)?;
+            let without_vote = plan.servers.iter().filter(|it| !it.is_voter);
+            Ok::<_, String>(without_vote.map(|it| it.name.clone()).collect::<Vec<_>>().join(" "))
+        };
+
+        assert_eq!(change(["", "", "10.0.0.3,ada=10.0.0.4"]), Ok("server-3 ada".into()));
+        assert_eq!(change(["", "ada=10.0.0.5", "10.0.0.2"]), Ok("server-2 server-3 ada".into()));
+        assert_eq!(change(["server-2", "server-2=10.0.0.2", ""]), Ok("server-3 ada".into()));
+        assert_eq!(
+            change(["", "", "10.0.0.1 10.0.0.2"]),
+            Err("at least one server must vote".into())
+        );
+    }
+
+    #[test]
+    fn a_former_primary_does_not_take_back_a_token_that_it_has_replaced() {
+        let mut former = cluster("dc1", "10.0.0.1").expect("valid");
+        let promoted = cluster("dc2", "10.0.0.2").expect("valid");
+        former.old_secrets.replaced.push(promoted.management_token.clone());
+        assert!(former.join(&promoted).expect_err("refused").contains("first copy admin/"));
     }
 
     #[test]

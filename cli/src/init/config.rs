@@ -25,27 +25,25 @@ const OWN_SETTINGS: &str =
 
 pub(super) fn server(cluster: &ClusterPlan, server: &PlannedServer) -> String {
     let (PlannedServer { name, address, .. }, token) = (server, &server.token.secret);
-    let (dns_token, replication_token) =
-        (&cluster.dns_token.secret, &cluster.replication_token.secret);
-    let management_token = &cluster.management_token;
-    let (shared, count) = (shared(cluster), cluster.servers.len());
+    let dns_token = &cluster.dns_token.secret;
+    let shared = shared(cluster);
+    let role = match server.is_voter {
+        true => format!("bootstrap_expect = {}", cluster.voter_count()),
+        false => "non_voting_server = true".to_owned(),
+    };
     let addresses = for_adapters(cluster, |it| format!("  {} = \"{address}\"\n", it.name));
     let (ports, features) = (adapter_ports(cluster), server_features(cluster));
-    let (wan, replication, last_token) = match &cluster.primary {
-        Some(primary) => (
-            format!("retry_join_wan   = {}\n", list(primary.servers.iter().map(SocketAddr::ip))),
-            "  enable_token_replication   = true\n",
-            format!("replication = \"{replication_token}\""),
-        ),
-        None if cluster.has_empty_servers => (
-            String::new(),
-            "",
-            format!(
-                "# Only empty servers need this token, which has all permissions.\n    initial_management = \"{management_token}\""
-            ),
-        ),
-        None => (String::new(), "", "# The management token is in the servers' data.".to_owned()),
+    let others: Vec<SocketAddr> = cluster.datacenters.all_servers().collect();
+    let wan = match others.is_empty() {
+        true => String::new(),
+        false => format!("retry_join_wan   = {}\n", list(others.iter().map(SocketAddr::ip))),
     };
+    // A promoted datacenter keeps what it needs to give the role away again.
+    let replication = match cluster.is_primary() && cluster.replication_token.is_none() {
+        true => "",
+        false => "  enable_token_replication   = true\n",
+    };
+    let last_tokens = last_tokens(cluster);
     format!(
         r#"# Configuration of the server {name}. It contains secrets.
 {OWN_SETTINGS}
@@ -53,7 +51,7 @@ pub(super) fn server(cluster: &ClusterPlan, server: &PlannedServer) -> String {
 {shared}
 
 server           = true
-bootstrap_expect = {count}
+{role}
 node_name        = "{name}"
 bind_addr        = "{address}"
 {wan}
@@ -102,11 +100,28 @@ acl {{
     agent = "{token}"
     dns   = "{dns_token}"
 
-    {last_token}
+    {last_tokens}
   }}
 }}
 "#
     )
+}
+
+/// Returns the lines for the tokens that depend on the role of the datacenter.
+fn last_tokens(cluster: &ClusterPlan) -> String {
+    let mut lines = Vec::new();
+    if let Some(token) = &cluster.replication_token {
+        lines.push(format!("replication = \"{}\"", token.secret));
+    }
+    if cluster.lacks_replication_token() {
+        lines.push("# \"muster init -finish\" creates the replication token.".to_owned());
+    } else if cluster.is_primary() && cluster.has_empty_servers {
+        lines.push("# Only empty servers need this token, which has all permissions.".to_owned());
+        lines.push(format!("initial_management = \"{}\"", cluster.management_token));
+    } else if cluster.is_primary() {
+        lines.push("# The management token is in the servers' data.".to_owned());
+    }
+    lines.join("\n    ")
 }
 
 pub(super) fn client(cluster: &ClusterPlan) -> String {
@@ -160,10 +175,12 @@ acl {{
 
 /// Returns the settings that are equal on all agents.
 fn shared(cluster: &ClusterPlan) -> String {
-    let ClusterPlan { datacenter, gossip_key, servers, primary, .. } = cluster;
+    let ClusterPlan { datacenter, gossip_key, servers, .. } = cluster;
     let addresses = list(servers.iter().map(|server| server.address));
-    let primary = primary.as_ref().map(|it| format!("\n\nprimary_datacenter = \"{}\"", it.name));
-    let primary = primary.unwrap_or_default();
+    let primary = match cluster.is_primary() && cluster.is_first {
+        true => String::new(),
+        false => format!("\n\nprimary_datacenter = \"{}\"", cluster.primary_name()),
+    };
     format!(
         r#"datacenter = "{datacenter}"
 data_dir   = "{DATA_DIR}"

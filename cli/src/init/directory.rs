@@ -1,9 +1,11 @@
 //! Reads the directory of an existing cluster. Its folder `admin` has all that the others are made from.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use client::BlockingClient;
 use cmdline::config_file::ConfigBlock;
-use cmdline::{input, out};
+use cmdline::{flags, input, out};
 use model::gossip::keyring::GossipKey;
 use model::text::encoding;
 use serde::de::DeserializeOwned;
@@ -11,8 +13,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::acl_setup::AclSetup;
-use super::cluster::{ADMIN, CLIENTS, ClusterPlan, PlannedToken, PrimaryDatacenter};
+use super::cluster::{ADMIN, CLIENTS, ClusterPlan, PlannedToken};
 use super::config::{CA_FILE, CONFIG_FILE, MASTER_KEYS_FILE};
+use super::datacenters::KnownDatacenters;
 use super::features::{AdapterPort, ClusterFeatures};
 use super::folders::{CA_KEY_FILE, DESCRIPTION_FILE, GOSSIP_KEY_FILE, MANAGEMENT_FILE, SETUP_FILE};
 use crate::offline::certificates::CertificateWithKey;
@@ -24,7 +27,16 @@ pub(super) struct ClusterDescription {
     datacenter: String,
     /// Each has the form `name=address`.
     servers: Vec<String>,
-    primary: Option<PrimaryDatacenter>,
+    /// Names of the servers that never vote.
+    #[serde(default)]
+    non_voting: Vec<String>,
+    /// `None` if this is the primary datacenter.
+    primary: Option<OtherDatacenter>,
+    #[serde(default)]
+    promotions: u64,
+    /// The datacenters except this one and the primary one.
+    #[serde(default)]
+    secondaries: Vec<OtherDatacenter>,
     #[serde(rename = "UI")]
     has_ui: bool,
     adapters: Vec<String>,
@@ -35,17 +47,45 @@ pub(super) struct ClusterDescription {
     extra_names: Vec<String>,
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct OtherDatacenter {
+    name: String,
+    /// HTTPS addresses of its servers.
+    servers: Vec<SocketAddr>,
+}
+
 impl ClusterDescription {
     pub(super) fn of(plan: &ClusterPlan) -> Self {
+        let KnownDatacenters { primary, promotions, others } = &plan.datacenters;
+        let other = |name: &String| OtherDatacenter {
+            name: name.clone(),
+            servers: others.get(name).cloned().unwrap_or_default(),
+        };
+        let secondaries = others.keys().filter(|name| primary.as_ref() != Some(name));
+        let non_voting = plan.servers.iter().filter(|server| !server.is_voter);
+
         Self {
             datacenter: plan.datacenter.clone(),
             servers: plan.servers.iter().map(|it| format!("{}={}", it.name, it.address)).collect(),
-            primary: plan.primary.clone(),
+            non_voting: non_voting.map(|server| server.name.clone()).collect(),
+            primary: primary.as_ref().map(other),
+            promotions: *promotions,
+            secondaries: secondaries.map(other).collect(),
             has_ui: plan.features.has_ui,
             adapters: plan.features.adapters.iter().map(|it| it.name.to_owned()).collect(),
             apollo_port: plan.features.apollo_port,
             has_backups: plan.features.has_backups,
             extra_names: plan.extra_names.all().to_vec(),
+        }
+    }
+
+    fn datacenters(&self) -> KnownDatacenters {
+        let others = self.primary.iter().chain(&self.secondaries);
+        KnownDatacenters {
+            primary: self.primary.as_ref().map(|it| it.name.clone()),
+            promotions: self.promotions,
+            others: others.map(|it| (it.name.clone(), it.servers.clone())).collect(),
         }
     }
 }
@@ -84,7 +124,8 @@ impl ClusterDirectory<'_> {
             management_token: self.management_token()?,
             old_secrets: setup.old_secrets,
             retired_tokens: setup.retired_tokens,
-            primary: description.primary,
+            is_first: setup.tokens.iter().any(|token| token["Description"] == "client agents"),
+            datacenters: description.datacenters(),
             features: ClusterFeatures {
                 has_ui: description.has_ui,
                 adapters: known
@@ -99,6 +140,9 @@ impl ClusterDirectory<'_> {
             ..ClusterPlan::new(&description.datacenter, &description.servers)?
         };
         plan.extra_names.add(&description.extra_names)?;
+        for server in &mut plan.servers {
+            server.is_voter = !description.non_voting.contains(&server.name);
+        }
 
         let token = |plan: &ClusterPlan, purpose: &str| {
             let wanted = plan.token_description(purpose);
@@ -114,10 +158,21 @@ impl ClusterDirectory<'_> {
         }
         plan.client_token = token(&plan, "client agents")?;
         plan.dns_token = token(&plan, "DNS")?;
-        if plan.primary.is_some() {
-            plan.replication_token = token(&plan, "replication")?;
-        }
+        plan.replication_token = match token(&plan, "replication") {
+            Err(_) if plan.is_first => None,
+            found => Some(found?),
+        };
         Ok(plan)
+    }
+
+    /// Returns a client that uses HTTPS and the management token.
+    pub(super) fn client_for(&self, server: SocketAddr) -> Result<BlockingClient, String> {
+        let args = [
+            format!("-http-addr=https://{server}"),
+            format!("-ca-file={}", self.in_admin(CA_FILE).display()),
+            format!("-token-file={}", self.in_admin(MANAGEMENT_FILE).display()),
+        ];
+        BlockingClient::new(&flags::parse(&[client::FLAGS], &args)?)
     }
 
     /// Reads an authority from two files in the folder `admin`.
@@ -189,7 +244,10 @@ impl ClusterDirectory<'_> {
                 .zip(addresses)
                 .map(|(name, address)| format!("{name}={address}"))
                 .collect(),
-            primary: primary.map(|name| PrimaryDatacenter { name, servers: setup.servers.clone() }),
+            non_voting: Vec::new(),
+            primary: primary.map(|name| OtherDatacenter { name, servers: setup.servers.clone() }),
+            promotions: 0,
+            secondaries: Vec::new(),
             has_ui: !server["ui_config"].is_null(),
             adapters: adapters.map(|adapter| adapter.name.to_owned()).collect(),
             apollo_port: clients["ports"]["apollo"].as_u64().and_then(|port| port.try_into().ok()),

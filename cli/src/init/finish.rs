@@ -1,19 +1,20 @@
 //! `init -finish`: creates the policies and the tokens of the agents in the running cluster. Objects
 //! that exist are not replaced, so the command can be repeated.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use client::{ApiClient, BlockingClient, Credential};
-use cmdline::{CommandResult, flags, out};
+use cmdline::{CommandResult, out};
 use reqwest::{Method, StatusCode};
 use rt::Clock;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::acl_setup::AclSetup;
-use super::config::CA_FILE;
+use super::cluster::{ClusterPlan, PlannedToken};
 use super::directory::ClusterDirectory;
-use super::folders::MANAGEMENT_FILE;
+use super::features::AdapterPort;
+use super::gossip_key::running_key;
+use super::{folders, promotion};
 use crate::doctor;
 
 /// Default of `-wait`.
@@ -23,28 +24,35 @@ const REQUEST_MAX: Duration = Duration::from_secs(15);
 /// Pause after all servers have failed.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Tries all servers in turn, until one has created all objects or `wait` has passed.
-pub(super) fn run(directory: &ClusterDirectory<'_>, wait: Duration) -> CommandResult {
-    let setup = directory.acl_setup()?;
-    let agents = setup.servers.iter().map(|server| client_for(*server, directory));
-    let agents = agents.collect::<Result<Vec<BlockingClient>, String>>()?;
+/// Tries until all objects exist, or `wait` has passed.
+pub(super) fn run(
+    directory: &ClusterDirectory<'_>,
+    adapters: &[AdapterPort],
+    wait: Duration,
+) -> CommandResult {
+    let mut plan = directory.plan(adapters)?;
     let clock = Clock::system();
     let start = clock.now();
     let mut is_first_round = true;
     loop {
-        let mut errors = Vec::new();
-        for agent in &agents {
-            match create_all(agent, &setup) {
-                Ok(()) => {
-                    agents.iter().for_each(doctor::retry_refused_writes);
-                    out::line("All tokens of the agents exist.");
-                    return Ok(());
-                }
-                Err(error) => errors.push(error),
-            }
+        promotion::follow(directory, &mut plan)?;
+        if plan.lacks_replication_token() {
+            plan.replication_token = Some(PlannedToken::random());
+            plan.gossip_key = running_key(directory, &plan).unwrap_or(plan.gossip_key);
+            folders::write_all(directory.path, &plan)?;
+            out::line("Wrote the folders again, with a replication token.");
         }
-        errors.dedup();
-        let errors = errors.join("; ");
+
+        let setup = directory.acl_setup()?;
+        let created = create_through_any(&token_servers(directory, &plan)?, &setup);
+        let Err(errors) = created.and_then(|()| set_replication_token(directory, &plan)) else {
+            for server in plan.primary_servers() {
+                doctor::retry_refused_writes(&directory.client_for(server)?);
+            }
+            out::line("All tokens of the agents exist.");
+            return Ok(());
+        };
+
         if clock.now().duration_since(start) >= wait {
             return Err(format!(
                 "cannot create the tokens; start all servers and repeat this command: {errors}"
@@ -58,17 +66,66 @@ pub(super) fn run(directory: &ClusterDirectory<'_>, wait: Duration) -> CommandRe
     }
 }
 
-/// Returns a client that uses HTTPS and the management token.
-pub(super) fn client_for(
-    server: SocketAddr,
+/// Returns clients for the primary datacenter, the most promising first. The servers of the others
+/// forward also the reads, because their copies can differ.
+fn token_servers(
     directory: &ClusterDirectory<'_>,
-) -> Result<BlockingClient, String> {
-    let args = [
-        format!("-http-addr=https://{server}"),
-        format!("-ca-file={}", directory.in_admin(CA_FILE).display()),
-        format!("-token-file={}", directory.in_admin(MANAGEMENT_FILE).display()),
-    ];
-    BlockingClient::new(&flags::parse(&[client::FLAGS], &args)?)
+    plan: &ClusterPlan,
+) -> Result<Vec<BlockingClient>, String> {
+    let of_primary = plan.primary_servers();
+    let mut servers = of_primary.clone();
+    servers.extend(plan.answering_servers.iter().filter(|it| !of_primary.contains(it)));
+    servers.sort_by_key(|server| !plan.answering_servers.contains(server));
+
+    let client = |server| Ok(directory.client_for(server)?.in_datacenter(plan.primary_name()));
+    servers.into_iter().map(client).collect()
+}
+
+/// Tries the servers in turn, until one has created all objects.
+fn create_through_any(agents: &[BlockingClient], setup: &AclSetup) -> Result<(), String> {
+    let mut errors = Vec::new();
+    for agent in agents {
+        match create_all(agent, setup) {
+            Ok(()) => return Ok(()),
+            Err(error) => errors.push(error),
+        }
+    }
+    errors.dedup();
+    Err(errors.join("; "))
+}
+
+/// Gives the running servers of the first datacenter their replication token, because they have started
+/// without one. They store it until their settings have another.
+fn set_replication_token(
+    directory: &ClusterDirectory<'_>,
+    plan: &ClusterPlan,
+) -> Result<(), String> {
+    let Some(token) = plan.replication_token.as_ref().filter(|_| plan.is_first) else {
+        return Ok(());
+    };
+
+    let mut errors = Vec::new();
+    for server in &plan.servers {
+        let agent = directory.client_for(server.https_address())?;
+        let request = agent.request(Method::PUT, "/v1/agent/token/replication");
+        let response = agent.run(request.json(&json!({"Token": token.secret})).within(REQUEST_MAX));
+        match response.and_then(client::ApiResponse::accepted) {
+            Ok(_) => out::line(format!("Set the replication token of {}", server.name)),
+            Err(error) => {
+                errors.push(format!("cannot set the replication token of {}: {error}", server.name))
+            }
+        }
+    }
+
+    if errors.len() == plan.servers.len() {
+        return Err(errors.join("; "));
+    }
+    for error in errors {
+        out::error(format!(
+            "warning: {error}; install its folder, or repeat this command when it runs"
+        ));
+    }
+    Ok(())
 }
 
 fn create_all(agent: &BlockingClient, setup: &AclSetup) -> Result<(), String> {

@@ -80,6 +80,16 @@ pub(super) fn write_all(dir: &Path, cluster: &ClusterPlan) -> Result<(), String>
     write_folder(&dir.join(CLIENTS), &[(CONFIG_FILE, &settings), (CA_FILE, &ca.certificate)])
 }
 
+/// Writes only the description. Directories of release 0.3.0 also lack the file with the gossip key,
+/// which is read together with it.
+pub(super) fn write_description(dir: &Path, cluster: &ClusterPlan) -> Result<(), String> {
+    let files = [
+        (GOSSIP_KEY_FILE, &format!("{}\n", cluster.gossip_key)),
+        (DESCRIPTION_FILE, &json(&ClusterDescription::of(cluster))?),
+    ];
+    write_folder(&dir.join(ADMIN), &files)
+}
+
 /// Returns shell commands after which the command line uses the first server that responds, over
 /// HTTPS and with the management token.
 fn environment(admin: &Path, cluster: &ClusterPlan) -> Result<String, String> {

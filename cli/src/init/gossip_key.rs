@@ -10,7 +10,6 @@ use serde::Deserialize;
 
 use super::cluster::ClusterPlan;
 use super::directory::ClusterDirectory;
-use super::finish::client_for;
 use crate::control::keyring::{PATH, change_key, new_key};
 
 /// Time limit for asking one server which key is in use.
@@ -38,9 +37,9 @@ impl ClusterKeyring {
         plan: &ClusterPlan,
     ) -> Result<Self, String> {
         let mut error = String::new();
-        let of_primary = plan.primary.iter().flat_map(|primary| primary.servers.clone());
+        let of_primary = plan.datacenters.primary_servers().iter().copied();
         for address in plan.https_addresses().into_iter().chain(of_primary) {
-            let server = client_for(address, directory)?;
+            let server = directory.client_for(address)?;
             let question = server.request(Method::GET, PATH).query(&[("local-only", "true")]);
             let response = server.run(question.within(QUESTION_MAX));
             match response.and_then(|response| response.json::<Vec<PoolKeys>>()) {

@@ -7,6 +7,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `cluster` | the servers and secrets of the cluster, and the permissions of its tokens |
+//! | `datacenters` | the other datacenters, and which one is the primary |
+//! | `promotion` | asks the running cluster for these, and records them |
 //! | `acl_setup` | the file with the policies and tokens that `-finish` creates |
 //! | `features` | the web UI, adapters, a master key and scheduled snapshots |
 //! | `extra_names` | further names and addresses in the servers' certificates |
@@ -19,11 +21,13 @@
 //! | `folders` | writes the configuration, the certificates and the administrator's files |
 //! | `steps` | the commands that remain for the user |
 //! | `finish` | creates the tokens in the running cluster |
+//! | `retire` | deletes the tokens of a datacenter that is gone |
 
 mod acl_setup;
 mod authority;
 mod cluster;
 mod config;
+mod datacenters;
 mod directory;
 mod extra_names;
 mod features;
@@ -31,6 +35,8 @@ mod finish;
 mod folders;
 mod gossip_key;
 mod probe;
+mod promotion;
+mod retire;
 mod steps;
 mod tokens;
 mod update;
@@ -40,7 +46,7 @@ use std::path::Path;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, no_arguments, out};
 
-use self::cluster::ClusterPlan;
+use self::cluster::{ClusterPlan, PlannedToken};
 use self::directory::ClusterDirectory;
 pub use self::features::AdapterPort;
 use self::gossip_key::running_key;
@@ -75,12 +81,17 @@ static FLAGS: &[Flag] = &[
     flag(
         "primary",
         Kind::Value,
-        "Directory that init wrote for the first datacenter. The new datacenter joins it, and shares its authority, gossip key and tokens.",
+        "Directory that init wrote for the datacenter that is the primary one now. The new datacenter joins it, and shares its authority, gossip key and tokens.",
     ),
     flag(
         "update",
         Kind::Bool,
         "Write the folders of an existing directory again, with its current keys and new certificates. An argument adds a server, or gives the one with that name another address.",
+    ),
+    flag(
+        "non-voting",
+        Kind::List,
+        "A server that never votes, as [<name>=]<address>. With -update, it may be an existing one.",
     ),
     flag(
         "remove",
@@ -106,6 +117,11 @@ static FLAGS: &[Flag] = &[
         "rotate-authority",
         Kind::Bool,
         "Write the folders for the next of the three rounds that replace the certificate authority.",
+    ),
+    flag(
+        "retire",
+        Kind::Value,
+        "Name of a datacenter that is gone. Delete its tokens and policies, and list the failovers to it. -dir names the directory of the primary datacenter.",
     ),
     flag("finish", Kind::Bool, "Create the tokens of the agents, after the servers have started."),
     flag("wait", Kind::Value, "With -finish: how long to wait for the servers. Default 60s."),
@@ -133,19 +149,22 @@ for client agents and one for the administrator, and prints the commands that re
 /// Runs the command. `adapters` has those that `-adapter` can name.
 pub fn run(given: &ParsedArgs, adapters: &[AdapterPort]) -> CommandResult {
     let dir = given.get("dir").filter(|dir| !dir.is_empty());
+    let directory = ClusterDirectory { path: Path::new(dir.unwrap_or(DIR)), flag: "dir" };
+    if let Some(name) = given.get("retire") {
+        no_arguments(given)?;
+        return match other_flag(given, &["dir", "retire"]) {
+            Some(other) => Err(format!("give only one of -retire and -{other}").into()),
+            None => retire::run(name, &directory, adapters),
+        };
+    }
     if given.is("finish") {
         no_arguments(given)?;
-        let mut others = FLAGS.iter().filter(|it| !["dir", "finish", "wait"].contains(&it.name));
-        if let Some(Flag { name, .. }) = others.find(|it| given.get(it.name).is_some()) {
+        if let Some(name) = other_flag(given, &["dir", "finish", "wait"]) {
             out::error(format!(
                 "warning: -{name} has no effect with -finish; -dir names the cluster"
             ));
         }
-        let wait = given.duration("wait")?.unwrap_or(finish::WAIT);
-        return finish::run(
-            &ClusterDirectory { path: Path::new(dir.unwrap_or(DIR)), flag: "dir" },
-            wait,
-        );
+        return finish::run(&directory, adapters, given.duration("wait")?.unwrap_or(finish::WAIT));
     }
     if given.is("update") || update::ROTATIONS.iter().any(|name| given.is(name)) {
         return update::run(given, dir.unwrap_or(DIR), adapters);
@@ -153,20 +172,41 @@ pub fn run(given: &ParsedArgs, adapters: &[AdapterPort]) -> CommandResult {
     if given.get("remove").is_some() {
         return Err("-remove needs -update".into());
     }
+    create(given, dir, adapters)
+}
+
+/// Writes the directory of a new datacenter.
+fn create(given: &ParsedArgs, dir: Option<&str>, adapters: &[AdapterPort]) -> CommandResult {
     let mut cluster = ClusterPlan::new(given.get("datacenter").unwrap_or("dc1"), &given.rest)?;
+    cluster.change_servers(&[], &[], given.list("non-voting"))?;
     cluster.features.apply(given, adapters)?;
     cluster.extra_names.add(given.list("extra-name"))?;
+
     let mut usual_dir = DIR.to_owned();
+    let mut joined = None;
     if let Some(primary) = given.get("primary") {
         let directory = ClusterDirectory { path: Path::new(primary), flag: "primary" };
-        let primary = directory.plan(adapters)?;
+        let primary = promotion::current_plan(&directory, adapters)?;
         cluster.join(&primary)?;
+        cluster.is_first = false;
+        cluster.replication_token = Some(PlannedToken::random());
         cluster.features.apollo_port = primary.features.apollo_port;
         cluster.gossip_key = running_key(&directory, &primary).unwrap_or(cluster.gossip_key);
         usual_dir = format!("muster-{}", cluster.datacenter);
+        joined = Some((directory, primary));
     }
+
     let dir = dir.unwrap_or(&usual_dir);
     folders::create(Path::new(dir), &cluster)?;
+    if let Some((directory, primary)) = joined {
+        promotion::introduce(&directory, primary, &cluster);
+    }
     out::lines(steps::text(dir, &cluster).lines());
     Ok(())
+}
+
+/// Returns the name of a given flag that is not among these.
+fn other_flag(given: &ParsedArgs, allowed: &[&str]) -> Option<&'static str> {
+    let mut names = FLAGS.iter().map(|flag| flag.name);
+    names.find(|name| !allowed.contains(name) && given.get(name).is_some())
 }

@@ -1,4 +1,5 @@
-//! Asks running servers whether the folder `admin` still fits them.
+//! Asks running servers whether the folder `admin` still fits them, and other questions that go to many
+//! servers at once.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use cmdline::flags::ParsedArgs;
 use futures_util::future::join_all;
 use reqwest::{Client, StatusCode, redirect};
 use rustls::CertificateError;
+use serde::de::DeserializeOwned;
 use tls::http::{client_builder, limited_body};
 
 use super::config::CA_FILE;
@@ -17,6 +19,8 @@ use super::directory::ClusterDirectory;
 const RESPONSE_MAX: Duration = Duration::from_secs(8);
 /// Maximum size of a refusal, in bytes.
 const REFUSAL_BYTES_MAX: usize = 4_096;
+/// Maximum size of any other response, in bytes.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// How a server has reacted to the authority and the management token of a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,20 +41,46 @@ pub(super) fn ask(
     name: Option<&str>,
 ) -> Result<Vec<(SocketAddr, ServerReaction)>, String> {
     let token = directory.management_token()?;
+    client::run(async {
+        let http = http_client(directory, name).await?;
+        let reactions = join_all(servers.iter().map(|server| react(&http, *server, &token))).await;
+        Ok(servers.iter().copied().zip(reactions).collect())
+    })
+}
+
+/// Reads a path at all servers at once. Leaves out each server that does not respond with a `T`.
+pub(super) fn read<T: DeserializeOwned>(
+    servers: &[SocketAddr],
+    directory: &ClusterDirectory<'_>,
+    path: &str,
+) -> Result<Vec<(SocketAddr, T)>, String> {
+    let token = directory.management_token()?;
+    client::run(async {
+        let http = http_client(directory, None).await?;
+        let read_at = async |server: &SocketAddr| {
+            let request = http.get(format!("https://{server}{path}"));
+            let response = request.header("X-Consul-Token", &token).send().await.ok()?;
+            let mut response = response.error_for_status().ok()?;
+            let body = limited_body(&mut response, RESPONSE_BYTES_MAX).await.ok()?;
+            Some((*server, serde_json::from_slice(&body).ok()?))
+        };
+        Ok(join_all(servers.iter().map(&read_at)).await.into_iter().flatten().collect())
+    })
+}
+
+async fn http_client(
+    directory: &ClusterDirectory<'_>,
+    name: Option<&str>,
+) -> Result<Client, String> {
     let mut given =
         ParsedArgs::default().with("ca-file", &directory.in_admin(CA_FILE).to_string_lossy());
     if let Some(name) = name {
         given = given.with("tls-server-name", name);
     }
 
-    client::run(async {
-        let tls = https::settings(&given, client_certificate).await?;
-        let builder = client_builder(Some(&*tls)).no_proxy().redirect(redirect::Policy::none());
-        let http = builder.timeout(RESPONSE_MAX).build().map_err(|error| error.to_string())?;
-
-        let reactions = join_all(servers.iter().map(|server| react(&http, *server, &token))).await;
-        Ok(servers.iter().copied().zip(reactions).collect())
-    })
+    let tls = https::settings(&given, client_certificate).await?;
+    let builder = client_builder(Some(&*tls)).no_proxy().redirect(redirect::Policy::none());
+    builder.timeout(RESPONSE_MAX).build().map_err(|error| error.to_string())
 }
 
 /// Hides the variables that would make the probe trust other authorities.

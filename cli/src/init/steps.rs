@@ -40,18 +40,18 @@ machines of the cluster: it has the key of the certificate authority.
     )
 }
 
-/// Returns the instructions after an update of a running cluster. `has_changed` is about its list of
-/// servers. `new_servers` have been added, or have another address. `needs_restart` says that a reload
+/// Returns the instructions after an update of a running cluster. `needs_finish` says that tokens
+/// must change. `new_servers` have been added, or have another address. `needs_restart` says that a reload
 /// would not apply the new settings.
 pub(super) fn after_update(
     dir: &str,
-    has_changed: bool,
+    needs_finish: bool,
     new_servers: &[&PlannedServer],
     needs_restart: bool,
 ) -> String {
     let (option, env) = (dir_option(dir), env_file(dir));
     let mut steps = Vec::new();
-    if has_changed {
+    if needs_finish {
         steps.push(format!(
             "On this machine, update the tokens and the addresses of the servers:\n\n    muster init -finish{option}\n    . {env}"
         ));
@@ -103,7 +103,7 @@ pub(super) fn after_new_tokens(dir: &str, cluster: &ClusterPlan) -> String {
         format!("Give each server its folder:\n\n    {}", reload("FOLDER")),
         format!("Give each client agent its folder:\n\n    {}", reload(CLIENTS)),
     ];
-    if cluster.primary.is_none() {
+    if cluster.is_primary() {
         steps.push(update_of_others(dir));
     }
     steps.push(format!(
@@ -149,6 +149,34 @@ pub(super) fn after_removal(server: &PlannedServer) -> String {
     )
 }
 
+/// Returns the instructions after `-retire`. `members` are the retired servers in the WAN pool.
+pub(super) fn after_retirement(dir: &str, name: &str, members: &[&str]) -> String {
+    let option = dir_option(dir);
+    let mut steps = Vec::new();
+    if !members.is_empty() {
+        let removal =
+            |member: &&str| format!("    muster force-leave -wan -prune {}", quoted(member));
+        steps.push(format!(
+            "Stop the servers of {name}, and remove them. If one still runs, repeat this command afterwards:\n\n{}",
+            members.iter().map(removal).collect::<Vec<_>>().join("\n")
+        ));
+    }
+    steps.push(format!(
+        "The disks of {name} have the gossip key, and the secrets of all global tokens. Rotate both:
+
+    muster init -rotate-gossip-key{option}
+    muster init -rotate-tokens{option}
+
+Also replace the global tokens that init has not created. If the disks may be in other hands, their
+certificates are too: add -rotate-authority, and run \"muster connect ca rotate\"."
+    ));
+    steps.push(format!("{}\n\nThat makes them forget {name}.", update_of_others(dir)));
+    steps.push(format!(
+        "Delete the directory of {name}. With it, -finish would create the tokens again."
+    ));
+    format!("{name} is retired.\n\n{}", numbers_before(&steps))
+}
+
 fn restart_servers() -> String {
     format!(
         "Copy each server's folder to its machine, and restart the server. Go on to the next one when
@@ -165,13 +193,17 @@ fn update_of_others(dir: &str) -> String {
 }
 
 fn numbered(dir: &str, steps: &[String]) -> String {
-    let steps: Vec<String> =
-        (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect();
     format!(
         "Wrote the folders in {dir} again, with the current keys and with certificates for {CERTIFICATE_DAYS} days.
 Settings that have changed are kept in {OLD_CONFIG_FILE}.\n\n{}",
-        steps.join("\n\n")
+        numbers_before(steps)
     )
+}
+
+fn numbers_before(steps: &[String]) -> String {
+    let steps: Vec<String> =
+        (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect();
+    steps.join("\n\n")
 }
 
 fn start_servers(cluster: &ClusterPlan) -> String {
@@ -196,10 +228,11 @@ fn env_file(dir: &str) -> String {
 /// Returns a paragraph for each optional part that needs something from the user.
 fn notes(cluster: &ClusterPlan) -> String {
     let mut notes = vec![String::new()];
-    if let Some(primary) = &cluster.primary {
+    let others: Vec<&str> = cluster.datacenters.others.keys().map(String::as_str).collect();
+    if !others.is_empty() {
         notes.push(format!(
             "These servers and those of {} must reach each other's ports 8300 and 8302.",
-            primary.name
+            others.join(", ")
         ));
     }
     if let Some(server) = cluster.servers.first().filter(|_| cluster.features.has_ui) {

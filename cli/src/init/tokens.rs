@@ -17,11 +17,11 @@ const KEPT_FIELDS: [&str; 6] = [
     "TemplatedPolicies",
 ];
 
-/// Replaces all tokens of the plan. `server` is in the primary datacenter, whose directory owns the
+/// Replaces all tokens of the plan. `server` asks the primary datacenter, whose directory owns the
 /// management token.
 pub(super) fn replace(server: &BlockingClient, cluster: &mut ClusterPlan) -> Result<(), String> {
     let of_servers = cluster.servers.iter_mut().map(|it| &mut it.token);
-    let replication = cluster.primary.is_some().then_some(&mut cluster.replication_token);
+    let replication = cluster.replication_token.as_mut();
     let shared = [&mut cluster.client_token, &mut cluster.dns_token];
     for token in of_servers.chain(shared).chain(replication) {
         let old = std::mem::replace(token, PlannedToken::random());
@@ -34,7 +34,7 @@ pub(super) fn replace(server: &BlockingClient, cluster: &mut ClusterPlan) -> Res
         cluster.old_secrets.replaced.push(old.secret);
     }
 
-    if cluster.primary.is_none() {
+    if cluster.is_primary() {
         let new = PlannedToken::random();
         create_like(server, &server.get("/v1/acl/token/self", &[])?, &new)?;
         let old = std::mem::replace(&mut cluster.management_token, new.secret);
