@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use model::command::STATE_VERSION;
 use serde_json::{Value, json};
 use support::{Muster, Network, eventually};
 
@@ -61,10 +62,22 @@ fn assert_finding(server: &Muster, start: &str, text: &str) {
     assert!(found.iter().any(|it| it.starts_with(start) && it.contains(text)), "{found:#?}");
 }
 
+/// Waits until the copies have versions. The first rounds may come before the servers have raised their state version.
+fn wait_for_versions(primary: &Muster, secondary: &Muster) {
+    wait_for_copies(secondary);
+    for server in [primary, secondary] {
+        eventually("the state version", || {
+            let info = run(server, "info")?;
+            let wanted = format!("cluster_state_version = {STATE_VERSION}");
+            if info.contains(&wanted) { Ok(()) } else { Err(info) }
+        });
+    }
+    run(secondary, "operator primary follow").expect("a round");
+}
+
 fn joined(dir: &Path, networks: &[Network; 2]) -> (Muster, Muster) {
     let (near, far) = both(dir, networks, TOKENS, PRIMARY);
-    wait_for_copies(&far);
-    wait_for_overview(&far, |it| it["Datacenters"][0]["CopiesAgeSeconds"].is_u64());
+    wait_for_versions(&near, &far);
     (near, far)
 }
 
@@ -121,7 +134,7 @@ fn a_handover_under_writes_loses_none_and_outlasts_a_restart() {
     let first = server(dir.path(), &networks[0], "dc1", r#"tokens { replication = "" }"#, &[]);
     let join = format!("-retry-join-wan={}", networks[0].ip(1));
     let mut second = server(dir.path(), &networks[1], "dc2", TOKENS, &[PRIMARY, &join]);
-    wait_for_copies(&second);
+    wait_for_versions(&first, &second);
     first.put(&format!("/v1/namespace?token={ROOT}"), r#"{"Name": "shop"}"#);
 
     let is_done = AtomicBool::new(false);
@@ -172,7 +185,7 @@ fn a_lost_primary_datacenter_returns_as_a_secondary_one() {
     let join = format!("-retry-join-wan={}", networks[0].ip(1));
     let acl = format!(r#"{TOKENS}, tokens {{ initial_management = "{}" }}"#, secret(9));
     let mut new = server(dir.path(), &networks[1], "dc2", &acl, &[PRIMARY, &join]);
-    wait_for_copies(&new);
+    wait_for_versions(&old, &new);
     create(&new, 1);
     new.kill();
     create(&old, 2);

@@ -5,7 +5,7 @@ use regex::Regex;
 use super::{read, root, sources};
 
 /// Files and folders that retry without a report of their own, each with the reason.
-const EXEMPT: [(&str, &str); 19] = [
+const EXEMPT: [(&str, &str); 20] = [
     ("tests", "not part of the program"),
     ("cli/src", "a command prints its errors"),
     ("src/commands", "a command prints its errors"),
@@ -20,6 +20,7 @@ const EXEMPT: [(&str, &str); 19] = [
     ("agent/cluster/src/view/overlay.rs", "only during an outage"),
     ("server/src/raft/replication/connections.rs", "the pool of connections reports"),
     ("server/src/raft/storage/disk_space.rs", "`doctor` measures the disk itself"),
+    ("server/src/leader/primary/previous_release.rs", "its driver reports"),
     ("agent/src/containers/tracker.rs", "its driver reports"),
     ("agent/src/peer_driver/grant_store.rs", "its driver reports"),
     ("agent/src/templates/follow.rs", "its driver reports"),
