@@ -141,7 +141,7 @@ fn check_newer(server: &Muster, release: &Path) {
         check_drains(server);
     }
     if release.file_name() >= Some("0.6.0-regions".as_ref()) {
-        for table in ["SessionMark", "MarkedDelay"] {
+        for table in ["SessionMark", "MarkedDelay", "PrimaryState", "CopyRecord"] {
             assert!(counts.contains(&(table.to_owned(), 1)), "{table}: {counts:?}");
         }
         assert_eq!(server.json("/v1/kv/marked")[0]["Session"], session(server, "marked"));

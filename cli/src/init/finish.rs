@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use client::{ApiClient, BlockingClient, Credential};
 use cmdline::{CommandResult, out};
+use model::acl::GLOBAL_MANAGEMENT;
 use reqwest::{Method, StatusCode};
 use rt::Clock;
 use serde_json::{Value, json};
@@ -120,10 +121,33 @@ fn set_replication_token(
     if errors.len() == plan.servers.len() {
         return Err(errors.join("; "));
     }
+    if errors.is_empty() {
+        delete_handover_token(directory, plan)?;
+    }
     for error in errors {
         out::error(format!(
             "warning: {error}; install its folder, or repeat this command when it runs"
         ));
+    }
+    Ok(())
+}
+
+/// Deletes the token that a handover has given this datacenter. It has all permissions, and no rotation knows it.
+fn delete_handover_token(
+    directory: &ClusterDirectory<'_>,
+    plan: &ClusterPlan,
+) -> Result<(), String> {
+    let Some(agent) = token_servers(directory, plan)?.into_iter().next() else { return Ok(()) };
+    let managers: Vec<Value> =
+        agent.get("/v1/acl/tokens", &[("policy", &GLOBAL_MANAGEMENT.to_string())])?;
+
+    let description = plan.token_description("replication");
+    let own = plan.replication_token.as_ref().map(|token| token.accessor.as_str());
+    for token in managers.iter().filter(|token| token["Description"] == description) {
+        if let Some(accessor) = token["AccessorID"].as_str().filter(|it| Some(*it) != own) {
+            agent.ok(Method::DELETE, &client::path("/v1/acl/token", accessor), &[], None)?;
+            out::line(format!("Deleted the token {accessor} of a handover"));
+        }
     }
     Ok(())
 }

@@ -158,7 +158,7 @@ impl Endpoint {
             return self.reply(index, PrimaryReply::Objects(None).into());
         }
         let groups = groups.to_vec();
-        let list = rt::large_work(move || state.global().list(&groups)).await;
+        let list = rt::large_work(move || state.global().offer(&groups)).await;
 
         // An incomplete list would delete the missing entries in the other datacenter.
         let is_hidden = |object: &GlobalObject| matches!(object, GlobalObject::Entry(row) if !config_entry::reads(&subject, row));

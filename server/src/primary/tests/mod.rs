@@ -155,7 +155,7 @@ impl Datacenter {
     }
 
     fn commands_to_copy(&self, primary: &Self, policy: BreakPolicy) -> Vec<Command> {
-        let theirs = primary.state.global().list(&ObjectGroupV1::ALL);
+        let theirs = primary.state.global().offer(&ObjectGroupV1::ALL);
         ReplicationRound::new(&self.state, &theirs, policy, NOW_MS).commands()
     }
 

@@ -109,6 +109,11 @@ fn a_token_that_has_returned_in_the_old_primary_is_held_there_after_a_handover()
     old.copy(&new);
     assert_eq!(new.tokens(), ["b"]);
     old.assert_held(&[("a", OnlyHere)]);
+
+    // The role moves back, and the token is still revoked in the datacenter that has revoked it.
+    old.take_over(&mut new);
+    new.copy(&old);
+    new.assert_held(&[("a", Returning)]);
 }
 
 #[test]

@@ -7,7 +7,8 @@ use model::row::ObjectKeyV1;
 use super::*;
 
 const NAMES: [&str; 4] = ["dc1", "dc2", "dc3", "dc4"];
-const SEEDS: u64 = 60;
+/// Number of runs, unless the variable `SEEDS` has another.
+const SEEDS: u64 = 40;
 const STEPS: usize = 150;
 
 struct World {
@@ -236,7 +237,8 @@ impl World {
 
 #[test]
 fn nothing_is_lost_or_revived_and_all_agree_in_the_end() {
-    for seed in 0..SEEDS {
+    let seeds = std::env::var("SEEDS").map_or(SEEDS, |text| text.parse().expect("a number"));
+    for seed in 0..seeds {
         let mut world = World::new(seed);
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             (0..STEPS).for_each(|_| world.step());

@@ -8,8 +8,8 @@ use model::command::{Command, Outcome, Rejection};
 use model::hash::short_hash;
 use model::primary::{HANDING_OVER, PrimaryCommandV1};
 use model::row::{
-    CopyRecordV1, HoldReasonV1, ObjectGroupV1, OwnPeriodV1, PeriodId, PrimaryChoiceV1,
-    PrimaryStateV1, SeenChangesV1,
+    CopyRecordV1, HeldDifferenceV1, HoldReasonV1, ObjectGroupV1, OwnPeriodV1, PeriodId,
+    PrimaryChoiceV1, PrimaryStateV1, SeenChangesV1,
 };
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use sha2::{Digest as _, Sha256};
@@ -47,7 +47,7 @@ pub(super) fn apply(
             }
             turn(&mut row, tables, index, is_primary.then_some(*id));
             if *is_primary {
-                records = overruled(state);
+                records = settled_records(state);
                 // Otherwise anybody could ask the promoted datacenter for a token with all permissions.
                 if state.acl_bootstrap == LogIndex::ZERO {
                     state.acl_bootstrap = index;
@@ -181,16 +181,13 @@ fn choose(row: &mut PrimaryStateV1, choice: &PrimaryChoiceV1) -> bool {
     true
 }
 
-/// Returns the records of a promoted datacenter without their differences. It declines each returning
-/// object, so that the datacenters which have that hold its deletion back.
-fn overruled(state: &State) -> Vec<CopyRecordV1> {
-    let tables = state.global();
-    let settled = |record: &Arc<CopyRecordV1>| {
-        let returning = record.held.as_ref().filter(|held| held.reason == HoldReasonV1::Returning);
-        let declined = returning.map(|held| held.created).or(record.declined);
-        CopyRecordV1 { declined, held: None, ..CopyRecordV1::clone(record) }
-    };
-    tables.0.primary.held().map(settled).collect()
+/// Returns the records of a promoted datacenter without their differences. Those of returning objects stay, for
+/// [`GlobalTables::offer`].
+fn settled_records(state: &State) -> Vec<CopyRecordV1> {
+    let is_returning = |held: &HeldDifferenceV1| held.reason == HoldReasonV1::Returning;
+    let settled =
+        state.global().0.primary.held().filter(|it| !it.held.as_ref().is_some_and(is_returning));
+    settled.map(|record| CopyRecordV1 { held: None, ..CopyRecordV1::clone(record) }).collect()
 }
 
 fn store(

@@ -106,7 +106,19 @@ impl<'a> GlobalTables<'a> {
         }
     }
 
-    /// Returns the objects of these groups, with all that another datacenter needs to compare them.
+    /// Like [`Self::list`], for another datacenter. The objects that have returned in an earlier primary datacenter
+    /// count as declined, so that a datacenter which has them holds their deletion back.
+    pub fn offer(self, groups: &[ObjectGroupV1]) -> ObjectList {
+        let returning = self.held().filter(|(key, held)| {
+            held.reason == HoldReasonV1::Returning && groups.contains(&key.group())
+        });
+
+        let mut list = self.list(groups);
+        list.declined.extend(returning.map(|(key, held)| (key.clone(), held.created)));
+        list
+    }
+
+    /// Returns the objects of these groups, with all that is needed to compare them with another datacenter's.
     pub fn list(self, groups: &[ObjectGroupV1]) -> ObjectList {
         let objects = groups.iter().flat_map(|group| self.objects(*group));
         let with_version = |object: GlobalObject| {
