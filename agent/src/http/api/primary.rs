@@ -28,7 +28,8 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 async fn overview(call: Call) -> Result<ApiResponse, ApiError> {
-    let options = Options { namespace: DEFAULT_NAMESPACE.into(), ..call.options()? };
+    // Only the leader answers, so there is no read mode.
+    let options = Options { namespace: DEFAULT_NAMESPACE.into(), ..call.write_options()? };
     let reply = call.send(&options, PrimaryOp::Overview.into()).await?;
     let PrimaryOverview { own, others, differences } = reply.body.try_into()?;
 

@@ -222,6 +222,12 @@ impl Endpoint {
                     }
                     return self.parts.datacenters.ask(&primary, request.clone()).await;
                 }
+                // Programs test a token with this read, so it must not show a copy that may have been revoked.
+                if matches!(read, AclRead::OwnToken { .. })
+                    && self.role(&self.parts.consensus.state()).has_outdated_tokens()
+                {
+                    self.resolver.resolve(&request.token).await?;
+                }
                 if let AclRead::Members { namespace } = read {
                     self.confirm(confirm).await?;
                     // The read cannot block, but its index can be the condition of a write.

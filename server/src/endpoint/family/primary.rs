@@ -226,7 +226,6 @@ impl Endpoint {
     async fn primary_overview(&self, subject: &AclSubject) -> PrimaryOverview {
         let reads_methods = subject.allows(Resource::Acl, Access::Read, b"");
         let readable = |mut status: DatacenterStatus| {
-            status.seen.clear();
             status.auth_methods.take_if(|_| !reads_methods);
             status.namespaces.retain(|name| subject.sees_namespace(name));
             status
