@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use model::appconfig::attributes::belongs_to_file;
-use model::appconfig::has_cipher_prefix;
+use model::appconfig::{has_cipher_prefix, labels};
 use model::row::AppFormatV1;
 use model::text::encoding::decode;
 
@@ -18,6 +18,8 @@ pub(crate) const METADATA: &str = ".metadata.yml";
 pub(crate) const OLD_METADATA: &str = ".meta.yml";
 /// The attribute with the name of a file's application.
 pub(crate) const APP_NAME: &str = "appName";
+/// The field with the tags of a file, which are its labels in Muster.
+const TAGS: &str = "configTags";
 
 /// The fields of each item in the list of `.metadata.yml`, without the empty ones.
 pub(crate) type ListedItems = BTreeMap<String, BTreeMap<String, String>>;
@@ -71,6 +73,9 @@ pub(crate) fn describe(items: &ListedItems, files: &mut [(PathBuf, ManifestEntry
         entry.description = item.get("desc").cloned().unwrap_or_default();
         let attributes = item.iter().filter(|(name, value)| belongs_to_file(name, value));
         entry.attributes.extend(attributes.map(|(name, value)| (name.clone(), value.clone())));
+
+        entry.labels = labels::read(entry.adapter_data().as_deref().map(str::as_bytes));
+        entry.attributes.remove(TAGS);
     }
 }
 
