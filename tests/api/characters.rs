@@ -71,7 +71,7 @@ fn such_a_service_in_a_file_is_skipped_with_its_checks() {
         "data_dir": folder.path(),
         "bind_addr": "127.0.0.1",
         "services": [{"name": "bad", "address": NGINX_BLOCK}, {"name": "good"}],
-        "checks": [{"name": "of-bad", "service_id": "bad", "ttl": "1h"}, {"name": "c\r", "ttl": "1h"}],
+        "checks": [{"name": "of-bad", "service_id": "bad", "ttl": "1h"}, {"name": "c\td", "ttl": "1h"}],
     });
     std::fs::write(&file, settings.to_string()).expect("written");
 

@@ -209,7 +209,7 @@ fn http2_and_tls_checks_follow_nginx() {
 }
 
 #[test]
-fn with_the_agents_tls_a_check_sends_its_own_host_and_accepts_that_name_or_the_agents() {
+fn with_the_agents_tls_a_check_sends_nginx_its_own_host_and_accepts_either_name() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(dir.path(), "authority");
     let tls = format!(

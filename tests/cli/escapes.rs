@@ -10,7 +10,7 @@ use crate::{dev, eventually, run};
 const NAME: &str = "db\x1b[2J\r\nghost\u{9b}\u{202e}";
 const ESCAPED: &str = r"db\u{1b}[2J\r\nghost\u{9b}\u{202e}";
 /// The catalog refuses control characters in names, but accepts this one, which reverses the text.
-const CATALOG_NAME: &str = "ghost\u{202e}";
+const CATALOG_NAME: &str = "db-ghost\u{202e}";
 const ESCAPED_END: &str = r"ghost\u{202e}";
 
 #[track_caller]
@@ -87,7 +87,7 @@ fn advice_of_doctor_can_be_pasted_into_a_shell() {
     let ids = ["api 1; touch RAN", "it's  $(touch RAN)", "a\u{202e}'; touch RAN; '"];
     for id in ids {
         dev.put("/v1/agent/service/register", json!({"Name": "api", "ID": id}).to_string());
-        assert_eq!(run(&dev, &["maint"], &["-enable", "-service", id]).0, 0);
+        assert_eq!(run(&dev, &["maint"], &["-enable", "-node=n", "-service", id]).0, 0);
     }
 
     let commands = eventually("doctor names each drain", || {

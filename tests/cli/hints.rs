@@ -248,7 +248,7 @@ fn carriage_return_in_a_name_is_named() {
     let (_dir, dev) = crate::dev();
     for (words, argument, said) in [
         (["kv", "get"], "a\r", r"unprintable character '\r'"),
-        (["services", "register"], "-name=web\r", "Windows line ends"),
+        (["services", "register"], "-name=web\r-1", "Windows line ends"),
         (["services", "deregister"], "-id=web\r", r#""web\r""#),
     ] {
         let (code, _, err) = dev.command(&words, &[argument]);

@@ -34,7 +34,8 @@ fn weight_zero_takes_an_instance_out_unless_all_have_it() {
         let body = json!({"Node": "external-127-0-8-2", "ServiceID": id, "Weight": weight});
         agent.put("/v1/catalog/override", body.to_string());
     };
-    agent.put("/v1/query", json!({"Name": "pay", "Service": {"Service": "pay"}}).to_string());
+    let query = json!({"Name": "pay", "Service": {"Service": "pay"}});
+    assert_eq!(agent.http("POST", "/v1/query", query.to_string()).status, 200);
 
     for (n, weight) in [(1, "0"), (2, "1"), (3, "0.1")] {
         nacos("POST", n, weight);
