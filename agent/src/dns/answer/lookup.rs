@@ -230,7 +230,9 @@ pub(crate) fn address_label(addresses: &[IpAddr]) -> String {
         IpAddr::V4(v4) => format!("{:08x}", u32::from(v4)),
         IpAddr::V6(v6) => format!("{:032x}", u128::from(v6)),
     };
-    addresses.iter().map(digits).collect()
+    let ipv4 = addresses.iter().filter(|address| address.is_ipv4());
+    let ipv6 = addresses.iter().filter(|address| address.is_ipv6());
+    ipv4.chain(ipv6).map(digits).collect()
 }
 
 #[cfg(test)]

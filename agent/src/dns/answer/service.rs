@@ -192,9 +192,10 @@ impl AnswerContext {
 struct SrvTarget<'a> {
     datacenter: &'a str,
     port: u16,
-    /// The only address, or the one for IPv4.
+    /// The address in the family of the plain one. HAProxy uses only the first of the additional records, so
+    /// a second address must not displace it.
     first: ChosenAddress<'a>,
-    /// The address for IPv6, if both are IP addresses with the same port.
+    /// The address of the other family, if both are IP addresses with the same port.
     second: Option<ChosenAddress<'a>>,
 }
 
@@ -214,10 +215,10 @@ impl<'a> SrvTarget<'a> {
         let named = named.filter(|named| !named.is_default).map(|named| named.port);
         let port = named.unwrap_or(main.port);
 
-        let both = chosen.ips().and(chosen.ipv4.zip(chosen.ipv6));
-        let both = both.filter(|(ipv4, ipv6)| named.is_some() || ipv4.port == ipv6.port);
-        let first = both.map_or(main, |(ipv4, _)| ipv4);
-        Some(Self { datacenter, port, first, second: both.map(|(_, ipv6)| ipv6) })
+        let other = chosen.ipv4.into_iter().chain(chosen.ipv6).find(|it| *it != main);
+        let fits = |it: &ChosenAddress<'_>| named.is_some() || it.port == main.port;
+        let second = chosen.ips().and(other).filter(fits);
+        Some(Self { datacenter, port, first: main, second })
     }
 
     fn addresses(&self) -> impl Iterator<Item = ChosenAddress<'a>> {

@@ -21,15 +21,18 @@ fn web(address: &str, tag: &str, other: &str, port: u16) -> Catalog {
     service.with(|service| service.tagged_addresses = [(tag.into(), tagged(other, port))].into())
 }
 
-/// Checks the SRV record of `web`, and that its target has these addresses in the additional section
-/// and in answers of its own.
+/// Checks the SRV record of `web`, and that its target has these addresses in this order in the
+/// additional section, and in answers of its own.
 #[track_caller]
 fn check_srv(client: &TestClient, name: &str, port: u16, target: &str, addresses: &[&str]) {
     let srv = client.ask(name, RecordType::SRV);
     assert_eq!(lines(&srv.answers), [format!("{name}. 0 SRV 1 1 {port} {target}")]);
 
-    let wanted: Vec<String> = addresses.iter().map(|data| format!("{target} 0 {data}")).collect();
+    let mut wanted: Vec<String> =
+        addresses.iter().map(|data| format!("{target} 0 {data}")).collect();
     assert_eq!(lines(&srv.additionals), wanted);
+
+    wanted.sort();
     let resolved =
         [RecordType::A, RecordType::AAAA].map(|it| lines(&client.ask(target, it).answers));
     assert_eq!(resolved.concat(), wanted);
@@ -42,11 +45,11 @@ fn srv_record_has_one_target_with_both_addresses() {
     let of_node = TestClient::new(dual_node().service("web", 80));
     check_srv(&of_node, name, 80, "foo.node.dc1.consul.", &["A 10.0.0.3", "AAAA fd00::3"]);
 
-    for catalog in
-        [web("10.0.0.5", "lan_ipv6", "fd00::5", 80), web("fd00::5", "lan_ipv4", "10.0.0.5", 0)]
-    {
-        check_srv(&TestClient::new(catalog), name, 80, PAIR, &["A 10.0.0.5", "AAAA fd00::5"]);
-    }
+    let ipv4 = TestClient::new(web("10.0.0.5", "lan_ipv6", "fd00::5", 80));
+    check_srv(&ipv4, name, 80, PAIR, &["A 10.0.0.5", "AAAA fd00::5"]);
+
+    let ipv6 = TestClient::new(web("fd00::5", "lan_ipv4", "10.0.0.5", 0));
+    check_srv(&ipv6, name, 80, PAIR, &["AAAA fd00::5", "A 10.0.0.5"]);
 }
 
 #[test]
