@@ -119,6 +119,11 @@ impl FailedMemberTimers {
                 absence.is_explained = kind.is_some() || now >= absence.since + KIND_MAX;
                 absence.is_isolation = kind == Some(&FailureKind::Isolation);
             }
+            // A closed port at a lost address belongs to another machine, and is no sign of a restart.
+            if member.has_lost_address() {
+                absence.wait = Duration::ZERO;
+                absence.is_isolation = false;
+            }
             if absence.is_isolation && is_alone && now < absence.noticed + ISOLATION_MAX {
                 absence.since = now;
             }

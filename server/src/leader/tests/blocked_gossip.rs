@@ -143,6 +143,16 @@ async fn member_that_has_lost_its_address_is_out_of_use_whatever_gossip_says() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_restart_is_awaited_at_a_lost_address() {
+    let firewall = Firewall::new(2).await;
+    *rt::lock(&firewall.stage.gossip.failures) = [(N2, FailureKind::Process)].into();
+    let lost = member(2, MemberState::Failed, false, &[(LOST_ADDRESS_TAG, "10.0.0.2")]);
+    firewall.stage.gossip.set(vec![member(1, MemberState::Alive, true, &[]), lost]);
+
+    assert_eq!(firewall.watch(20, false).await, [""]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_firewall_is_assumed_at_the_address_of_another_member() {
     for (port_offset, wanted) in [(0, ""), (1, "1")] {
         let firewall = Firewall::blocked().await;
