@@ -23,7 +23,7 @@ resolvers muster
     accepted_payload_size 8192
 listen service
     bind 127.0.0.1:{port}
-    server-template instance 2 _{service}._tcp.service{place}.consul resolvers muster resolve-prefer ipv{family} init-addr none
+    server-template instance 2 {name} resolvers muster resolve-prefer ipv{family} init-addr none
 """
 
 
@@ -46,12 +46,14 @@ class Callers:
         self.agent_ip = agent_ip
         self.port = 9000
 
-    def expect_over_haproxy(self, service: str, wanted: set[str], place: str = "") -> None:
+    def expect_over_haproxy(self, service: str, wanted: set[str], name: str = "") -> None:
+        """`name` replaces the name of the service's SRV records."""
         self.port += 1
         file = self.host.machine.folder / f"{self.host.name}-{service}.cfg"
         family = 6 if ":" in self.agent_ip else 4
         agent = in_url(self.agent_ip)
-        file.write_text(HAPROXY.format(agent=agent, port=self.port, service=service, place=place, family=family))
+        name = name or f"_{service}._tcp.service.consul"
+        file.write_text(HAPROXY.format(agent=agent, port=self.port, name=name, family=family))
         self.host.start(f"haproxy-{service}", ["haproxy", "-db", "-f", str(file)])
 
         with self.host.inside():
@@ -134,18 +136,25 @@ class BothFamilies:
         self.ipv6 = Callers(switch.add("ipv6", "fd00:5::6/64"), "fd00:5::1")
         self.both = Callers(switch.add("both", "10.5.0.10/24", "fd00:5::10/64"), "fd00:5::1")
 
-    def expect_all(self, service: str) -> None:
-        self.ipv4.expect(service, "web 4")
-        self.ipv6.expect(service, "web 6")
+    def expect_all(self, service: str, main_family: int) -> None:
+        for family, callers in ((4, self.ipv4), (6, self.ipv6)):
+            # With SRV records, HAProxy uses only the first address of a target.
+            name = "" if family == main_family else f"{service}.service.consul:{PORT}"
+            callers.expect_over_haproxy(service, {f"web {family}"}, name)
+            callers.expect_over_grpc(service, {f"web {family}"})
         self.both.expect(service, "web 4", "web 6")
 
     def test_node_with_two_addresses(self) -> None:
         register(self.provider, "web")
-        self.expect_all("web")
+        self.expect_all("web", 4)
 
-    def test_instance_with_two_addresses(self) -> None:
-        register(self.provider, "own", {"lan_ipv6": ("fd00:5::22", PORT)}, Address="10.5.0.22")
-        self.expect_all("own")
+    def test_instance_that_adds_ipv6(self) -> None:
+        register(self.provider, "four", {"lan_ipv6": ("fd00:5::22", PORT)}, Address="10.5.0.22")
+        self.expect_all("four", 4)
+
+    def test_instance_that_adds_ipv4(self) -> None:
+        register(self.provider, "six", {"lan_ipv4": ("10.5.0.22", PORT)}, Address="fd00:5::22")
+        self.expect_all("six", 6)
 
 
 class BehindNat:
@@ -207,7 +216,7 @@ class BehindNat:
         for found in (listed[0], self.server.get(f"/v1/query/{service}/execute")["Nodes"][0]):
             assert (found["Service"]["Address"] or found["Node"]["Address"], found["Service"]["Port"]) == (ip, port), found
 
-        self.callers.expect_over_haproxy(service, {"web 4"}, place=".dc2")
+        self.callers.expect_over_haproxy(service, {"web 4"}, f"_{service}._tcp.service.dc2.consul")
         self.callers.expect(service, "web 4")
 
     def test_node_with_an_address_for_the_wan_and_a_local_one_of_ipv6(self) -> None:

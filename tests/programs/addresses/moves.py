@@ -11,8 +11,10 @@ from support import Machine, ask_dns, eventually
 
 NETWORK = "10.7.0"
 PORT = 7000
-# Seconds after which a lost address gets no more calls. A client agent needs two, and a leader an election.
-STRANGER_MAX = 15
+# Seconds after which a lost address gets no more calls, if its agent can announce the loss.
+STRANGER_MAX = 8
+# The same if it cannot. The stranger's closed gossip port then looks like a restart, for which the leader waits 10 s.
+UNANNOUNCED_MAX = 25
 # Seconds after which an agent moves.
 MOVE_AFTER = 30
 
@@ -99,11 +101,11 @@ class Moves:
             host.ip("neighbour flush all")
         return since, new
 
-    def check_calls(self, since: float) -> None:
+    def check_calls(self, since: float, limit: float) -> None:
         calls = self.caller.since(since)
         wrong = [one.start - since for one in calls if one.host in ("", "stranger")]
         print(f"        {len(wrong)} of {len(calls)} calls went wrong, the last after {max(wrong, default=0):.1f} s")
-        assert max(wrong, default=0) <= STRANGER_MAX
+        assert max(wrong, default=0) <= limit
 
     def move(self, name: str) -> str:
         """Checks that an agent follows its host to another address, and returns that."""
@@ -118,7 +120,7 @@ class Moves:
         returned = eventually(f"{name} gets calls again", first_call) - since
         print(f"        {name} got calls again after {returned:.1f} s")
         assert MOVE_AFTER <= returned <= 2 * MOVE_AFTER
-        self.check_calls(since)
+        self.check_calls(since, STRANGER_MAX)
 
         after = self.observer.get(f"/v1/catalog/node/{name}")
         assert (after["Node"]["ID"], after["Node"]["Address"]) == (before["Node"]["ID"], new), after
@@ -163,7 +165,7 @@ class Moves:
 
         reason = f"cannot move: its settings name {NETWORK}.12"
         eventually("the doctor says why", lambda: reason in agent.muster("doctor"))
-        self.check_calls(since)
+        self.check_calls(since, UNANNOUNCED_MAX)
         assert agent.program.process.poll() is None
 
         self.switch.hosts[-1].ip("address flush dev eth0")
