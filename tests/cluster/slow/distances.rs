@@ -28,8 +28,8 @@ struct DistantDatacenters {
 }
 
 impl DistantDatacenters {
-    /// Starts all agents, and creates the query `db`, which prefers the farthest datacenter. Sends no
-    /// request from dc1 to the others, so that the first query has to open its connections.
+    /// Starts all agents, and creates the query `db`, which prefers the farthest datacenter. Only the
+    /// leader of dc1 has connections to the others by then, so that a query at its follower has to open them.
     fn start() -> Self {
         processor_waits::measure();
         let dir = tempfile::tempdir().expect("a directory");

@@ -156,12 +156,8 @@ impl Inner {
             let most = if silent { CONNECT_SILENT_MAX } else { CONNECT_MAX };
             let limit = if others { left / 2 } else { left }.min(most);
             match self.guarded(Some(server), self.peers.connect(server.address, limit)).await {
-                Ok(()) => {
-                    if silent {
-                        rt::lock(&self.failures).remove(server.address);
-                    }
-                    return Ok(Some((server, others)));
-                }
+                // The connection may be older than the silence, so only an answer removes the record.
+                Ok(()) => return Ok(Some((server, others))),
                 // Do not record this failure, because that would renew the existing record. After
                 // the record has expired, requests use the full time for connecting again.
                 Err(_) if silent => tried.push(server.address),
@@ -320,7 +316,13 @@ impl Inner {
                 attempt_time(time.hold, left, others && again != RetryPolicy::Never);
             let (wait_ms, _) = time.left_ms(now);
             (request.wait_ms, request.hold_ms) = (wait_ms, rt::millis(hold));
-            let limit = Duration::from_millis(wait_ms) + limit;
+            let mut limit = Duration::from_millis(wait_ms) + limit;
+            // Agents fall back to their last known answer if a failover waits for a silent datacenter each time.
+            if matches!(request.op, Op::PreparedQueryRemote(_))
+                && rt::lock(&self.failures).is_silent(server.address, now)
+            {
+                limit = limit.min(ANSWER_USUAL);
+            }
             let asked = send(server.address, request.clone(), limit);
             let asked = self.guarded((!blocking).then_some(server), asked);
             let answer = tokio::select! {
