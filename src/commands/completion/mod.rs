@@ -125,14 +125,19 @@ fn candidates(commands: &[Command], words: &[&str]) -> Vec<Candidate> {
     let before = before.strip_prefix(&["help"]).unwrap_or(before);
     let names: Vec<&str> =
         before.iter().copied().take_while(|word| !word.starts_with('-')).collect();
-    for count in (1..=names.len()).rev() {
+    let named = (1..=names.len()).rev().find_map(|count| {
         let name = names[..count].join(" ");
-        if let Some(command) = commands.iter().find(|command| command.name == name) {
-            return flags(command, &before[count..], last);
+        Some((commands.iter().find(|command| command.name == name)?, &before[count..]))
+    });
+    let mut found = Vec::new();
+    if let Some((command, after)) = named {
+        found = flags(command, after, last);
+        // A command may have subcommands too, but they come before any flag or argument.
+        if !after.is_empty() {
+            return found;
         }
     }
     let group = names.iter().map(|name| format!("{name} ")).collect::<String>();
-    let mut found: Vec<Candidate> = Vec::new();
     for command in commands {
         let Some(rest) = command.name.strip_prefix(&group) else { continue };
         let (word, is_group) = match rest.split_once(' ') {
