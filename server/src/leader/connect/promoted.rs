@@ -63,7 +63,7 @@ async fn step(context: &LeaderContext, mut authority: ServiceCaV1) -> Result<Dur
     let due_ms = since_ms.map_or(last_ms, |since_ms| last_ms.min(since_ms.saturating_add(ttl_ms)));
     if now_ms < due_ms {
         let longest = if since_ms.is_some() { STEP_TRUSTED } else { STEP };
-        return Ok(longest.min(Duration::from_millis(due_ms - now_ms)));
+        return Ok(Duration::from_millis(due_ms - now_ms).clamp(STEP, longest));
     }
 
     let id = Name::clone(&root.id);
