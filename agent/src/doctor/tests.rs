@@ -14,6 +14,10 @@ use super::{ClusterEvidence, GossipEvidence, judge_cluster, report};
 
 const HOUR_MS: u64 = 3_600_000;
 
+fn aged(age_ms: u64) -> Option<BackupFacts> {
+    Some(BackupFacts { interval_ms: HOUR_MS, age_ms: Some(age_ms), ..BackupFacts::default() })
+}
+
 fn sound() -> ServerFacts {
     let mut facts = ServerFacts {
         disk: Some(Ok(DiskFacts { free: 1 << 40, reserve: 128 << 20 })),
@@ -68,9 +72,6 @@ fn each_bad_fact_has_its_finding() {
     fn usage(limit: &str, used: u64) -> Vec<LimitUsage> {
         vec![LimitUsage { limit: limit.into(), namespace: "prod".into(), used, max: 100 }]
     }
-    fn aged(age_ms: u64) -> Option<BackupFacts> {
-        Some(BackupFacts { interval_ms: HOUR_MS, age_ms: Some(age_ms), ..BackupFacts::default() })
-    }
     type Change = fn(&mut ServerFacts);
     let cases: [(Change, &str); 15] = [
         (|_| {}, ""),
@@ -106,7 +107,7 @@ fn roots_have_findings_of_their_own() {
         (RENEWED_FIRST_ROOT, 60, "root-renewed"),
         (RENEWED_FIRST_ROOT, 600, ""),
     ] {
-        let mut facts = sound();
+        let mut facts = ServerFacts { backups: aged(HOUR_MS), ..sound() };
         facts.agent.expiring_certificates =
             vec![ExpiringCertificate { place: place.into(), begins_ms: 1, ends_ms }];
         assert_eq!(codes(Some(Ok(facts)), false), wanted);

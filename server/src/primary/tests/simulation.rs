@@ -237,6 +237,7 @@ impl World {
 
 #[test]
 fn nothing_is_lost_or_revived_and_all_agree_in_the_end() {
+    #[expect(clippy::disallowed_methods, reason = "chooses how much a test does")]
     let seeds = std::env::var("SEEDS").map_or(SEEDS, |text| text.parse().expect("a number"));
     for seed in 0..seeds {
         let mut world = World::new(seed);
