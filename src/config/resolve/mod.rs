@@ -78,6 +78,7 @@ use agent::telemetry::push::Destination;
 use client::watch::WatchDefinition;
 use model::NodeId;
 use model::row::ConfigEntryV1;
+use model::text::url::without_password;
 use server::{BootstrapMode, ClientLimitSettings, ClientLimits, ConfigEntrySource, MasterKeys};
 use tokio::sync::watch;
 
@@ -195,7 +196,15 @@ pub(crate) fn build(
     machine: &MachineFacts,
     node_id: impl FnOnce(Option<&str>) -> Result<NodeId, String>,
 ) -> Result<Settings, String> {
-    read(tree, dev, machine, node_id).map_err(|error| tree.locate(error))
+    read(tree, dev, machine, node_id).map_err(|error| without_passwords(&tree.locate(error)))
+}
+
+/// Hides the passwords of the URLs in a message. Any setting may have been given a URL by mistake.
+fn without_passwords(message: &str) -> String {
+    let words = message.split_inclusive(' ');
+    words
+        .map(|word| if word.contains("://") { without_password(word) } else { word.into() })
+        .collect()
 }
 
 fn read(

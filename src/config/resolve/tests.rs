@@ -44,6 +44,10 @@ fn mistakes_name_the_setting() {
             "mutually exclusive",
         ),
         (json!({"data_dir": "/x", "raft_protocol": 2}), "raft_protocol 2"),
+        (
+            json!({"data_dir": "/x", "telemetry": {"statsd_address": "udp://me:secret@a:1"}}),
+            "statsd_address \"udp://me:***@a:1\" is not",
+        ),
         (json!({"data_dir": "/x", "ports": {"http": 70000}}), "ports.http: 70000 is out of range"),
         (json!({"data_dir": "/x", "ports": {"server": -1}}), "ports.server"),
         (json!({"data_dir": "/x", "ports": {"http": 8600}}), "already configured for HTTP"),
