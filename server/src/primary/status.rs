@@ -9,7 +9,7 @@ use state::State;
 use super::DatacenterRole;
 use crate::config::Config;
 
-/// The state version from which a datacenter has periods, and can take part in a promotion.
+/// The state version from which a datacenter has periods, which a promotion needs.
 const PERIODS_VERSION: u32 = 14;
 const _: () = assert!(PERIODS_VERSION <= STATE_VERSION);
 

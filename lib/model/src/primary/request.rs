@@ -119,7 +119,7 @@ pub enum PromotionKind {
     Unneeded,
     /// The old primary datacenter hands over all its changes.
     Handover,
-    /// The old primary datacenter takes no part.
+    /// The promotion happens without a handover by the old primary datacenter.
     Forced,
 }
 
@@ -132,7 +132,7 @@ pub struct PromotionReport {
     pub datacenter: Name,
     /// The datacenter that loses the role.
     pub previous: Name,
-    /// Why that one takes no part in a forced promotion.
+    /// In a forced promotion, why the previous primary datacenter could not hand over.
     pub cause: Name,
     /// See [`DatacenterStatus::copies_age_ms`].
     pub copies_age_ms: Option<u64>,
