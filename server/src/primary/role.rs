@@ -50,6 +50,12 @@ impl<'a> DatacenterRole<'a> {
         (!self.is_primary()).then(|| self.primary())
     }
 
+    /// Whether this datacenter has copied objects with their versions, or knows of a promotion. From then on, it
+    /// no longer replicates as 0.6.0 does.
+    pub(crate) fn relies_on_versions(self) -> bool {
+        self.row.is_some_and(|row| row.has_copied() || row.choice.is_some())
+    }
+
     /// Whether a promotion has given this datacenter the role of the primary one, or has taken it away.
     pub(crate) fn has_been_primary(self) -> bool {
         self.choice().is_some_and(|choice| choice.has_primary(&self.config.datacenter))

@@ -435,10 +435,7 @@ impl Endpoint {
         WriteContext {
             config: &self.parts.config,
             tables: state.acl(),
-            has_copied: state
-                .global()
-                .row()
-                .is_some_and(|row| row.has_copied() || row.choice.is_some())
+            has_copied: self.role(&state).relies_on_versions()
                 || state.copy_origin_kind().is_some_and(|kind| !origins(kind).is_empty())
                 || state.service_ca().is_some_and(|it| it.intermediate.is_some()),
             secret: &request.token,

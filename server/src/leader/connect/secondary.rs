@@ -123,13 +123,11 @@ fn is_break(
     roots: &CaRoots,
     index: LogIndex,
 ) -> Result<bool, RpcError> {
-    let state = context.consensus.state();
-    let row = state.global().row();
     // A datacenter that joins gives up its own authority, because no other one trusts that.
     if stored.active_root().is_none_or(|root| !root.key_pem.0.is_empty()) {
         return Ok(false);
     }
-    if row.is_some_and(|row| row.has_copied() || row.choice.is_some()) {
+    if context.role(&context.consensus.state()).relies_on_versions() {
         return Ok(stored.cluster_id != roots.trusted.cluster_id);
     }
 

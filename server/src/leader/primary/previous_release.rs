@@ -15,7 +15,7 @@ use model::acl::{AclRead, AclReply, RESERVED_PREFIX, TokenFilter};
 use model::backend::BoxFuture;
 use model::config_entry::ConfigEntryRead;
 use model::primary::{GlobalObject, ObjectList};
-use model::row::{ObjectGroupV1, ObjectKeyV1, ObjectVersionV1, PrimaryStateV1, SeenChangesV1};
+use model::row::{ObjectGroupV1, ObjectKeyV1, ObjectVersionV1, SeenChangesV1};
 use model::rpc::{Body, Op, Reply, RpcError};
 use rt::Backoff;
 
@@ -42,8 +42,7 @@ impl PreviousRelease<'_> {
         policy: BreakPolicy,
     ) -> Result<(LogIndex, NextChange), RpcError> {
         let Replication { context, primary, .. } = self.0;
-        let has_versions = |row: &PrimaryStateV1| row.has_copied() || row.choice.is_some();
-        if context.consensus.state().global().row().is_some_and(has_versions) {
+        if context.role(&context.consensus.state()).relies_on_versions() {
             return Err(rejected(format!(
                 "the primary datacenter {primary} has servers of an earlier release, which cannot say \
                  what it has changed since the last copy; upgrade them"
