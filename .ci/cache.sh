@@ -33,13 +33,13 @@ use_cache() {
 }
 
 # Cargo decides by the times of files whether our crates have changed. Those say nothing in another checkout,
-# so remove what was compiled from them, for each profile and target of .ci/run.
+# so remove what was compiled from them, for each folder and target of .ci/run.
 forget_own_crates() {
     local clean=(cargo clean --quiet --locked --workspace) built
     "${clean[@]}" || return
 
-    if [ -d "$CARGO_TARGET_DIR/sim" ]; then
-        "${clean[@]}" --profile sim --target-dir "$CARGO_TARGET_DIR/sim" || return
+    if [ -d "$CARGO_TARGET_DIR/lint" ]; then
+        "${clean[@]}" --target-dir "$CARGO_TARGET_DIR/lint" || return
     fi
     for built in "$CARGO_TARGET_DIR"/{x86_64,aarch64}-*; do
         [ ! -d "$built" ] || "${clean[@]}" --target "$(basename "$built")" || return

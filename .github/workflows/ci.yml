@@ -13,7 +13,7 @@ permissions:
   contents: read
 
 jobs:
-  # The arguments of .ci/run for each job of `test`. A change has one job, without arguments.
+  # The arguments of .ci/run for each job of `test`. A change has one job without arguments, and one for the simulators.
   plan:
     runs-on: ubuntu-24.04
     outputs:
@@ -25,7 +25,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          steps='[""]'
+          steps='["", "simulators"]'
           if [ "$GITHUB_REF_TYPE" = tag ]; then
             steps=$(.ci/run --list | awk '$2 != "manual" { print $1 }' | jq --compact-output --null-input --raw-input '[inputs]')
           fi
@@ -74,7 +74,7 @@ jobs:
           distribution: temurin
           java-version: 25
       - run: git config --global --add safe.directory "$PWD"
-      - if: github.ref_type != 'tag'
+      - if: matrix.step == ''
         uses: actions/cache@v4
         with:
           # The stock clients for Go run without a network, so they need their modules too.
