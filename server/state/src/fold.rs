@@ -6,10 +6,11 @@ use std::net::IpAddr;
 
 use model::Name;
 pub(crate) use model::text::case::{fold, fold_str, same};
+use model::text::network::ip_address;
 
-/// Parses a text as an IP address, in canonical form: an IPv4-mapped IPv6 address becomes IPv4.
+/// Parses an IP address in any usual spelling. An IPv4-mapped IPv6 address becomes IPv4.
 pub(crate) fn ip(text: &str) -> Option<IpAddr> {
-    text.parse().ok().map(|address: IpAddr| address.to_canonical())
+    ip_address(text).map(|address| address.to_canonical())
 }
 
 /// Returns the empty name, which sorts before every other.

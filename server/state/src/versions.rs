@@ -53,3 +53,5 @@ pub(crate) const APPROVALS_COVER_SECRECY: u32 = 14;
 pub(crate) const DELETION_KEEPS_DELAYS: u32 = 14;
 /// A restore ends the period of its snapshot, and keeps the choice of the primary datacenter.
 pub(crate) const PERIODS: u32 = 14;
+/// The drain of an address includes the nodes that have it in brackets or with a zone.
+pub(crate) const ADDRESS_SPELLINGS: u32 = 14;

@@ -80,7 +80,7 @@ pub(super) fn follow_all(state: &mut State, envelope: &EnvelopeV1) -> Changes {
     for space in state.spaces.values() {
         let drains = space.checks.with_status(Status::Critical).filter(|it| is_node_drain(it));
         let nodes = drains.filter_map(|check| space.nodes.get(&fold(&check.node)));
-        events.addresses.extend(nodes.filter_map(|node| own_address(node)));
+        events.addresses.extend(nodes.filter_map(|node| own_address(state, node)));
     }
     update(state, envelope, &events, &mut changes);
     changes
@@ -90,7 +90,7 @@ fn update(state: &mut State, envelope: &EnvelopeV1, events: &DrainEvents, change
     for &address in &events.addresses {
         let default = state.space(DEFAULT_NAMESPACE);
         let old = AddressDrain::stored(default, address);
-        let new = events.decide(default, address, old.as_ref(), state.cluster_time_ms);
+        let new = events.decide(state, address, old.as_ref());
         if new != old {
             let store = |work: &mut ApplyContext<'_>| work.store_drain(address, new.as_ref());
             changes.extend(write_in(state, DEFAULT_NAMESPACE.into(), envelope, store));
@@ -98,7 +98,7 @@ fn update(state: &mut State, envelope: &EnvelopeV1, events: &DrainEvents, change
 
         let mut outdated = Vec::new();
         for (namespace, space) in &state.spaces {
-            let nodes = space.nodes.at(address).filter(|node| is_address_node(node));
+            let nodes = nodes_at(state, space, address).filter(|node| is_address_node(node));
             let nodes = nodes.filter(|node| !shows(space, node, new.as_ref()));
             outdated.extend(nodes.map(|node| (Name::clone(namespace), Name::clone(&node.name))));
         }
@@ -145,7 +145,7 @@ impl DrainEvents {
     /// Records that a node has come, gone, moved, failed or returned.
     fn add_node(&mut self, state: &State, namespace: &str, node: &NodeV1) {
         let default = state.space(DEFAULT_NAMESPACE);
-        let Some(address) = own_address(node) else { return };
+        let Some(address) = own_address(state, node) else { return };
         let is_machine = namespace == DEFAULT_NAMESPACE && !is_address_node(node);
 
         let is_drained = is_machine && drain_of(default, node).is_some();
@@ -157,7 +157,7 @@ impl DrainEvents {
     fn add_drain(&mut self, state: &State, change: &Change, check: &CheckV1) {
         // A check that has gone with its node ends nothing.
         let Some(node) = state.node(&change.namespace, &check.node) else { return };
-        self.addresses.extend(own_address(&node));
+        self.addresses.extend(own_address(state, &node));
 
         if &*change.namespace == DEFAULT_NAMESPACE {
             let is_drained = drain_of(state.space(DEFAULT_NAMESPACE), &node).is_some();
@@ -169,12 +169,13 @@ impl DrainEvents {
     /// Returns the drain that an address must have now.
     fn decide(
         &self,
-        default: &Space,
+        state: &State,
         address: IpAddr,
         old: Option<&AddressDrain>,
-        now_ms: u64,
     ) -> Option<AddressDrain> {
-        let machines = || default.nodes.at(address).filter(|node| !is_address_node(node));
+        let default = state.space(DEFAULT_NAMESPACE);
+        let now_ms = state.cluster_time_ms;
+        let machines = || nodes_at(state, default, address).filter(|node| !is_address_node(node));
         let has_failed = |node: &NodeV1| health(default, node) == Some(Status::Critical);
         let is_taken_from =
             |name: &str| machines().any(|node| !same(&node.name, name) && !has_failed(node));
@@ -198,7 +199,7 @@ impl DrainEvents {
         let key = fold(&old.node);
         let end_ms = match default.nodes.get(&key) {
             _ if self.ended.contains(&key) || is_taken_from(&old.node) => return None,
-            Some(node) if ip(&node.address) != Some(address) => return None,
+            Some(node) if own_address(state, node) != Some(address) => return None,
             Some(node) if !has_failed(node) => now_ms.saturating_add(RETURNED_MS),
             _ => gone_ms,
         };
@@ -288,8 +289,17 @@ fn key_of(address: IpAddr) -> InstanceKeyV1 {
 }
 
 /// Returns the address of a node, unless all machines have it.
-fn own_address(node: &NodeV1) -> Option<IpAddr> {
-    ip(&node.address).filter(|address| !address.is_loopback())
+fn own_address(state: &State, node: &NodeV1) -> Option<IpAddr> {
+    let counts = state.version >= versions::ADDRESS_SPELLINGS || !node.address.contains(['[', '%']);
+    ip(&node.address).filter(|address| counts && !address.is_loopback())
+}
+
+fn nodes_at<'a>(
+    state: &'a State,
+    space: &'a Space,
+    address: IpAddr,
+) -> impl Iterator<Item = &'a Arc<NodeV1>> {
+    space.nodes.at(address).filter(|node| own_address(state, node).is_some())
 }
 
 fn is_address_node(node: &NodeV1) -> bool {

@@ -122,6 +122,26 @@ fn loopback_addresses_are_not_drained() {
 }
 
 #[test]
+fn an_address_is_drained_and_found_in_any_spelling() {
+    for spelling in ["[2001:db8:0:0:0:0:0:8]", "2001:db8::8%eth0"] {
+        let mut machine = machine_at(versions::ADDRESS_SPELLINGS - 1);
+        let six = NewInstanceV1::new("s".into(), spelling.into(), 80);
+        machine.change(NACOS, registration("six", 2, vec![six]));
+        let address = "2001:db8::8".parse().expect("an address");
+        assert_eq!(machine.state.space(NS).services.at(address).count(), 1, "{spelling}");
+
+        let drain = check("n2", NODE_MAINTENANCE, Status::Critical, "");
+        let host = NodeV1 { address: "2001:db8::8".into(), ..node("n2", 2) };
+        machine.register(host, vec![], vec![drain]);
+        assert!(!machine.of_service("six")[0].is_taken_out(), "old entries keep their effect");
+
+        machine.run(Command::StateVersionV1(versions::ADDRESS_SPELLINGS));
+        machine.pass(1);
+        assert!(machine.of_service("six")[0].is_taken_out(), "{spelling}");
+    }
+}
+
+#[test]
 fn own_drain_of_an_address_node_outlasts_that_of_its_machine() {
     let mut machine = drained();
     let own = check(ADDRESS_NODE, NODE_MAINTENANCE, Status::Critical, "");
