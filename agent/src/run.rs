@@ -25,7 +25,6 @@ use listener::{HttpsAcceptor, Listener};
 use model::backend::{Backend, BackendControl, BoxFuture};
 use model::catalog::protection::HealthyThreshold;
 use model::gossip::members::Membership;
-use model::text::network::ip_address;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 
@@ -34,6 +33,7 @@ use crate::config::{Config, DnsSettings, ReloadableSettings};
 use crate::events::{RecentUserEvents, assume_elections};
 use crate::http::{AgentCommand, LogSource};
 use crate::local::LocalError;
+use crate::local::MachineAddresses;
 use crate::registries::LocalRegistries;
 use crate::remote_exec::RemoteExec;
 use crate::telemetry::Telemetry;
@@ -243,11 +243,9 @@ impl Agent {
         &self.cluster
     }
 
-    /// Returns the id of a service of this agent that is registered with this address.
-    pub fn service_at(&self, address: IpAddr) -> Option<model::Name> {
-        let services = self.local.all().into_iter().flat_map(|registry| registry.services());
-        let mut found = services.filter(|service| ip_address(&service.address) == Some(address));
-        found.next().map(|service| service.id.clone())
+    /// Keeps the services out of use whose address the machine has lost. Returns their ids and addresses.
+    pub fn follow_addresses(&self, machine: MachineAddresses<'_>) -> Vec<(model::Name, IpAddr)> {
+        self.local.all().iter().flat_map(|registry| registry.follow_addresses(machine)).collect()
     }
 
     /// Returns the DNS server, for queries that do not arrive at one of its sockets.

@@ -91,10 +91,9 @@ impl AddressWatch {
         self.used.iter().filter_map(lost).collect()
     }
 
-    /// Returns the addresses that the agent has moved away from, unless the machine has them again.
-    pub(super) fn former(&self) -> impl Iterator<Item = IpAddr> {
-        let missing = self.known.iter().filter(|(_, known)| known.missing_since.is_some());
-        missing.map(|(ip, _)| *ip).filter(|ip| self.used.iter().all(|(_, it)| it != ip))
+    /// Returns the lost addresses, and those that the agent has moved away from, unless they are back.
+    pub(super) fn missing(&self) -> impl Iterator<Item = IpAddr> {
+        self.known.iter().filter(|(_, known)| known.missing_since.is_some()).map(|(ip, _)| *ip)
     }
 
     /// Returns the addresses with which to evaluate the settings again, if an attempt to move is due.
@@ -262,7 +261,10 @@ mod tests {
         watch.set_used(used(&[(Gossip, "10.0.0.2"), second]));
         watch.on_look(&machine("eth0=10.0.0.2"), Instant::now());
 
-        assert_eq!(Vec::from_iter(watch.former().map(|ip| ip.to_string())), ["10.0.0.1"]);
+        assert_eq!(
+            Vec::from_iter(watch.missing().map(|ip| ip.to_string())),
+            ["10.0.0.1", "fd00::1"]
+        );
         assert_eq!(Vec::from_iter(watch.lost().iter().map(|it| it.ip.to_string())), ["fd00::1"]);
     }
 }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use agent::config::HttpListen;
+use agent::local::MachineAddresses;
 use agent::problems::process as problems;
 use node::Node;
 use template::InterfaceAddress;
@@ -52,20 +53,17 @@ impl RunningProcess {
         watch: &mut AddressWatch,
         reloader: &Reloader,
     ) -> Settings {
-        if !watch.is_needed() {
-            return std::future::pending().await;
-        }
-
         let at_start = reloader.interfaces();
         watch.on_look(&at_start, self.clock.now());
 
         let mut report = LossReport::new();
-        loop {
+        while watch.is_needed() || report.must_look_at_services {
             sleep(LOOK_EVERY).await;
             // If the addresses cannot be listed, they are unknown and not lost.
             let Ok(present) = block_in_place(config::interfaces) else { continue };
             watch.on_look(&present, self.clock.now());
             report.update(watch, &self.node).await;
+            report.update_services(watch, &present, &self.node);
 
             let Some(candidates) = watch.due_move(&at_start, &present, self.clock.now()) else {
                 continue;
@@ -78,6 +76,7 @@ impl RunningProcess {
                 Err(reason) => report.note_obstacle(reason),
             }
         }
+        std::future::pending().await
     }
 
     fn settings_for_move(
@@ -108,6 +107,8 @@ struct LossReport {
     lost: Vec<LostAddress>,
     /// Why the last attempt to move has failed.
     obstacle: Option<String>,
+    /// Whether services may be out of use for a lost address, also from an earlier run of the agent.
+    must_look_at_services: bool,
     loss_problem: rt::ProblemHandle,
     services_problem: rt::ProblemHandle,
 }
@@ -117,6 +118,7 @@ impl LossReport {
         Self {
             lost: Vec::new(),
             obstacle: None,
+            must_look_at_services: true,
             loss_problem: problems::OWN_ADDRESS.handle(),
             services_problem: problems::FORMER_ADDRESS.handle(),
         }
@@ -138,7 +140,6 @@ impl LossReport {
         self.obstacle.take_if(|_| lost.is_empty());
         self.lost = lost;
         self.loss_problem.set(self.description());
-        self.note_services(watch, node);
     }
 
     fn log_changes(&self, lost: &[LostAddress]) {
@@ -165,14 +166,24 @@ impl LossReport {
         self.obstacle = Some(reason);
     }
 
-    /// Reports the services whose own address is one that the agent has left.
-    fn note_services(&mut self, watch: &AddressWatch, node: &Node) {
-        let left_behind = watch.former().find_map(|ip| Some((ip, node.agent.service_at(ip)?)));
-        let Some((address, service)) = left_behind else { return self.services_problem.succeed() };
+    /// Takes the services out of use whose own address is lost, and reports the first of them.
+    fn update_services(&mut self, watch: &AddressWatch, present: &[InterfaceAddress], node: &Node) {
+        let lost: Vec<_> = watch.missing().collect();
+        if lost.is_empty() && !self.must_look_at_services {
+            return;
+        }
 
+        let present: Vec<_> = present.iter().map(|it| it.ip).collect();
+        let stranded =
+            node.agent.follow_addresses(MachineAddresses { present: &present, lost: &lost });
+        self.must_look_at_services = !stranded.is_empty();
+
+        let Some((service, address)) = stranded.first() else {
+            return self.services_problem.succeed();
+        };
         if self.services_problem.fail(format_args!("{service} is registered at {address}")) {
             tracing::error!(%service, %address,
-                "a service is registered with an address that this machine no longer has");
+                "a service is out of use, because this machine no longer has its address");
         }
     }
 }

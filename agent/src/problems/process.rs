@@ -79,8 +79,8 @@ pub static OWN_ADDRESS: ProblemKind = ProblemKind::new(
 
 pub static FORMER_ADDRESS: ProblemKind = ProblemKind::new(
     "former-address",
-    "move a service that is registered with the machine's former address",
-    "Its calls may reach another machine. Register it with the new address, or without one.",
+    "offer a service that is registered with the machine's former address",
+    "It gets no calls, because they might reach another machine. Register it with the new address, or without one.",
 )
 .severe()
 .at_once();

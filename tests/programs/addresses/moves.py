@@ -141,7 +141,9 @@ class Moves:
         self.move("app")
 
         eventually("the doctor names the service", lambda: f"pinned is registered at {old}" in agent.muster("doctor"))
-        agent.put("/v1/agent/service/deregister/pinned")
+        assert self.observer.get("/v1/health/service/pinned?passing") == []
+        agent.put("/v1/agent/service/register", {"Name": "pinned", "Port": PORT})
+        eventually("the service is in use again", lambda: self.observer.get("/v1/health/service/pinned?passing"))
         eventually("the problem has ended", lambda: "former address" not in agent.muster("doctor"))
 
     def test_leader_moves(self) -> None:

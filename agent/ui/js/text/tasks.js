@@ -31,7 +31,7 @@ export const CHINESE_TASKS = {
   'duplicate-member': ['区分声称拥有相同名称或 ID 的两个节点', '请确认哪台机器是原始机器，并保留其数据目录。停止另一台，为其设置独立的 node_name 和另一个 data_dir 后再启动。'],
   'file-reserve': ['再打开大量文件', '请调高服务的 LimitNOFILE 并重启。'],
   'first-contact': ['连接应与其组成集群的 Server', '请在所有 Server 之间开放 RPC 端口（通常为 8300）。'],
-  'former-address': ['迁移以本机原地址注册的服务', '其调用可能到达另一台机器。请用新地址重新注册，或不指定地址。'],
+  'former-address': ['提供以本机原地址注册的服务', '其调用可能到达另一台机器，因此它不再接收调用。请用新地址重新注册，或不指定地址。'],
   'gossip-udp': ['通过 UDP 使用 Gossip', '它会较晚得知故障和事件。请为 UDP 双向开放 8301 端口。'],
   'grants': ['获取在故障期间证明其注册的授权', '请排除 Server 指出的原因，或设置 discovery.trust_peers。'],
   'join': ['加入集群', '请检查 retry_join、Gossip 密钥、节点名称，以及 8301 端口的 UDP 和 TCP。'],
