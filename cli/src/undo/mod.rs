@@ -1,17 +1,20 @@
 //! `undo`: lists what can be taken back, takes it back, or erases it.
 
+mod change;
+pub mod erase;
 mod report;
 
 use client::{ApiResponse, BlockingClient, parse};
 use cmdline::escape::quoted;
-use cmdline::flags::{Kind, ParsedArgs, flag};
+use cmdline::flags::ParsedArgs;
 use cmdline::{Command, CommandResult, FORMAT, input, out, wants_json};
 use model::DEFAULT_NAMESPACE;
 use reqwest::Method;
 use serde::Deserialize;
 
+pub use self::change::{DRY_RUN, change};
+pub use self::report::Report;
 use self::report::counted;
-pub use self::report::{DRY_RUN, Report, change};
 
 const PATH: &str = "/v1/undo";
 
@@ -22,12 +25,10 @@ Without an index, it lists what can be taken back. With one, it shows what will 
 terminal. Keys that were written since then stay, and so do those of locks.
 
     muster undo
-    muster undo 48211",
-    arguments: "[<index>]",
-    flags: || {
-        let erase = flag("erase", Kind::Bool, "Erase all that is kept for undo, on all servers.");
-        vec![DRY_RUN, erase, FORMAT, input::YES]
-    },
+    muster undo 48211
+    muster undo -erase config/web/password",
+    arguments: "[<index> | -erase [<key>]]",
+    flags: || [vec![DRY_RUN, FORMAT, input::YES], erase::flags()].concat(),
     client: true,
     run,
 };
@@ -140,14 +141,13 @@ fn run(given: &ParsedArgs) -> CommandResult {
 
     match (&given.rest[..], given.is("erase")) {
         ([], false) => list(given, &agent),
-        ([], true) => erase(given, &agent),
+        (_, true) => erase::run(given, &agent),
         ([index], false) => {
             let index = index
                 .parse()
                 .map_err(|_| format!("{index} is not an index; muster undo lists them"))?;
             take_back(given, &agent, index)
         }
-        (_, true) => Err("-erase erases everything, so it takes no index".into()),
         (_, false) => Err("name one index".into()),
     }
 }
@@ -200,18 +200,4 @@ fn take_back(given: &ParsedArgs, agent: &BlockingClient, index: u64) -> CommandR
     }
 
     change(given, agent, &format!("{PATH}/{index}"), &[], "Take this back?")
-}
-
-fn erase(given: &ParsedArgs, agent: &BlockingClient) -> CommandResult {
-    if given.is("dry-run") {
-        return Err("-erase has no dry run; muster undo lists what is kept".into());
-    }
-    let question = "Erase the history of all keys, all undo files and the default snapshots?";
-    if !given.is("yes") && input::user_declines(question) {
-        return Err("nothing was erased".into());
-    }
-
-    agent.ok(Method::DELETE, PATH, &[], None)?;
-    out::line("Erased all that was kept for undo. Each server deletes its files within seconds.");
-    Ok(())
 }

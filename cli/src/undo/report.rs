@@ -1,13 +1,9 @@
-//! Sends a request that takes something back, and prints what it changes and skips.
+//! Prints what a request that takes something back changes and skips.
 
 use client::{BlockingClient, parse};
-use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
-use cmdline::{CommandResult, input, out, wants_json};
-use reqwest::Method;
+use cmdline::flags::ParsedArgs;
+use cmdline::{CommandResult, out, wants_json};
 use serde::Deserialize;
-
-/// The flag of all commands that print a [`Report`].
-pub const DRY_RUN: Flag = flag("dry-run", Kind::Bool, "Only show what would change.");
 
 /// What a request has changed and skipped, or what it would.
 #[derive(Deserialize)]
@@ -35,29 +31,6 @@ struct Item {
     kind: String,
     effect: String,
     name: String,
-}
-
-/// Sends a request that returns a report. On a terminal, it first shows a preview, and asks the question.
-pub fn change(
-    given: &ParsedArgs,
-    agent: &BlockingClient,
-    path: &str,
-    query: &[(&str, &str)],
-    question: &str,
-) -> CommandResult {
-    let is_dry_run = given.is("dry-run");
-    if is_dry_run || (!given.is("yes") && input::is_interactive()) {
-        let preview = agent.ok(Method::PUT, path, &[query, &[("dry-run", "")]].concat(), None)?;
-        Report::print(given, agent, &preview)?;
-        if is_dry_run {
-            return Ok(());
-        }
-        if input::user_declines(question) {
-            return Err("nothing was changed".into());
-        }
-    }
-
-    Report::print(given, agent, &agent.ok(Method::PUT, path, query, None)?)
 }
 
 impl Report {
@@ -147,6 +120,7 @@ fn reason(effect: &str) -> &str {
         "held" => "belongs to a lock, a session or a lease",
         "of-agent" => "must be registered at its agent again",
         "conflict" => "does not fit what the namespace has now",
+        "erased" => "was erased",
         other => other,
     }
 }

@@ -21,6 +21,10 @@ pub(crate) fn need(op: &UndoOp) -> RequiredPermission<'_> {
             true => RequiredPermission::WriteKeysBelow(&rollback.key),
             false => write_key(&rollback.key),
         },
+        UndoOp::Run { action: UndoAction::EraseKeys(keys), .. } => match keys.is_prefix {
+            true => RequiredPermission::WriteKeysBelow(&keys.key),
+            false => write_key(&keys.key),
+        },
         UndoOp::Snapshots
         | UndoOp::Run { action: UndoAction::Restore { .. } | UndoAction::Erase, .. } => {
             RequiredPermission::MANAGEMENT

@@ -35,5 +35,8 @@ fn describe_action(action: &UndoAction) -> AuditedOperation {
             ("snapshot.restore", objects)
         }
         UndoAction::Erase => ("undo.erase", Vec::new()),
+        UndoAction::EraseKeys(keys) => {
+            ("undo.erase", vec![object(if keys.is_prefix { "prefix" } else { "key" }, &keys.key)])
+        }
     }
 }

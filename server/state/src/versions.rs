@@ -53,3 +53,9 @@ pub(crate) const APPROVALS_COVER_SECRECY: u32 = 14;
 pub(crate) const DELETION_KEEPS_DELAYS: u32 = 14;
 /// A restore ends the period of its snapshot, and keeps the choice of the primary datacenter.
 pub(crate) const PERIODS: u32 = 14;
+/// Erasures are recorded, so that servers and agents remove the erased values from their disks.
+pub(crate) const ERASURES: u32 = 14;
+/// The noisy keys and services yield first, and a namespace's past begins with the namespace.
+pub(crate) const NOISY_YIELD_FIRST: u32 = 14;
+/// Undo brings back the services of a namespace's agents, and the accounts of its team.
+pub(crate) const WHOLE_NAMESPACES: u32 = 14;

@@ -1,9 +1,12 @@
 //! Takes back mistakes in a cluster with ACLs, while a writer and a lock holder are at work, and after the
 //! leader was killed.
 
+mod erasing;
 mod files;
 mod mistakes;
+mod noise;
 mod permissions;
+mod teams;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

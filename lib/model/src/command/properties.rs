@@ -142,7 +142,7 @@ impl Command {
                 ("statements about instances", RELEASED, payload)
             }
             Command::ZnodeV1(write) => ("znodes", RELEASED, write.payload()),
-            Command::UndoV1(command) => ("undo", RELEASED, command.payload()),
+            Command::UndoV1(command) => ("undo", command.state_version(), command.payload()),
             Command::PrimaryV1(write) => {
                 ("primary datacenter", 14, (crate::wire::encoded_length(write), Negligible))
             }
@@ -202,9 +202,14 @@ impl AppCommandV1 {
 }
 
 impl UndoCommandV1 {
+    fn state_version(&self) -> u32 {
+        if matches!(self, Self::EraseKeys(_)) { 14 } else { RELEASED }
+    }
+
     fn payload(&self) -> Payload {
         match self {
             Self::Configure(_) | Self::Expire | Self::Erase | Self::Recover(..) => NO_PAYLOAD,
+            Self::EraseKeys(keys) => (keys.key.len(), DataGrowth::Negligible),
             Self::TakeBack(_) => (0, DataGrowth::ClientData),
             Self::RollBack(rollback) => (rollback.key.len(), DataGrowth::ClientData),
         }

@@ -38,6 +38,24 @@ pub enum UndoCommandV1 {
     RollBack(RollbackV1),
     /// Add to the namespace what the pieces of this restore have in it, in one step.
     Recover(RestoreCommitV1, RecoveryV1),
+    /// Drop the earlier values of some keys of the namespace. Their current values stay.
+    EraseKeys(ErasedKeysV1),
+}
+
+/// Body of [`UndoCommandV1::EraseKeys`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ErasedKeysV1 {
+    /// The key, or the prefix.
+    pub key: Bytes,
+    /// Whether all keys that begin with `key` are meant.
+    pub is_prefix: bool,
+}
+
+impl ErasedKeysV1 {
+    /// Whether a key is among these.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        if self.is_prefix { key.starts_with(&self.key) } else { key == self.key }
+    }
 }
 
 /// Body of [`UndoCommandV1::RollBack`].

@@ -16,7 +16,9 @@ mod request;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use self::command::{PastPointV1, RecoveryV1, RollbackV1, UndoCommandV1, UndoSettingsV1};
+pub use self::command::{
+    ErasedKeysV1, PastPointV1, RecoveryV1, RollbackV1, UndoCommandV1, UndoSettingsV1,
+};
 pub use self::report::{EffectV1, ItemKindV1, UndoCountV1, UndoItemV1, UndoReportV1};
 pub use self::request::{
     KeyVersion, KeyVersions, SavedFile, SavedSnapshot, ServerFiles, SnapshotList, SnapshotOrigin,

@@ -107,6 +107,8 @@ pub enum EffectV1 {
     OfAgent,
     /// Skipped, because it does not fit the other objects that the namespace has now.
     Conflict,
+    /// Skipped, because its earlier values were erased.
+    Erased,
 }
 
 impl EffectV1 {
@@ -121,11 +123,15 @@ impl EffectV1 {
             Self::Held => "held",
             Self::OfAgent => "of-agent",
             Self::Conflict => "conflict",
+            Self::Erased => "erased",
         }
     }
 
     /// Whether the object stays as it is, although it differs from the earlier one.
     pub fn is_skipped(self) -> bool {
-        matches!(self, Self::ChangedSince | Self::Held | Self::OfAgent | Self::Conflict)
+        matches!(
+            self,
+            Self::ChangedSince | Self::Held | Self::OfAgent | Self::Conflict | Self::Erased
+        )
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{RollbackV1, UndoEventV1, UndoReportV1};
+use super::{ErasedKeysV1, RollbackV1, UndoEventV1, UndoReportV1};
 use crate::row::KvV1;
 use crate::rpc::{Body, Op};
 use crate::{LogIndex, Name, NodeId};
@@ -60,6 +60,8 @@ pub enum UndoAction {
     },
     /// Erases all that is kept for undo.
     Erase,
+    /// Erases the earlier values of some keys.
+    EraseKeys(ErasedKeysV1),
 }
 
 /// A namespace of a snapshot, or some of its keys.

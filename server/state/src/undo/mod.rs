@@ -7,12 +7,14 @@
 //! | module | purpose |
 //! |---|---|
 //! | `key_log` | the changes of one namespace |
+//! | `erasures` | what was erased on purpose |
 //! | `record` | notes what a log entry has done |
 //! | `stored` | the records in snapshots |
 //! | `read` | the versions of a key, and the list of events |
 //! | `part` | the states that undo files and partial restores consist of |
 //! | `report` | collects what a command changes and skips |
 
+mod erasures;
 mod key_log;
 mod part;
 mod read;
@@ -23,10 +25,11 @@ mod stored;
 use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
-use model::undo::{FILE_AGE_MS, HISTORY_AGE_MS, UndoEventV1, UndoSettingsV1};
+use model::undo::{ErasedKeysV1, FILE_AGE_MS, HISTORY_AGE_MS, UndoEventV1, UndoSettingsV1};
 use model::{LogIndex, Name};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::erasures::*;
 pub(crate) use self::key_log::{KeyChangeV1, KeyLog};
 pub use self::part::LostData;
 pub(crate) use self::part::{InstanceOwner, owner_of_node};
@@ -83,6 +86,7 @@ pub(crate) struct UndoRecords {
     bytes: u64,
     /// Oldest first.
     filed: Vector<Arc<FiledEventV1>>,
+    pub(crate) erasures: Erasures,
 }
 
 impl UndoRecords {
@@ -117,6 +121,8 @@ impl UndoRecords {
         self.begin(now);
         self.head.erased = now;
     }
+
+    pub(crate) fn erase_keys(&mut self, _namespace: &str, _keys: &ErasedKeysV1, _now: LogPointV1) {}
 
     /// Drops what is too old at this time.
     pub(crate) fn expire(&mut self, now_ms: u64) {

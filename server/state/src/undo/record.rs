@@ -124,7 +124,7 @@ impl State {
         self.file(FiledEventV1 { event, removed_token }, LostData::of_state(before));
     }
 
-    fn file(&mut self, filed: FiledEventV1, data: LostData) {
+    pub(super) fn file(&mut self, filed: FiledEventV1, data: LostData) {
         let all = &mut Arc::make_mut(&mut self.undo).filed;
         let is_same_kind = |other: &Arc<FiledEventV1>| other.event.kind == filed.event.kind;
         if all.iter().filter(|other| is_same_kind(other)).count() >= FILES_PER_KIND_MAX

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{LogIndex, Name};
 use serde::{Deserialize, Serialize};
 
-use super::{FiledEventV1, KeyChangeV1, KeyLog, LogPointV1, UndoHeadV1, UndoRecords};
+use super::{ErasureV1, FiledEventV1, KeyChangeV1, KeyLog, LogPointV1, UndoHeadV1, UndoRecords};
 use crate::table::LoggedChange as _;
 
 /// An item of a snapshot. The variants are in the order in which they occur.
@@ -16,6 +16,7 @@ pub(crate) enum StoredUndoV1 {
     /// Begins the changes of a namespace, with the last entry whose changes were dropped.
     Log(Name, Option<LogPointV1>),
     Change(KeyChangeV1),
+    Erasure(ErasureV1),
 }
 
 impl StoredUndoV1 {
@@ -38,7 +39,9 @@ impl UndoRecords {
             std::iter::once(StoredUndoV1::Log(name, log.dropped)).chain(changes)
         });
 
-        head.into_iter().chain(self.filed.clone().into_iter().map(StoredUndoV1::Filed)).chain(logs)
+        let filed = self.filed.clone().into_iter().map(StoredUndoV1::Filed);
+        let erasures = self.erasures.items().map(StoredUndoV1::Erasure);
+        head.into_iter().chain(filed).chain(logs).chain(erasures)
     }
 
     /// Adds the next item of a snapshot.
@@ -49,6 +52,7 @@ impl UndoRecords {
         match item {
             StoredUndoV1::Head(head) => self.head = head,
             StoredUndoV1::Filed(filed) => self.filed.push_back(filed),
+            StoredUndoV1::Erasure(erasure) => self.erasures.load(erasure),
             StoredUndoV1::Log(name, _) if last.as_ref() >= Some(&name) => return Err(OUT_OF_ORDER),
             StoredUndoV1::Log(name, dropped) => {
                 self.logs.insert(name, Arc::new(KeyLog { dropped, ..KeyLog::default() }));

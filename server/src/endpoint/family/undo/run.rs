@@ -45,6 +45,9 @@ impl UndoRun<'_> {
             UndoAction::Erase => {
                 self.command(&DEFAULT_NAMESPACE.into(), UndoCommandV1::Erase).await
             }
+            UndoAction::EraseKeys(keys) => {
+                self.command(&self.request.namespace, UndoCommandV1::EraseKeys(keys.clone())).await
+            }
         }
     }
 

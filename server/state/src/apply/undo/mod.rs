@@ -23,7 +23,7 @@ use model::{LogIndex, Name, SessionId};
 use super::{ApplyContext, silent};
 use crate::change::Changes;
 use crate::state::{Space, State};
-use crate::undo::{LogPointV1, ReportBuilder, UndoRecords};
+use crate::undo::{ErasedV1, LogPointV1, ReportBuilder, UndoRecords};
 
 pub(super) fn apply(
     state: &mut State,
@@ -35,7 +35,14 @@ pub(super) fn apply(
     match command {
         UndoCommandV1::Configure(settings) => records(state).configure(*settings, now),
         UndoCommandV1::Expire => records(state).expire(now.wall_ms),
-        UndoCommandV1::Erase => records(state).erase(now),
+        UndoCommandV1::Erase => {
+            records(state).erase(now);
+            state.record_erasure(now, ErasedV1::All);
+        }
+        UndoCommandV1::EraseKeys(keys) => {
+            records(state).erase_keys(&envelope.namespace, keys, now);
+            state.record_erasure(now, ErasedV1::Keys(envelope.namespace.clone(), keys.clone()));
+        }
         UndoCommandV1::TakeBack(index) => {
             return run(state, envelope, |work, kept, report| work.take_back(kept, *index, report));
         }

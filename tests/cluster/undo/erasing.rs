@@ -1,0 +1,1 @@
+//! Erased values leave the disks of servers and agents.

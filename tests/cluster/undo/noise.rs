@@ -1,0 +1,1 @@
+//! Busy keys and services do not take the past of others.

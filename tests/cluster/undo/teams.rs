@@ -1,0 +1,1 @@
+//! A deleted namespace returns with its services and its accounts.
