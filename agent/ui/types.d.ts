@@ -848,6 +848,26 @@ interface ExplainedInstance {
   Reason: string;
 }
 
+interface UndoEvent {
+  Index: number;
+  Time: string;
+  Kind: string;
+  Namespace: string;
+  Prefix: string;
+  DeletedKeys: number;
+  WrittenKeys: number;
+  Available: boolean;
+}
+
+interface UndoOverview {
+  Enabled: boolean;
+  Events: UndoEvent[];
+  KeysSince: string | null;
+  ShorterHistories: { Namespace: string; Since: string }[];
+  FilesSince: string | null;
+  Unreachable: string[];
+}
+
 interface UndoCount {
   Kind: string;
   Effect: string;
@@ -857,6 +877,7 @@ interface UndoCount {
 
 interface UndoReport {
   Counts: UndoCount[];
+  Changed: { Kind: string; Effect: string; Name: string }[];
   Skipped: { Kind: string; Effect: string; Name: string }[];
 }
 
@@ -977,7 +998,9 @@ interface Reads {
   '/v1/session/node/': Session[];
   '/v1/status/leader': string;
   '/v1/status/peers': string[] | null;
-  '/v1/undo': { Events: { Available: boolean }[] };
+  '/v1/undo': UndoOverview;
+  '/v1/undo-gaps': { Gaps: { Namespace: string; Key: string; Since: string }[]; Count: number };
+  '/v1/undo-room': { LacksRoom: boolean };
   '/v1/znodes/': Znode;
   '/v1/traffic/explain/': TrafficExplanation;
   '/v1/traffic/rules': TrafficRules[];

@@ -18,6 +18,7 @@ const RESOURCES = {
   znodes: ['znode'],
   locks: ['session'],
   events: ['event'],
+  undo: ['key'],
   acls: ['acl'],
   agent: ['agent'],
 };
@@ -79,13 +80,22 @@ export async function loadRights(page) {
 }
 
 /**
+ * Whether the rights in the selected namespace decide. Undo lists the changes of all namespaces that the user may write.
+ *
+ * @param {string} section
+ */
+function isOfNamespace(section) {
+  return NAMESPACED.includes(section) || section === 'undo';
+}
+
+/**
  * @param {import('./page.js').Page} page
  * @returns {Promise<Rights>}
  */
 async function ask(page) {
   const questions = [
     question('operator', 'operator', DEFAULT_NAMESPACE),
-    ...Object.entries(RESOURCES).flatMap(([section, resources]) => resources.flatMap((resource) => (NAMESPACED.includes(section)
+    ...Object.entries(RESOURCES).flatMap(([section, resources]) => resources.flatMap((resource) => (isOfNamespace(section)
       ? [question(section, resource, page.selectedNamespace), question('default', resource, DEFAULT_NAMESPACE)]
       : [question(section, resource, DEFAULT_NAMESPACE)]))),
   ];

@@ -50,6 +50,7 @@ export const routes = [
   { path: 'queries/:id', manual: 'using/prepared-queries', load: () => import('./pages/query.js') },
   { path: 'intentions', manual: 'using/segmentation#intentions', load: () => import('./pages/intentions.js') },
   { path: 'events', manual: 'using/events', load: () => import('./pages/events.js') },
+  { path: 'undo', manual: 'operating/undo', load: () => import('./pages/undo.js') },
   { path: 'manual/*', manual: 'index', load: () => import('./pages/manual.js') },
 ];
 
@@ -89,6 +90,7 @@ export const groups = [
       { path: 'znodes', icon: 'tree', title: () => say.znodes },
       { path: 'locks', icon: 'lock', title: () => say.locks },
       { path: 'events', icon: 'events', title: () => say.events },
+      { path: 'undo', icon: 'undo', title: () => say.undo },
     ],
   },
   {

@@ -216,6 +216,7 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "js/pages/service/threshold.js",
     "js/pages/service/traffic.js",
     "js/pages/services.js",
+    "js/pages/undo.js",
     "js/pages/znodes.js",
     "js/permissions.js",
     "js/quoting.js",

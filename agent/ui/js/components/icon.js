@@ -15,6 +15,7 @@ const paths = {
   critical: `${CIRCLE}M6 6l4 4M10 6l-4 4`,
   datacenters: 'M8 2.5l6 3-6 3-6-3ZM2 8.2l6 3 6-3M2 10.9l6 3 6-3',
   down: 'M4.5 6.5 8 10l3.5-3.5',
+  undo: 'M5.5 3 2.5 6l3 3M2.5 6H10a3.5 3.5 0 0 1 0 7H6',
   events: 'M4 9.5v-3a4 4 0 0 1 8 0v3l1.5 2h-11ZM6.5 13.5h3',
   file: 'M4 2.5h5l3 3v8H4ZM9 2.5v3h3',
   folder: 'M2.5 3.5H6L7.5 5h6v7.5h-11Z',

@@ -10,7 +10,7 @@ import { icon } from '../components/icon.js';
 import { action, menu } from '../components/menu.js';
 import { permitted } from '../components/permitted.js';
 import { loaded, notice } from '../components/state.js';
-import { announceDeletion, writeIndex } from '../components/undo.js';
+import { announceDeletion, outlook, writeIndex } from '../components/undo.js';
 import { cached, h } from '../dom.js';
 import { DEFAULT_NAMESPACE, namespaceTitle, setNamespaces } from '../namespaces.js';
 import { isOffered } from '../rights.js';
@@ -71,7 +71,10 @@ export default function namespaces(page) {
     const isDone = await confirm(page, {
       title: say.removeTitle(namespaceTitle(name)),
       text: say.removeText,
-      also: agent.hasAcl && notice(roles.length > 0 ? say.rolesStay(name, roles.join(', ')) : say.rulesStay),
+      also: [
+        agent.hasAcl && notice(roles.length > 0 ? say.rolesStay(name, roles.join(', ')) : say.rulesStay),
+        await outlook(page, { ns: name }),
+      ],
       action: say.remove,
       typed: name,
       run: async () => {

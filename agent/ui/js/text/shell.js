@@ -30,6 +30,7 @@ export const say = texts({
   locks: { en: 'Locks', zh: '锁' },
   queries: { en: 'Prepared queries', zh: '预定义查询' },
   events: { en: 'Events', zh: '事件' },
+  undo: { en: 'Undo', zh: '撤销' },
   znodes: { en: 'Znodes', zh: 'Znode' },
   datacenter: { en: 'Datacenter', zh: '数据中心' },
   unknownPage: { en: 'There is no such page', zh: '页面不存在' },

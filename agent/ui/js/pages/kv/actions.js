@@ -3,8 +3,9 @@
 import { FieldError, askForm, confirm, field } from '../../components/form.js';
 import { notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
-import { announceDeletion } from '../../components/undo.js';
+import { announceDeletion, outlook } from '../../components/undo.js';
 import { say } from '../../text/kv.js';
+import { say as undo } from '../../text/undo.js';
 import { lastPart, movedName, visible } from './address.js';
 import { deleteKey, moveKey } from './store.js';
 
@@ -49,6 +50,7 @@ export async function removeKey(page, entry) {
   await confirm(page, {
     title: say.removeTitle(visible(entry.Key)),
     text: entry.Session ? say.removeLocked : say.removeText,
+    also: !entry.Session && await outlook(page, undefined, undo.wayBackForKey),
     action: say.remove,
     run: async () => {
       index = await deleteKey(page, entry);

@@ -4,7 +4,7 @@ import { unless } from '../../api.js';
 import { FieldError, askForm, confirm, field } from '../../components/form.js';
 import { notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
-import { announceDeletion } from '../../components/undo.js';
+import { announceDeletion, outlook } from '../../components/undo.js';
 import { h, redraw } from '../../dom.js';
 import { say } from '../../text/kv.js';
 import { movedName, visible } from './address.js';
@@ -47,7 +47,7 @@ export async function removeFolder(page, folder) {
   const isDone = await confirm(page, {
     title: say.removeTitle(visible(folder)),
     text: () => say.removeFolderText(count),
-    also: locked > 0 && notice(say.lockedKeys(locked)),
+    also: [locked > 0 && notice(say.lockedKeys(locked)), await outlook(page, { prefix: folder })],
     action: () => say.removeKeys(count),
     typed: visible(folder).trim(),
     run: async () => {
