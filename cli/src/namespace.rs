@@ -15,6 +15,7 @@ use serde_json::{Map, Value, json};
 
 use super::acl::file_text;
 use super::session::{indented, only, or_hyphen};
+use crate::undo::{Deletion, UndoRoom};
 
 const PATH: &str = "/v1/namespace";
 
@@ -227,7 +228,7 @@ fn write(given: &ParsedArgs) -> CommandResult {
 }
 
 fn delete(given: &ParsedArgs) -> CommandResult {
-    let (id, agent) = (only(given, "NAME")?, BlockingClient::new(given)?);
+    let (id, mut agent) = (only(given, "NAME")?, BlockingClient::new(given)?);
     let name = agent.run(agent.namespace_for(id))?;
     let path = path(&name);
     let question = format!(
@@ -236,9 +237,11 @@ fn delete(given: &ParsedArgs) -> CommandResult {
     if input::user_declines(&question) {
         return Err("nothing was deleted".into());
     }
+    agent.leave_namespace();
+    let room = UndoRoom::confirm(&agent, Deletion::Namespace(&name), false)?;
     let response = agent.call(Method::DELETE, &path, &[], None)?.accepted()?;
     out::line(format!("Namespace deleted: {name}"));
-    crate::undo::hint(&agent, &response);
+    room.hint(&agent, &response);
     Ok(())
 }
 

@@ -135,8 +135,6 @@ async fn start_server(
     tasks.spawn_until_stop("snapshot gauges", backups::measure(schedule, consensus, clock.clone()));
     let (identity, limits) = (identity(&config), limits(&config));
     let connections = config.client_limits.connections();
-    let keeping = undo::keep_files(Arc::clone(&config), Arc::clone(&raft) as _, clock.clone());
-    tasks.spawn_until_stop("undo files", keeping);
     tasks.spawn_until_stop("open port", open_port::report(Arc::clone(&config)));
     tasks.spawn_until_stop("probe hints", hint(pool.clone(), Arc::clone(&gossip)));
     let locating = locate(Arc::clone(&raft), Arc::clone(&gossip), config.datacenter.clone());
@@ -289,6 +287,9 @@ pub(crate) fn assemble(
         clock: clock.clone(),
     };
     tasks.spawn_until_stop("leader search", context.run());
+    let keeping =
+        undo::keep_files(Arc::clone(&config), Arc::clone(&consensus), peers.clone(), clock.clone());
+    tasks.spawn_until_stop("undo files", keeping);
     let context = bootstrap::BootstrapContext { config, consensus, gossip, peers, clock, rng };
     tasks.spawn_until_stop("bootstrap", bootstrap::run(context));
     (backend, handler)

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 pub struct UnsavedData {
     by_index: Mutex<BTreeMap<LogIndex, (UndoEventV1, LostData)>>,
     added: Notify,
+    removed: Notify,
 }
 
 impl UnsavedData {
@@ -34,7 +35,20 @@ impl UnsavedData {
 
     /// Freeing the returned data can take long.
     pub(crate) fn remove(&self, index: LogIndex) -> Option<LostData> {
-        rt::lock(&self.by_index).remove(&index).map(|(_, data)| data)
+        let removed = rt::lock(&self.by_index).remove(&index);
+        self.removed.notify_waiters();
+        removed.map(|(_, data)| data)
+    }
+
+    /// Waits until none of these entries has data here.
+    pub(crate) async fn gone(&self, is_meant: impl Fn(LogIndex) -> bool) {
+        loop {
+            let removed = self.removed.notified();
+            if !rt::lock(&self.by_index).keys().any(|index| is_meant(*index)) {
+                return;
+            }
+            removed.await;
+        }
     }
 
     /// Waits until data was added since the last call.

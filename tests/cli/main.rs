@@ -54,6 +54,7 @@ mod tls;
 mod tls_server;
 mod top;
 mod traffic;
+mod undo;
 mod watch;
 
 use serde_json::Value;

@@ -96,6 +96,10 @@ impl<'a> KeyHistory<'a> {
         out::print_table(&["Index", "Time", "Kind", "Size"], rows);
         if page.more {
             out::error("There are older versions. kv diff and kv rollback take any index or time.");
+        } else if let Some(since) =
+            page.since.filter(|_| page.versions.iter().any(|it| it.time.is_none()))
+        {
+            out::error(format!("The changes of this key are kept since {since}."));
         }
         Ok(())
     }

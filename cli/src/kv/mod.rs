@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use self::tree::KeyTree;
 use super::verbatim;
+use crate::undo::{Deletion, UndoRoom};
 
 static GET: &[Flag] = &[
     flag("base64", Kind::Bool, "Print the value in base64."),
@@ -343,6 +344,8 @@ fn delete(given: &ParsedArgs) -> CommandResult {
         _ => &[],
     };
     let agent = BlockingClient::new(given)?;
+    let confirm = || UndoRoom::confirm(&agent, Deletion::Keys(key), given.is("force"));
+    let room = recurse.then(confirm).transpose()?;
     let answer =
         agent.call(Method::DELETE, &path(key), query, None).and_then(ApiResponse::accepted);
     let answer = answer.map_err(|error| {
@@ -355,9 +358,9 @@ fn delete(given: &ParsedArgs) -> CommandResult {
     if !answer.body.starts_with(b"true") {
         return Err(consul_error(format!("Did not delete key {key}: CAS failed")));
     }
-    if recurse {
+    if let Some(room) = room {
         out::line(format!("Success! Deleted keys with prefix: {key}"));
-        crate::undo::hint(&agent, &answer);
+        room.hint(&agent, &answer);
     } else {
         out::line(format!("Success! Deleted key: {key}"));
     }

@@ -2,7 +2,7 @@
 
 use client::BlockingClient;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
-use cmdline::{CommandResult, input};
+use cmdline::{CommandResult, Failure, input};
 use reqwest::Method;
 
 use super::Report;
@@ -18,17 +18,31 @@ pub fn change(
     query: &[(&str, &str)],
     question: &str,
 ) -> CommandResult {
-    let is_dry_run = given.is("dry-run");
-    if is_dry_run || (!given.is("yes") && input::is_interactive()) {
-        let preview = agent.ok(Method::PUT, path, &[query, &[("dry-run", "")]].concat(), None)?;
-        Report::print(given, agent, &preview)?;
-        if is_dry_run {
-            return Ok(());
-        }
-        if input::user_declines(question) {
+    let send = |preview: &[(&str, &str)]| {
+        Ok(agent.ok(Method::PUT, path, &[query, preview].concat(), None)?)
+    };
+    let declines = input::is_interactive().then_some(|| input::user_declines(question));
+    change_by(given, agent, send, declines)
+}
+
+/// Like [`change`]. `send` gets the parameters that ask for a preview, and returns the body of the response.
+/// `declines` asks the question, if there is a terminal.
+pub fn change_by(
+    given: &ParsedArgs,
+    agent: &BlockingClient,
+    mut send: impl FnMut(&[(&str, &str)]) -> Result<Vec<u8>, Failure>,
+    declines: Option<impl FnOnce() -> bool>,
+) -> CommandResult {
+    const PREVIEW: &[(&str, &str)] = &[("dry-run", "")];
+    if given.is("dry-run") {
+        return Report::print(given, agent, &send(PREVIEW)?);
+    }
+
+    if let Some(declines) = declines.filter(|_| !given.is("yes")) {
+        Report::print(given, agent, &send(PREVIEW)?)?;
+        if declines() {
             return Err("nothing was changed".into());
         }
     }
-
-    Report::print(given, agent, &agent.ok(Method::PUT, path, query, None)?)
+    Report::print(given, agent, &send(&[])?)
 }

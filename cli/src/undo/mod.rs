@@ -2,21 +2,26 @@
 
 mod change;
 pub mod erase;
+mod promise;
 mod report;
 
-use client::{ApiResponse, BlockingClient, parse};
-use cmdline::escape::quoted;
+use client::{BlockingClient, parse};
 use cmdline::flags::ParsedArgs;
 use cmdline::{Command, CommandResult, FORMAT, input, out, wants_json};
 use model::DEFAULT_NAMESPACE;
 use reqwest::Method;
 use serde::Deserialize;
 
-pub use self::change::{DRY_RUN, change};
+pub use self::change::{DRY_RUN, change, change_by};
+pub use self::promise::hint;
+use self::promise::hint_at;
+pub(crate) use self::promise::{Deletion, UndoRoom};
 pub use self::report::Report;
 use self::report::counted;
 
 const PATH: &str = "/v1/undo";
+/// Number of keys with a shorter history that the list names.
+const GAPS_SHOWN: usize = 10;
 
 pub(super) const COMMAND: Command = Command {
     name: "undo",
@@ -72,6 +77,21 @@ struct ShorterHistory {
     since: String,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct KeyGaps {
+    gaps: Vec<KeyGap>,
+    count: usize,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct KeyGap {
+    namespace: String,
+    key: String,
+    since: String,
+}
+
 impl Overview {
     /// Asks for the event with this index alone. Returns `None` if the agent or the servers know no undo.
     pub fn of(agent: &BlockingClient, index: u64) -> Option<Self> {
@@ -105,26 +125,6 @@ impl Event {
             text += " (no server has its undo file)";
         }
         text
-    }
-}
-
-/// Says on stderr how to take back the write with this response, if that is possible.
-pub fn hint(agent: &BlockingClient, response: &ApiResponse) {
-    if let Some(index) = response.header("x-muster-write-index").and_then(|it| it.parse().ok()) {
-        hint_at(agent, index);
-    }
-}
-
-fn hint_at(agent: &BlockingClient, index: u64) {
-    let events = Overview::of(agent, index).map(|overview| overview.events).unwrap_or_default();
-    if let Some(event) = events.iter().find(|event| event.available) {
-        let datacenter =
-            agent.named_datacenter().map(|name| format!("-datacenter={} ", quoted(name)));
-        let datacenter = datacenter.unwrap_or_default();
-        out::error(format!(
-            "{}. To take this back: muster undo {datacenter}{index}",
-            event.summary()
-        ));
     }
 }
 
@@ -173,24 +173,30 @@ fn list(given: &ParsedArgs, agent: &BlockingClient) -> CommandResult {
     }
 
     out::line("");
-    out::lines(out::table(&reach(&overview)));
+    // A cluster that is being upgraded may not know gaps yet.
+    let gaps = agent.get("/v1/undo-gaps", &[]).unwrap_or_default();
+    out::lines(out::table(&reach(&overview, &gaps)));
     warn_of_unreachable(&overview.unreachable);
     Ok(())
 }
 
 /// Returns the rows that say how far back each kind reaches.
-fn reach(overview: &Overview) -> Vec<Vec<String>> {
+fn reach(overview: &Overview, gaps: &KeyGaps) -> Vec<Vec<String>> {
     let row = |what: String, time: &String| vec![what, format!("since {time}")];
 
     let keys = overview.keys_since.iter().map(|time| row("Keys and small trees".into(), time));
     let shorter = overview.shorter_histories.iter();
-    let shorter = shorter
-        .map(|it| row(format!("  but in {}, which is at the limit", it.namespace), &it.since));
+    let shorter = shorter.map(|it| row(format!("Keys in {}", it.namespace), &it.since));
+    let more = gaps.count.saturating_sub(GAPS_SHOWN);
+    let gaps = gaps.gaps.iter().take(GAPS_SHOWN);
+    let gaps = gaps.map(|it| row(format!("The key {} in {}", it.key, it.namespace), &it.since));
+    let more =
+        (more > 0).then(|| vec![format!("{more} more keys"), "see muster kv history".into()]);
     let files = overview.files_since.iter();
     let files = files.map(|time| row("Large trees, namespaces and restores".into(), time));
     let snapshots =
         overview.snapshots_since.iter().map(|time| row("Periodic snapshots".into(), time));
-    keys.chain(shorter).chain(files).chain(snapshots).collect()
+    keys.chain(shorter).chain(gaps).chain(more).chain(files).chain(snapshots).collect()
 }
 
 fn take_back(given: &ParsedArgs, agent: &BlockingClient, index: u64) -> CommandResult {

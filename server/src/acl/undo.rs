@@ -29,7 +29,14 @@ pub(crate) fn need(op: &UndoOp) -> RequiredPermission<'_> {
         | UndoOp::Run { action: UndoAction::Restore { .. } | UndoAction::Erase, .. } => {
             RequiredPermission::MANAGEMENT
         }
+        UndoOp::Room(Some(prefix)) => RequiredPermission::WriteKeysBelow(prefix),
+        UndoOp::Room(None) => {
+            RequiredPermission::Permission(Resource::Operator, Access::Write, b"")
+        }
+        // Only servers get this far with it.
+        UndoOp::CopyForServer(_) => RequiredPermission::Nothing,
         UndoOp::List(_)
+        | UndoOp::Gaps
         | UndoOp::OwnFiles
         | UndoOp::Download(_)
         | UndoOp::Run { action: UndoAction::TakeBack(_), .. } => RequiredPermission::ValidToken,

@@ -51,7 +51,7 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
 pub(crate) fn reveals_secret(op: &Op, body: &Body) -> bool {
     match (op, body) {
         (Op::SnapshotSave, _) => true,
-        (Op::Undo(op), _) => matches!(**op, UndoOp::Download(_)),
+        (Op::Undo(op), _) => matches!(**op, UndoOp::Download(_) | UndoOp::CopyForServer(_)),
         (Op::AclRead(AclRead::Login { .. } | AclRead::SigningToken { .. }), _) => true,
         (_, Body::Primary(reply)) => matches!(&**reply, PrimaryReply::Objects(Some(list))
             if list.seen.iter().any(|(group, _)| *group == ObjectGroupV1::Tokens)),

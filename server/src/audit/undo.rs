@@ -6,9 +6,11 @@ use super::operation::{AuditedOperation, object};
 
 pub(super) fn describe(op: &UndoOp) -> AuditedOperation {
     match op {
-        UndoOp::List(_) | UndoOp::Snapshots | UndoOp::OwnFiles => ("undo.read", Vec::new()),
+        UndoOp::List(_) | UndoOp::Snapshots | UndoOp::OwnFiles | UndoOp::Room(_) | UndoOp::Gaps => {
+            ("undo.read", Vec::new())
+        }
         UndoOp::Versions { key, .. } => ("undo.read", vec![object("key", key)]),
-        UndoOp::Download(SavedFile::Undo(index)) => {
+        UndoOp::Download(SavedFile::Undo(index)) | UndoOp::CopyForServer(index) => {
             ("undo.read", vec![object("index", index.to_string())])
         }
         UndoOp::Download(SavedFile::Snapshot(name)) => {

@@ -11,6 +11,7 @@ use model::backend::{BoxFuture, ByteStream};
 use model::command::Rejection;
 use model::etcd_auth::EtcdAuthOp;
 use model::rpc::{Consistency, Op, Request, RpcError, RpcResult};
+use model::undo::UndoOp;
 use model::{DEFAULT_NAMESPACE, LogIndex, NodeId};
 use net::{
     Channel, Handler, LineageV1, NetError, NodeRole, Peer, PeerPolicy, ReceivedRequest,
@@ -98,7 +99,7 @@ impl HandlerState {
                 } else if sender.role != NodeRole::Server
                     && matches!(&request.op, Op::Primary(op) if op.is_for_servers())
                 {
-                    Err(RpcError::Forbidden("only a server may send this request".to_owned()))
+                    Err(only_for_servers())
                 } else if let Some(error) = self.refusal(&request, caller, id) {
                     Err(error)
                 } else if let Err(error) =
@@ -163,6 +164,7 @@ impl HandlerState {
         let exchanged = match decode_request(&first) {
             Err(error) => Err(error),
             Ok(_) if self.endpoint.is_leaving() => Err(RpcError::Leaving),
+            Ok(received) if !sender.may_exchange(&received.request.op) => Err(only_for_servers()),
             Ok(ReceivedRequest { request, forwarded }) => {
                 self.endpoint.exchange(request, sender.caller(forwarded), body).await
             }
@@ -266,7 +268,17 @@ struct Sender {
     remote: bool,
 }
 
+fn only_for_servers() -> RpcError {
+    RpcError::Forbidden("only a server may send this request".to_owned())
+}
+
 impl Sender {
+    /// Undo files are copied without a token, so only for those that get all data through Raft anyway.
+    fn may_exchange(&self, op: &Op) -> bool {
+        let is_copy = matches!(op, Op::Undo(op) if matches!(**op, UndoOp::CopyForServer(_)));
+        !is_copy || (self.role == NodeRole::Server && !self.remote)
+    }
+
     /// Returns the caller for the endpoint. A server does not mark a request as forwarded if it uses
     /// this one as its relay.
     fn caller(self, forwarded: bool) -> Caller {
@@ -479,6 +491,20 @@ mod tests {
         assert!(call(&handler, &server, method::READ_INDEX, mode()).await.is_ok());
         assert!(call(&handler, &server, method::SERVER_INFO, Bytes::new()).await.is_err());
         assert!(call(&handler, &server, 15, Bytes::new()).await.is_err());
+    }
+
+    #[test]
+    fn only_servers_of_this_datacenter_copy_undo_files() {
+        let copy = UndoOp::CopyForServer(model::LogIndex(7)).into();
+        for (role, remote, may_copy) in [
+            (NodeRole::Server, false, true),
+            (NodeRole::Server, true, false),
+            (NodeRole::Client, false, false),
+        ] {
+            let sender = Sender { role, remote };
+            assert_eq!(sender.may_exchange(&copy), may_copy, "{role:?}, remote: {remote}");
+            assert!(sender.may_exchange(&Op::SnapshotSave));
+        }
     }
 
     #[tokio::test(start_paused = true)]

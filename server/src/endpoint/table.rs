@@ -218,13 +218,13 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::SnapshotSave => OpRule::archive().harmless(),
         Op::SnapshotRestore => OpRule::archive(),
         Op::Undo(op) => match **op {
-            UndoOp::List(_) | UndoOp::Versions { .. } => {
+            UndoOp::List(_) | UndoOp::Versions { .. } | UndoOp::Room(_) | UndoOp::Gaps => {
                 OpRule { target: OpLocation::Leader, ..OpRule::read() }
             }
             UndoOp::Snapshots | UndoOp::OwnFiles => {
                 OpRule { target: OpLocation::Here, ..OpRule::read() }
             }
-            UndoOp::Download(_) => OpRule::archive().harmless(),
+            UndoOp::Download(_) | UndoOp::CopyForServer(_) => OpRule::archive().harmless(),
             UndoOp::Run { .. } => {
                 OpRule { target: OpLocation::Archive, again: RetryPolicy::Never, ..OpRule::write() }
             }

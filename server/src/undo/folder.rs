@@ -12,7 +12,7 @@ use model::undo::{SavedFile, SavedSnapshot, ServerFiles, SnapshotOrigin, UndoKin
 use net::LineageId;
 
 use super::retention::{FileKind, KeptFile};
-use crate::backups::ArchiveName;
+use crate::backups::{self, ArchiveName};
 use crate::config::Config;
 
 /// The least space in bytes that these files leave free, unless that is over a third of the disk.
@@ -43,11 +43,19 @@ impl UndoFolder {
     }
 
     /// Returns the folder into which this server writes files of a kind.
-    pub(super) fn of_kind(&self, kind: FileKind) -> Option<PathBuf> {
+    fn of_kind(&self, kind: FileKind) -> Option<PathBuf> {
         match kind {
             FileKind::Undo(kind) => Some(self.data_dir.as_ref()?.join("undo").join(kind.name())),
             FileKind::Snapshot(_) => Some(self.snapshots()?.join(self.cluster?.to_string())),
         }
+    }
+
+    /// Creates the folder for files of a kind, removes incomplete files from it, and returns it.
+    pub(super) fn prepare(&self, kind: FileKind) -> io::Result<Option<PathBuf>> {
+        let Some(place) = self.of_kind(kind) else { return Ok(None) };
+        rt::os::create_private_folders(&place)?;
+        backups::prepare(&place)?;
+        Ok(Some(place))
     }
 
     fn snapshots(&self) -> Option<PathBuf> {
@@ -125,6 +133,12 @@ impl UndoFolder {
         let disk = rt::os::disk_space(data_dir)?;
         let spare = disk.free.saturating_sub(self.free_bytes_min(disk.total));
         Ok(spare.min(kind.quota(self.bytes_max)))
+    }
+
+    /// Like [`Self::room`], for a file that must not push out another one.
+    pub(super) fn unused_room(&self, kind: FileKind) -> io::Result<u64> {
+        let used: u64 = self.list().iter().filter(|it| it.kind == kind).map(|it| it.bytes).sum();
+        Ok(self.room(kind)?.min(kind.quota(self.bytes_max).saturating_sub(used)))
     }
 
     /// Returns the number of bytes by which the free space is too small.

@@ -1,4 +1,4 @@
-//! The task that writes a server's undo files and default snapshots, and deletes them again.
+//! The task that writes a server's undo files and default snapshots, gets missing ones, and deletes them again.
 
 use std::fs;
 use std::sync::Arc;
@@ -10,11 +10,13 @@ use rt::problems::ProblemHandle;
 use state::State;
 use tokio::time::{Instant, sleep};
 
+use super::copier::{CopyRound, FileCopier};
 use super::folder::UndoFolder;
 use super::retention::{FileKind, KeptFile, RetentionRules};
 use crate::backups::{self, ArchiveName, on_disk};
 use crate::config::Config;
 use crate::consensus::Consensus;
+use crate::peers::Peers;
 use crate::problems;
 use crate::unsaved_data::UnsavedData;
 
@@ -31,6 +33,7 @@ struct FileKeeper {
     config: Arc<Config>,
     consensus: Arc<dyn Consensus>,
     clock: Clock,
+    copier: FileCopier,
     /// The earliest time for the next default snapshot.
     retry_at: Instant,
     /// Why the last file could not be saved.
@@ -38,18 +41,24 @@ struct FileKeeper {
 }
 
 /// Runs as long as the server.
-pub(crate) async fn run(config: Arc<Config>, consensus: Arc<dyn Consensus>, clock: Clock) {
+pub(crate) async fn run(
+    config: Arc<Config>,
+    consensus: Arc<dyn Consensus>,
+    peers: Arc<dyn Peers>,
+    clock: Clock,
+) {
     let Some(unsaved) = consensus.unsaved_data() else { return };
     let retry_at = clock.now();
     let problem = problems::UNDO_FILES.handle();
+    let copier = FileCopier::new(peers);
     let mut keeper =
-        FileKeeper { config, consensus: Arc::clone(&consensus), clock, retry_at, problem };
+        FileKeeper { config, consensus: Arc::clone(&consensus), clock, copier, retry_at, problem };
 
     loop {
         if keeper.config.data_dir.is_none() {
             keeper.forget_old_data(unsaved);
         } else if keeper.consensus.ready() {
-            keeper.round(unsaved).await;
+            while keeper.round(unsaved).await {}
         }
 
         tokio::select! {
@@ -78,7 +87,8 @@ impl FileKeeper {
         }
     }
 
-    async fn round(&mut self, unsaved: &UnsavedData) {
+    /// Returns whether another round should follow at once.
+    async fn round(&mut self, unsaved: &UnsavedData) -> bool {
         for event in unsaved.events() {
             if let Err(error) = self.save_undo_file(unsaved, &event).await {
                 self.problem.fail(&error);
@@ -98,6 +108,22 @@ impl FileKeeper {
                 "cannot save a default snapshot; free up disk space, or raise undo.disk_max_bytes; \
                  retrying in ten minutes");
         }
+        self.copy_missing_file(unsaved, &files).await
+    }
+
+    async fn copy_missing_file(&mut self, unsaved: &UnsavedData, files: &[KeptFile]) -> bool {
+        let state = self.consensus.state();
+        let listed = state.undo().filed_events().filter(|event| unsaved.get(event.index).is_none());
+        let listed = listed.cloned().collect();
+        drop(state);
+
+        let (_, servers) = self.consensus.configuration();
+        let others = servers.iter().filter(|server| server.id != self.config.node_id);
+        let servers = others.filter_map(|server| server.address.parse().ok()).collect();
+
+        let round =
+            CopyRound { folder: self.folder(), files, listed, servers, now: self.clock.now() };
+        !self.consensus.has_other_lineage() && self.copier.copy_one(round).await
     }
 
     async fn save_undo_file(
@@ -111,8 +137,7 @@ impl FileKeeper {
         };
 
         let state = on_disk(move || Ok(data.to_state())).await?;
-        let name = ArchiveName { wall_ms: event.wall_ms, index: event.index.0 };
-        self.save(FileKind::Undo(event.kind), name, &state).await
+        self.save(FileKind::Undo(event.kind), ArchiveName::of_event(event), &state).await
     }
 
     async fn save_snapshot_if_due(&mut self, files: &[KeptFile]) -> Result<(), String> {
@@ -154,15 +179,11 @@ impl FileKeeper {
         state: &State,
     ) -> Result<(), String> {
         let folder = self.folder();
-        let Some(place) = folder.of_kind(kind) else { return Ok(()) };
-        let path = place.join(name.text());
-
         let prepare = move || {
-            rt::os::create_private_folders(&place)?;
-            let exists = backups::prepare(&place)?.contains(&name);
-            Ok((!exists).then_some(folder.room(kind)?))
+            let path = folder.prepare(kind)?.map(|place| place.join(name.text()));
+            Ok(path.filter(|path| !path.exists()).zip(Some(folder.room(kind)?)))
         };
-        let Some(room) = on_disk(prepare).await? else { return Ok(()) };
+        let Some((path, room)) = on_disk(prepare).await? else { return Ok(()) };
         let archive = self.consensus.archive_of(state, &self.config.datacenter);
         let bytes =
             backups::write(&path, archive.map_err(|error| error.to_string())?, room).await?;
@@ -176,12 +197,20 @@ impl FileKeeper {
     async fn delete_surplus(&self) -> Vec<KeptFile> {
         let folder = self.folder();
         let now_ms = self.clock.wall_ms();
-        let erased = self.consensus.state().undo().erased();
+        let state = self.consensus.state();
+        let erased = state.undo().erased();
+        let listed: Vec<_> = state.undo().filed_events().map(ArchiveName::of_event).collect();
+        drop(state);
 
         let delete = move || {
             let missing_bytes = folder.missing_bytes().unwrap_or(0);
-            let rules =
-                RetentionRules { now_ms, bytes_max: folder.bytes_max, erased, missing_bytes };
+            let rules = RetentionRules {
+                now_ms,
+                bytes_max: folder.bytes_max,
+                erased,
+                listed: &listed,
+                missing_bytes,
+            };
             for file in rules.surplus(&folder.list()) {
                 if let Err(error) = fs::remove_file(&file.path) {
                     tracing::debug!(path = %file.path.display(), %error,

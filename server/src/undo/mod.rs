@@ -8,8 +8,10 @@
 //! |---|---|
 //! | `folder` | the names and places of the files |
 //! | `retention` | which files to delete (no I/O) |
+//! | `copier` | gets missing undo files from other servers |
 //! | `keeper` | the task that writes and deletes files |
 
+mod copier;
 mod folder;
 mod keeper;
 mod retention;

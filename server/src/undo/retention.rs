@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use model::undo::{DAY_MS, FILE_AGE_MS, FILES_PER_KIND_MAX, SnapshotOrigin, UndoKindV1};
+use model::undo::{
+    DAY_MS, FILE_AGE_MS, FILES_PER_KIND_MAX, SnapshotOrigin, UndoEventV1, UndoKindV1,
+};
 use state::LogPointV1;
 
 use crate::backups::ArchiveName;
@@ -13,6 +15,10 @@ pub(crate) enum FileKind {
     Undo(UndoKindV1),
     Snapshot(SnapshotOrigin),
 }
+
+/// The numbers of hourly and of daily snapshots that stay, however old they seem.
+const HOURLY_MIN: usize = 22;
+const DAILY_MIN: usize = 7;
 
 /// The kinds that the limit in bytes applies to, in the order in which they yield on a full disk.
 const LIMITED: [FileKind; 4] = [
@@ -44,19 +50,35 @@ pub(crate) struct KeptFile {
     pub(crate) path: PathBuf,
 }
 
+impl KeptFile {
+    pub(super) fn is_of(&self, event: &UndoEventV1) -> bool {
+        self.kind == FileKind::Undo(event.kind) && self.name == ArchiveName::of_event(event)
+    }
+}
+
+impl ArchiveName {
+    /// Returns the name of an event's undo file.
+    pub(super) fn of_event(event: &UndoEventV1) -> Self {
+        Self { wall_ms: event.wall_ms, index: event.index.0 }
+    }
+}
+
 /// Everything that decides which files stay.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct RetentionRules {
+pub(super) struct RetentionRules<'a> {
+    /// This server's clock. It may be wrong, so it never expires a file by itself.
     pub(super) now_ms: u64,
     /// 0 if undo is off.
     pub(super) bytes_max: u64,
     /// The last entry that has erased everything.
     pub(super) erased: LogPointV1,
+    /// The names of the undo files that the state lists.
+    pub(super) listed: &'a [ArchiveName],
     /// The number of bytes by which the free space of the disk is too small.
     pub(super) missing_bytes: u64,
 }
 
-impl RetentionRules {
+impl RetentionRules<'_> {
     /// Returns the files to delete. `files` must be sorted by name.
     pub(super) fn surplus<'a>(&self, files: &'a [KeptFile]) -> Vec<&'a KeptFile> {
         let (mut surplus, rest): (Vec<_>, Vec<_>) = files.iter().partition(|it| self.is_erased(it));
@@ -104,19 +126,25 @@ impl RetentionRules {
         let day_of = |file: &KeptFile| file.name.wall_ms / DAY_MS;
         let (mut expired, mut hourly, mut daily) = (Vec::new(), Vec::new(), Vec::new());
 
-        for (position, &file) in files.iter().enumerate() {
+        for (position, &file) in files.iter().enumerate().rev() {
+            let is_snapshot = file.kind == FileKind::DEFAULT_SNAPSHOT;
             let is_first_of_day = position == 0 || day_of(files[position - 1]) != day_of(file);
             let is_newest = position + 1 == files.len();
-            let is_hourly =
-                file.kind == FileKind::DEFAULT_SNAPSHOT && !is_first_of_day && !is_newest;
+            let is_hourly = is_snapshot && !is_first_of_day && !is_newest;
 
+            let is_needed = match (is_snapshot, is_hourly) {
+                (true, true) => hourly.len() < HOURLY_MIN,
+                (true, false) => daily.len() < DAILY_MIN,
+                (false, _) => self.listed.contains(&file.name),
+            };
             let age_ms = self.now_ms.saturating_sub(file.name.wall_ms);
             match is_hourly {
-                true if age_ms <= DAY_MS => hourly.push(file),
-                false if age_ms <= FILE_AGE_MS => daily.push(file),
+                true if is_needed || age_ms <= DAY_MS => hourly.push(file),
+                false if is_needed || age_ms <= FILE_AGE_MS => daily.push(file),
                 _ => expired.push(file),
             }
         }
+        [&mut expired, &mut hourly, &mut daily].into_iter().for_each(|files| files.reverse());
         hourly.extend(daily);
         (expired, hourly)
     }
@@ -137,9 +165,9 @@ mod tests {
         KeptFile { kind, name, bytes: 10, path: PathBuf::new() }
     }
 
-    fn rules(hour: u64, bytes_max: u64) -> RetentionRules {
+    fn rules(hour: u64, bytes_max: u64) -> RetentionRules<'static> {
         let erased = LogPointV1::default();
-        RetentionRules { now_ms: hour * HOUR_MS, bytes_max, erased, missing_bytes: 0 }
+        RetentionRules { now_ms: hour * HOUR_MS, bytes_max, erased, listed: &[], missing_bytes: 0 }
     }
 
     /// Saves a snapshot in each hour, and returns the hours of those that remain.
@@ -154,7 +182,7 @@ mod tests {
         files.iter().map(|file| file.name.index).collect()
     }
 
-    fn surplus_hours(rules: RetentionRules, files: &[KeptFile]) -> Vec<u64> {
+    fn surplus_hours(rules: RetentionRules<'_>, files: &[KeptFile]) -> Vec<u64> {
         rules.surplus(files).iter().map(|file| file.name.index).collect()
     }
 
@@ -168,6 +196,17 @@ mod tests {
     fn hourly_snapshots_yield_to_the_limit_before_daily_ones() {
         assert_eq!(hours_after_ten_days(180), [96, 120, 144, 168, 192, 216, 240, 244, 245]);
         assert_eq!(hours_after_ten_days(40), [240, 245]);
+    }
+
+    #[test]
+    fn a_clock_that_is_nine_days_ahead_expires_no_listed_file_and_no_recent_snapshot() {
+        let mut files: Vec<_> =
+            (30..50).map(|hour| file(FileKind::DEFAULT_SNAPSHOT, hour)).collect();
+        files.extend([51, 52].map(|hour| file(LIMITED[1], hour)));
+
+        let listed = [files[20].name];
+        let rules = RetentionRules { listed: &listed, ..rules(53 + 9 * 24, u64::MAX) };
+        assert_eq!(surplus_hours(rules, &files), [52]);
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! `snapshot restore` and `snapshot list`: restores all or a part of a file, or of a scheduled snapshot.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IsTerminal as _, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
-use cli::undo::{self, Overview, Report};
+use cli::undo::{self, Overview};
 use client::agent::AgentIdentity;
 use client::{ApiResponse, BlockingClient};
 use cmdline::escape::quoted;
@@ -19,6 +19,7 @@ use server::raft::archive::{self, ArchiveMeta, RowCounter};
 use super::{ARCHIVE, STDIO, read, source, unusable};
 
 const SCHEDULED: &str = "/v1/snapshot/scheduled";
+const PART_QUESTION: &str = "Restore this?";
 
 pub(super) static FLAGS: &[Flag] = &[
     flag("prefix", Kind::Value, "Bring back only the missing keys that begin with this."),
@@ -82,12 +83,55 @@ pub(super) fn run(given: &ParsedArgs) -> CommandResult {
     archive::check_beginning(&beginning).map_err(|error| unusable(&path, &error))?;
 
     let mut agent = BlockingClient::new(given)?;
-    let Some(mut query) = part(given, &mut agent)? else {
-        return restore_file(given, &agent, &path, (beginning, file));
+    match part(given, &mut agent)? {
+        Some(query) => restore_part(given, &agent, &borrowed(&query), (beginning, file)),
+        None => restore_file(given, &agent, &path, (beginning, file)),
+    }
+}
+
+/// Brings back a part of a file. On a terminal, the file is sent twice: for the preview, and for the change.
+fn restore_part(
+    given: &ParsedArgs,
+    agent: &BlockingClient,
+    query: &[(&str, &str)],
+    (beginning, mut file): (Vec<u8>, File),
+) -> CommandResult {
+    if let Some(meta) = ArchiveMeta::from_beginning(&beginning) {
+        warn_of_origin(&meta, datacenter(given, agent).as_deref(), Overview::of(agent, 0).as_ref());
+    }
+
+    let unreadable = |error: io::Error| format!("cannot read the snapshot again: {error}");
+    let is_asked = !given.is("yes") && !given.is("dry-run") && has_terminal(given);
+    if is_asked && file.stream_position().is_err() {
+        file = spooled(&beginning, file).map_err(unreadable)?;
+    }
+
+    let send = |preview: &[(&str, &str)]| {
+        if is_asked {
+            file.seek(SeekFrom::Start(beginning.len() as u64)).map_err(unreadable)?;
+        }
+        let content = (beginning.clone(), file.try_clone().map_err(unreadable)?);
+        Ok(upload(agent, "/v1/snapshot/part", &[query, preview].concat(), content)?.body)
     };
-    query.extend(given.is("dry-run").then(|| ("dry-run", String::new())));
-    let response = upload(&agent, "/v1/snapshot/part", &borrowed(&query), (beginning, file))?;
-    Report::print(given, &agent, &response.body)
+    undo::change_by(given, agent, send, is_asked.then_some(|| declines(given, PART_QUESTION)))
+}
+
+/// Copies what a pipe has into a file without a name, which can be read twice.
+fn spooled(beginning: &[u8], rest: File) -> io::Result<File> {
+    let mut copy = tempfile::tempfile()?;
+    io::copy(&mut beginning.chain(rest), &mut copy)?;
+    Ok(copy)
+}
+
+fn has_terminal(given: &ParsedArgs) -> bool {
+    if given.rest == [STDIO] { io::stderr().is_terminal() } else { input::is_interactive() }
+}
+
+fn declines(given: &ParsedArgs, question: &str) -> bool {
+    match given.rest == [STDIO] {
+        true => input::user_declines_after_input(question),
+        false => input::user_declines(question),
+    }
 }
 
 /// Returns the parameters that choose a part of the snapshot. `None` stands for all of it.
@@ -136,8 +180,7 @@ fn restore_scheduled(given: &ParsedArgs, name: &str) -> CommandResult {
         out::errors(cli::notice_of_restore(&agent));
     }
 
-    let question =
-        if part.is_some() { "Restore this?" } else { "Replace all data of the cluster?" };
+    let question = if part.is_some() { PART_QUESTION } else { "Replace all data of the cluster?" };
     let query = part.unwrap_or_default();
     undo::change(given, &agent, &client::path(SCHEDULED, name), &borrowed(&query), question)
 }
@@ -195,8 +238,7 @@ fn require_room(given: &ParsedArgs, overview: Option<&Overview>) -> CommandResul
         .into())
 }
 
-/// Warns if a snapshot is from another datacenter, or from another cluster while this one has data. Then
-/// asks on a terminal.
+/// Asks on a terminal before a snapshot from elsewhere replaces all data.
 fn confirm_origin(
     given: &ParsedArgs,
     agent: &BlockingClient,
@@ -204,12 +246,25 @@ fn confirm_origin(
     overview: Option<&Overview>,
 ) -> CommandResult {
     let target = datacenter(given, agent);
+    let is_foreign = warn_of_origin(meta, target.as_deref(), overview);
+
+    let question =
+        format!("Replace all data of {} with it?", target.as_deref().unwrap_or("this cluster"));
+    if is_foreign && !given.is("yes") && declines(given, &question) {
+        return Err("nothing was restored".into());
+    }
+    Ok(())
+}
+
+/// Warns if a snapshot is from another datacenter than `target`, or from another cluster while this one has
+/// data. Returns whether it has warned.
+fn warn_of_origin(meta: &ArchiveMeta, target: Option<&str>, overview: Option<&Overview>) -> bool {
     let is_foreign = |overview: &Overview| {
         let mut saved_by = meta.configuration.servers.iter();
         overview.has_data && !saved_by.any(|server| overview.servers.contains(&server.id))
     };
 
-    match (&meta.datacenter, &target) {
+    match (&meta.datacenter, target) {
         (Some(origin), Some(target)) if !origin.eq_ignore_ascii_case(target) => {
             out::error(format!(
                 "warning: the snapshot is from the datacenter {origin}, not from {target}"
@@ -219,17 +274,9 @@ fn confirm_origin(
             "warning: the snapshot is from another cluster: none of its servers is in this one, which \
              has data of its own",
         ),
-        _ => return Ok(()),
+        _ => return false,
     }
-
-    let declines =
-        if given.rest == [STDIO] { input::user_declines_after_input } else { input::user_declines };
-    let question =
-        format!("Replace all data of {} with it?", target.as_deref().unwrap_or("this cluster"));
-    if !given.is("yes") && declines(&question) {
-        return Err("nothing was restored".into());
-    }
-    Ok(())
+    true
 }
 
 /// Returns the datacenter that gets the snapshot.

@@ -49,6 +49,13 @@ fn a_leader_without_the_file_gets_it_from_another_server_and_erasing_reaches_all
     );
     wait_for_files(cluster.dir.path(), "keys", 0);
     fs::write(&saved[leader], "damaged").expect("written");
+    let emptied = &saved[(leader + 1) % 3];
+    let intact = fs::read(&saved[(leader + 2) % 3]).expect("a file");
+    fs::remove_file(emptied).expect("removed");
+    eventually("a copy of the intact file", || match fs::read(emptied) {
+        Ok(copy) if copy == intact => Ok(()),
+        other => Err(format!("{:?}", other.map(|copy| copy.len()))),
+    });
     run(agent, "undo", &[&index]);
     assert_eq!(value(agent, "k", "&ns=shop").as_deref(), Some("kept"));
 
@@ -101,7 +108,8 @@ fn the_files_yield_on_a_full_disk_which_blocks_no_deletion() {
     let (code, _, error) = run_as(&server, ROOT, "snapshot restore", &[&file]);
     assert!(code == 1 && error.contains("add -force"), "{error}");
     run(&server, "snapshot restore", &["-force", &file]);
-    run(&server, "kv delete", &["-recurse", "large/"]);
+    let (_, said) = run(&server, "kv delete", &["-recurse", "large/"]);
+    assert!(said.contains("There is no undo") && !said.contains("muster undo"), "{said}");
 
     server.wait_for_log("cannot save an undo file");
     assert_eq!(files(&disk.path), [] as [PathBuf; 0]);

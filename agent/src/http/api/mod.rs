@@ -65,6 +65,7 @@ mod traffic;
 mod txn;
 mod ui;
 mod undo;
+mod undo_reach;
 mod znodes;
 
 use std::sync::Arc;
@@ -109,6 +110,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         namespaced(session::routes()),
         snapshot::routes(),
         undo::routes(),
+        undo_reach::routes(),
         timeline::routes(),
         in_any_namespace(status::routes()),
         namespaced(stream::routes()),

@@ -3,7 +3,9 @@
 use super::json::{Json, ObjectWriter};
 use crate::LogIndex;
 use crate::text::date::rfc3339;
-use crate::undo::{KeyVersions, SnapshotList, UndoItemV1, UndoOverview, UndoReportV1};
+use crate::undo::{
+    KeyGaps, KeyVersions, SnapshotList, UndoItemV1, UndoOverview, UndoReportV1, UndoRoom,
+};
 
 /// Encodes what can be taken back.
 pub fn overview(overview: &UndoOverview) -> Vec<u8> {
@@ -39,6 +41,25 @@ pub fn overview(overview: &UndoOverview) -> Vec<u8> {
         fields.bool("HasData", overview.has_data);
         fields.bool("LacksRoom", overview.lacks_room);
         fields.name("Servers").array(&overview.servers, |json, id| json.plain(id));
+    })
+}
+
+/// Encodes whether a deletion could be taken back.
+pub fn room(room: UndoRoom) -> Vec<u8> {
+    Json::build_object(|fields| fields.bool("LacksRoom", room.is_lacking))
+}
+
+/// Encodes the keys whose history is shorter than that of their namespace.
+pub fn gaps(gaps: &KeyGaps) -> Vec<u8> {
+    Json::build_object(|fields| {
+        fields.name("Gaps").array(&gaps.newest, |json, gap| {
+            json.object(|fields| {
+                fields.text("Namespace", &gap.namespace);
+                fields.name("Key").bytes_as_text(&gap.key);
+                time(fields, "Since", Some(gap.since_ms));
+            });
+        });
+        fields.number("Count", gaps.count);
     })
 }
 

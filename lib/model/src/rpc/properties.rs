@@ -142,7 +142,7 @@ impl Op {
     /// Whether only the reply has a body, so that the request can be sent again.
     pub fn is_download(&self) -> bool {
         matches!(self, Op::SnapshotSave | Op::KvExport { .. })
-            || matches!(self, Op::Undo(op) if matches!(**op, UndoOp::Download(_)))
+            || matches!(self, Op::Undo(op) if matches!(**op, UndoOp::Download(_) | UndoOp::CopyForServer(_)))
     }
 
     /// Whether the reply comes only after a whole archive may have been restored.

@@ -34,7 +34,10 @@ use crate::row::{
 };
 use crate::timeline::Timeline;
 use crate::txn::TxnOutcomeV1;
-use crate::undo::{KeyVersions, ServerFiles, SnapshotList, UndoOverview, UndoReply, UndoReportV1};
+use crate::undo::{
+    KeyGaps, KeyVersions, ServerFiles, SnapshotList, UndoOverview, UndoReply, UndoReportV1,
+    UndoRoom,
+};
 use crate::znode::ZnodeReply;
 
 /// A node with its services, which are sorted by id.
@@ -159,6 +162,8 @@ contents!(DiagnosisReply {
 contents!(UndoReply {
     Files(ServerFiles),
     Overview(UndoOverview),
+    Room(UndoRoom),
+    Gaps(KeyGaps),
     Report(UndoReportV1),
     Snapshots(SnapshotList),
     Versions(KeyVersions),

@@ -21,8 +21,9 @@ pub use self::command::{
 };
 pub use self::report::{EffectV1, ItemKindV1, UndoCountV1, UndoItemV1, UndoReportV1};
 pub use self::request::{
-    KeyVersion, KeyVersions, SavedFile, SavedSnapshot, ServerFiles, SnapshotList, SnapshotOrigin,
-    SnapshotPart, UndoAction, UndoOp, UndoOverview, UndoReply, VERSIONS_MAX,
+    KeyGap, KeyGaps, KeyVersion, KeyVersions, SavedFile, SavedSnapshot, ServerFiles, SnapshotList,
+    SnapshotOrigin, SnapshotPart, UndoAction, UndoOp, UndoOverview, UndoReply, UndoRoom,
+    VERSIONS_MAX,
 };
 use crate::{LogIndex, Name};
 

@@ -42,6 +42,15 @@ pub enum UndoOp {
         /// Whether the reply only says what would change.
         is_preview: bool,
     },
+    /// Like `Download`, for a server that lacks the undo file of this log entry. It needs no token, and
+    /// only servers of the same datacenter may send it.
+    CopyForServer(LogIndex),
+    /// Asks whether the deletion of the keys with this prefix could be taken back, or else that of the
+    /// whole namespace. The reply is an [`UndoRoom`].
+    Room(Option<Bytes>),
+    /// Lists the keys that the token may write, and whose history is shorter than that of their namespace.
+    /// The reply is [`KeyGaps`].
+    Gaps,
 }
 
 /// What [`UndoOp::Run`] does.
@@ -97,6 +106,37 @@ pub enum UndoReply {
     Files(ServerFiles),
     /// To `Run`.
     Report(UndoReportV1),
+    /// To `Room`.
+    Room(UndoRoom),
+    /// To `Gaps`.
+    Gaps(KeyGaps),
+}
+
+/// Whether the leader could keep what a deletion removes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UndoRoom {
+    /// False while undo is off. It judges by the size of the data without compression.
+    pub is_lacking: bool,
+}
+
+/// The keys that have lost changes, although older changes of other keys are kept.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyGaps {
+    /// The newest gaps.
+    pub newest: Vec<KeyGap>,
+    /// The number of all gaps.
+    pub count: u64,
+}
+
+/// The changes that one key has lost.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyGap {
+    /// The namespace of the key.
+    pub namespace: Name,
+    /// The key.
+    pub key: Bytes,
+    /// The time in Unix milliseconds since which all its changes are kept.
+    pub since_ms: u64,
 }
 
 /// What can be taken back. All times are in Unix milliseconds.

@@ -3,10 +3,10 @@
 use model::command::{Command, RestoreCommitV1};
 use model::rpc::{Body, Op};
 use model::undo::{
-    EffectV1, ItemKindV1, KeyVersion, KeyVersions, PastPointV1, RecoveryV1, RollbackV1, SavedFile,
-    SavedSnapshot, ServerFiles, SnapshotList, SnapshotOrigin, SnapshotPart, UndoAction,
-    UndoCommandV1, UndoCountV1, UndoEventV1, UndoItemV1, UndoKindV1, UndoOp, UndoOverview,
-    UndoReply, UndoReportV1, UndoSettingsV1,
+    EffectV1, ErasedKeysV1, ItemKindV1, KeyGap, KeyGaps, KeyVersion, KeyVersions, PastPointV1,
+    RecoveryV1, RollbackV1, SavedFile, SavedSnapshot, ServerFiles, SnapshotList, SnapshotOrigin,
+    SnapshotPart, UndoAction, UndoCommandV1, UndoCountV1, UndoEventV1, UndoItemV1, UndoKindV1,
+    UndoOp, UndoOverview, UndoReply, UndoReportV1, UndoRoom, UndoSettingsV1,
 };
 use model::{LogIndex, NodeId};
 
@@ -34,6 +34,13 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("undo roll back", run(UndoAction::RollBack(rollback(PastPointV1::Time(5))))),
         ("undo restore", run(restore)),
         ("undo erase", run(UndoAction::Erase)),
+        (
+            "undo erase keys",
+            run(UndoAction::EraseKeys(ErasedKeysV1 { key: "a".into(), is_prefix: true })),
+        ),
+        ("undo copy for server", UndoOp::CopyForServer(INDEX).into()),
+        ("undo room", UndoOp::Room(Some("a".into())).into()),
+        ("undo gaps", UndoOp::Gaps.into()),
     ]
 }
 
@@ -56,7 +63,11 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
     let item = UndoItemV1 { kind: ItemKindV1::Token, effect: EffectV1::Conflict, name: "k".into() };
     let counts = vec![UndoCountV1 { kind: item.kind, effect: item.effect, count: 1 }];
 
+    let gap = KeyGap { namespace: "shop".into(), key: "k".into(), since_ms: 5 };
+
     let replies = [
+        ("undo room reply", UndoReply::Room(UndoRoom { is_lacking: true })),
+        ("undo gaps reply", UndoReply::Gaps(KeyGaps { newest: vec![gap], count: 2 })),
         ("undo overview", UndoReply::Overview(overview)),
         (
             "undo versions",

@@ -58,6 +58,7 @@ enum OwnCopy {
 impl Endpoint {
     /// Returns those files of this server that the caller may use.
     pub(super) async fn own_files(&self, caller: &UndoCaller) -> Result<ServerFiles, RpcError> {
+        self.wait_for_files(LIST_TIME_MAX / 2, |_| true).await;
         // Data leaves this list only after its file is complete, so it comes first.
         let unsaved = self.parts.consensus.unsaved_data().map(|it| it.events()).unwrap_or_default();
         let folder = self.undo_folder();
@@ -71,6 +72,19 @@ impl Endpoint {
             usable.map(|it| it.index).filter(|it| files.undo_files.contains(it)).collect();
         let snapshots = caller.require_management().map_or(Vec::new(), |()| files.snapshots);
         Ok(ServerFiles { undo_files, snapshots })
+    }
+
+    /// Waits until this server has written the files of these entries, or has failed to.
+    pub(super) async fn wait_for_files(
+        &self,
+        limit: Duration,
+        is_meant: impl Fn(LogIndex) -> bool,
+    ) {
+        // Without a data directory, the data stays in memory.
+        let unsaved = self.parts.consensus.unsaved_data();
+        if let Some(unsaved) = unsaved.filter(|_| self.parts.config.data_dir.is_some()) {
+            _ = tokio::time::timeout(limit, unsaved.gone(is_meant)).await;
+        }
     }
 
     /// Asks all servers at once for the files that the caller may use.
@@ -153,7 +167,11 @@ impl Endpoint {
                 }
             }
         }
+        self.content_of(file).await
+    }
 
+    /// Returns a file of this server. It checks no permissions.
+    pub(super) async fn content_of(&self, file: &SavedFile) -> Result<ByteStream, RpcError> {
         match self.own_copy(file).await?.ok_or_else(|| missing(file, &[]))? {
             OwnCopy::Unsaved(data) => {
                 let saved = on_thread(move || data.to_state()).await?;

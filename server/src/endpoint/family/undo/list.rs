@@ -2,11 +2,17 @@
 
 use std::cmp::Reverse;
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
+use model::acl::{Access, Resource};
 use model::rpc::{Request, RpcError};
-use model::undo::{SavedFile, SavedSnapshot, SnapshotList, UndoEventV1, UndoKindV1, UndoOverview};
+use model::undo::{
+    KeyGap, KeyGaps, SavedFile, SavedSnapshot, SnapshotList, UndoEventV1, UndoKindV1, UndoOverview,
+    UndoRoom,
+};
 use model::{LogIndex, Name};
-use state::State;
+use state::{DeletionCost, State};
 
 use super::files::ClusterFiles;
 use crate::acl::UndoCaller;
@@ -17,6 +23,11 @@ use crate::undo::FileKind;
 
 /// Maximum number of listed events that have no undo file.
 const RECENT_EVENTS_MAX: usize = 100;
+/// Maximum number of listed gaps.
+const GAPS_MAX: usize = 100;
+/// Maximum wait for the undo file of the one event that a request asks for. Until the file is complete,
+/// nobody knows whether it fits.
+const FILE_WAIT_MAX: Duration = Duration::from_secs(20);
 
 impl Endpoint {
     /// Returns the events that the caller may take back, or only the one with this index.
@@ -39,6 +50,7 @@ impl Endpoint {
         };
         let filed: Vec<_> = overview.events.iter().map(|it| it.index).filter(needs_file).collect();
         if only.is_none() || !filed.is_empty() {
+            self.wait_for_files(FILE_WAIT_MAX, |index| Some(index) == only).await;
             let files = self.cluster_files(request, &caller).await?;
             let is_missing =
                 |index: &LogIndex| files.holders(&SavedFile::Undo(*index)).next().is_none();
@@ -59,6 +71,30 @@ impl Endpoint {
                 self.parts.consensus.configuration().1.iter().map(|it| it.id).collect();
         }
         Ok(overview)
+    }
+
+    /// Tells whether this server could keep the keys with a prefix, or else the whole namespace.
+    pub(super) async fn room(
+        &self,
+        namespace: &Name,
+        prefix: Option<Bytes>,
+    ) -> Result<UndoRoom, RpcError> {
+        let state = self.parts.consensus.state();
+        let folder = self.undo_folder();
+        let namespace = Name::clone(namespace);
+
+        let exceeds =
+            move |kind, bytes| folder.room(FileKind::Undo(kind)).is_ok_and(|room| room < bytes);
+        let is_lacking = move || match prefix {
+            _ if !state.undo().is_on() => false,
+            None => exceeds(UndoKindV1::Namespace, state.namespace_part(&namespace).data_bytes()),
+            Some(prefix) => match state.undo().deletion_cost(&namespace, &prefix) {
+                DeletionCost::Fits => false,
+                DeletionCost::ExceedsHistory => true,
+                DeletionCost::File(bytes) => exceeds(UndoKindV1::Keys, bytes),
+            },
+        };
+        Ok(UndoRoom { is_lacking: on_thread(is_lacking).await? })
     }
 
     pub(super) async fn list_snapshots(
@@ -106,6 +142,27 @@ fn of_state(
         files_since_ms: undo.files_since_ms(now_ms),
         ..UndoOverview::default()
     }
+}
+
+/// Returns the gaps of the keys that the caller may write.
+pub(super) fn gaps(state: &State, caller: &UndoCaller) -> KeyGaps {
+    let Ok(subject) = &caller.subject else { return KeyGaps::default() };
+
+    let mut found = Vec::new();
+    for namespace in state.namespaces() {
+        let there = subject.clone().in_namespace(namespace);
+        let gaps = state.undo().gaps(namespace);
+        let gaps = gaps.filter(|(key, _)| there.allows(Resource::Key, Access::Write, key));
+        found.extend(gaps.map(|(key, since_ms)| (Reverse(since_ms), namespace, key)));
+    }
+    found.sort_unstable();
+
+    let newest = found.iter().take(GAPS_MAX).map(|&(Reverse(since_ms), namespace, key)| KeyGap {
+        namespace: Name::clone(namespace),
+        key: Bytes::copy_from_slice(key),
+        since_ms,
+    });
+    KeyGaps { newest: newest.collect(), count: found.len() as u64 }
 }
 
 /// Returns the snapshots, newest first, each with the servers that have it.

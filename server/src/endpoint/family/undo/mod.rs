@@ -2,7 +2,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `list` | what can be taken back, and the scheduled snapshots |
+//! | `list` | what can be taken back, whether a deletion could be, and the scheduled snapshots |
 //! | `files` | finds and loads files, on this server or on another |
 //! | `run` | takes a change back, or previews that |
 
@@ -14,7 +14,7 @@ use futures_util::stream;
 use model::LogIndex;
 use model::backend::ByteStream;
 use model::rpc::{Body, Consistency, Request, RpcError, RpcResult};
-use model::undo::{UndoOp, UndoReply, VERSIONS_MAX};
+use model::undo::{SavedFile, UndoOp, UndoReply, VERSIONS_MAX};
 
 use super::diagnosis::on_thread;
 use crate::acl::{RequiredPermission, UndoCaller};
@@ -27,7 +27,8 @@ use crate::undo::UndoFolder;
 impl Endpoint {
     /// Answers the operations without a body.
     pub(in crate::endpoint) async fn read_undo(&self, request: &Request, op: &UndoOp) -> RpcResult {
-        if matches!(op, UndoOp::List(_) | UndoOp::Versions { .. }) {
+        if matches!(op, UndoOp::List(_) | UndoOp::Versions { .. } | UndoOp::Room(_) | UndoOp::Gaps)
+        {
             self.confirm(ReadConfirmation::Lease).await?;
         }
         let caller = self.undo_caller(request).await?;
@@ -49,7 +50,11 @@ impl Endpoint {
             }
             UndoOp::Snapshots => UndoReply::Snapshots(self.list_snapshots(request, &caller).await?),
             UndoOp::OwnFiles => UndoReply::Files(self.own_files(&caller).await?),
-            UndoOp::Download(_) | UndoOp::Run { .. } => {
+            UndoOp::Room(prefix) => {
+                UndoReply::Room(self.room(&request.namespace, prefix.clone()).await?)
+            }
+            UndoOp::Gaps => UndoReply::Gaps(on_thread(move || list::gaps(&state, &caller)).await?),
+            UndoOp::Download(_) | UndoOp::CopyForServer(_) | UndoOp::Run { .. } => {
                 return Err(rejected("this operation requires a body"));
             }
         };
@@ -71,6 +76,10 @@ impl Endpoint {
         match op {
             UndoOp::Download(file) => {
                 let archive = self.download(&caller, file).await?;
+                Ok((self.reply(LogIndex::ZERO, Body::Done)?, archive))
+            }
+            UndoOp::CopyForServer(index) => {
+                let archive = self.content_of(&SavedFile::Undo(*index)).await?;
                 Ok((self.reply(LogIndex::ZERO, Body::Done)?, archive))
             }
             UndoOp::Run { action, is_preview } => {
