@@ -18,6 +18,7 @@
 //! | `maintenance` | maintenance mode, by commands at this agent and by requests in the catalog |
 //! | `activity` | logs what happens to services and checks, and keeps removals and drains for the leader |
 //! | `dormancy` | services whose checks were critical for too long |
+//! | `lost_addresses` | takes services out of use while the machine lacks their address |
 //! | `offer` | what this agent tells its peers while no server can be reached |
 //! | `unplaced` | registrations whose namespace is not certain yet |
 //! | `paused` | the guard that pauses anti-entropy |
@@ -32,6 +33,7 @@ mod entry;
 mod error;
 mod ids;
 mod load;
+mod lost_addresses;
 mod maintenance;
 mod merge;
 mod node;
