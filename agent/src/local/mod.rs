@@ -52,6 +52,7 @@ pub use activity::Requester;
 pub use characters::{reason_to_skip_check, reason_to_skip_service};
 pub use entry::DefinitionSource;
 pub use error::LocalError;
+pub use lost_addresses::MachineAddresses;
 pub use paused::SyncPause;
 pub use restrictions::{permit_check, permit_service};
 pub use service::LocalRegistry;

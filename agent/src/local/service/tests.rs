@@ -1,5 +1,6 @@
 mod dormancy;
 mod everywhere;
+mod lost_addresses;
 mod maintenance;
 mod shared_ids;
 
