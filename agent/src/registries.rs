@@ -4,6 +4,8 @@
 //! alias checks and limits of one team never meet those of another. Only the registry of `default` writes
 //! the node itself.
 
+mod dormant;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
@@ -24,15 +26,19 @@ use crate::checks::{self, ProbeFiles};
 use crate::config::{Config, ReloadableSettings};
 use crate::file_shares::OpenFileLimits;
 use crate::local::{
-    self, CHECKS_MAX, CatalogSyncer, LocalError, LocalRegistry, NAMESPACE_PART, SERVICES_MAX,
-    SyncWaiters,
+    self, CHECKS_MAX, CatalogSyncer, DormantKey, LoadedRegistries, LocalError, LocalRegistry,
+    NAMESPACE_PART, SERVICES_MAX, SyncWaiters,
 };
 
 /// The registries of this node.
 pub struct LocalRegistries {
     default: Arc<LocalRegistry>,
     /// A registry stays until its namespace is gone.
-    others: Mutex<BTreeMap<Name, Arc<LocalRegistry>>>,
+    others: Mutex<BTreeMap<Name, RunningRegistry>>,
+    /// The services of deleted namespaces, see [`dormant`].
+    dormant: Mutex<BTreeMap<DormantKey, Arc<LocalRegistry>>>,
+    /// Notified when `others` gets a registry.
+    opened: Notify,
     backend: Arc<dyn Backend>,
     gossip: Arc<dyn Membership>,
     docker_host: String,
@@ -42,6 +48,13 @@ pub struct LocalRegistries {
     /// Notified after a registration that awaits the home of its token.
     pub(crate) placement_wanted: Notify,
     tasks: Tasks,
+}
+
+/// A registry with its tasks.
+struct RunningRegistry {
+    registry: Arc<LocalRegistry>,
+    /// Ends the tasks.
+    closed: CancellationToken,
 }
 
 impl LocalRegistries {
@@ -54,11 +67,14 @@ impl LocalRegistries {
         rng: Rng,
         tasks: &Tasks,
     ) -> Result<Arc<Self>, LocalError> {
-        let ((default, waiters), others) = local::load(config, clock, rng, tasks).await?;
+        let LoadedRegistries { default: (default, waiters), others, dormant } =
+            local::load(config, clock, rng, tasks).await?;
         let files = OpenFileLimits::of_process().checks;
         let this = Arc::new(Self {
             default: Arc::clone(&default),
             others: Mutex::default(),
+            dormant: Mutex::new(dormant),
+            opened: Notify::new(),
             backend,
             gossip,
             docker_host: config.docker_host.clone(),
@@ -69,8 +85,8 @@ impl LocalRegistries {
         });
 
         for (registry, waiters) in others {
-            rt::lock(&this.others).insert(Name::clone(registry.namespace()), Arc::clone(&registry));
-            this.start_tasks(registry, waiters);
+            let mut running = rt::lock(&this.others);
+            running.insert(Name::clone(registry.namespace()), this.start_tasks(registry, waiters));
         }
         this.start_tasks(default, waiters);
         Ok(this)
@@ -86,7 +102,7 @@ impl LocalRegistries {
         if namespace == DEFAULT_NAMESPACE {
             return Some(Arc::clone(&self.default));
         }
-        rt::lock(&self.others).get(namespace).cloned()
+        rt::lock(&self.others).get(namespace).map(|running| Arc::clone(&running.registry))
     }
 
     /// Returns a registry without contents or tasks, which stands in for one that is not open.
@@ -97,7 +113,10 @@ impl LocalRegistries {
     /// Returns all registries, beginning with that of `default`.
     pub(crate) fn all(&self) -> Vec<Arc<LocalRegistry>> {
         let others = rt::lock(&self.others);
-        std::iter::once(&self.default).chain(others.values()).cloned().collect()
+        std::iter::once(&self.default)
+            .chain(others.values().map(|it| &it.registry))
+            .cloned()
+            .collect()
     }
 
     /// Returns the registry of a namespace, and starts it if necessary.
@@ -110,8 +129,8 @@ impl LocalRegistries {
         }
 
         let mut others = rt::lock(&self.others);
-        if let Some(registry) = others.get(namespace) {
-            return Ok(Arc::clone(registry));
+        if let Some(running) = others.get(namespace) {
+            return Ok(Arc::clone(&running.registry));
         }
         if others.len() >= NAMESPACES_MAX {
             return Err(LocalError::Full {
@@ -121,8 +140,8 @@ impl LocalRegistries {
         }
 
         let (registry, waiters) = self.default.sibling(namespace);
-        others.insert(Name::clone(namespace), Arc::clone(&registry));
-        self.start_tasks(Arc::clone(&registry), waiters);
+        others.insert(Name::clone(namespace), self.start_tasks(Arc::clone(&registry), waiters));
+        self.opened.notify_one();
         Ok(registry)
     }
 
@@ -135,7 +154,9 @@ impl LocalRegistries {
 
         let mut services = 0;
         let mut checks = 0;
-        for (own_services, own_checks) in rt::lock(&self.others).values().map(|it| it.counts()) {
+        for (own_services, own_checks) in
+            rt::lock(&self.others).values().map(|it| it.registry.counts())
+        {
             services += own_services;
             checks += own_checks;
         }
@@ -151,7 +172,11 @@ impl LocalRegistries {
         Ok(())
     }
 
-    fn start_tasks(self: &Arc<Self>, registry: Arc<LocalRegistry>, waiters: SyncWaiters) {
+    fn start_tasks(
+        self: &Arc<Self>,
+        registry: Arc<LocalRegistry>,
+        waiters: SyncWaiters,
+    ) -> RunningRegistry {
         let files =
             if registry.is_default() { self.files.clone() } else { self.files_of_others.clone() };
         let backend = Arc::clone(&self.backend);
@@ -165,11 +190,14 @@ impl LocalRegistries {
         let gossip = Arc::clone(&self.gossip);
         let syncer = CatalogSyncer::new(Arc::clone(&registry), backend, gossip, waiters);
         let this = Arc::clone(self);
+        let running = RunningRegistry { registry: Arc::clone(&registry), closed: closed.clone() };
         self.tasks.spawn_until_stop("anti-entropy", async move {
-            syncer.run().await;
-            rt::lock(&this.others).remove(registry.namespace());
+            closed.run_until_cancelled(syncer.run()).await;
+            // If the services were set aside, the namespace may have another registry by now.
+            rt::lock(&this.others).retain(|_, it| !Arc::ptr_eq(&it.registry, &registry));
             closed.cancel();
         });
+        running
     }
 
     /// After each full comparison in `default`, opens the namespaces in which only the catalog has services
@@ -212,6 +240,10 @@ impl LocalRegistries {
                 Err(LocalError::MissingNamespace(_)) => {}
                 reloaded => reloaded?,
             }
+        }
+        for (_, registry) in self.dormant_registries() {
+            // The files are valid, so only a conflict with a dormant definition can fail this.
+            _ = registry.reload(new).await;
         }
         Ok(())
     }

@@ -24,6 +24,7 @@ const OWN_PATTERNS: &[&str] = &[
     "/v1/acl/login/password",
     "/v1/acl/members/",
     "/v1/acl/password",
+    "/v1/acl/team/",
     "/v1/acl/user",
     "/v1/agent/containers",
     "/v1/agent/gossip",

@@ -3,10 +3,13 @@
 //! A client's service is removed, and its program must register it again. No program would do that for a
 //! service of a configuration file. So that one becomes *dormant*: the catalog lacks it, but it stays on this
 //! agent, and returns when its check passes.
+//!
+//! A service that returns with its deleted namespace waits for its checks in the same way.
 
 use std::collections::BTreeMap;
 
 use model::Name;
+use model::row::Status;
 use model::timeline::CauseV1;
 use tokio::time::Instant;
 
@@ -16,7 +19,7 @@ use super::state::LocalState;
 use super::store::RowEdit;
 use super::sync::unsynced::{CatalogRemoval, SyncTarget};
 use super::{LocalError, LocalRegistry};
-use crate::definition::{sidecar_id, sidecar_parent};
+use crate::definition::{Probe, sidecar_id, sidecar_parent};
 use crate::problems;
 
 impl LocalRegistry {
@@ -56,7 +59,13 @@ impl LocalState {
         let Some(entry) = self.services.get(id).filter(|entry| entry.is_dormant) else { return };
         let has_dormant_parent =
             entry.is_sidecar && sidecar_parent(id).is_some_and(|parent| self.is_dormant(parent));
-        if has_dormant_parent || self.checks_of(id).any(|(_, check)| is_overdue(check, now)) {
+        let is_failing = |check: &CheckEntry| match entry.awaits_pass {
+            true => {
+                check.row.status == Status::Critical && check.definition.probe != Probe::Maintenance
+            }
+            false => is_overdue(check, now),
+        };
+        if has_dormant_parent || self.checks_of(id).any(|(_, check)| is_failing(check)) {
             return;
         }
 
@@ -70,12 +79,20 @@ impl LocalState {
     pub(super) fn wake(&mut self, id: &Name) {
         let Some(entry) = self.services.get_mut(id) else { return };
         entry.is_dormant = false;
+        entry.awaits_pass = false;
 
         let version = self.bump();
         self.unsynced.register(SyncTarget::service(id), version);
         for check in self.check_ids_of(id) {
             self.push_check(&check);
         }
+    }
+
+    /// Keeps a service that was just added out of the catalog, until none of its checks is critical.
+    pub(super) fn await_pass(&mut self, id: &Name) {
+        let Some(entry) = self.services.get_mut(id) else { return };
+        entry.awaits_pass = true;
+        self.withhold(id);
     }
 
     fn reap(&mut self, now: Instant) -> Result<Vec<RowEdit>, LocalError> {
@@ -88,7 +105,9 @@ impl LocalState {
         let mut edits = Vec::new();
         for (service, check) in self.to_reap(now) {
             // A sidecar has gone with its service.
-            let Some(entry) = self.services.get(&service).filter(|it| !it.is_dormant) else {
+            let Some(entry) =
+                self.services.get(&service).filter(|it| !it.is_dormant || it.awaits_pass)
+            else {
                 continue;
             };
             let is_from_file = entry.source == DefinitionSource::File;
@@ -106,13 +125,10 @@ impl LocalState {
 
     fn make_dormant(&mut self, id: &Name) {
         let Some(entry) = self.services.get_mut(id) else { return };
-        entry.is_dormant = true;
+        entry.awaits_pass = false;
         let token = entry.token.clone();
 
-        for check in self.check_ids_of(id) {
-            self.set_deferred(&check, None);
-            self.unsynced.clear(&SyncTarget::check(&check));
-        }
+        self.withhold(id);
         let version = self.bump();
         let removal = CatalogRemoval { id: Name::clone(id), token, with: None, checks: Vec::new() };
         self.unsynced.remove(SyncTarget::service(id), version, removal);
@@ -120,6 +136,18 @@ impl LocalState {
         let sidecar = Name::from(sidecar_id(id));
         if self.services.get(&sidecar).is_some_and(|entry| entry.is_sidecar) {
             self.make_dormant(&sidecar);
+        }
+    }
+
+    /// Marks a service as dormant, and cancels its writes to the catalog.
+    fn withhold(&mut self, id: &Name) {
+        let Some(entry) = self.services.get_mut(id) else { return };
+        entry.is_dormant = true;
+
+        self.unsynced.clear(&SyncTarget::service(id));
+        for check in self.check_ids_of(id) {
+            self.set_deferred(&check, None);
+            self.unsynced.clear(&SyncTarget::check(&check));
         }
     }
 }

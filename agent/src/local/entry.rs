@@ -37,6 +37,8 @@ pub(crate) struct ServiceEntry {
     pub(crate) awaits_home: bool,
     /// True while the catalog must lack the service, see [`super::dormancy`].
     pub(crate) is_dormant: bool,
+    /// True if a dormant service has returned with its namespace, and its checks have not passed since.
+    pub(crate) awaits_pass: bool,
     /// The tags of the definition. With `enable_tag_override`, the row has those of the catalog.
     pub(crate) defined_tags: Vec<Name>,
 }

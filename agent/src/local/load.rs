@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::DEFAULT_NAMESPACE;
+use model::namespace::NamespaceDeletion;
+use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use rt::{Clock, Rng, Tasks};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
@@ -22,6 +23,37 @@ pub(crate) type SyncWaiters = mpsc::Receiver<oneshot::Sender<()>>;
 
 /// A registry whose tasks have not started yet.
 pub(crate) type NewRegistry = (Arc<LocalRegistry>, SyncWaiters);
+
+/// The registries of a node at its start.
+pub(crate) struct LoadedRegistries {
+    pub(crate) default: NewRegistry,
+    /// Those of the other namespaces that have any definition.
+    pub(crate) others: Vec<NewRegistry>,
+    pub(crate) dormant: BTreeMap<DormantKey, Arc<LocalRegistry>>,
+}
+
+/// Identifies the services that one deletion of a namespace has left. Those of earlier deletions sort first.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct DormantKey {
+    pub(crate) deletion: NamespaceDeletion,
+    pub(crate) namespace: Name,
+}
+
+impl DormantKey {
+    /// Returns the name under which the file has these services. No namespace can have it.
+    pub(super) fn stored_name(&self) -> Name {
+        format!("{}@{}@{}", self.namespace, self.deletion.created.0, self.deletion.wall_ms).into()
+    }
+
+    fn of_stored_name(name: &str) -> Option<Self> {
+        let (namespace, rest) = name.split_once('@')?;
+        let (created, wall_ms) = rest.split_once('@')?;
+        let created = LogIndex(created.parse().ok()?);
+
+        let deletion = NamespaceDeletion { wall_ms: wall_ms.parse().ok()?, created };
+        Some(Self { deletion, namespace: namespace.into() })
+    }
+}
 
 /// What the registries of all namespaces have in common.
 #[derive(Debug)]
@@ -46,14 +78,13 @@ pub(super) struct NodeContext {
     pub(super) check_tls: Mutex<Arc<CheckTls>>,
 }
 
-/// Loads the stored definitions and those of the configuration files. Returns the registry of `default`,
-/// and those of the other namespaces that have any.
+/// Loads the stored definitions and those of the configuration files.
 pub(crate) async fn load(
     config: &Config,
     clock: Clock,
     rng: Rng,
     tasks: &Tasks,
-) -> Result<(NewRegistry, Vec<NewRegistry>), LocalError> {
+) -> Result<LoadedRegistries, LocalError> {
     let (store, mut stored) = match &config.data_dir {
         None => (None, BTreeMap::new()),
         Some(folder) => {
@@ -87,17 +118,26 @@ pub(crate) async fn load(
     };
     let mut state = LocalState::new(shared.template.row(&config.reloadable), rules);
     state.tokens = config.reloadable.tokens.clone();
-    let (default, waiters) = LocalRegistry::new(DEFAULT_NAMESPACE.into(), state, shared);
+    let name = Name::from(DEFAULT_NAMESPACE);
+    let (default, waiters) = LocalRegistry::new(Name::clone(&name), &name, state, shared);
     default.fill(config, stored.remove(DEFAULT_NAMESPACE).unwrap_or_default())?;
 
     for namespace in namespaces_in_files(&config.reloadable) {
         stored.entry(namespace).or_default();
     }
     let mut others = Vec::new();
+    let mut dormant = BTreeMap::new();
     for (namespace, contents) in stored {
+        if let Some(key) = DormantKey::of_stored_name(&namespace) {
+            let registry = default.dormant_sibling(&key);
+            registry.fill(config, contents).map_err(|error| error.in_files_of(&key.namespace))?;
+            dormant.insert(key, registry);
+            continue;
+        }
+
         let (registry, waiters) = default.sibling(&namespace);
         registry.fill(config, contents).map_err(|error| error.in_files_of(&namespace))?;
         others.push((registry, waiters));
     }
-    Ok(((default, waiters), others))
+    Ok(LoadedRegistries { default: (default, waiters), others, dormant })
 }

@@ -21,6 +21,7 @@
 //! | `lost_addresses` | takes services out of use while the machine lacks their address |
 //! | `offer` | what this agent tells its peers while no server can be reached |
 //! | `unplaced` | registrations whose namespace is not certain yet |
+//! | `transfer` | sets the services of a deleted namespace aside, and wakes them |
 //! | `paused` | the guard that pauses anti-entropy |
 //! | `sync` | anti-entropy: copies services and checks to the catalog |
 //! | [`LocalRegistry`] | the interface that HTTP endpoints, checks and reload use |
@@ -46,6 +47,7 @@ mod state;
 pub(crate) mod status;
 mod store;
 mod sync;
+mod transfer;
 mod unplaced;
 
 pub use activity::Requester;
@@ -60,7 +62,8 @@ pub use state::{CHECKS_MAX, NAMESPACE_PART, SERVICES_MAX};
 pub use store::StoreError;
 
 pub(crate) use entry::CheckJob;
-pub(crate) use load::{SyncWaiters, load};
+pub(crate) use load::{DormantKey, LoadedRegistries, SyncWaiters, load};
 pub(crate) use merge::namespaces_in_files;
 pub(crate) use sync::CatalogSyncer;
+pub(crate) use transfer::Transfer;
 pub(crate) use unplaced::UnplacedRegistration;

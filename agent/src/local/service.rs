@@ -14,7 +14,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::activity::{ActivityLog, Requester};
-use super::load::{NodeContext, SyncWaiters};
+use super::load::{DormantKey, NodeContext, SyncWaiters};
 use super::maintenance::UnsentCommand;
 use super::merge::{
     add_file_checks, add_file_services, add_stored_checks, add_stored_services, files_of_namespace,
@@ -62,14 +62,16 @@ pub struct LocalRegistry {
 }
 
 impl LocalRegistry {
+    /// Creates a registry whose rows the file has under the name `stored_as`.
     pub(super) fn new(
         namespace: Name,
+        stored_as: &Name,
         state: LocalState,
         shared: Arc<NodeContext>,
     ) -> (Arc<Self>, SyncWaiters) {
         let (waiting, waiters) = mpsc::channel(WAITING_MAX);
         let registry = Self {
-            store: shared.store.as_ref().map(|store| store.for_namespace(&namespace)),
+            store: shared.store.as_ref().map(|store| store.for_namespace(stored_as)),
             namespace,
             state: Mutex::new(state),
             shared,
@@ -87,11 +89,17 @@ impl LocalRegistry {
 
     /// Creates an empty registry of the same node, for a namespace other than `default`.
     pub(crate) fn sibling(&self, namespace: &Name) -> (Arc<Self>, SyncWaiters) {
-        Self::new(
-            Name::clone(namespace),
-            self.state().for_copy(namespace),
-            Arc::clone(&self.shared),
-        )
+        self.sibling_stored_as(namespace, namespace)
+    }
+
+    /// Creates an empty registry for the services of a deleted namespace. It never gets tasks.
+    pub(crate) fn dormant_sibling(&self, key: &DormantKey) -> Arc<Self> {
+        self.sibling_stored_as(&key.namespace, &key.stored_name()).0
+    }
+
+    fn sibling_stored_as(&self, namespace: &Name, stored_as: &Name) -> (Arc<Self>, SyncWaiters) {
+        let state = self.state().for_copy(namespace);
+        Self::new(Name::clone(namespace), stored_as, state, Arc::clone(&self.shared))
     }
 
     pub(crate) fn namespace(&self) -> &Name {

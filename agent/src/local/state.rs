@@ -210,6 +210,7 @@ impl LocalState {
             is_denied,
             awaits_home,
             is_dormant: false,
+            awaits_pass: false,
             defined_tags,
         };
         self.services.insert(Arc::clone(&id), entry);

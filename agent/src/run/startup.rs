@@ -90,6 +90,7 @@ impl<'a> AgentStartup<'a> {
         .await?;
 
         self.tasks.spawn_until_stop("namespaces of this node", Arc::clone(&local).follow_catalog());
+        self.tasks.spawn_until_stop("deleted namespaces", Arc::clone(&local).follow_namespaces());
         Ok(local)
     }
 

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use client::BlockingClient;
+use client::fields::text;
+use client::{ApiResponse, ApiResult, BlockingClient};
 use cmdline::flags::ParsedArgs;
 use cmdline::{input, out};
 use model::DEFAULT_NAMESPACE;
-use model::acl::ANONYMOUS_ACCESSOR;
-use reqwest::Method;
-use serde_json::Value;
+use model::acl::{ANONYMOUS_ACCESSOR, TeamRemoval};
+use reqwest::{Method, StatusCode};
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::accounts::{Account, AclReader};
 use super::moves::{self, EditPreview};
@@ -38,12 +40,23 @@ struct Removal {
     path: String,
 }
 
+/// The ids of the objects to delete, as the body of a request.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ObjectIds {
+    /// Includes the tokens of users.
+    tokens: Vec<String>,
+    roles: Vec<String>,
+    policies: Vec<String>,
+}
+
 /// What the command does.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct DeletionPlan {
     /// In the order of their execution. Accounts come before their roles, so that a repeated command
     /// still finds them.
     removals: Vec<Removal>,
+    ids: ObjectIds,
     /// What stays, each with its reason.
     kept: Vec<String>,
 }
@@ -74,14 +87,21 @@ pub(super) fn delete(agent: &BlockingClient, given: &ParsedArgs, name: &str) -> 
     }
 
     let preview = facts.preview(agent, &plan);
-    for Removal { object, path } in &plan.removals {
-        let deleted = agent.ok(Method::DELETE, path, preview.query(), None);
-        deleted.map_err(|error| format!("cannot delete the {object}: {error}"))?;
-        out::line(format!("Deleted {object}"));
+    let mut entries = Vec::new();
+    let deleted = plan.run(agent, name, preview.query(), &mut entries);
+    if deleted.is_ok() {
+        preview.warn();
     }
-    preview.warn();
-    Ok(())
+    // Services need the tokens when they return, so the last entry is taken back first.
+    for (datacenter, response) in entries.iter().rev() {
+        let there = datacenter.as_deref().map(|name| agent.in_datacenter(name));
+        crate::undo::hint(there.as_ref().unwrap_or(agent), response);
+    }
+    deleted
 }
+
+/// The response to a deletion that undo may take back, after its datacenter if that is another one.
+type UndoEntry = (Option<String>, ApiResponse);
 
 impl TeamFacts {
     fn read(agent: &BlockingClient, given: &ParsedArgs, namespace: &str) -> Result<Self, Failure> {
@@ -113,19 +133,23 @@ impl TeamFacts {
         }
 
         for account in &self.accounts {
-            match (&account.user, self.is_only_of_team(account)) {
-                (_, false) => plan.kept.push(format!("{}: it has other uses", account.describe())),
-                (Some(name), true) => plan.remove(account.describe(), USER.path(name)),
-                (None, true) => {
-                    plan.remove(account.describe(), TOKEN.path(&account.token.accessor))
-                }
+            if !self.is_only_of_team(account) {
+                plan.kept.push(format!("{}: it has other uses", account.describe()));
+                continue;
             }
+            let accessor = &account.token.accessor;
+            let path =
+                account.user.as_ref().map_or_else(|| TOKEN.path(accessor), |name| USER.path(name));
+            plan.remove(account.describe(), path);
+            plan.ids.tokens.push(accessor.clone());
         }
         for AclLink { id, name } in &self.objects.roles {
             plan.remove(format!("role {name}"), ROLE.path(id));
+            plan.ids.roles.push(id.clone());
         }
         for AclLink { id, name } in &self.objects.policies {
             plan.remove(format!("policy {name}"), POLICY.path(id));
+            plan.ids.policies.push(id.clone());
         }
 
         let foreign = self.objects.foreign.iter();
@@ -157,6 +181,85 @@ impl TeamFacts {
 }
 
 impl DeletionPlan {
+    /// Deletes everything. `entries` gets the steps that have succeeded, also if a later one fails.
+    fn run(
+        &self,
+        agent: &BlockingClient,
+        name: &str,
+        query: &[(&str, &str)],
+        entries: &mut Vec<UndoEntry>,
+    ) -> CommandResult {
+        let has_objects = self.ids != ObjectIds::default();
+        if has_objects && self.removals.len() <= TeamRemoval::OBJECTS_MAX {
+            match self.run_at_once(agent, name, query, entries) {
+                Ok(()) => {
+                    out::lines(self.removals.iter().map(|it| format!("Deleted {}", it.object)));
+                    return Ok(());
+                }
+                // The agent or a server has an earlier release.
+                Err(error) if error.is_refusal(StatusCode::NOT_FOUND) => {}
+                Err(error) => return Err(format!("cannot delete the team {name}: {error}").into()),
+            }
+        }
+
+        self.run_one_by_one(agent, name, query, entries)?;
+        if has_objects {
+            out::error(format!(
+                "There is no undo for the users, roles, policies and tokens. That needs upgraded agents and \
+                 servers, and at most {} objects",
+                TeamRemoval::OBJECTS_MAX
+            ));
+        }
+        Ok(())
+    }
+
+    /// Makes one entry of undo. From a secondary datacenter, it makes another one in the primary one.
+    fn run_at_once(
+        &self,
+        agent: &BlockingClient,
+        name: &str,
+        query: &[(&str, &str)],
+        entries: &mut Vec<UndoEntry>,
+    ) -> ApiResult<()> {
+        let replication: Value = agent.get("/v1/acl/replication", &[])?;
+        let path = client::path("/v1/acl/team/delete", name);
+        let send = |query: &[(&str, &str)]| {
+            let body = json!(self.ids).to_string().into_bytes();
+            agent.call(Method::PUT, &path, query, Some(body))?.accepted()
+        };
+
+        entries.push((None, send(query)?));
+        match text(&replication, "SourceDatacenter") {
+            "" => {}
+            primary => {
+                let response = send(&[query, &[("primary", "")]].concat())?;
+                entries.push((Some(primary.to_owned()), response));
+            }
+        }
+        Ok(())
+    }
+
+    fn run_one_by_one(
+        &self,
+        agent: &BlockingClient,
+        name: &str,
+        query: &[(&str, &str)],
+        entries: &mut Vec<UndoEntry>,
+    ) -> CommandResult {
+        for Removal { object, path } in &self.removals {
+            match agent.call(Method::DELETE, path, query, None).and_then(ApiResponse::accepted) {
+                Ok(response) if *path == namespace_path(name) => entries.push((None, response)),
+                // It may have gone with an earlier step.
+                Err(error) if !error.is_refusal(StatusCode::NOT_FOUND) => {
+                    return Err(format!("cannot delete the {object}: {error}").into());
+                }
+                _ => {}
+            }
+            out::line(format!("Deleted {object}"));
+        }
+        Ok(())
+    }
+
     fn remove(&mut self, object: String, path: String) {
         self.removals.push(Removal { object, path });
     }

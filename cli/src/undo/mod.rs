@@ -62,6 +62,8 @@ struct Event {
     prefix: String,
     deleted_keys: u64,
     written_keys: u64,
+    #[serde(default, rename = "DeletedACLObjects")]
+    deleted_acl_objects: u64,
     available: bool,
 }
 
@@ -85,6 +87,10 @@ impl Event {
         let deleted = counted(self.deleted_keys, "key");
         match &*self.kind {
             "restore" => format!("Replaced all data, with {deleted}"),
+            "namespace" if self.deleted_acl_objects > 0 => format!(
+                "Deleted the team {} with {deleted} and {} users, roles, policies and tokens",
+                self.namespace, self.deleted_acl_objects
+            ),
             "namespace" => format!("Deleted the namespace {} with {deleted}", self.namespace),
             _ if self.written_keys == 0 => format!("Deleted {deleted}"),
             _ if self.deleted_keys == 0 => format!("Wrote {}", counted(self.written_keys, "key")),

@@ -118,9 +118,12 @@ fn reason(effect: &str) -> &str {
         "deleted" => "is deleted",
         "changed-since" => "was changed since then",
         "held" => "belongs to a lock, a session or a lease",
-        "of-agent" => "must be registered at its agent again",
+        "of-agent" => "returns only if its agent still has it",
         "conflict" => "does not fit what the namespace has now",
         "erased" => "was erased",
+        "ended" => "was a sign-in, or has expired",
+        "name-taken" => "stays away, because the namespace or a name of the team was created again",
+        "not-primary" => "stays away, because this is no longer the primary datacenter",
         other => other,
     }
 }

@@ -388,7 +388,7 @@ pub enum AclRowV1 {
 }
 
 /// Identifies an object of access control.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AclKeyV1 {
     /// Accessor id of a token.
     Token(AclId),

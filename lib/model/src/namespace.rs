@@ -1,7 +1,9 @@
 //! Namespaces: their names and limits.
 
+mod life;
 pub mod nacos;
 
+pub use self::life::{NamespaceDeletion, NamespaceLife, NamespaceState, WATCHED_NAMES_MAX};
 use crate::api::metadata::{self, ReservedKeys};
 use crate::command::{NamespaceCommandV1, NamespaceSettingsV1};
 use crate::hash::md5_text;
@@ -59,11 +61,16 @@ impl NamespaceCommandV1 {
     pub fn name(&self) -> &crate::Name {
         match self {
             Self::Create(settings) | Self::Put(settings) => &settings.name,
-            Self::Delete(name) => name,
+            Self::Delete(name) | Self::DeleteTeam(name, _) => name,
         }
     }
 
-    /// Fails if the command must not be proposed. The error is for the client.
+    /// Whether the command leaves no namespace with its name.
+    pub fn deletes(&self) -> bool {
+        matches!(self, Self::Delete(_) | Self::DeleteTeam(..))
+    }
+
+    /// Fails if a client must not send the command. The error is for the client.
     pub fn check(&self) -> Result<(), String> {
         check_name(self.name())?;
         match self {
@@ -72,6 +79,7 @@ impl NamespaceCommandV1 {
                 Err("The namespace \"default\" cannot be deleted".to_owned())
             }
             Self::Delete(_) => Ok(()),
+            Self::DeleteTeam(..) => Err("Deleting a team is a change of access control".to_owned()),
         }
     }
 }

@@ -431,6 +431,9 @@ pub enum Op {
     MarkedSessionCreate(NewSession),
     /// Concerns replication from the primary datacenter, or its promotion.
     Primary(Box<crate::primary::PrimaryOp>),
+    /// Tells the agent of a node whether these namespaces exist, and which of their deletions can be undone.
+    /// A blocking read wakes when one of them is created, changed or deleted.
+    NamespaceLives { node: Name, names: Vec<Name> },
 }
 
 /// The content of a variant that no release sends any more, so it has no values. The variant stays,

@@ -84,8 +84,8 @@ pub(crate) use self::team::Team;
 pub(crate) use self::undo::UndoCaller;
 pub(crate) use self::write::{
     AclChange, LoginKind, OwningDatacenter, VerifiedLogin, WriteContext, bootstrap,
-    change_password, check_sizes, create_user, empty_token, log_in, log_out, method_of_login,
-    owner_of_write, plan, update_user,
+    change_password, check_sizes, create_user, delete_team, empty_token, log_in, log_out,
+    method_of_login, owner_of_write, plan, update_user,
 };
 pub(crate) use self::znodes::ZnodePermissions;
 

@@ -8,7 +8,9 @@ use model::acl::{
     ANONYMOUS_ACCESSOR, Access, AclIdentity, HomeChange, MOVE_TOKENS, ParsedPolicyCache, Resource,
     TokenRights,
 };
-use model::command::{AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command, EnvelopeV1};
+use model::command::{
+    AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command, EnvelopeV1, NamespaceCommandV1,
+};
 use model::row::{AclPolicyV1, AclTokenV1};
 use model::rpc::RpcError;
 use model::text::duration::quote;
@@ -155,12 +157,18 @@ impl ConcernedTokens {
                 }
                 (!tokens.is_empty()).then_some(Self::These(tokens))
             }
-            Command::AclV1(AclCommandV1::Delete(keys)) => {
-                let is_linked = |key| matches!(key, &AclKeyV1::Policy(_) | &AclKeyV1::Role(_));
-                keys.iter().any(is_linked).then_some(Self::All)
-            }
+            Command::AclV1(AclCommandV1::Delete(keys)) => Self::of_deletion(keys),
+            Command::NamespaceV1(command) => match &**command {
+                NamespaceCommandV1::DeleteTeam(_, keys) => Self::of_deletion(keys),
+                _ => None,
+            },
             _ => None,
         }
+    }
+
+    fn of_deletion(keys: &[AclKeyV1]) -> Option<Self> {
+        let is_linked = |key| matches!(key, &AclKeyV1::Policy(_) | &AclKeyV1::Role(_));
+        keys.iter().any(is_linked).then_some(Self::All)
     }
 }
 

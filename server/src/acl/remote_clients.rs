@@ -93,7 +93,9 @@ fn reach<'a>(op: &'a Op, need: RequiredPermission<'_>) -> Option<RemoteAccess<'a
         Op::AppConfig(_) => Some(RemoteAccess::Files),
         Op::Znode(op) => Some(browsed_path(op).map_or(RemoteAccess::Znodes, RemoteAccess::Znode)),
         Op::NamespaceWrite(command) => match &**command {
-            NamespaceCommandV1::Delete(name) => Some(RemoteAccess::Namespace(name)),
+            NamespaceCommandV1::Delete(name) | NamespaceCommandV1::DeleteTeam(name, _) => {
+                Some(RemoteAccess::Namespace(name))
+            }
             NamespaceCommandV1::Create(_) | NamespaceCommandV1::Put(_) => None,
         },
         // What these reach depends on the log entry.

@@ -64,7 +64,7 @@ impl UndoCaller {
             UndoKindV1::Namespace => operator(),
             UndoKindV1::Keys => {
                 // The name of a deleted namespace may belong to another team now.
-                if state.namespace_created(&event.namespace).is_none_or(|at| at > event.index) {
+                if !state.is_of_present_namespace(event) {
                     operator()?;
                 }
                 let there = subject.clone().in_namespace(&event.namespace);
@@ -95,8 +95,9 @@ impl UndoCaller {
         part: &State,
         state: &State,
     ) -> Result<(), RpcError> {
-        if self.require_management().is_ok() {
-            return Ok(());
+        match self.require_management() {
+            Err(_) if !part.has_team_objects() => {}
+            verdict => return verdict,
         }
 
         let subject = self.subject.clone()?.in_namespace(namespace);

@@ -103,6 +103,7 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         | Op::CatalogSummary(_)
         | Op::Filtered(_)
         | Op::NodeCopies { .. }
+        | Op::NamespaceLives { .. }
         | Op::Timeline(_)
         | Op::Coordinates => ("catalog.read", Vec::new()),
         Op::RetiredBatch(never) | Op::RetiredInstanceDelta(never) => match *never {},
@@ -329,6 +330,7 @@ fn describe_acl_write(write: &AclWrite) -> AuditedOperation {
             ("acl.user.password", "user", &user.name)
         }
         AclWrite::PasswordChange { login, .. } => ("acl.user.password", "user", &login.name),
+        AclWrite::TeamDelete(team) => ("acl.team.delete", "namespace", &team.namespace),
         AclWrite::MemberSet { namespace, user, role } => {
             let mut objects = vec![object("namespace", &**namespace), object("user", &**user)];
             objects.extend(role.map(|role| object("role", role.name(namespace))));

@@ -159,6 +159,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         | Op::LockQueue { .. }
         | Op::Namespaces { .. }
         | Op::NodeCopies { .. }
+        | Op::NamespaceLives { .. }
         | Op::Timeline(_)
         | Op::ConnectRoots => OpRule::read(),
         // Agents ask for the permissions of their clients' tokens. Without a response, they would
@@ -430,7 +431,9 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             RequiredPermission::WriteOnNode(Resource::Session, &session.node)
         }
         Op::SessionDestroy { id } | Op::SessionRenew { id } => RequiredPermission::WriteSession(id),
-        Op::NodeCopies { node, .. } => RequiredPermission::WriteOnNode(Resource::Node, node),
+        Op::NodeCopies { node, .. } | Op::NamespaceLives { node, .. } => {
+            RequiredPermission::WriteOnNode(Resource::Node, node)
+        }
         Op::CoordinateUpdate(update) => {
             RequiredPermission::WriteOnNode(Resource::Node, &update.row.node)
         }

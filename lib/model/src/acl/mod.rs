@@ -63,7 +63,7 @@ pub use request::{
 pub use rules::{AccessLevel, ListedRule, PolicyRules, RulesError};
 pub use shared::{ParsedPolicyCache, UnreadablePolicy};
 pub use sign_in::{may_be_sign_in, sign_in_method, sign_in_secret};
-pub use team::{HomePolicy, TeamEdition, TeamMember, TeamRole};
+pub use team::{HomePolicy, TeamEdition, TeamMember, TeamRemoval, TeamRole};
 pub use tokens::AgentTokens;
 pub use user::{
     ACCESS_KEY_PREFIX, AclUser, AclUserInput, LOGIN_REFUSED, PASSWORD_BYTES_MAX, PasswordLogin,

@@ -163,6 +163,8 @@ pub enum AclWrite {
     MemberSet { namespace: Name, user: Name, role: Option<TeamRole> },
     /// Creates a sign-in for the user whose own token the request has. Needs no permission.
     SignIn,
+    /// Deletes the namespace of a team and its objects in one step, which one undo takes back.
+    TeamDelete(super::TeamRemoval),
 }
 
 impl AclWrite {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::authority::Resource;
 use super::rules::{AccessLevel, PolicyRules};
-use crate::id::Name;
+use crate::id::{AclId, Name};
 use crate::row::AclPolicyV1;
 
 /// What a member or an application of a team may do in the team's namespace.
@@ -49,6 +49,27 @@ pub struct TeamMember {
     pub user: Name,
     /// The role.
     pub role: TeamRole,
+}
+
+/// Body of [`AclWrite::TeamDelete`](super::AclWrite::TeamDelete).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TeamRemoval {
+    /// The namespace of the team.
+    pub namespace: Name,
+    /// Accessor ids of tokens. The user of a token goes with it.
+    pub tokens: Vec<AclId>,
+    /// Ids of roles.
+    pub roles: Vec<AclId>,
+    /// Ids of policies.
+    pub policies: Vec<AclId>,
+    /// Whether the primary datacenter carries it out, which must not have the namespace then. Otherwise, the
+    /// datacenter that gets the request deletes its namespace, and those of the objects that it owns.
+    pub is_for_primary: bool,
+}
+
+impl TeamRemoval {
+    /// Maximum number of tokens, roles and policies together.
+    pub const OBJECTS_MAX: usize = 50_000;
 }
 
 /// The policy with which an account makes a team's namespace its home. It grants nothing, and belongs to

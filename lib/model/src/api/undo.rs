@@ -17,7 +17,8 @@ pub fn overview(overview: &UndoOverview) -> Vec<u8> {
                 fields.text("Namespace", &event.namespace);
                 fields.name("Prefix").bytes_as_text(&event.prefix);
                 fields.number("DeletedKeys", event.deleted_keys);
-                fields.number("WrittenKeys", event.written_keys);
+                fields.number("WrittenKeys", event.written_keys - event.deleted_acl_objects());
+                fields.number("DeletedACLObjects", event.deleted_acl_objects());
                 fields.bool("Available", !overview.unavailable.contains(&event.index));
             });
         });

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::AclKeyV1;
 use crate::id::Name;
 use crate::row::NameMap;
 
@@ -15,6 +16,9 @@ pub enum NamespaceCommandV1 {
     Put(NamespaceSettingsV1),
     /// Delete a namespace with all its data, on the condition that it exists and is not `default`.
     Delete(Name),
+    /// Delete a namespace other than `default`, and these objects of access control, as one entry of undo. The
+    /// condition is that any of them exists.
+    DeleteTeam(Name, Vec<AclKeyV1>),
 }
 
 /// The settings of a namespace. A limit that is `None` keeps its value, so that clients

@@ -3,8 +3,8 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{
-    CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1, NodeWriteV1,
-    PreparedQueryCommandV1, RegisterV1, STATE_VERSION_MIN,
+    CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1, NamespaceCommandV1,
+    NodeWriteV1, PreparedQueryCommandV1, RegisterV1, STATE_VERSION_MIN,
 };
 use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
@@ -146,7 +146,12 @@ impl Command {
             Command::PrimaryV1(write) => {
                 ("primary datacenter", 14, (crate::wire::encoded_length(write), Negligible))
             }
-            Command::NamespaceV1(_) => ("namespace", RELEASED, NO_PAYLOAD),
+            Command::NamespaceV1(write) => match **write {
+                NamespaceCommandV1::DeleteTeam(..) => {
+                    ("deletion of a team", 14, (crate::wire::encoded_length(write), Negligible))
+                }
+                _ => ("namespace", RELEASED, NO_PAYLOAD),
+            },
             Command::AppConfigV1(write) => ("application configuration", RELEASED, write.payload()),
         };
         CommandProperties { name, state_version, bytes: SMALL_FIELDS_BYTES + carried, growth }

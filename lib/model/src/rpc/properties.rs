@@ -134,6 +134,7 @@ impl Op {
             | Op::ConfigEntryRead(_)
             | Op::Namespaces { .. }
             | Op::NodeCopies { .. }
+            | Op::NamespaceLives { .. }
             | Op::Timeline(_)
             | Op::CatalogHealth => OTHER,
         }

@@ -90,6 +90,7 @@ contents!(Body {
     Lease(CatalogLease),
     LockedKeys(Vec<LockedKey>),
     Names(Vec<Name>),
+    NamespaceLives(Vec<crate::namespace::NamespaceLife>),
     Namespaces(Vec<Arc<NamespaceV1>>),
     Node(Option<NodeWithServices>),
     Nodes(Vec<Arc<NodeV1>>),

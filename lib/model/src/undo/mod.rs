@@ -54,8 +54,16 @@ pub struct UndoEventV1 {
     pub prefix: Bytes,
     /// Number of keys that it deleted. For a restore, that of all earlier keys.
     pub deleted_keys: u64,
-    /// Number of keys that it created or overwrote.
+    /// Number of keys that it created or overwrote. For a namespace, see [`Self::deleted_acl_objects`].
     pub written_keys: u64,
+}
+
+impl UndoEventV1 {
+    /// Returns the number of users, roles, policies and tokens that were deleted with a team. It is in a field
+    /// that is otherwise 0, because agents of earlier releases must be able to decode all events.
+    pub fn deleted_acl_objects(&self) -> u64 {
+        if self.kind == UndoKindV1::Namespace { self.written_keys } else { 0 }
+    }
 }
 
 /// The kinds of [`UndoEventV1`].
@@ -63,7 +71,7 @@ pub struct UndoEventV1 {
 pub enum UndoKindV1 {
     /// Keys were deleted or written.
     Keys,
-    /// A namespace was deleted.
+    /// A namespace or a team was deleted.
     Namespace,
     /// A snapshot has replaced all data.
     Restore,

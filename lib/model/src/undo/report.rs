@@ -49,7 +49,7 @@ pub enum ItemKindV1 {
     Draft,
     /// A tag of an app.
     Tag,
-    /// The policy of an app, or the approvals that it needs.
+    /// The policy of an app, the approvals that it needs, or an ACL policy.
     Policy,
     /// A znode.
     Znode,
@@ -65,6 +65,10 @@ pub enum ItemKindV1 {
     EtcdLogins,
     /// An ACL token.
     Token,
+    /// A user with its token.
+    User,
+    /// An ACL role.
+    Role,
 }
 
 impl ItemKindV1 {
@@ -84,6 +88,8 @@ impl ItemKindV1 {
             Self::Query => "query",
             Self::EtcdLogins => "etcd-logins",
             Self::Token => "token",
+            Self::User => "user",
+            Self::Role => "role",
         }
     }
 }
@@ -109,6 +115,12 @@ pub enum EffectV1 {
     Conflict,
     /// Skipped, because its earlier values were erased.
     Erased,
+    /// Skipped, because it is a sign-in, has expired, or has lost its auth method.
+    Ended,
+    /// Skipped, because the namespace of its team, or one of the team's names, was created again.
+    NameTaken,
+    /// Skipped, because it is global, and another datacenter is the primary one now.
+    NotPrimary,
 }
 
 impl EffectV1 {
@@ -124,14 +136,14 @@ impl EffectV1 {
             Self::OfAgent => "of-agent",
             Self::Conflict => "conflict",
             Self::Erased => "erased",
+            Self::Ended => "ended",
+            Self::NameTaken => "name-taken",
+            Self::NotPrimary => "not-primary",
         }
     }
 
     /// Whether the object stays as it is, although it differs from the earlier one.
     pub fn is_skipped(self) -> bool {
-        matches!(
-            self,
-            Self::ChangedSince | Self::Held | Self::OfAgent | Self::Conflict | Self::Erased
-        )
+        !matches!(self, Self::Restored | Self::Replaced | Self::Deleted | Self::Unchanged)
     }
 }

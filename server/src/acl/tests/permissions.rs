@@ -239,7 +239,10 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::CatalogSummary(_) => {
             (Needs::Token, Op::NodeCopies { node: "n1".into(), rows_of: None })
         }
-        Op::NodeCopies { .. } => (Needs::Write, TrafficOp::List.into()),
+        Op::NodeCopies { .. } => {
+            (Needs::Write, Op::NamespaceLives { node: "n1".into(), names: Vec::new() })
+        }
+        Op::NamespaceLives { .. } => (Needs::Write, TrafficOp::List.into()),
         Op::Traffic(op) => match **op {
             TrafficOp::List => (Needs::Token, TrafficOp::Read(service).into()),
             TrafficOp::Read(_) => (Needs::Read, TrafficOp::Borrow(service, vec![]).into()),

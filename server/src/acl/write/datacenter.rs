@@ -48,6 +48,7 @@ pub(crate) fn owner_of_write(
             let token = accessor.parse().ok().and_then(|id| tables.token(id));
             is_local(token.as_deref())
         }
+        AclWrite::TeamDelete(team) => !team.is_for_primary,
         AclWrite::Logout => is_local(tables.token_by_secret(secret).as_deref()),
         AclWrite::PolicyCreate(_)
         | AclWrite::PolicyUpdate(_)

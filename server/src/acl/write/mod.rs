@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `datacenter` | which datacenter owns an object |
 //! | `token`, `policy`, `role`, `method`, `user` | changes of one kind of object |
+//! | `team` | the deletion of a team |
 //! | `links` | policies, roles and identities that tokens and roles have |
 //! | `sizes` | limits on descriptions and other free texts |
 //! | `bootstrap` | the first token |
@@ -21,6 +22,7 @@ mod method;
 mod policy;
 mod role;
 mod sizes;
+mod team;
 mod token;
 mod user;
 
@@ -36,6 +38,7 @@ pub(crate) use self::bootstrap::bootstrap;
 pub(crate) use self::datacenter::{OwningDatacenter, owner_of_write};
 pub(crate) use self::login::{LoginKind, VerifiedLogin, log_in, log_out, method_of_login};
 pub(crate) use self::sizes::check_sizes;
+pub(crate) use self::team::delete_team;
 pub(crate) use self::token::empty_token;
 pub(crate) use self::user::{change_password, create_user, update_user};
 use super::read::lookup_id;
@@ -141,6 +144,7 @@ pub(crate) fn plan(write: &AclWrite, context: &WriteContext<'_>) -> Result<AclCh
         | AclWrite::UserUpdateIf { .. }
         | AclWrite::PasswordChange { .. }
         | AclWrite::MemberSet { .. }
+        | AclWrite::TeamDelete(_)
         | AclWrite::Login { .. }
         | AclWrite::Logout
         | AclWrite::OidcStart(_)

@@ -49,6 +49,7 @@ pub(crate) fn check_sizes(write: &AclWrite) -> Result<(), RpcError> {
         AclWrite::MemberSet { namespace, user, .. } => {
             vec![("Namespace", namespace.len()), ("User", user.len())]
         }
+        AclWrite::TeamDelete(team) => vec![("Namespace", team.namespace.len())],
         // The description of the new token contains this data.
         AclWrite::Login { meta, .. } => vec![("Meta", map_bytes(meta))],
         AclWrite::OidcCallback(callback) => vec![("Meta", map_bytes(&callback.meta))],

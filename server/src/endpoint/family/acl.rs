@@ -326,6 +326,12 @@ impl Endpoint {
                 drop(context);
                 return Box::pin(self.set_member(frame, namespace, user, *role)).await;
             }
+            AclWrite::TeamDelete(team) => {
+                let command = acl::delete_team(team, &context)?;
+                drop(context);
+                let (index, existed) = Box::pin(self.delete_team(frame, team, command)).await?;
+                return Ok((index, deleted(existed == Body::Bool(true))));
+            }
             AclWrite::UserCreate(input)
             | AclWrite::UserUpdate(input)
             | AclWrite::UserUpdateIf { input, .. } => {
@@ -459,6 +465,7 @@ fn changes_token(write: &AclWrite) -> bool {
             | AclWrite::PasswordChange { .. }
             | AclWrite::MemberSet { .. }
             | AclWrite::UserDelete { .. }
+            | AclWrite::TeamDelete(_)
             | AclWrite::SignIn
             | AclWrite::Logout
     )
@@ -473,6 +480,7 @@ fn deletes(write: &AclWrite) -> bool {
             | AclWrite::AuthMethodDelete { .. }
             | AclWrite::BindingRuleDelete { .. }
             | AclWrite::UserDelete { .. }
+            | AclWrite::TeamDelete(_)
             | AclWrite::Logout
     )
 }

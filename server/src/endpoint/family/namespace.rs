@@ -1,5 +1,6 @@
 //! Checks the namespaces of requests, and creates, changes and deletes namespaces.
 
+use model::acl::{Access, Resource, TeamRemoval};
 use model::command::{Command, NamespaceCommandV1, Rejection};
 use model::namespace::check_name;
 use model::rpc::{Body, Op, Request, RpcError};
@@ -52,6 +53,29 @@ impl Endpoint {
         require(&consensus.state(), namespace)
     }
 
+    /// Proposes `command`, which is the checked deletion of `team`. The caller has `acl:write`.
+    pub(super) async fn delete_team(
+        &self,
+        frame: &WriteScope<'_>,
+        team: &TeamRemoval,
+        command: NamespaceCommandV1,
+    ) -> WriteResult {
+        if self.parts.consensus.state().has_namespace(&team.namespace) {
+            if team.is_for_primary {
+                let name = &team.namespace;
+                return Err(rejected(format!(
+                    "Bad request: the primary datacenter has the namespace {name}"
+                )));
+            }
+            frame.subject.require(Resource::Operator, Access::Write, b"")?;
+        }
+
+        let deleted = self.propose(frame, Command::NamespaceV1(Box::new(command))).await?;
+        // In a secondary datacenter, an object may have had a name that a copy needs.
+        self.parts.duties.replication.acl.request();
+        Ok(deleted)
+    }
+
     pub(in crate::endpoint) async fn write_namespace(
         &self,
         frame: &WriteScope<'_>,
@@ -60,7 +84,7 @@ impl Endpoint {
         command.check().map_err(rejected)?;
         let proposed = Command::NamespaceV1(Box::new(command.clone()));
         let (index, held) = self.propose(frame, proposed).await?;
-        if held == Body::Bool(false) || matches!(command, NamespaceCommandV1::Delete(_)) {
+        if held == Body::Bool(false) || command.deletes() {
             return Ok((index, held));
         }
         let read = Op::Namespaces { name: Some(Name::clone(command.name())) };

@@ -39,8 +39,8 @@ use model::acl::Resource;
 use model::appconfig::AppReply;
 use model::catalog::agent_action::AgentAction;
 use model::command::{
-    AclCommandV1, AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NamespaceCommandV1,
-    NodeWriteV1, Outcome, RetryV1,
+    AclCommandV1, AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome,
+    RetryV1,
 };
 use model::rpc::{Body, CoordinateUpdate, KvWrite, Op, Request, RpcError, RpcResult};
 use model::undo::UndoReply;
@@ -379,7 +379,7 @@ impl Endpoint {
     /// Adds the condition to a command that stores what an operator has edited.
     fn with_condition(seen: LogIndex, command: Command) -> Result<Command, RpcError> {
         let is_edit = match &command {
-            Command::NamespaceV1(write) => !matches!(**write, NamespaceCommandV1::Delete(_)),
+            Command::NamespaceV1(write) => !write.deletes(),
             other => matches!(
                 other,
                 Command::AclV1(AclCommandV1::Put(..))

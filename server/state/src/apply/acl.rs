@@ -11,7 +11,7 @@ use model::command::{
 };
 use model::row::AclTokenV1;
 use model::text::duration::quote;
-use model::{AclId, LogIndex, Name};
+use model::{AclId, DEFAULT_NAMESPACE, LogIndex, Name};
 
 use super::ApplyContext;
 use crate::change::{Changes, Row};
@@ -61,6 +61,21 @@ pub(super) fn record_secret(state: &mut State, hash: [u8; 32], epoch: u64) {
         hashes.remove(0);
     }
     hashes.push(hash);
+}
+
+/// Applies a command as a part of an entry that also changes another namespace.
+pub(super) fn apply_in_default(
+    state: &mut State,
+    command: &AclCommandV1,
+) -> Result<Changes, Rejection> {
+    let mut namespace = Name::from(DEFAULT_NAMESPACE);
+    state.names.name(&mut namespace);
+    let space = Arc::make_mut(state.spaces.entry(Name::clone(&namespace)).or_default());
+
+    let mut work =
+        ApplyContext::new(space, &state.names, namespace, state.applied, state.cluster_time_ms);
+    work.acl(command, state.version)?;
+    Ok(work.changes)
 }
 
 impl ApplyContext<'_> {
@@ -203,7 +218,7 @@ fn rejected(text: impl Into<String>) -> Rejection {
     Rejection::Other(text.into())
 }
 
-fn key(row: &AclRowV1) -> AclKeyV1 {
+pub(super) fn key(row: &AclRowV1) -> AclKeyV1 {
     match row {
         AclRowV1::Token(row) => AclKeyV1::Token(row.accessor),
         AclRowV1::Policy(row) => AclKeyV1::Policy(row.id),

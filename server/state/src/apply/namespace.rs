@@ -4,14 +4,19 @@
 //! a namespace without a `Space` fail, so no client sees an index go back, and a write that was
 //! proposed before the deletion cannot bring anything back. A new namespace with the same name
 //! begins with all indexes at that of its creation, and with the lock-delays of marked sessions.
+//!
+//! A namespace that is brought back keeps its create index, which tells it from a new one.
 
 use std::sync::Arc;
 
-use model::command::{NamespaceCommandV1, NamespaceSettingsV1, Outcome, Rejection};
+use model::command::{
+    AclCommandV1, AclKeyV1, Command, NamespaceCommandV1, NamespaceSettingsV1, Outcome, Rejection,
+};
 use model::namespace::NAMESPACES_MAX;
 use model::row::{DeletedNamespaceV1, NamespaceLimitsV1, NamespaceV1};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 
+use super::acl::apply_in_default;
 use super::lock_delay::{keep_delays, return_delays};
 use crate::change::{Change, Changes, Row, Table};
 use crate::state::{Space, State};
@@ -22,6 +27,52 @@ pub(super) fn apply(
     index: LogIndex,
     command: &NamespaceCommandV1,
 ) -> (Outcome, Changes) {
+    match command {
+        NamespaceCommandV1::DeleteTeam(name, objects) => {
+            delete_team(state, index, name, objects).unwrap_or_else(|why| super::silent(Err(why)))
+        }
+        _ => change(state, index, command, index),
+    }
+}
+
+/// Creates a namespace that has existed before, with the create index `created`.
+pub(super) fn bring_back(
+    state: &mut State,
+    settings: NamespaceSettingsV1,
+    created: LogIndex,
+) -> (Outcome, Changes) {
+    let index = state.applied;
+    // A snapshot may be from another cluster.
+    let created =
+        if state.version >= versions::WHOLE_NAMESPACES { created.min(index) } else { index };
+    change(state, index, &NamespaceCommandV1::Create(settings), created)
+}
+
+fn delete_team(
+    state: &mut State,
+    index: LogIndex,
+    name: &Name,
+    objects: &[AclKeyV1],
+) -> Result<(Outcome, Changes), Rejection> {
+    if &**name == DEFAULT_NAMESPACE {
+        return Ok((Outcome::Bool(false), Vec::new()));
+    }
+    let deletion = AclCommandV1::Delete(objects.to_vec());
+    super::primary::admit(state, &Command::AclV1(deletion.clone()))?;
+
+    let of_objects = apply_in_default(state, &deletion)?;
+    let (_, mut changes) = change(state, index, &NamespaceCommandV1::Delete(name.clone()), index);
+    changes.extend(of_objects);
+    Ok((Outcome::Bool(!changes.is_empty()), changes))
+}
+
+/// Changes only the namespace. If that is new, `created` is its create index.
+fn change(
+    state: &mut State,
+    index: LogIndex,
+    command: &NamespaceCommandV1,
+    created: LogIndex,
+) -> (Outcome, Changes) {
     let name = command.name();
     let exists = state.has_namespace(name);
     let before = state.space(name).namespace.clone();
@@ -29,10 +80,10 @@ pub(super) fn apply(
     let mut delays = Vec::new();
     let after = match command {
         NamespaceCommandV1::Create(_) if exists => return unchanged(Outcome::Bool(false)),
-        NamespaceCommandV1::Delete(_) if !exists || &**name == DEFAULT_NAMESPACE => {
+        _ if command.deletes() && (!exists || &**name == DEFAULT_NAMESPACE) => {
             return unchanged(Outcome::Bool(false));
         }
-        NamespaceCommandV1::Delete(_) => {
+        NamespaceCommandV1::Delete(_) | NamespaceCommandV1::DeleteTeam(..) => {
             delays = delete(state, name, index);
             None
         }
@@ -41,7 +92,7 @@ pub(super) fn apply(
             return unchanged(Outcome::Rejected(Rejection::Other(text)));
         }
         NamespaceCommandV1::Create(settings) | NamespaceCommandV1::Put(settings) => {
-            let Some(row) = changed_row(before.as_deref(), settings, index) else {
+            let Some(row) = changed_row(before.as_deref(), settings, index, created) else {
                 return unchanged(Outcome::Bool(true));
             };
             space_mut(state, &DEFAULT_NAMESPACE.into()).deleted_namespaces.remove(name);
@@ -102,6 +153,7 @@ fn changed_row(
     before: Option<&NamespaceV1>,
     settings: &NamespaceSettingsV1,
     index: LogIndex,
+    created: LogIndex,
 ) -> Option<NamespaceV1> {
     let old = before.map_or(NamespaceLimitsV1::DEFAULT, |row| row.limits);
     let file_bytes_max = settings.appconfig_file_bytes_max.unwrap_or(old.appconfig_file_bytes_max);
@@ -113,7 +165,7 @@ fn changed_row(
             appconfig_bytes_max: settings.appconfig_bytes_max.unwrap_or(old.appconfig_bytes_max),
             appconfig_file_bytes_max: file_bytes_max,
         },
-        create_index: before.map_or(index, |row| row.create_index),
+        create_index: before.map_or(created, |row| row.create_index),
         modify_index: before.map_or(index, |row| row.modify_index),
     };
     (before != Some(&row)).then_some(NamespaceV1 { modify_index: index, ..row })

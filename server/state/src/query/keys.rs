@@ -27,6 +27,9 @@ pub fn watch_keys(namespace: &str, op: &Op) -> Vec<WatchKey> {
     if matches!(op, Op::Namespaces { .. }) {
         return WatchKey::in_all_namespaces(Table::Namespaces).into();
     }
+    if let Op::NamespaceLives { names, .. } = op {
+        return super::namespace::watch_keys_of_lives(names);
+    }
     let mut watched = watched(op);
     let namespace = if namespace == DEFAULT_NAMESPACE {
         Name::clone(&DEFAULT)
@@ -164,7 +167,8 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::CoordinateUpdate(_)
         | Op::AclWrite(_)
         | Op::ConfigEntryWrite(_)
-        // `watch_keys` handles this read, which belongs to no namespace.
+        // `watch_keys` handles these reads, which belong to no namespace.
+        | Op::NamespaceLives { .. }
         | Op::Namespaces { .. }
         | Op::NamespaceWrite(_)
         | Op::NodeCopies { .. }

@@ -122,6 +122,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         Op::ConfigEntryRead(read) => config_entry::read(space, read),
         Op::Traffic(op) => traffic::read(state, space, op)?,
         Op::Namespaces { name } => namespace::list(state, name.as_ref()),
+        Op::NamespaceLives { names, .. } => namespace::lives(state, names),
         Op::AppConfig(op) => match &**op {
             AppOp::Read { read, .. } => appconfig::read(space, read),
             _ => return None,

@@ -29,16 +29,25 @@ pub(crate) struct ReportBuilder {
 
 impl ReportBuilder {
     pub(crate) fn add(&mut self, kind: ItemKindV1, effect: EffectV1, name: impl AsRef<[u8]>) {
+        self.add_within(CHANGED_MAX, kind, effect, name.as_ref());
+    }
+
+    /// Adds an object that a reader must see by its name, also if many others change.
+    pub(crate) fn add_by_name(&mut self, kind: ItemKindV1, effect: EffectV1, name: &str) {
+        self.add_within(SKIPPED_MAX, kind, effect, name.as_bytes());
+    }
+
+    fn add_within(&mut self, changed_max: usize, kind: ItemKindV1, effect: EffectV1, name: &[u8]) {
         *self.counts.entry((kind, effect)).or_default() += 1;
 
         let (list, most) = match effect {
             EffectV1::Unchanged => return,
             _ if effect.is_skipped() => (&mut self.skipped, SKIPPED_MAX),
-            _ => (&mut self.changed, CHANGED_MAX),
+            _ => (&mut self.changed, changed_max),
         };
         if list.len() < most && self.bytes < NAMES_BYTES {
-            self.bytes += name.as_ref().len();
-            list.push(UndoItemV1 { kind, effect, name: Bytes::copy_from_slice(name.as_ref()) });
+            self.bytes += name.len();
+            list.push(UndoItemV1 { kind, effect, name: Bytes::copy_from_slice(name) });
         }
     }
 
@@ -74,6 +83,14 @@ impl ReportBuilder {
         for (name, effect) in effects.chain(gone.map(|name| (name, EffectV1::Deleted))) {
             self.add(kind, effect, [place.as_bytes(), name].concat());
         }
+    }
+}
+
+/// Continues a report. Further names get a limit in bytes of their own.
+impl From<UndoReportV1> for ReportBuilder {
+    fn from(UndoReportV1 { counts, changed, skipped }: UndoReportV1) -> Self {
+        let counts = counts.into_iter().map(|it| ((it.kind, it.effect), it.count)).collect();
+        Self { counts, changed, skipped, bytes: 0 }
     }
 }
 

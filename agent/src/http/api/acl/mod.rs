@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `token` | tokens |
 //! | `user`, `password` | users; logins with a password, and its change |
-//! | `team` | the members of a team |
+//! | `team` | the members of a team, and its deletion |
 //! | `policy`, `role` | policies, roles |
 //! | `auth_method`, `binding_rule` | auth methods and their binding rules |
 //! | `login` | bootstrap, login, logout |

@@ -1,12 +1,14 @@
-//! The members of a namespace's team: `/v1/acl/members`.
+//! The members of a namespace's team, and its deletion: `/v1/acl/members` and `/v1/acl/team`.
 
-use model::Name;
-use model::acl::{AclRead, AclReply, AclWrite, TeamRole};
+use model::acl::{AclRead, AclReply, AclWrite, TeamRemoval, TeamRole};
 use model::api::input::ObjectReader;
 use model::api::json::Json;
 use model::namespace::check_name;
+use model::rpc::{FailureKind, Op};
+use model::{AclId, Name};
 
-use super::{body, read, write};
+use super::{body, read, with_confirmation, write};
+use crate::http::api::undo::with_write_index;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -17,6 +19,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/v1/acl/members/", list),
         Route::put("/v1/acl/members/", grant),
         Route::delete("/v1/acl/members/", revoke),
+        Route::put("/v1/acl/team/delete/", delete),
     ]
 }
 
@@ -50,6 +53,48 @@ async fn set(call: &Call, user: Name, role: Option<TeamRole>) -> Result<ApiRespo
     }
     let what = AclWrite::MemberSet { namespace: namespace(call)?, user, role };
     members(write(call, &call.write_options()?, what).await)
+}
+
+async fn delete(call: Call) -> Result<ApiResponse, ApiError> {
+    let [tokens, roles, policies] = body(&call, "Team decoding failed", |body| {
+        let mut fields = ObjectReader::new(body, "Team")?;
+        let lists =
+            [fields.texts(&["Tokens"])?, fields.texts(&["Roles"])?, fields.texts(&["Policies"])?];
+        fields.finish().map(|()| lists.map(|texts| ids(&texts.unwrap_or_default())))
+    })?;
+    let team = TeamRemoval {
+        namespace: namespace(&call)?,
+        tokens: tokens?,
+        roles: roles?,
+        policies: policies?,
+        is_for_primary: call.params.is_on("primary")?,
+    };
+
+    let options = with_confirmation(&call, &call.write_options()?)?;
+    let reply = match call.send(&options, Op::AclWrite(Box::new(AclWrite::TeamDelete(team)))).await
+    {
+        // An agent of an earlier release gives this status too.
+        Err(ApiError::Rpc(error))
+            if error.is_upgrade_needed() || error.kind() == FailureKind::Protocol =>
+        {
+            return Err(ApiError::NotFound(format!(
+                "The servers cannot delete a team in one step: {error}"
+            )));
+        }
+        reply => reply?,
+    };
+    match reply.body.try_into()? {
+        AclReply::Deleted(true) => Ok(with_write_index(ApiResponse::bool(true), reply.meta.index)),
+        AclReply::Deleted(false) => Ok(ApiResponse::bool(false)),
+        _ => Err(unexpected_reply()),
+    }
+}
+
+fn ids(texts: &[&str]) -> Result<Vec<AclId>, ApiError> {
+    let ids: Result<_, _> = texts.iter().map(|text| text.parse::<AclId>()).collect();
+    ids.map_err(|_| {
+        ApiError::BadRequest("Tokens, Roles and Policies must be lists of UUIDs".into())
+    })
 }
 
 fn namespace(call: &Call) -> Result<Name, ApiError> {

@@ -73,8 +73,10 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
 }
 
 async fn deregister(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse, ApiError> {
-    let local = registry::find(&all, &call).await?;
-    let checks = permission::changeable_checks(&local, &call, &call.rest_text()).await?;
+    let id = call.rest_text();
+    let local =
+        registry::find_for_removal(&all, &call, |it| !it.checks_named(&id).is_empty()).await?;
+    let checks = permission::changeable_checks(&local, &call, &id).await?;
     if let Some(newest) = checks.last() {
         local.remove_check(&newest.id, &permission::requester(&call).await?).await?;
     }

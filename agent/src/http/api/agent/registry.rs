@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::Name;
 use model::rpc::{ErrorCause, Op, RpcError};
+use model::{DEFAULT_NAMESPACE, Name};
 
+use crate::http::request::options;
 use crate::http::{ApiError, Call};
 use crate::local::LocalRegistry;
 use crate::registries::LocalRegistries;
@@ -25,6 +26,40 @@ pub(super) async fn find(
 
     confirm(call, Op::SessionGet { id: Name::default() }).await?;
     Ok(all.empty(&call.namespace))
+}
+
+/// Like [`find`], for a removal. If only a dormant registry of the namespace `has` the object, returns that.
+pub(super) async fn find_for_removal(
+    all: &LocalRegistries,
+    call: &Call,
+    has: impl Fn(&LocalRegistry) -> bool,
+) -> Result<Arc<LocalRegistry>, ApiError> {
+    call.check_namespace()?;
+    let dormant = all.dormant_registries().into_iter();
+    let dormant = dormant.filter(|(key, _)| key.namespace == call.namespace).map(|(_, it)| it);
+
+    let holder = all.get(&call.namespace).into_iter().chain(dormant).find(|it| has(it));
+    match holder {
+        Some(registry) => Ok(registry),
+        None => find(all, call).await,
+    }
+}
+
+/// Returns the dormant registry in which the caller's token has registered a service, if that token was deleted
+/// with its team. A program that stops has no other token, and its service must not return.
+pub(super) async fn find_for_deleted_token(
+    all: &LocalRegistries,
+    call: &Call,
+    service: &str,
+) -> Option<Arc<LocalRegistry>> {
+    // The call has a stand-in for a token that does not exist, and then no namespace either.
+    let secret = options::token(&call.params, &call.headers);
+    let (_, registry) = all.dormant_registries().into_iter().find(|(key, registry)| {
+        (&*call.namespace == DEFAULT_NAMESPACE || call.namespace == key.namespace)
+            && registry.has_service_of(service, &secret)
+    })?;
+
+    matches!(call.caller().await, Err(ApiError::Rpc(RpcError::AclNotFound))).then_some(registry)
 }
 
 /// Returns the registry to which a permitted registration goes. `is_new` says whether it adds something.

@@ -16,7 +16,7 @@ use crate::http::call::{Call, CallToken};
 use crate::http::error::ApiError;
 use crate::http::request::options;
 use crate::http::response::ApiResponse;
-use crate::local::DefinitionSource;
+use crate::local::{DefinitionSource, Requester};
 use crate::registries::LocalRegistries;
 
 const CONTENT_HASH: HeaderName = HeaderName::from_static("x-consul-contenthash");
@@ -135,8 +135,15 @@ async fn register(all: Arc<LocalRegistries>, mut call: Call) -> Result<ApiRespon
 }
 
 async fn deregister(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse, ApiError> {
-    let local = registry::find(&all, &call).await?;
     let id = call.rest_text();
+    if let Some(dormant) = registry::find_for_deleted_token(&all, &call, &id).await {
+        let by =
+            Requester { address: call.client, trace_id: call.trace_id, ..Requester::default() };
+        dormant.remove_service(&id, &by).await?;
+        return Ok(ApiResponse::empty());
+    }
+
+    let local = registry::find_for_removal(&all, &call, |it| it.service(&id).is_some()).await?;
     permission::to_change_service(&local, &call, &id).await?;
     local.remove_service(&id, &permission::requester(&call).await?).await?;
     local.sync_now().await;

@@ -156,7 +156,7 @@ pub(super) fn servers(request: &Request) -> RpcResult {
                 AclReply::Users(Vec::new(), names())
             }
             AclWrite::UserDelete { .. } => AclReply::Deleted(false),
-            AclWrite::Logout => AclReply::Deleted(true),
+            AclWrite::Logout | AclWrite::TeamDelete(_) => AclReply::Deleted(true),
             AclWrite::OidcStart(_) => AclReply::LoginUrl(SecretV1("https://idp/?a=1&b=2".into())),
         },
         _ => return Err(RpcError::NotReady),

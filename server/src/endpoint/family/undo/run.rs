@@ -155,8 +155,9 @@ impl UndoRun<'_> {
     async fn recover(&self, namespace: &Name, part: State, recovery: RecoveryV1) -> RunResult {
         let namespace = Name::clone(namespace);
         if self.is_preview {
+            let now_ms = self.endpoint.parts.clock.wall_ms();
             return self
-                .preview(move |state| state.preview_recovery(&namespace, &part, &recovery))
+                .preview(move |state| state.preview_recovery(&namespace, &part, &recovery, now_ms))
                 .await;
         }
 

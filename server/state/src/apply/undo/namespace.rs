@@ -6,7 +6,7 @@ use model::Name;
 use model::catalog::compare::same_service;
 use model::command::PreparedQueryCommandV1;
 use model::instance::{InstanceChangeV1, InstanceCommandV1};
-use model::row::{NodeV1, PreparedQueryV1, ServiceV1};
+use model::row::{NodeV1, PreparedQueryV1, SERVICE_MAINTENANCE, ServiceV1};
 use model::traffic::TrafficCommandV1;
 use model::undo::{EffectV1, ItemKindV1};
 
@@ -19,19 +19,40 @@ use crate::table::{LeasedRow, is_built_in};
 use crate::undo::{InstanceOwner, ReportBuilder, owner_of_node};
 use crate::versions;
 
+/// Those services of agents that return with a namespace, because the agents have kept them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum AgentServices {
+    All,
+    WithChecks,
+    Unknown,
+}
+
+impl AgentServices {
+    /// `node` and `id` are in lower case.
+    fn include(self, source: &Space, node: &Name, id: &Name) -> bool {
+        let mut checks = source.checks.of_instance(node, id);
+        match self {
+            Self::All => true,
+            Self::WithChecks => checks.any(|check| !check.id.starts_with(SERVICE_MAINTENANCE)),
+            Self::Unknown => false,
+        }
+    }
+}
+
 impl ApplyContext<'_> {
     /// Recovers everything except the keys, which come first because files can be bound to them.
     pub(super) fn recover_other_tables(
         &mut self,
         source: &Space,
         wall_ms: u64,
+        of_agents: AgentServices,
         report: &mut ReportBuilder,
     ) {
         self.recover_apps(source, wall_ms, report);
         self.recover_znodes(source, report);
         self.recover_rules(source, wall_ms, report);
         for (key, node) in source.nodes.iter() {
-            self.recover_node(source, key, node, report);
+            self.recover_node(source, key, node, of_agents, report);
         }
         for query in source.prepared_queries.iter() {
             let name =
@@ -103,6 +124,7 @@ impl ApplyContext<'_> {
         source: &Space,
         key: &Name,
         node: &NodeV1,
+        of_agents: AgentServices,
         report: &mut ReportBuilder,
     ) {
         let services = || source.services.on_node(key);
@@ -127,7 +149,12 @@ impl ApplyContext<'_> {
             report.add(ItemKindV1::Node, EffectV1::Restored, &*node.name);
         }
         for service in services() {
-            let effect = self.recover_instance(source, key, service);
+            let effect = match self.recover_instance(source, key, service) {
+                EffectV1::OfAgent if of_agents.include(source, key, &fold(&service.id)) => {
+                    EffectV1::Restored
+                }
+                effect => effect,
+            };
             report.add(ItemKindV1::Instance, effect, format!("{}/{}", service.node, service.id));
         }
     }
