@@ -59,3 +59,5 @@ pub(crate) const ERASURES: u32 = 14;
 pub(crate) const NOISY_YIELD_FIRST: u32 = 14;
 /// Undo brings back the services of a namespace's agents, and the accounts of its team.
 pub(crate) const WHOLE_NAMESPACES: u32 = 14;
+/// The drain of an address includes the nodes that have it in brackets or with a zone.
+pub(crate) const ADDRESS_SPELLINGS: u32 = 14;
