@@ -41,7 +41,18 @@ struct ListedTimeline {
     events: Vec<ListedEvent>,
     more: bool,
     kept_since: String,
+    /// Agents of 0.6.0 list none.
+    #[serde(default)]
+    gaps: Vec<ListedGap>,
     healthy_before: Option<u32>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ListedGap {
+    service: String,
+    prefix: bool,
+    kept_since: String,
 }
 
 #[derive(Deserialize)]
@@ -105,6 +116,13 @@ fn run(given: &ParsedArgs) -> CommandResult {
         "The history reaches back to {}.",
         clock.format(&timeline.kept_since, "%F %T %Z")
     ));
+    for ListedGap { service, prefix, kept_since } in &timeline.gaps {
+        let name = format!("{}{}", service.escape_debug(), if *prefix { "*" } else { "" });
+        let since = clock.format(kept_since, "%F %T %Z");
+        out::error(format!(
+            "{name} had so many events that its history reaches back only to {since}."
+        ));
+    }
     if let Some(node) = node {
         node_namespaces::mention(&agent, node);
     }

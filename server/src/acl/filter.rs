@@ -183,6 +183,7 @@ pub(crate) fn filter(
             timeline.is_filtered &= !subject.is_anonymous();
             timeline.is_filtered
         }
+        Body::TimelineGaps(_) => false,
         // `UndoCaller` has checked each part.
         Body::Undo(_) => false,
         // Only the agent of the node may ask, and it must see all that it has registered.

@@ -93,8 +93,17 @@ pub(super) async fn run(context: LeaderContext) {
     let mut cluster_time = ClusterTimeEstimate::default();
     let mut rounds = interval(ROUND);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut peer_stats = context.consensus.peer_stats();
     loop {
-        rounds.tick().await;
+        tokio::select! {
+            biased;
+            _ = rounds.tick() => {}
+            // A disk can fill up long before the next round.
+            Ok(()) = peer_stats.changed() => {
+                retention::yield_disk_space(&context).await;
+                continue;
+            }
+        }
         let state = context.consensus.state();
         let (newest, applied) = (state.tombstone_max(), state.applied());
         let now_ms = cluster_time.round(state.cluster_time_ms(), context.clock.now());
@@ -111,7 +120,7 @@ pub(super) async fn run(context: LeaderContext) {
         context.duties.subscribers.expire(context.clock.now());
         report_abandoned_rollouts(&context.consensus.state(), context.clock.wall_ms());
         retention::remove_old_releases(&context).await;
-        retention::maintain_undo(&context).await;
+        retention::maintain_undo(&context, now_ms).await;
         // Writes get one round to remove a row, so a busy namespace needs no further log entries.
         retention::remove_expired_rows(&context, now_ms.saturating_sub(rt::millis(ROUND))).await;
     }

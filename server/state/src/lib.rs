@@ -21,6 +21,7 @@
 //! | [`watch`] | registry of blocking reads; the cost of a write depends on the reads it wakes |
 //! | [`snapshot`] | writes the state as sorted blocks and reads it back |
 //! | [`stage`] | receives a restore in pieces before it replaces the state |
+//! | `retained` | the limit, the gaps and the clock that the timeline and undo have in common |
 //! | `timeline` | what has happened to instances, nodes and locks |
 //! | `undo` | the recent changes of all keys, and the entries that have an undo file |
 //! | `versions` | the state versions at which the effect of a command has changed |
@@ -44,6 +45,7 @@ mod memory;
 mod person;
 mod query;
 mod range;
+mod retained;
 mod retries;
 pub mod snapshot;
 pub mod stage;
@@ -69,5 +71,5 @@ pub use query::{
 pub use state::{State, TableSizes};
 pub use table::{AppWriteTarget, ClientLeases, EtcdAuthTables};
 pub use table::{HistoryRowV1, HistoryTopicV1, ZnodeRow, ZnodeTree};
-pub use undo::{LogPointV1, LostData, UndoReader};
+pub use undo::{DeletionCost, LogPointV1, LostData, UndoReader};
 pub use watch::{Waiter, WatchKey, WatchRegistry, WatchedData};

@@ -55,8 +55,11 @@ pub(crate) const DELETION_KEEPS_DELAYS: u32 = 14;
 pub(crate) const PERIODS: u32 = 14;
 /// Erasures are recorded, so that servers and agents remove the erased values from their disks.
 pub(crate) const ERASURES: u32 = 14;
-/// The noisy keys and services yield first, and a namespace's past begins with the namespace.
+/// The noisy keys and services yield first, a namespace's past begins with the namespace, and undo and the
+/// timeline expire by cluster time.
 pub(crate) const NOISY_YIELD_FIRST: u32 = 14;
+/// The timeline records the first output of a check that fails from the start.
+pub(crate) const FIRST_OUTPUTS: u32 = 14;
 /// Undo brings back the services of a namespace's agents, and the accounts of its team.
 pub(crate) const WHOLE_NAMESPACES: u32 = 14;
 /// The drain of an address includes the nodes that have it in brackets or with a zone.

@@ -1,7 +1,7 @@
 //! `/v1/catalog/history`: what has happened to instances, nodes and locks. Consul has no such endpoint.
 
 use model::api::timeline as encode;
-use model::rpc::Reply;
+use model::rpc::{Body, Reply};
 use model::text::date::parse_rfc3339;
 use model::text::duration::GoDuration;
 use model::timeline::{Timeline, TimelineRead};
@@ -34,8 +34,20 @@ async fn history(call: Call) -> Result<ApiResponse, ApiError> {
     };
 
     let options = Options { min_index: LogIndex::ZERO, ..call.options()? };
+    let has_service = read.service.is_some();
     let reply: Reply<Timeline> = call.ask_for(&options, read.into()).await?;
-    Ok(call.filtered(reply.meta.filtered, ApiResponse::json(encode::timeline(&reply.body, now_ms))))
+
+    // The reply for one service tells its own reach.
+    let mut gaps = Vec::new();
+    if !has_service
+        && let Body::TimelineGaps(found) =
+            call.ask(&options, TimelineRead::gaps().into()).await?.body
+    {
+        gaps = found;
+    }
+
+    let json = encode::timeline(&reply.body, &gaps, now_ms);
+    Ok(call.filtered(reply.meta.filtered, ApiResponse::json(json)))
 }
 
 /// Parses a time in RFC 3339, or a duration before now, into Unix milliseconds.

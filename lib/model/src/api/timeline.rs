@@ -2,14 +2,15 @@
 
 use super::json::{Json, ObjectWriter};
 use crate::text::date::rfc3339;
-use crate::timeline::{EventKindV1, HealthV1, Timeline, TimelineEntry};
+use crate::timeline::{EventKindV1, HealthV1, Timeline, TimelineEntry, TimelineGap};
 
 /// Encodes a timeline. `now_ms` is the agent's time in Unix milliseconds.
-pub fn timeline(timeline: &Timeline, now_ms: u64) -> Vec<u8> {
+pub fn timeline(timeline: &Timeline, gaps: &[TimelineGap], now_ms: u64) -> Vec<u8> {
     Json::build_object(|fields| {
         fields.name("Events").array(&timeline.entries, |json, it| json.object(|to| entry(to, it)));
         fields.bool("More", timeline.has_more);
         fields.text("KeptSince", &rfc3339(timeline.kept_since_ms));
+        fields.name("Gaps").array(gaps, |json, it| json.object(|to| gap(to, it)));
         fields.text("Now", &rfc3339(now_ms));
         count(fields, "HealthyBefore", timeline.healthy_before);
     })
@@ -42,6 +43,12 @@ fn entry(fields: &mut ObjectWriter<'_>, TimelineEntry { event, healthy, by }: &T
         }
         _ => {}
     }
+}
+
+fn gap(fields: &mut ObjectWriter<'_>, gap: &TimelineGap) {
+    fields.text("Service", &gap.service);
+    fields.bool("Prefix", gap.is_prefix);
+    fields.text("KeptSince", &rfc3339(gap.kept_since_ms));
 }
 
 fn count(fields: &mut ObjectWriter<'_>, name: &str, count: Option<u32>) {

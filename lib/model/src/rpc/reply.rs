@@ -25,7 +25,7 @@ use crate::row::{
     AutopilotV1, CheckV1, ConfigEntryV1, ConnectRootV1, KvV1, NameMap, NamespaceV1,
     NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1, TrafficRulesV1,
 };
-use crate::timeline::Timeline;
+use crate::timeline::{Timeline, TimelineGap};
 use crate::traffic::remote::RemoteService;
 use crate::traffic::{QuotaGrant, RuleList};
 use crate::txn::TxnOutcomeV1;
@@ -239,6 +239,8 @@ pub enum Body {
     RemoteService(Box<RemoteService>),
     /// `Primary`.
     Primary(Box<PrimaryReply>),
+    /// `Timeline`, for a read of the gaps.
+    TimelineGaps(Vec<TimelineGap>),
 }
 
 /// Number of rows above which finding, encoding or freeing them takes more than about a millisecond.

@@ -14,4 +14,4 @@ mod read;
 
 pub use self::cause::{CauseV1, duty};
 pub use self::event::{EventKindV1, HealthV1, TimelineEventV1};
-pub use self::read::{ServiceCounts, Timeline, TimelineEntry, TimelineRead};
+pub use self::read::{ServiceCounts, Timeline, TimelineEntry, TimelineGap, TimelineRead};

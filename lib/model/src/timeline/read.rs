@@ -19,13 +19,20 @@ pub struct TimelineRead {
     pub since_ms: u64,
     /// Leaves out later events.
     pub until_ms: Option<u64>,
-    /// Number of the newest events to return, at most [`TimelineRead::LIMIT_MAX`].
+    /// Number of the newest events to return, at most [`TimelineRead::LIMIT_MAX`]. For 0, see
+    /// [`TimelineRead::gaps`].
     pub limit: u32,
 }
 
 impl TimelineRead {
     /// Maximum number of events in a reply.
     pub const LIMIT_MAX: u32 = 5_000;
+
+    /// Returns the read of a namespace's [gaps](TimelineGap). A server of 0.6.0, whose timeline has none,
+    /// replies with an empty [`Timeline`].
+    pub fn gaps() -> Self {
+        Self { limit: 0, ..Self::default() }
+    }
 }
 
 impl From<TimelineRead> for Op {
@@ -43,11 +50,28 @@ pub struct Timeline {
     pub has_more: bool,
     /// Whether events were left out, because the token may not read them.
     pub is_filtered: bool,
-    /// The time from which the namespace has all its events, in Unix milliseconds.
+    /// The time in Unix milliseconds from which the service has all its events. Without a service, it is that
+    /// of the namespace, except for its [gaps](TimelineGap).
     pub kept_since_ms: u64,
     /// For a service, the number of its healthy instances before the first entry. Without entries, it is
     /// the number throughout the time that was asked for.
     pub healthy_before: Option<u32>,
+}
+
+/// A service that has had so many events that it has lost more of them than the rest of its namespace.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimelineGap {
+    /// Name of the service.
+    pub service: Name,
+    /// Whether the name is a prefix in lower case, which stands for several services.
+    pub is_prefix: bool,
+    /// The time from which it has all its events, in Unix milliseconds.
+    pub kept_since_ms: u64,
+}
+
+impl TimelineGap {
+    /// Maximum number of gaps in a reply.
+    pub const LISTED_MAX: usize = 100;
 }
 
 /// An event, with what the server has added for the reader.

@@ -26,6 +26,11 @@ pub(super) fn look(
         subject.allows(resource, Access::Read, name) && !(hides_keys && resource == Resource::Key)
     };
 
+    if *read == TimelineRead::gaps() {
+        let body = Body::TimelineGaps(state.timeline_gaps(&request.namespace, &reads));
+        return Ok(QueryResult { index: state.applied(), body, missing: false });
+    }
+
     let found = state.read_timeline(&request.namespace, read, &reads);
     let mut timeline =
         found.ok_or_else(|| rejected("the timeline begins when all servers are upgraded"))?;

@@ -141,6 +141,7 @@ fn run_for_undo(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (O
     let before = state.copy_for_undo(envelope);
     let epoch = state.epoch;
     let (outcome, changes) = run(state, index, envelope);
+    state.mark_time(envelope.wall_ms);
     state.record_timeline(envelope, &changes, epoch);
     state.record_for_undo(envelope, &changes, before);
     (outcome, changes)

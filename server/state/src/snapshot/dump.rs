@@ -43,7 +43,7 @@ pub fn dump(state: &State) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
         .chain(bootstrap.map(SnapshotItemV1::AclBootstrap))
         .chain(secrets.into_iter().map(SnapshotItemV1::ConfiguredSecret))
         .chain(state.undo.items().map(SnapshotItemV1::Undo))
-        .chain(state.timeline.items().map(SnapshotItemV1::Timeline))
+        .chain(state.timeline.items(state.version).map(SnapshotItemV1::Timeline))
         .chain(stage)
         .chain(state.spaces.clone().into_iter().flat_map(space));
     BlockPacker { items, number: 0, count: 0, ended: false }

@@ -7,7 +7,7 @@ use model::command::{
 };
 use model::row::{CheckV1, SessionBehavior, Status};
 use model::rpc::Body;
-use model::timeline::{HealthV1, Timeline, TimelineRead, duty};
+use model::timeline::{HealthV1, Timeline, TimelineGap, TimelineRead, duty};
 use model::txn::{CatalogVerbV1, TxnOpV1};
 use proptest::prelude::*;
 
@@ -165,7 +165,7 @@ fn times_and_the_limit_select_events_and_a_day_ends_them() {
     assert_eq!(counts(&machine, 4 * HOUR_MS, None, 9), (Some(3), vec![], false));
     assert_eq!(counts(&machine, HOUR_MS + 1, Some(HOUR_MS + 2), 9), (Some(1), vec![], false));
 
-    machine.now_ms = 26 * HOUR_MS;
+    machine.now_ms = 26 * HOUR_MS + HOUR_MS / 2;
     machine.deregister("n1", None, None);
     assert_eq!(counts(&machine, 0, None, 9), (Some(2), vec![3, 0, 0, 0], false));
     assert_eq!(read(&machine, NS, &everything()).kept_since_ms, 2 * HOUR_MS);
@@ -198,12 +198,90 @@ fn largest_namespace_yields_and_a_deleted_one_leaves_nothing() {
 
     let (busy, quiet) = (read(&machine, NS, &everything()), read(&machine, "quiet", &everything()));
     assert_eq!((quiet.entries.len(), quiet.kept_since_ms), (1, 0));
-    assert_eq!(busy.kept_since_ms + 1, busy.entries[0].event.wall_ms);
+    let web = read(&machine, NS, &of_service("web"));
+    assert_eq!(web.kept_since_ms + 1, busy.entries[0].event.wall_ms);
     assert!((200..400).contains(&busy.entries.len()), "{}", busy.entries.len());
 
     machine.run(Command::NamespaceV1(Box::new(NamespaceCommandV1::Delete("quiet".into()))));
     machine.run(create());
     assert_eq!(read(&machine, "quiet", &everything()).entries, []);
+}
+
+#[test]
+fn flapping_service_yields_first_and_leaves_a_gap() {
+    let mut machine = machine();
+    let instances = vec![service("o1", "orders", &[]), service("w1", "Web", &[])];
+    machine.register(node("n1", 0), instances, vec![]);
+    set_check(&mut machine, "http", "o1", Status::Critical, "503");
+    let mut restarted = machine.clone();
+    for (n, status) in [Status::Critical, Status::Passing].into_iter().cycle().take(600).enumerate()
+    {
+        for machine in [&mut machine, &mut restarted] {
+            machine.now_ms += 1;
+            let flap = register(node("n1", 0), vec![], vec![check("n1", "tcp", status, "w1")]);
+            run_as(machine, NS, "", flap);
+        }
+        if n % 97 == 0 {
+            restarted.reload();
+        }
+    }
+    assert!(dump(&machine.state).eq(dump(&restarted.state)));
+
+    let [orders, web] = ["orders", "WEB"].map(|name| read(&machine, NS, &of_service(name)));
+    assert_eq!(lines(&orders), ["registered: port 80 = 1", "critical: 503 (check: http) = 0"]);
+    assert_eq!(orders.kept_since_ms, 0);
+    assert_eq!(web.kept_since_ms + 1, web.entries[0].event.wall_ms);
+
+    let gap =
+        TimelineGap { service: "Web".into(), is_prefix: false, kept_since_ms: web.kept_since_ms };
+    assert_eq!(machine.state.timeline_gaps(NS, &|_, _| true), [gap]);
+    assert_eq!(machine.state.timeline_gaps(NS, &|_, name| name != b"Web"), []);
+}
+
+#[test]
+fn check_that_fails_from_the_start_has_its_first_output() {
+    let mut machine = machine();
+    let failing = |instance: &str, output: &str| CheckV1 {
+        output: output.into(),
+        ..check("n1", instance, Status::Critical, instance)
+    };
+    machine.register(node("n1", 0), vec![service("w1", "web", &[])], vec![failing("w1", "503")]);
+    machine.register(node("n1", 0), vec![service("w2", "web", &[])], vec![failing("w2", "")]);
+    for output in ["timeout", "refused"] {
+        machine.register(node("n1", 0), vec![], vec![failing("w2", output)]);
+    }
+
+    assert_eq!(
+        lines(&read(&machine, NS, &of_service("web"))),
+        [
+            "registered: port 80; status: critical = 0",
+            "critical: 503 (check: w1) = 0",
+            "registered: port 80; status: critical = 0",
+            "critical: timeout (check: w2) = 0",
+        ]
+    );
+}
+
+#[test]
+fn wrong_clock_drops_no_event_and_hides_none() {
+    const START_MS: u64 = 500 * HOUR_MS;
+    let instance = |id: &str| register(node("n1", 0), vec![service(id, "web", &[])], vec![]);
+
+    for wrong_ms in [START_MS + 216 * HOUR_MS, START_MS - 216 * HOUR_MS] {
+        let mut machine = Machine { now_ms: START_MS, ..machine() };
+        machine.run(instance("w1"));
+        machine.run_at(wrong_ms, instance("w2"));
+        machine.run(instance("w3"));
+
+        let recent = TimelineRead { since_ms: START_MS, until_ms: Some(START_MS), ..everything() };
+        let times =
+            Vec::from_iter(read(&machine, NS, &recent).entries.iter().map(|it| it.event.wall_ms));
+        assert_eq!(times, [START_MS; 3]);
+
+        machine.now_ms += 25 * HOUR_MS;
+        machine.run(instance("w4"));
+        assert_eq!(read(&machine, NS, &everything()).entries.len(), 1);
+    }
 }
 
 #[test]

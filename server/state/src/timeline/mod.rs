@@ -1,6 +1,6 @@
 //! The events of the timeline, see [`model::timeline`].
 //!
-//! Writes only append to one list for each namespace, and keep no index. Reads search that list.
+//! Writes only append to one list for each namespace. Reads search that list.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -18,11 +18,15 @@ mod stored;
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, Vector};
-use model::Name;
 use model::timeline::{EventKindV1, TimelineEventV1};
+use model::{LogIndex, Name};
 
 pub(crate) use self::stored::StoredTimelineV1;
+use crate::fold::fold;
+use crate::retained::{LogPointV1, RetainedChange, RetainedLogs};
+use crate::state::State;
+use crate::table::LoggedChange;
+use crate::versions;
 
 // All servers must keep the same events, so these numbers change only with the state version.
 
@@ -32,94 +36,112 @@ const AGE_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 const BYTES_MAX: u64 = if cfg!(test) { 64 << 10 } else { 32 << 20 };
 /// Bytes that an event counts in addition to its texts.
 const EVENT_BYTES: usize = 192;
-/// A trim frees this many bytes at least, so that few writes have to look for the largest namespace.
-const TRIM_BYTES: u64 = BYTES_MAX / 256;
 
 /// The events of all namespaces. A clone is O(1).
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TimelineLogs {
     /// The time from which events are recorded. `None` until the state version has the timeline.
     begin_ms: Option<u64>,
-    logs: OrdMap<Name, Arc<EventLog>>,
-    /// Sum of the sizes of `logs`.
-    bytes: u64,
+    logs: RetainedLogs<KeptEvent>,
 }
 
-/// The events of one namespace, oldest first.
-#[derive(Debug, Clone, Default)]
-struct EventLog {
-    events: Vector<Arc<TimelineEventV1>>,
-    bytes: u64,
-    /// The time of the last event that was dropped, in Unix milliseconds.
-    dropped_ms: Option<u64>,
+/// An event in the log of its namespace.
+#[derive(Debug, Clone)]
+struct KeptEvent {
+    event: Arc<TimelineEventV1>,
+    /// The name of its service in lower case.
+    service: Option<Name>,
 }
 
 impl TimelineLogs {
-    /// Size of all events in bytes.
+    /// Size of all events and gaps in bytes.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.logs.bytes()
     }
 
-    /// Appends the events of one log entry, and drops those that are too old or too many.
-    fn append(&mut self, namespace: &Name, events: Vec<Arc<TimelineEventV1>>) {
-        let Some(now_ms) = events.first().map(|event| event.wall_ms) else { return };
-        let log = match self.logs.get_mut(namespace) {
-            Some(log) => log,
-            None => self.logs.entry(Name::clone(namespace)).or_default(),
-        };
-        let log = Arc::make_mut(log);
-
-        self.bytes -= log.bytes;
-        log.drop_while(|first, _| now_ms >= first.wall_ms.saturating_add(AGE_MS_MAX));
-        events.into_iter().for_each(|event| log.push(event));
-        self.bytes += log.bytes;
-
-        self.trim();
+    /// Returns the entry of a namespace's oldest event.
+    pub(crate) fn first_event(&self, namespace: &str) -> Option<LogPointV1> {
+        self.logs.get(namespace)?.changes().first().map(KeptEvent::at)
     }
 
-    /// Drops the oldest events of the largest namespaces, until the rest is within the limit.
-    fn trim(&mut self) {
-        while self.bytes > BYTES_MAX {
-            let largest = self.logs.iter().max_by_key(|(_, log)| log.bytes);
-            let Some(name) = largest.map(|(name, _)| Name::clone(name)) else { return };
-            let Some(log) = self.logs.get_mut(&name).map(Arc::make_mut) else { return };
+    /// Lets the past of a namespace begin with this entry.
+    pub(crate) fn set_begin(&mut self, namespace: &Name, begin: LogPointV1) {
+        self.logs.edit(namespace, |log| log.begin = Some(begin));
+    }
 
-            let wanted = log.bytes.saturating_sub(TRIM_BYTES);
-            self.bytes -= log.bytes;
-            log.drop_while(|_, bytes| bytes > wanted);
-            self.bytes += log.bytes;
+    /// Makes all replicas equal at the entry that raises the state version to
+    /// [`versions::NOISY_YIELD_FIRST`]. Earlier snapshots lack the index of the last dropped event.
+    pub(crate) fn forget_dropped_indexes(&mut self) {
+        for name in self.logs.names() {
+            self.logs.edit(&name, |log| {
+                log.dropped = log.dropped.map(|at| LogPointV1 { index: LogIndex::ZERO, ..at });
+            });
         }
-    }
-
-    fn remove(&mut self, namespace: &str) {
-        self.bytes -= self.logs.remove(namespace).map_or(0, |log| log.bytes);
     }
 
     /// Invariant: the sizes follow from the events, and are within the limit.
     pub(crate) fn verify(&self) -> Result<(), String> {
-        let events = self.logs.values().flat_map(|log| &log.events);
-        match events.map(|event| size(event)).sum::<u64>() == self.bytes && self.bytes <= BYTES_MAX
-        {
+        match self.logs.has_right_sizes() && self.bytes() <= BYTES_MAX {
             true => Ok(()),
             false => Err("the size of the timeline does not follow from its events".into()),
         }
     }
 }
 
-impl EventLog {
-    fn push(&mut self, event: Arc<TimelineEventV1>) {
-        self.bytes += size(&event);
-        self.events.push_back(event);
+impl State {
+    /// Appends the events of the current entry, and drops those that are too old or too many.
+    fn append_events(&mut self, namespace: &Name, events: Vec<Arc<TimelineEventV1>>) {
+        let Some(now_ms) = events.first().map(|event| event.wall_ms) else { return };
+        let below = self.undo.clock.older_below(AGE_MS_MAX, self.cluster_time_ms);
+        let has_clock = self.version >= versions::NOISY_YIELD_FIRST;
+        let is_old = |first: &KeptEvent| match has_clock {
+            true => first.index() < below,
+            false => now_ms >= first.event.wall_ms.saturating_add(AGE_MS_MAX),
+        };
+
+        let logs = &mut Arc::make_mut(&mut self.timeline).logs;
+        logs.edit(namespace, |log| {
+            log.drop_while(|first, _| is_old(first), &[]);
+            events.into_iter().for_each(|event| log.push(KeptEvent::new(event)));
+        });
+        logs.trim(BYTES_MAX, self.version, |_| Vec::new());
+    }
+}
+
+impl KeptEvent {
+    fn new(event: Arc<TimelineEventV1>) -> Self {
+        Self { service: event.instance.as_ref().map(|(service, _)| fold(service)), event }
+    }
+}
+
+impl LoggedChange for KeptEvent {
+    fn index(&self) -> LogIndex {
+        self.event.index
     }
 
-    /// Drops the oldest event as long as `goes_on` is true for it and the size of the log.
-    fn drop_while(&mut self, goes_on: impl Fn(&TimelineEventV1, u64) -> bool) {
-        while let Some(first) = self.events.front().filter(|first| goes_on(first, self.bytes)) {
-            self.bytes -= size(first);
-            self.dropped_ms = Some(first.wall_ms);
-            self.events.pop_front();
-        }
+    fn bytes(&self) -> u64 {
+        size(&self.event)
     }
+
+    fn key(&self) -> &[u8] {
+        self.service.as_deref().unwrap_or_default().as_bytes()
+    }
+}
+
+impl RetainedChange for KeptEvent {
+    const HAS_WHOLE_ENTRIES: bool = false;
+
+    fn at(&self) -> LogPointV1 {
+        point(&self.event)
+    }
+
+    fn is_deletion(&self) -> bool {
+        false
+    }
+}
+
+fn point(event: &TimelineEventV1) -> LogPointV1 {
+    LogPointV1 { index: event.index, wall_ms: event.wall_ms }
 }
 
 fn size(event: &TimelineEventV1) -> u64 {

@@ -2,10 +2,12 @@
 //! nobody sees the steps in between.
 
 use model::Name;
-use model::row::{CheckV1, ServiceV1};
+use model::row::{CheckV1, ServiceV1, Status};
+use model::timeline::HealthV1;
 
 use crate::change::{Change, Row};
 use crate::fold::fold;
+use crate::versions;
 
 /// A row before and after a log entry.
 pub(super) struct NetChange<'a, T> {
@@ -35,9 +37,10 @@ pub(super) struct RowVersion<'a> {
 /// check, and then in the order of the changes.
 pub(super) fn sorted_versions<'a>(
     changes: impl Iterator<Item = &'a Change>,
+    version: u32,
 ) -> Vec<RowVersion<'a>> {
     let mut versions = Vec::new();
-    for change in changes.filter(|change| can_be_event(change)) {
+    for change in changes.filter(|change| can_be_event(change, version)) {
         versions.extend(change.before.as_ref().and_then(|row| RowVersion::of(row, false)));
         versions.extend(change.after.as_ref().and_then(|row| RowVersion::of(row, true)));
     }
@@ -46,7 +49,7 @@ pub(super) fn sorted_versions<'a>(
 }
 
 /// Spares new outputs, tags and metadata all further work.
-pub(super) fn can_be_event(change: &Change) -> bool {
+pub(super) fn can_be_event(change: &Change, version: u32) -> bool {
     match (&change.before, &change.after) {
         (Some(Row::Node(_)), Some(_)) => false,
         (Some(Row::Service(old)), Some(Row::Service(new))) => {
@@ -54,12 +57,22 @@ pub(super) fn can_be_event(change: &Change) -> bool {
         }
         (Some(Row::Check(old)), Some(Row::Check(new))) => {
             (old.status, &old.id, &old.service_id) != (new.status, &new.id, &new.service_id)
+                || is_first_reason(Some(old), new, version)
         }
         (before, after) => matches!(
             after.as_ref().or(before.as_ref()),
             Some(Row::Node(_) | Row::Service(_) | Row::Check(_))
         ),
     }
+}
+
+/// Whether a check tells for the first time why it fails. A new check is critical before it has a result.
+pub(super) fn is_first_reason(old: Option<&CheckV1>, new: &CheckV1, version: u32) -> bool {
+    old.is_none_or(|old| old.output.is_empty())
+        && !new.output.is_empty()
+        && new.status != Status::Passing
+        && version >= versions::FIRST_OUTPUTS
+        && HealthV1::of([new]) != HealthV1::Maintenance
 }
 
 impl<'a> RowVersion<'a> {

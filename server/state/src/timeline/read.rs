@@ -6,12 +6,15 @@ use std::sync::Arc;
 use model::acl::Resource;
 use model::row::ServiceV1;
 use model::timeline::{
-    EventKindV1, HealthV1, Timeline, TimelineEntry, TimelineEventV1, TimelineRead,
+    EventKindV1, HealthV1, Timeline, TimelineEntry, TimelineEventV1, TimelineGap, TimelineRead,
 };
 use model::{LogIndex, Name};
 
+use super::{KeptEvent, point};
 use crate::fold::{fold, same};
+use crate::retained::{EntryTimes, LogPointV1};
 use crate::state::State;
+use crate::table::LoggedChange as _;
 
 /// Whether the reader may read the object with this name.
 type ReadPermission<'a> = &'a dyn Fn(Resource, &[u8]) -> bool;
@@ -24,21 +27,21 @@ impl State {
         read: &TimelineRead,
         reads: ReadPermission<'_>,
     ) -> Option<Timeline> {
-        let dropped_ms = self.timeline.logs.get(namespace).and_then(|log| log.dropped_ms);
-        let kept_since_ms = dropped_ms.or(self.timeline.begin_ms)?;
+        let times = self.undo.clock.times();
+        let kept_since_ms = self.kept_since_ms(namespace, read.service.as_ref(), &times)?;
         let limit = read.limit.min(TimelineRead::LIMIT_MAX) as usize;
         let mut found = Timeline { kept_since_ms, ..Timeline::default() };
 
         let healthy_now = read.service.as_ref().map(|name| self.healthy(namespace, name, reads));
         let mut counter = BackwardCounter { healthy: healthy_now, entry: None };
-        let services = self.services_of_read_node(namespace, read);
+        let services = self.services_of_read_node(namespace, read, &times);
         let mut outages = ServiceOutages { services, ..ServiceOutages::default() };
         for event in self.events(namespace).rev().filter(|event| is_of_service(event, read)) {
-            if event.wall_ms < read.since_ms {
+            let wall_ms = times.wall_ms(point(event));
+            if wall_ms < read.since_ms {
                 break;
             }
-            let is_wanted =
-                is_on_node(event, read) && read.until_ms.is_none_or(|ms| event.wall_ms <= ms);
+            let is_wanted = is_on_node(event, read) && read.until_ms.is_none_or(|ms| wall_ms <= ms);
             if !is_readable(event, reads) {
                 found.is_filtered |= is_wanted;
                 continue;
@@ -54,7 +57,11 @@ impl State {
 
             let healthy = counter.pass(event).or(begins_outage.then_some(0));
             if is_listed {
-                found.entries.push(TimelineEntry { event: Arc::clone(event), healthy, by: None });
+                let mut event = Arc::clone(event);
+                if event.wall_ms != wall_ms {
+                    Arc::make_mut(&mut event).wall_ms = wall_ms;
+                }
+                found.entries.push(TimelineEntry { event, healthy, by: None });
             }
             if is_listed || found.entries.is_empty() {
                 found.healthy_before = counter.healthy;
@@ -68,6 +75,49 @@ impl State {
         Some(found)
     }
 
+    /// Returns the services that have lost more events than their namespace, as far as the reader may read
+    /// them. The shortest histories come first.
+    pub fn timeline_gaps(&self, namespace: &str, reads: ReadPermission<'_>) -> Vec<TimelineGap> {
+        let times = self.undo.clock.times();
+        let open = self.timeline.logs.get(namespace).into_iter().flat_map(|log| log.open_gaps());
+        let mut open: Vec<_> = open.collect();
+        open.sort_by_key(|(.., up_to)| std::cmp::Reverse(*up_to));
+        open.truncate(TimelineGap::LISTED_MAX);
+
+        // Permissions need the name as it is spelled.
+        let mut spellings: BTreeMap<&[u8], Option<&Name>> =
+            open.iter().map(|(name, ..)| (*name, None)).collect();
+        for kept in self.kept_events(namespace).filter(|_| !open.is_empty()) {
+            if let Some(spelling) = spellings.get_mut(kept.key()) {
+                *spelling = kept.event.instance.as_ref().map(|(service, _)| service);
+            }
+        }
+
+        let gaps = open.iter().map(|(name, is_prefix, up_to)| {
+            let spelled = spellings.get(name).copied().flatten().cloned();
+            let service = spelled.unwrap_or_else(|| String::from_utf8_lossy(name).as_ref().into());
+            TimelineGap { service, is_prefix: *is_prefix, kept_since_ms: times.wall_ms(*up_to) }
+        });
+        gaps.filter(|gap| reads(Resource::Service, gap.service.as_bytes())).collect()
+    }
+
+    /// Returns the time since which the events of a namespace are kept, or those of one of its services.
+    fn kept_since_ms(
+        &self,
+        namespace: &str,
+        service: Option<&Name>,
+        times: &EntryTimes,
+    ) -> Option<u64> {
+        let begin = LogPointV1 { index: LogIndex::ZERO, wall_ms: self.timeline.begin_ms? };
+        let Some(log) = self.timeline.logs.get(namespace) else { return Some(begin.wall_ms) };
+
+        let reach_ms = times.wall_ms(log.reach().unwrap_or(begin));
+        // The clock that has stamped the beginning may have been ahead.
+        let first_ms = self.timeline.first_event(namespace).map(|at| times.wall_ms(at));
+        let gap = service.and_then(|name| log.gaps.of(fold(name).as_bytes()));
+        Some(gap.map_or(reach_ms.min(first_ms.unwrap_or(u64::MAX)), |up_to| times.wall_ms(up_to)))
+    }
+
     /// Returns the events of a namespace from the log entries after this one, oldest first.
     pub fn events_after(&self, namespace: &str, index: LogIndex) -> Vec<Arc<TimelineEventV1>> {
         let newer = self.events(namespace).rev().take_while(|event| event.index > index);
@@ -78,7 +128,8 @@ impl State {
 
     /// Returns the services that have lost their last instance since this time in Unix milliseconds.
     pub fn vanished_services(&self, namespace: &str, since_ms: u64) -> Vec<Name> {
-        let recent = self.events(namespace).rev().take_while(|event| event.wall_ms >= since_ms);
+        let times = self.undo.clock.times();
+        let recent = self.events_since(namespace, since_ms, &times);
         let removals = recent.filter(|event| matches!(event.kind, EventKindV1::Deregistered(_)));
         let names = removals.filter_map(|event| event.instance.as_ref()).map(|(name, _)| name);
         let names: BTreeMap<Name, &Name> = names.map(|name| (fold(name), name)).collect();
@@ -94,18 +145,33 @@ impl State {
         &self,
         namespace: &str,
         read: &TimelineRead,
+        times: &EntryTimes,
     ) -> Option<BTreeSet<Name>> {
         if read.node.is_none() || read.service.is_some() {
             return None;
         }
 
-        let recent = self.events(namespace).rev().take_while(|it| it.wall_ms >= read.since_ms);
+        let recent = self.events_since(namespace, read.since_ms, times);
         let on_node = recent.filter(|event| is_on_node(event, read));
         Some(on_node.filter_map(|it| it.instance.as_ref()).map(|(name, _)| fold(name)).collect())
     }
 
+    /// Returns the events from this time in Unix milliseconds on, newest first.
+    fn events_since(
+        &self,
+        namespace: &str,
+        since_ms: u64,
+        times: &EntryTimes,
+    ) -> impl Iterator<Item = &Arc<TimelineEventV1>> {
+        self.events(namespace).rev().take_while(move |it| times.wall_ms(point(it)) >= since_ms)
+    }
+
     fn events(&self, namespace: &str) -> impl DoubleEndedIterator<Item = &Arc<TimelineEventV1>> {
-        self.timeline.logs.get(namespace).into_iter().flat_map(|log| &log.events)
+        self.kept_events(namespace).map(|kept| &kept.event)
+    }
+
+    fn kept_events(&self, namespace: &str) -> impl DoubleEndedIterator<Item = &KeptEvent> {
+        self.timeline.logs.get(namespace).into_iter().flat_map(|log| log.changes().iter())
     }
 
     /// Counts the healthy instances of a service that the reader may read.

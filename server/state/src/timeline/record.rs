@@ -12,10 +12,13 @@ use model::row::{AGENT_ABSENT, CheckV1, SERF_HEALTH, ServiceV1, Status};
 use model::timeline::{EventKindV1, HealthV1, TimelineEventV1};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 
-use super::net_changes::{NetChange, OwnerChanges, RowVersion, can_be_event, sorted_versions};
+use super::net_changes::{
+    NetChange, OwnerChanges, RowVersion, can_be_event, is_first_reason, sorted_versions,
+};
 use super::origin::EntryOrigin;
 use crate::change::{Change, Row, Table};
 use crate::fold::{fold, same};
+use crate::retained::LogPointV1;
 use crate::state::{Space, State};
 use crate::versions;
 
@@ -44,10 +47,15 @@ impl State {
             && !changes.is_empty()
         {
             // Another team may get the name.
-            return Arc::make_mut(&mut self.timeline).remove(name);
+            return Arc::make_mut(&mut self.timeline).logs.remove(name);
+        }
+        if let Some(name) = self.created_namespace(changes) {
+            let now = LogPointV1 { index: self.applied, wall_ms: envelope.wall_ms };
+            Arc::make_mut(&mut self.timeline).set_begin(name, now);
         }
 
-        if !changes.iter().any(|change| can_be_event(change) || ends_session(change)) {
+        if !changes.iter().any(|change| can_be_event(change, self.version) || ends_session(change))
+        {
             return;
         }
         // Nearly all entries stay in one namespace.
@@ -75,29 +83,33 @@ impl State {
             is_default: &**namespace == DEFAULT_NAMESPACE,
             origin: EntryOrigin(envelope),
             index: self.applied,
+            version: self.version,
             events: Vec::new(),
         };
-        for of_node in sorted_versions(changes.clone()).chunk_by(|one, next| one.node == next.node)
-        {
+        let rows = sorted_versions(changes.clone(), self.version);
+        for of_node in rows.chunk_by(|one, next| one.node == next.node) {
             recorder.node(of_node);
         }
         recorder.lost_locks(changes);
 
         let events = recorder.events;
-        if !events.is_empty() {
-            Arc::make_mut(&mut self.timeline).append(namespace, events);
-        }
+        self.append_events(namespace, events);
     }
 
     fn record_restore_event(&mut self, envelope: &EnvelopeV1) {
         let event = Arc::new(blank(EventKindV1::Restored, self.applied, &EntryOrigin(envelope)));
-        let gone = self.timeline.logs.keys().filter(|name| !self.has_namespace(name));
-        let gone: Vec<Name> = gone.cloned().collect();
+        for name in self.timeline.logs.names() {
+            if !self.has_namespace(&name) {
+                Arc::make_mut(&mut self.timeline).logs.remove(&name);
+            }
+        }
 
-        let timeline = Arc::make_mut(&mut self.timeline);
-        gone.iter().for_each(|name| timeline.remove(name));
-        for name in self.spaces.keys() {
-            timeline.append(name, vec![Arc::clone(&event)]);
+        for name in self.namespaces().cloned().collect::<Vec<_>>() {
+            let is_new = self.timeline.logs.get(&name).is_none() && &*name != DEFAULT_NAMESPACE;
+            if is_new && self.version >= versions::NOISY_YIELD_FIRST {
+                Arc::make_mut(&mut self.timeline).set_begin(&name, super::point(&event));
+            }
+            self.append_events(&name, vec![Arc::clone(&event)]);
         }
     }
 }
@@ -109,6 +121,8 @@ struct EventRecorder<'a> {
     is_default: bool,
     origin: EntryOrigin<'a>,
     index: LogIndex,
+    /// The state version.
+    version: u32,
     events: Vec<Arc<TimelineEventV1>>,
 }
 
@@ -236,7 +250,10 @@ impl<'a> EventRecorder<'a> {
             self.push_all([event], &old.node, Some(old), (Some(before), None));
         }
         if let Some(new) = new {
-            self.push_all([self.registration(new)], &new.node, Some(new), (None, Some(after)));
+            let failing = changes.checks().filter(|check| self.has_first_reason(check));
+            let reasons = failing.filter_map(|check| self.check(&check));
+            let events: Vec<_> = [self.registration(new)].into_iter().chain(reasons).collect();
+            self.push_all(events, &new.node, Some(new), (None, Some(after)));
         }
     }
 
@@ -245,10 +262,15 @@ impl<'a> EventRecorder<'a> {
         TimelineEventV1 { detail: shortened(&service.address), ..self.event(kind) }
     }
 
-    /// Returns the event of a check, unless its health is the same. A missing check counts as passing.
+    fn has_first_reason(&self, change: &NetChange<'_, CheckV1>) -> bool {
+        change.after.is_some_and(|new| is_first_reason(change.before, new, self.version))
+    }
+
+    /// Returns the event of a check that has another health, or its first reason. A missing check counts as
+    /// passing.
     fn check(&self, change: &NetChange<'_, CheckV1>) -> Option<TimelineEventV1> {
         let (before, after) = (HealthV1::of(change.before), HealthV1::of(change.after));
-        let row = change.latest().filter(|_| before != after)?;
+        let row = change.latest().filter(|_| before != after || self.has_first_reason(change))?;
         let check = shortened(&row.name).or_else(|| shortened(&row.id));
 
         Some(match (before, after) {

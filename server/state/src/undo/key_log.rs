@@ -1,16 +1,18 @@
-//! The recent changes of the keys of one namespace.
+//! The changes of keys, as undo keeps them.
 
 use model::LogIndex;
-use model::range::KeyRangeV1;
 use serde::{Deserialize, Serialize};
 
-use super::LogPointV1;
 use crate::change::{Change, Row};
 use crate::kv_row::KvRow;
-use crate::table::{ChangeLog, LoggedChange};
+use crate::retained::{LogPointV1, RetainedChange, RetainedLog};
+use crate::table::LoggedChange;
 
 /// Bytes that each change counts in addition to its key and value. It must never change.
 const CHANGE_BYTES: usize = 128;
+
+/// The changes of one namespace.
+pub(crate) type KeyLog = RetainedLog<KeyChangeV1>;
 
 /// One change of a key. The key after it is in the next change, or else in the table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +28,10 @@ enum KeyChangeKindV1 {
     Created,
     Overwritten,
     Deleted,
+    /// Like `Overwritten`, but the row has lost its value.
+    OverwrittenAndErased,
+    /// Like `Deleted`, but the row has lost its value.
+    DeletedAndErased,
 }
 
 impl KeyChangeV1 {
@@ -45,8 +51,25 @@ impl KeyChangeV1 {
         (self.kind != KeyChangeKindV1::Created).then_some(&self.row)
     }
 
-    pub(super) fn is_deletion(&self) -> bool {
-        self.kind == KeyChangeKindV1::Deleted
+    /// Whether the value of [`Self::before`] was erased.
+    pub(crate) fn is_erased(&self) -> bool {
+        use KeyChangeKindV1::{DeletedAndErased, OverwrittenAndErased};
+        matches!(self.kind, OverwrittenAndErased | DeletedAndErased)
+    }
+
+    /// Returns the change without any value. It still tells that the key was changed.
+    pub(super) fn erased(&self) -> Self {
+        let kind = match self.kind {
+            KeyChangeKindV1::Overwritten => KeyChangeKindV1::OverwrittenAndErased,
+            KeyChangeKindV1::Deleted => KeyChangeKindV1::DeletedAndErased,
+            same => same,
+        };
+        Self { at: self.at, kind, row: self.row.without_value() }
+    }
+
+    /// Returns the size that the deletion of a row counts.
+    pub(super) fn bytes_of_deletion(row: &KvRow) -> u64 {
+        (CHANGE_BYTES + row.key().len() + row.value().len()) as u64
     }
 
     /// Whether the key belongs to a lock, a semaphore or a lease.
@@ -56,10 +79,7 @@ impl KeyChangeV1 {
 
     /// Leaves out the value of a new key, which snapshots have elsewhere.
     pub(super) fn into_stored(self) -> Self {
-        match self.kind {
-            KeyChangeKindV1::Created => Self { row: self.row.without_value(), ..self },
-            KeyChangeKindV1::Overwritten | KeyChangeKindV1::Deleted => self,
-        }
+        if self.kind == KeyChangeKindV1::Created { self.erased() } else { self }
     }
 }
 
@@ -69,7 +89,7 @@ impl LoggedChange for KeyChangeV1 {
     }
 
     fn bytes(&self) -> u64 {
-        (CHANGE_BYTES + self.key().len() + self.before().map_or(0, |row| row.value().len())) as u64
+        self.before().map_or((CHANGE_BYTES + self.key().len()) as u64, Self::bytes_of_deletion)
     }
 
     fn key(&self) -> &[u8] {
@@ -77,46 +97,14 @@ impl LoggedChange for KeyChangeV1 {
     }
 }
 
-/// The changes of one namespace. It has all changes of an entry, or none.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct KeyLog {
-    pub(super) changes: ChangeLog<KeyChangeV1>,
-    /// The last entry whose changes were dropped.
-    pub(super) dropped: Option<LogPointV1>,
-}
+impl RetainedChange for KeyChangeV1 {
+    const HAS_WHOLE_ENTRIES: bool = true;
 
-impl KeyLog {
-    pub(super) fn bytes(&self) -> u64 {
-        self.changes.bytes()
+    fn at(&self) -> LogPointV1 {
+        self.at
     }
 
-    /// Returns the time of the oldest change, in Unix milliseconds.
-    pub(super) fn first_ms(&self) -> Option<u64> {
-        self.changes.first().map(|change| change.at.wall_ms)
-    }
-
-    pub(super) fn drop_first_entry(&mut self) {
-        let Some(entry) = self.changes.first().map(|change| change.at) else { return };
-
-        while self.changes.first().is_some_and(|change| change.at.index == entry.index) {
-            self.changes.remove_first();
-        }
-        self.dropped = Some(entry);
-    }
-
-    /// Returns the kept changes above an index in order, for the keys of a range or for all.
-    pub(crate) fn after<'a>(
-        &'a self,
-        index: LogIndex,
-        range: Option<&'a KeyRangeV1>,
-    ) -> impl Iterator<Item = &'a KeyChangeV1> {
-        let index = self.dropped.map_or(index, |dropped| dropped.index.max(index));
-        self.changes.after(index, range.map_or(&[], std::slice::from_ref))
-    }
-
-    /// Returns the changes of the entry with this index.
-    pub(crate) fn of_entry(&self, index: LogIndex) -> impl Iterator<Item = &KeyChangeV1> {
-        let from_entry = self.after(LogIndex(index.0.saturating_sub(1)), None);
-        from_entry.take_while(move |change| change.at.index == index)
+    fn is_deletion(&self) -> bool {
+        matches!(self.kind, KeyChangeKindV1::Deleted | KeyChangeKindV1::DeletedAndErased)
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `key_log` | the changes of one namespace |
+//! | `key_log` | the changes of keys |
 //! | `erasures` | what was erased on purpose |
 //! | `record` | notes what a log entry has done |
 //! | `stored` | the records in snapshots |
@@ -24,8 +24,10 @@ mod stored;
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, Vector};
-use model::undo::{ErasedKeysV1, FILE_AGE_MS, HISTORY_AGE_MS, UndoEventV1, UndoSettingsV1};
+use imbl::Vector;
+use model::undo::{
+    ErasedKeysV1, FILE_AGE_MS, HISTORY_AGE_MS, UndoEventV1, UndoKindV1, UndoSettingsV1,
+};
 use model::{LogIndex, Name};
 use serde::{Deserialize, Serialize};
 
@@ -33,21 +35,18 @@ pub(crate) use self::erasures::*;
 pub(crate) use self::key_log::{KeyChangeV1, KeyLog};
 pub use self::part::LostData;
 pub(crate) use self::part::{InstanceOwner, owner_of_node};
-pub use self::read::UndoReader;
+pub use self::read::{DeletionCost, UndoReader};
 pub(crate) use self::report::ReportBuilder;
 pub(crate) use self::stored::StoredUndoV1;
+pub use crate::retained::LogPointV1;
+use crate::retained::{EntryClock, FiledKeys, RetainedLogs};
+use crate::state::State;
+use crate::table::LoggedChange as _;
+use crate::versions;
 
-/// A trim frees this share of the limit at least, so that few writes have to look for the largest namespace.
-const TRIM_SHARE: u64 = 256;
-
-/// A log entry's place in the log and in time.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogPointV1 {
-    /// Index of the entry.
-    pub index: LogIndex,
-    /// The leader's clock in Unix milliseconds.
-    pub wall_ms: u64,
-}
+/// The gaps that one large entry leaves take at most this share of the limit. It changes only with the state
+/// version.
+const ENTRY_GAPS_SHARE: u64 = 64;
 
 /// An event whose earlier data is in an undo file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,9 +80,10 @@ pub(crate) struct UndoHeadV1 {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct UndoRecords {
     head: UndoHeadV1,
-    logs: OrdMap<Name, Arc<KeyLog>>,
-    /// Sum of the sizes of `logs`.
-    bytes: u64,
+    /// A deleted namespace has a log only while undo files need its gaps.
+    logs: RetainedLogs<KeyChangeV1>,
+    /// It also runs while undo is off, because the timeline needs it.
+    pub(crate) clock: EntryClock,
     /// Oldest first.
     filed: Vector<Arc<FiledEventV1>>,
     pub(crate) erasures: Erasures,
@@ -97,24 +97,25 @@ impl UndoRecords {
 
     /// Size of the changes of keys in bytes.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.logs.bytes()
     }
 
     pub(crate) fn log(&self, namespace: &str) -> Option<&KeyLog> {
-        self.logs.get(namespace).map(|log| &**log)
+        self.logs.get(namespace)
     }
 
-    /// Returns the entry after which all changes of a namespace's keys are kept.
+    /// Returns the entry after which the changes of a namespace's keys are kept, except for its gaps.
     pub(crate) fn reach(&self, namespace: &str) -> LogPointV1 {
-        self.log(namespace).and_then(|log| log.dropped).unwrap_or(self.head.keys_begin)
+        self.log(namespace).and_then(KeyLog::reach).unwrap_or(self.head.keys_begin)
     }
 
-    pub(crate) fn configure(&mut self, settings: UndoSettingsV1, now: LogPointV1) {
+    /// `version` is the state version.
+    pub(crate) fn configure(&mut self, settings: UndoSettingsV1, now: LogPointV1, version: u32) {
         if settings.is_enabled != self.head.settings.is_enabled {
             self.begin(now);
         }
         self.head.settings = settings;
-        self.trim();
+        self.trim(version);
     }
 
     pub(crate) fn erase(&mut self, now: LogPointV1) {
@@ -122,62 +123,110 @@ impl UndoRecords {
         self.head.erased = now;
     }
 
-    pub(crate) fn erase_keys(&mut self, _namespace: &str, _keys: &ErasedKeysV1, _now: LogPointV1) {}
+    /// Drops the earlier values of some keys. Their changes stay, so that undo can name what it skips.
+    pub(crate) fn erase_keys(&mut self, namespace: &Name, keys: &ErasedKeysV1) {
+        let is_wanted = |change: &KeyChangeV1| keys.contains(change.key()) && !change.is_erased();
 
-    /// Drops what is too old at this time.
-    pub(crate) fn expire(&mut self, now_ms: u64) {
+        if self.log(namespace).is_some() {
+            self.logs.edit(namespace, |log| log.replace(is_wanted, |it| Some(it.erased())));
+        }
+    }
+
+    /// Drops what is too old at this cluster time.
+    fn expire(&mut self, cluster_ms: u64) {
+        let files_below = self.clock.older_below(FILE_AGE_MS, cluster_ms);
+        self.filed.retain(|filed| filed.event.index >= files_below);
+
+        let below = self.clock.older_below(HISTORY_AGE_MS, cluster_ms);
+        self.edit_all_logs(|log, files| log.expire(below, files));
+    }
+
+    /// Like [`Self::expire`], by the wall clock of an entry below [`versions::NOISY_YIELD_FIRST`].
+    fn expire_by_wall_clock(&mut self, now_ms: u64) {
         self.filed.retain(|filed| now_ms < filed.event.wall_ms.saturating_add(FILE_AGE_MS));
 
-        let is_old = |log: &KeyLog| {
-            log.first_ms().is_some_and(|first| now_ms >= first.saturating_add(HISTORY_AGE_MS))
-        };
-        let old = self.logs.iter().filter(|(_, log)| is_old(log)).map(|(name, _)| name);
-        for name in old.cloned().collect::<Vec<_>>() {
-            self.drop_while(&name, is_old);
-        }
+        let is_old =
+            |first: &KeyChangeV1| now_ms >= first.at.wall_ms.saturating_add(HISTORY_AGE_MS);
+        self.edit_all_logs(|log, _| log.drop_while(|first, _| is_old(first), &[]));
     }
 
     /// Drops everything, and records from this entry on.
     fn begin(&mut self, now: LogPointV1) {
-        self.begin_keys(now);
+        self.head.keys_begin = now;
         self.head.files_begin_ms = now.wall_ms;
+        self.logs = RetainedLogs::default();
         self.filed.clear();
     }
 
-    fn begin_keys(&mut self, now: LogPointV1) {
-        self.head.keys_begin = now;
-        self.logs.clear();
-        self.bytes = 0;
-    }
-
-    /// Drops the oldest changes of the largest namespaces, until the rest is within the limit.
-    fn trim(&mut self) {
+    /// Drops changes until the rest is within the limit. The entries that have an undo file go first.
+    fn trim(&mut self, version: u32) {
         let limit = self.head.settings.history_bytes_max;
+        if self.bytes() <= limit {
+            return;
+        }
 
-        while self.bytes > limit {
-            let largest = self.logs.iter().max_by_key(|(_, log)| log.bytes());
-            let Some((name, log)) = largest else { return };
-            let wanted = log.bytes().saturating_sub((limit / TRIM_SHARE).max(1));
-            self.drop_while(&Name::clone(name), |log| log.bytes() > wanted);
+        if version >= versions::NOISY_YIELD_FIRST {
+            for filed in self.filed.clone() {
+                if self.bytes() > limit && filed.event.kind == UndoKindV1::Keys {
+                    self.drop_entry(&filed.event.namespace, filed.event.index);
+                }
+            }
+        }
+        self.logs.trim(limit, version, |namespace| filed_keys(&self.filed, namespace));
+    }
+
+    /// Drops the changes of one entry, and leaves gaps for its keys.
+    fn drop_entry(&mut self, namespace: &Name, index: LogIndex) {
+        let gap_bytes_max = self.head.settings.history_bytes_max / ENTRY_GAPS_SHARE;
+
+        if self.log(namespace).is_some_and(|log| log.of_entry(index).next().is_some()) {
+            self.logs.edit(namespace, |log| log.drop_entry(index, gap_bytes_max));
         }
     }
 
-    /// Drops the changes of a namespace entry by entry, while there are any and `goes_on` is true.
-    fn drop_while(&mut self, namespace: &str, goes_on: impl Fn(&KeyLog) -> bool) {
-        let Some(log) = self.logs.get_mut(namespace).map(Arc::make_mut) else { return };
-
-        self.bytes -= log.bytes();
-        while log.bytes() > 0 && goes_on(log) {
-            log.drop_first_entry();
+    /// Calls `edit` for each log, with the undo files of its namespace.
+    fn edit_all_logs(&mut self, edit: impl Fn(&mut KeyLog, &[FiledKeys])) {
+        for name in self.logs.names() {
+            self.logs.edit(&name, |log| edit(log, &filed_keys(&self.filed, &name)));
         }
-        self.bytes += log.bytes();
     }
 
     /// Invariant: the size follows from the changes.
     pub(crate) fn verify(&self) -> Result<(), String> {
-        match self.logs.values().map(|log| log.bytes()).sum::<u64>() == self.bytes {
+        match self.logs.has_right_sizes() {
             true => Ok(()),
             false => Err("the size of the history of keys does not follow from its changes".into()),
         }
     }
+}
+
+impl State {
+    /// Drops the records that are too old. `wall_ms` is the time of the current entry.
+    pub(crate) fn expire_undo(&mut self, wall_ms: u64) {
+        if self.version < versions::NOISY_YIELD_FIRST {
+            return Arc::make_mut(&mut self.undo).expire_by_wall_clock(wall_ms);
+        }
+
+        self.mark_time(wall_ms);
+        Arc::make_mut(&mut self.undo).expire(self.cluster_time_ms);
+        self.forget_deleted_logs();
+    }
+
+    /// Removes the logs of deleted namespaces, unless undo files need their gaps.
+    fn forget_deleted_logs(&mut self) {
+        let is_unused =
+            |name: &Name, log: &KeyLog| !self.has_namespace(name) && log.gaps.len() == 0;
+        let unused = self.undo.logs.iter().filter(|(name, log)| is_unused(name, log));
+
+        for name in unused.map(|(name, _)| Name::clone(name)).collect::<Vec<_>>() {
+            Arc::make_mut(&mut self.undo).logs.remove(&name);
+        }
+    }
+}
+
+/// Returns the undo files that add keys to a namespace.
+fn filed_keys(filed: &Vector<Arc<FiledEventV1>>, namespace: &str) -> Vec<FiledKeys> {
+    let events = filed.iter().map(|filed| &filed.event);
+    let own = events.filter(|it| it.kind != UndoKindV1::Restore && &*it.namespace == namespace);
+    own.map(|event| FiledKeys { index: event.index, prefix: event.prefix.clone() }).collect()
 }

@@ -7,14 +7,26 @@ use model::undo::{
 };
 use model::{LogIndex, Name};
 
-use super::record::keys_event;
-use super::{KeyChangeV1, LogPointV1, UndoRecords};
+use super::record::{FILED_BYTES, keys_event};
+use super::{KeyChangeV1, KeyLog, LogPointV1, UndoRecords};
 use crate::kv_row::KvRow;
+use crate::retained::{EntryTimes, RetainedChange as _};
 use crate::state::State;
 use crate::table::LoggedChange as _;
 
 /// Size of the values in bytes from which a reply takes no further versions.
 const VERSIONS_BYTES: usize = 4 << 20;
+
+/// Where undo would keep the keys of a deletion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeletionCost {
+    /// In the history, unless there is nothing to keep.
+    Fits,
+    /// Nowhere: they get no file, and are larger than the history.
+    ExceedsHistory,
+    /// In an undo file. Its data has this many bytes without compression.
+    File(u64),
+}
 
 /// Reads the records of undo. It checks no permissions.
 #[derive(Debug, Clone, Copy)]
@@ -47,26 +59,67 @@ impl<'a> UndoReader<'a> {
         self.records.head.erased
     }
 
-    /// Returns the time in Unix milliseconds from which the command to expire has an effect.
+    /// Returns the cluster time in milliseconds from which the command to expire has an effect. `None` if
+    /// nothing is kept, or if the state version would expire by the leader's wall clock.
     pub fn next_expiry_ms(self) -> Option<u64> {
-        let changes = self.records.logs.values().filter_map(|log| log.first_ms());
-        let events = self.filed_events().map(|event| event.wall_ms.saturating_add(FILE_AGE_MS));
-        changes.map(|first_ms| first_ms.saturating_add(HISTORY_AGE_MS)).chain(events).min()
+        let UndoRecords { logs, clock, .. } = self.records;
+        let first_of = |log: &KeyLog| {
+            let change = log.changes().first().map(KeyChangeV1::index);
+            log.open_gaps().map(|(.., up_to)| up_to.index).chain(change).min()
+        };
+
+        let change = logs.iter().filter_map(|(_, log)| first_of(log)).min();
+        let change = change.and_then(|index| clock.end_ms(index, HISTORY_AGE_MS));
+        let file = self.filed_events().next().and_then(|it| clock.end_ms(it.index, FILE_AGE_MS));
+        change.into_iter().chain(file).min()
     }
 
     /// Returns the time since which the changes of keys are kept, unless the limit in bytes is reached.
     pub fn keys_since_ms(self, now_ms: u64) -> u64 {
-        self.records.head.keys_begin.wall_ms.max(now_ms.saturating_sub(HISTORY_AGE_MS))
+        let begin_ms = self.times().wall_ms(self.records.head.keys_begin);
+        begin_ms.max(now_ms.saturating_sub(HISTORY_AGE_MS))
     }
 
     /// Returns the time since which events get undo files.
     pub fn files_since_ms(self, now_ms: u64) -> u64 {
-        self.records.head.files_begin_ms.max(now_ms.saturating_sub(FILE_AGE_MS))
+        self.records.head.files_begin_ms.clamp(now_ms.saturating_sub(FILE_AGE_MS), now_ms)
     }
 
-    /// Returns the namespaces that have dropped changes, each with the time of the last of those.
+    /// Returns the namespaces that have dropped their oldest changes, each with the time of the last of those.
     pub fn dropped_changes(self) -> impl Iterator<Item = (&'a Name, u64)> {
-        self.records.logs.iter().filter_map(|(name, log)| Some((name, log.dropped?.wall_ms)))
+        let (logs, times) = (self.records.logs.iter(), self.times());
+        logs.filter_map(move |(name, log)| Some((name, times.wall_ms(log.dropped?))))
+    }
+
+    /// Returns the keys whose history is shorter than that of their namespace, each with the time up to which
+    /// its changes are missing. For lack of room, a prefix may stand for many keys. Changes that an undo file
+    /// has do not count as missing.
+    pub fn gaps(self, namespace: &str) -> impl Iterator<Item = (&'a [u8], u64)> + use<'a> {
+        let filed: Vec<_> = self.filed_events().map(|event| event.index).collect();
+        let times = self.times();
+
+        let gaps = self.records.log(namespace).into_iter().flat_map(KeyLog::open_gaps);
+        gaps.filter(move |(.., up_to)| filed.binary_search(&up_to.index).is_err())
+            .map(move |(key, _, up_to)| (key, times.wall_ms(up_to)))
+    }
+
+    /// Returns where undo would keep the keys with a prefix, if they were deleted now while it is on.
+    pub fn deletion_cost(self, namespace: &str, prefix: &[u8]) -> DeletionCost {
+        let (mut count, mut all, mut lost) = (0_usize, 0, 0);
+        for row in self.state.space(namespace).kv.under(prefix) {
+            let bytes = KeyChangeV1::bytes_of_deletion(row);
+            count += 1;
+            all += bytes;
+            lost += if row.is_lock() { 0 } else { bytes };
+        }
+
+        if count > 1 && lost > FILED_BYTES {
+            DeletionCost::File(lost)
+        } else if lost > 0 && all > self.records.head.settings.history_bytes_max {
+            DeletionCost::ExceedsHistory
+        } else {
+            DeletionCost::Fits
+        }
     }
 
     /// Returns the events that have an undo file, oldest first.
@@ -78,7 +131,9 @@ impl<'a> UndoReader<'a> {
     pub fn restore_of_token(self, secret: &str, now_ms: u64) -> Option<LogIndex> {
         let hash = secret_hash(secret);
         let filed = self.records.filed.iter().rev().find(|filed| {
-            filed.removed_token.is_some_and(|it| it.secret_hash == hash && now_ms < it.until_ms)
+            let end = |wall_ms| LogPointV1 { index: filed.event.index, wall_ms };
+            let token = filed.removed_token.filter(|token| token.secret_hash == hash);
+            token.is_some_and(|token| now_ms < self.times().wall_ms(end(token.until_ms)))
         });
         filed.map(|filed| filed.event.index)
     }
@@ -88,13 +143,15 @@ impl<'a> UndoReader<'a> {
         let is_loss = |change: &&KeyChangeV1| change.is_deletion() && !change.is_of_lock();
 
         let mut events = Vec::new();
-        for (name, log) in &self.records.logs {
+        for (name, log) in self.records.logs.iter() {
             let changes: Vec<_> = log.after(LogIndex::ZERO, None).collect();
             let entries = changes.chunk_by(|one, next| one.at.index == next.at.index);
             let deletions = entries.filter(|entry| entry.len() > 1 && entry.iter().any(is_loss));
             events.extend(deletions.filter_map(|entry| keys_event(name, entry.iter().copied())));
         }
-        events
+
+        let times = self.times();
+        events.into_iter().map(|event| with_right_time(event, &times)).collect()
     }
 
     /// Returns the entry with this index, if the history has its changes of keys.
@@ -103,7 +160,7 @@ impl<'a> UndoReader<'a> {
         let logs = self.records.logs.iter().filter(|(_, log)| log.of_entry(index).next().is_some());
         let (name, log) =
             logs.min_by_key(|(_, log)| log.of_entry(index).all(KeyChangeV1::is_of_lock))?;
-        keys_event(name, log.of_entry(index))
+        keys_event(name, log.of_entry(index)).map(|event| with_right_time(event, &self.times()))
     }
 
     /// Returns the keys that an entry in the history has changed.
@@ -121,11 +178,13 @@ impl<'a> UndoReader<'a> {
         up_to: LogIndex,
         limit: usize,
     ) -> KeyVersions {
-        let since_ms = self.is_on().then(|| self.records.reach(namespace).wall_ms);
+        let (range, times) = (KeyRangeV1::key(key.to_vec()), self.times());
+        let reach = self.reach_of_key(namespace, &range);
+        let since_ms = self.is_on().then(|| times.wall_ms(reach));
         let mut found = KeyVersions { since_ms, ..KeyVersions::default() };
 
         let mut bytes = 0;
-        let all = self.all_versions(namespace, &KeyRangeV1::key(key.to_vec()));
+        let all = self.all_versions(namespace, &range, reach.index, &times);
         for (index, wall_ms, row) in all.into_iter().filter(|(index, ..)| *index <= up_to) {
             if found.versions.len() >= limit || bytes >= VERSIONS_BYTES {
                 found.has_more = true;
@@ -138,22 +197,44 @@ impl<'a> UndoReader<'a> {
         found
     }
 
+    /// Returns the entry after which all values of a key are kept.
+    fn reach_of_key(self, namespace: &str, key: &KeyRangeV1) -> LogPointV1 {
+        let reach = self.records.reach(namespace);
+        let Some(log) = self.records.log(namespace) else { return reach };
+
+        let erased = log.after(LogIndex::ZERO, Some(key)).filter(|change| change.is_erased());
+        erased.map(|change| change.at).chain(log.gaps.of(&key.start)).fold(reach, Ord::max)
+    }
+
+    /// Returns the versions of a key from the one that was current after the entry with the index `reach`.
     fn all_versions(
         self,
         namespace: &str,
         key: &KeyRangeV1,
+        reach: LogIndex,
+        times: &EntryTimes,
     ) -> Vec<(LogIndex, Option<u64>, Option<KvRow>)> {
         let log = self.records.log(namespace).into_iter();
         let changes: Vec<_> = log.flat_map(|log| log.after(LogIndex::ZERO, Some(key))).collect();
+        let changes = &changes[changes.partition_point(|change| change.at.index < reach)..];
 
         let mut versions = Vec::new();
         let mut row = self.state.space(namespace).kv.get(&key.start);
         // A transaction may change a key several times.
         for entry in changes.chunk_by(|one, next| one.at.index == next.at.index).rev() {
-            versions.push((entry[0].at.index, Some(entry[0].at.wall_ms), row.cloned()));
-            row = entry[0].before();
+            versions.push((entry[0].at.index, Some(times.wall_ms(entry[0].at)), row.cloned()));
+            row = entry[0].before().filter(|_| !entry[0].is_erased());
         }
         versions.extend(row.map(|oldest| (oldest.modify_index(), None, Some(oldest.clone()))));
         versions
     }
+
+    fn times(self) -> EntryTimes {
+        self.records.clock.times()
+    }
+}
+
+fn with_right_time(event: UndoEventV1, times: &EntryTimes) -> UndoEventV1 {
+    let wall_ms = times.wall_ms(LogPointV1 { index: event.index, wall_ms: event.wall_ms });
+    UndoEventV1 { wall_ms, ..event }
 }

@@ -8,14 +8,17 @@ use model::command::{Command, EnvelopeV1, NamespaceCommandV1};
 use model::undo::{FILES_PER_KIND_MAX, UndoEventV1, UndoKindV1};
 use model::{AclId, DEFAULT_NAMESPACE, Name};
 
-use super::{FiledEventV1, KeyChangeV1, LogPointV1, LostData, RemovedTokenV1, UndoRecords};
+use super::{
+    FiledEventV1, KeyChangeV1, LogPointV1, LostData, RemovedTokenV1, UndoRecords, filed_keys,
+};
 use crate::change::{Change, Table};
+use crate::retained::{ClockMarkV1, RetainedChange as _, RetainedLogs};
 use crate::state::State;
 use crate::table::LoggedChange as _;
 use crate::versions;
 
 /// Size in bytes above which the keys that one entry deletes get an undo file. It must never change.
-const FILED_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 1 << 20 };
+pub(super) const FILED_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 1 << 20 };
 
 /// Time in milliseconds for which a token may undo the restore that has removed it. It must never change.
 const REMOVED_TOKEN_MS: u64 = 60 * 60 * 1_000;
@@ -28,6 +31,42 @@ impl State {
             command => matches!(command, Command::RestoreCommitV1(_)),
         };
         (drops_tables && self.undo.is_on()).then(|| Box::new(self.for_archive()))
+    }
+
+    /// Notes the times of the current entry, for undo and the timeline.
+    pub(crate) fn mark_time(&mut self, wall_ms: u64) {
+        let at = LogPointV1 { index: self.applied, wall_ms };
+        let mark = ClockMarkV1 { at, cluster_ms: self.cluster_time_ms };
+        if self.version < versions::NOISY_YIELD_FIRST || !self.undo.clock.needs(&mark) {
+            return;
+        }
+
+        if !self.undo.clock.has_begun() {
+            self.begin_pasts_of_earlier_namespaces(at);
+        }
+        Arc::make_mut(&mut self.undo).clock.add(mark);
+    }
+
+    /// Gives a beginning to the namespaces that were created before [`versions::NOISY_YIELD_FIRST`], but after
+    /// the records began. The first thing that is known of each has to stand for its creation.
+    fn begin_pasts_of_earlier_namespaces(&mut self, now: LogPointV1) {
+        Arc::make_mut(&mut self.timeline).forget_dropped_indexes();
+
+        for name in self.namespaces().cloned().collect::<Vec<_>>() {
+            let created = self.namespace_created(&name);
+            let Some(index) = created.filter(|index| *index > self.undo.head.keys_begin.index)
+            else {
+                continue;
+            };
+
+            let change = self.undo.log(&name).and_then(|log| log.changes().first()).map(|it| it.at);
+            let known = change.into_iter().chain(self.timeline.first_event(&name)).min();
+            let begin = LogPointV1 { index, ..known.unwrap_or(now) };
+            Arc::make_mut(&mut self.timeline).set_begin(&name, begin);
+            if self.undo.is_on() {
+                Arc::make_mut(&mut self.undo).logs.edit(&name, |log| log.begin = Some(begin));
+            }
+        }
     }
 
     /// Notes the entry that was just applied. `before` is from [`State::copy_for_undo`].
@@ -46,6 +85,9 @@ impl State {
             return;
         }
 
+        if let Some(name) = self.created_namespace(changes) {
+            Arc::make_mut(&mut self.undo).begin_namespace(name, now);
+        }
         match (before, &envelope.command) {
             (Some(before), Command::NamespaceV1(command)) if !changes.is_empty() => {
                 self.record_deleted_namespace(command.name(), &before, now);
@@ -60,6 +102,14 @@ impl State {
         }
     }
 
+    /// Returns the namespace that an entry has created, if the state version records that.
+    pub(crate) fn created_namespace<'a>(&self, changes: &'a [Change]) -> Option<&'a Name> {
+        let own = changes.iter().find(|change| change.table == Table::Namespaces)?;
+        // `default` gets its row with its first settings.
+        let is_new = own.before.is_none() && &*own.namespace != DEFAULT_NAMESPACE;
+        (is_new && self.version >= versions::NOISY_YIELD_FIRST).then_some(&own.namespace)
+    }
+
     /// Takes the data of the events that have got an undo file since the last call. The caller saves it.
     pub fn take_lost_data(&mut self) -> Vec<(UndoEventV1, LostData)> {
         std::mem::take(&mut self.lost_data)
@@ -67,19 +117,25 @@ impl State {
 
     fn record_keys(&mut self, envelope: &EnvelopeV1, changes: &[Change]) {
         let records = Arc::make_mut(&mut self.undo);
-        let bytes_before = records.bytes;
+        let bytes_before = records.bytes();
         for of_namespace in changes.chunk_by(|one, next| one.namespace == next.namespace) {
             records.push(of_namespace, envelope.wall_ms);
         }
-        let is_large = changes.len() > 1 && records.bytes - bytes_before > FILED_BYTES;
-        records.trim();
+        let bytes = records.bytes() - bytes_before;
 
-        if is_large {
+        // An entry that cannot be kept must not take the others with it.
+        if bytes > records.head.settings.history_bytes_max
+            && self.version >= versions::NOISY_YIELD_FIRST
+        {
+            records.drop_entry(&envelope.namespace, self.applied);
+        }
+        if changes.len() > 1 && bytes > FILED_BYTES {
             self.file_keys(envelope, changes);
         }
+        Arc::make_mut(&mut self.undo).trim(self.version);
     }
 
-    /// Gives a large entry an undo file, because the history may soon drop it.
+    /// Gives a large entry an undo file, because the history drops it first.
     fn file_keys(&mut self, envelope: &EnvelopeV1, changes: &[Change]) {
         let own = changes.iter().filter(|change| change.namespace == envelope.namespace);
         let changes: Vec<_> = own.filter_map(|it| KeyChangeV1::of(it, envelope.wall_ms)).collect();
@@ -100,7 +156,12 @@ impl State {
     fn record_deleted_namespace(&mut self, name: &Name, before: &State, now: LogPointV1) {
         let records = Arc::make_mut(&mut self.undo);
         // Another team may get the name.
-        records.bytes -= records.logs.remove(name).map_or(0, |log| log.bytes());
+        if self.version >= versions::NOISY_YIELD_FIRST {
+            records.begin_namespace(name, now);
+        }
+        if records.log(name).is_some_and(|log| log.gaps.len() == 0) {
+            records.logs.remove(name);
+        }
 
         let event = event(UndoKindV1::Namespace, name, now, before.space(name).kv.count());
         let data = LostData::of_state(before.namespace_part(name));
@@ -113,11 +174,16 @@ impl State {
         let is_missing = |token: &RemovedTokenV1| !hashes.contains(&token.secret_hash);
 
         let records = Arc::make_mut(&mut self.undo);
-        records.begin_keys(now);
+        records.head.keys_begin = now;
+        match self.version >= versions::NOISY_YIELD_FIRST {
+            true => records.edit_all_logs(|log, files| log.begin_at(now, files)),
+            false => records.logs = RetainedLogs::default(),
+        }
         // A token that is back can be deleted on purpose.
         for filed in records.filed.iter_mut() {
             Arc::make_mut(filed).removed_token = filed.removed_token.filter(is_missing);
         }
+        self.forget_deleted_logs();
 
         let removed_token = restoring_token(&before, actor, now.wall_ms).filter(is_missing);
         let event = event(UndoKindV1::Restore, &DEFAULT_NAMESPACE.into(), now, before.sizes().keys);
@@ -142,16 +208,13 @@ impl UndoRecords {
     /// Appends those of these changes that are of keys. All are of one namespace.
     fn push(&mut self, changes: &[Change], wall_ms: u64) {
         let Some(first) = changes.iter().find(|change| change.table == Table::Kv) else { return };
-        let log = match self.logs.get_mut(&first.namespace) {
-            Some(log) => log,
-            None => self.logs.entry(Name::clone(&first.namespace)).or_default(),
-        };
+        let changes = changes.iter().filter_map(|change| KeyChangeV1::of(change, wall_ms));
+        self.logs.edit(&first.namespace, |log| changes.for_each(|change| log.push(change)));
+    }
 
-        let log = Arc::make_mut(log);
-        for change in changes.iter().filter_map(|change| KeyChangeV1::of(change, wall_ms)) {
-            self.bytes += change.bytes();
-            log.changes.push(change);
-        }
+    /// Drops the changes of a namespace's name, so that its past begins with this entry.
+    fn begin_namespace(&mut self, name: &Name, now: LogPointV1) {
+        self.logs.edit(name, |log| log.begin_at(now, &filed_keys(&self.filed, name)));
     }
 }
 

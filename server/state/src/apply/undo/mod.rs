@@ -5,9 +5,11 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `erased` | takes erased values out of undo files |
 //! | `keys` | returns keys to earlier values |
 //! | `namespace` | adds what else a namespace lacks |
 
+mod erased;
 mod keys;
 mod namespace;
 
@@ -33,14 +35,17 @@ pub(super) fn apply(
     let now = LogPointV1 { index: state.applied, wall_ms: envelope.wall_ms };
 
     match command {
-        UndoCommandV1::Configure(settings) => records(state).configure(*settings, now),
-        UndoCommandV1::Expire => records(state).expire(now.wall_ms),
+        UndoCommandV1::Configure(settings) => {
+            let version = state.version;
+            records(state).configure(*settings, now, version);
+        }
+        UndoCommandV1::Expire => state.expire_undo(now.wall_ms),
         UndoCommandV1::Erase => {
             records(state).erase(now);
             state.record_erasure(now, ErasedV1::All);
         }
         UndoCommandV1::EraseKeys(keys) => {
-            records(state).erase_keys(&envelope.namespace, keys, now);
+            records(state).erase_keys(&envelope.namespace, keys);
             state.record_erasure(now, ErasedV1::Keys(envelope.namespace.clone(), keys.clone()));
         }
         UndoCommandV1::TakeBack(index) => {
@@ -72,6 +77,9 @@ fn recover(
 ) -> (Outcome, Changes) {
     let name = &envelope.namespace;
     let source = part.space(name);
+    if let Err(rejection) = keys::require_recoverable(state, name, source, recovery) {
+        return silent(Err(rejection));
+    }
 
     let mut created = Vec::new();
     if let Some(settings) = settings_of(name, source).filter(|_| !state.has_namespace(name)) {

@@ -1,4 +1,4 @@
-//! A queue of changes in the order of the log: those of one topic, or those that undo keeps.
+//! A queue of changes in the order of the log: those of one topic, of undo, or of the timeline.
 //!
 //! A write only appends. An index of all changes by key would triple the work of a write, because
 //! the state is cloned after each batch, so that each insertion and removal copies a path of a large
@@ -24,7 +24,7 @@ pub(crate) trait LoggedChange: Clone + Send + Sync {
     fn index(&self) -> LogIndex;
     /// The size that counts towards the limit of its log.
     fn bytes(&self) -> u64;
-    /// The key that has changed. It is empty for other tables.
+    /// The key that has changed, or the service of an event. It is empty for other rows.
     fn key(&self) -> &[u8];
 }
 
@@ -47,6 +47,7 @@ struct Segment<C> {
     changes: Vec<C>,
     /// The positions of the changes, sorted by key.
     by_key: Vec<u16>,
+    bytes: u64,
 }
 
 impl<C> Default for ChangeLog<C> {
@@ -68,17 +69,59 @@ impl<C: LoggedChange> ChangeLog<C> {
     }
 
     pub(crate) fn push(&mut self, change: C) {
-        let index = change.index();
         self.len += 1;
         self.bytes += change.bytes();
         self.open_bytes += change.bytes();
         self.open.push_back(change);
         if self.open.len() >= SEGMENT_CHANGES_MAX || self.open_bytes >= SEGMENT_BYTES {
-            let number = self.segments.get_max().map_or(0, |((_, number), _)| number + 1);
-            let changes = std::mem::take(&mut self.open).into_iter().collect();
-            self.segments.insert((index, number), Arc::new(Segment::new(changes)));
-            self.open_bytes = 0;
+            self.close();
         }
+    }
+
+    /// Turns the changes after the last segment into a segment.
+    fn close(&mut self) {
+        let changes = std::mem::take(&mut self.open).into_iter().collect();
+        let bytes = std::mem::take(&mut self.open_bytes);
+        self.add_segment(Arc::new(Segment::new(changes, bytes)));
+    }
+
+    fn add_segment(&mut self, segment: Arc<Segment<C>>) {
+        let Some(index) = segment.changes.last().map(C::index) else { return };
+        let number = self.segments.get_max().map_or(0, |((_, number), _)| number + 1);
+        self.segments.insert((index, number), segment);
+    }
+
+    /// Replaces the changes for which `is_wanted` is true, or removes them. It looks at all changes, but
+    /// copies only the segments that change or are small.
+    pub(crate) fn replace(
+        &mut self,
+        is_wanted: impl Fn(&C) -> bool,
+        mut replace: impl FnMut(&C) -> Option<C>,
+    ) {
+        let Self { segments, open, mut removed, .. } = std::mem::take(self);
+        let mut edited = |old: &C| if is_wanted(old) { replace(old) } else { Some(old.clone()) };
+
+        for (_, segment) in segments {
+            if removed == 0 && segment.is_large() && !segment.changes.iter().any(&is_wanted) {
+                self.close();
+                self.len += segment.changes.len() as u64;
+                self.bytes += segment.bytes;
+                self.add_segment(segment);
+            } else {
+                let kept = segment.changes.iter().skip(std::mem::take(&mut removed));
+                kept.filter_map(&mut edited).for_each(|change| self.push(change));
+            }
+        }
+        open.iter().skip(removed).filter_map(edited).for_each(|change| self.push(change));
+    }
+
+    /// Returns all changes in order.
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &C> {
+        let first = self.segments.get_min().map(|(key, _)| *key);
+        let closed = self.segments.iter().flat_map(move |(key, segment)| {
+            &segment.changes[if Some(*key) == first { self.removed } else { 0 }..]
+        });
+        closed.chain(self.open.iter().skip(if first.is_none() { self.removed } else { 0 }))
     }
 
     pub(crate) fn first(&self) -> Option<&C> {
@@ -131,14 +174,18 @@ impl<C: LoggedChange> ChangeLog<C> {
 }
 
 impl<C: LoggedChange> Segment<C> {
-    fn new(changes: Vec<C>) -> Self {
+    fn new(changes: Vec<C>, bytes: u64) -> Self {
         let mut keys: Vec<(&[u8], u16)> = changes.iter().map(C::key).zip(0..).collect();
-        // Only the changes of the key-value table have keys.
+        // The changes of most tables have no keys.
         if keys.iter().any(|(key, _)| !key.is_empty()) {
             keys.sort_unstable();
         }
         let by_key = keys.into_iter().map(|(_, position)| position).collect();
-        Self { changes, by_key }
+        Self { changes, by_key, bytes }
+    }
+
+    fn is_large(&self) -> bool {
+        self.changes.len() >= SEGMENT_CHANGES_MAX / 2 || self.bytes >= SEGMENT_BYTES / 2
     }
 
     /// Like [`ChangeLog::after`].

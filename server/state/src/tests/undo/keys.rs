@@ -5,26 +5,13 @@ use model::command::{
     AclCommandV1, AclPutModeV1, AclRowV1, Command, KvCommandV1, NamespaceCommandV1, Outcome,
 };
 use model::row::SessionBehavior;
-use model::undo::{DAY_MS, EffectV1, PastPointV1, RollbackV1, UndoCommandV1, UndoSettingsV1};
+use model::undo::{DAY_MS, EffectV1, PastPointV1, UndoCommandV1, UndoSettingsV1};
 
-use super::{report, skipped};
+use super::{limit, report, roll_back, skipped};
 use crate::tests::acl_rows::{aid, token};
 use crate::tests::fixture::{Machine, NS, bytes, envelope, put, sid};
 use crate::tests::namespaces::settings;
 use crate::tests::restore::{commit, pieces, restore};
-
-fn roll_back(key: &str, to: PastPointV1) -> UndoCommandV1 {
-    UndoCommandV1::RollBack(RollbackV1 {
-        key: bytes(key),
-        is_prefix: key.ends_with('/'),
-        to,
-        cas: None,
-    })
-}
-
-fn limit(history_bytes_max: u64) -> UndoCommandV1 {
-    UndoCommandV1::Configure(UndoSettingsV1 { is_enabled: true, history_bytes_max })
-}
 
 impl Machine {
     fn version_count(&self, namespace: &str, key: &str) -> usize {
@@ -35,7 +22,7 @@ impl Machine {
             .len()
     }
 
-    fn delete_tree(&mut self, prefix: &str) -> LogIndex {
+    pub(super) fn delete_tree(&mut self, prefix: &str) -> LogIndex {
         self.kv(KvCommandV1::DeleteTree(bytes(prefix)));
         self.state.applied()
     }
@@ -83,7 +70,7 @@ fn a_rollback_beyond_the_history_changes_nothing() {
     machine.set("a/1", "old");
     let early = machine.state.applied();
     machine.set("a/2", "dropped from the history");
-    machine.now_ms = DAY_MS;
+    machine.now_ms = 2 * DAY_MS;
     machine.set("a/1", "new");
     machine.run(Command::UndoV1(Box::new(UndoCommandV1::Expire)));
 

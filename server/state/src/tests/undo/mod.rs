@@ -3,15 +3,24 @@
 mod keys;
 mod namespaces;
 mod properties;
+mod reach;
+
+use std::collections::BTreeMap;
 
 use model::LogIndex;
-use model::command::{Command, EnvelopeV1, Outcome, STATE_VERSION};
-use model::undo::{EffectV1, RecoveryV1, UndoCommandV1, UndoEventV1, UndoReportV1};
+use model::command::{Command, EnvelopeV1, Outcome, Rejection, STATE_VERSION};
+use model::undo::{
+    EffectV1, PastPointV1, RecoveryV1, RollbackV1, UndoCommandV1, UndoEventV1, UndoReportV1,
+    UndoSettingsV1,
+};
 
-use super::fixture::{Machine, envelope};
+use super::fixture::{Machine, bytes, envelope};
 use super::restore::{commit, pieces};
 use crate::snapshot::{SnapshotLoader, dump};
 use crate::{State, apply};
+
+/// The undo files that a server has saved, by their indexes.
+type UndoFiles = BTreeMap<LogIndex, State>;
 
 impl Machine {
     pub(super) fn with_undo() -> Self {
@@ -29,6 +38,13 @@ impl Machine {
         outcome
     }
 
+    /// Applies a command of a leader whose wall clock shows this time.
+    pub(super) fn run_at(&mut self, wall_ms: u64, command: Command) {
+        self.index += 1;
+        let envelope = EnvelopeV1 { wall_ms, ..envelope(command, None, self.now_ms) };
+        apply(&mut self.state, &[(LogIndex(self.index), envelope)]);
+    }
+
     /// Applies a command of undo, and checks that its preview says the same.
     fn undo(&mut self, namespace: &str, command: UndoCommandV1) -> Outcome {
         let preview = self.state.preview_undo(&namespace.into(), &command);
@@ -39,6 +55,10 @@ impl Machine {
 
     /// Sends a part of a state in pieces, and adds it to a namespace.
     fn recover(&mut self, namespace: &str, part: State, recovery: RecoveryV1) -> UndoReportV1 {
+        report(self.try_to_recover(namespace, part, recovery))
+    }
+
+    fn try_to_recover(&mut self, namespace: &str, part: State, recovery: RecoveryV1) -> Outcome {
         part.verify().expect("a valid part");
         let preview = self.state.preview_recovery(&namespace.into(), &part, &recovery);
         let pieces = pieces(&Machine { state: part, ..Machine::default() }, 4_000);
@@ -47,7 +67,28 @@ impl Machine {
 
         let outcome = self.run_there(namespace, Command::UndoV1(Box::new(command)));
         assert_eq!(outcome, preview);
-        report(outcome)
+        outcome
+    }
+
+    fn save_files(&mut self, files: &mut UndoFiles) {
+        let lost = self.state.take_lost_data().into_iter();
+        files.extend(lost.map(|(event, data)| (event.index, data.to_state())));
+    }
+
+    /// Takes back an entry as a server does: from the history, or else from its file.
+    fn take_back(&mut self, index: LogIndex, files: &UndoFiles) -> Outcome {
+        if let Some(event) = self.state.undo().recent_event(index) {
+            return self.undo(&event.namespace, UndoCommandV1::TakeBack(index));
+        }
+        let Some(event) = self.state.undo().filed_events().find(|it| it.index == index).cloned()
+        else {
+            self.run(Command::TickV1);
+            return Outcome::Rejected(Rejection::Other("nothing is kept".into()));
+        };
+
+        let (saved, _) = files[&index].clone().without_erased_values(&event, &self.state);
+        let recovery = RecoveryV1::UndoFile { index, prefix: event.prefix };
+        self.try_to_recover(&event.namespace, saved, recovery)
     }
 
     /// Returns the last event that has got an undo file, with the content of that.
@@ -72,6 +113,19 @@ impl Machine {
         let row = self.state.kv(namespace, key.as_bytes())?;
         Some(String::from_utf8_lossy(&row.value).into_owned())
     }
+}
+
+fn roll_back(key: &str, to: PastPointV1) -> UndoCommandV1 {
+    UndoCommandV1::RollBack(RollbackV1 {
+        key: bytes(key),
+        is_prefix: key.ends_with('/'),
+        to,
+        cas: None,
+    })
+}
+
+fn limit(history_bytes_max: u64) -> UndoCommandV1 {
+    UndoCommandV1::Configure(UndoSettingsV1 { is_enabled: true, history_bytes_max })
 }
 
 fn report(outcome: Outcome) -> UndoReportV1 {
