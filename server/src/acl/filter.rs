@@ -187,7 +187,7 @@ pub(crate) fn filter(
         // `UndoCaller` has checked each part.
         Body::Undo(_) => false,
         // Only the agent of the node may ask, and it must see all that it has registered.
-        Body::NodeCopies(_) => false,
+        Body::NodeCopies(_) | Body::NamespaceLives(_) => false,
         // Lists are shortened, summed up and lent after they were filtered, or have handlers that check them.
         Body::RetiredInstanceDelta(_)
         | Body::ListDelta(_)

@@ -6,7 +6,7 @@ use support::{Muster, Network, eventually};
 use super::{Caller, REGISTER, TeamCluster, cart};
 
 #[test]
-fn an_agent_drops_the_services_of_a_deleted_namespace() {
+fn a_new_namespace_does_not_get_the_services_of_a_deleted_one() {
     let mut cluster = TeamCluster::start();
     for team in [&cluster.shop, &cluster.pay] {
         team.put(REGISTER, cart(80));
@@ -15,9 +15,7 @@ fn an_agent_drops_the_services_of_a_deleted_namespace() {
     }
 
     assert_eq!(cluster.root.send("DELETE", "/v1/namespace/shop", "").json(), true);
-    // This change spares the wait for the next full comparison.
-    cluster.shop.send("PUT", "/v1/agent/check/warn/service:cart", "");
-    eventually("the agent drops the namespace", || {
+    eventually("the agent sets the services aside", || {
         let text = cluster.shop.get("/v1/agent/checks").text();
         if text.contains("does not exist") { Ok(()) } else { Err(text) }
     });

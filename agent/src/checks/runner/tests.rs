@@ -84,7 +84,7 @@ async fn probes_that_hang_for_the_first_time_make_room_for_others() {
     let (servers, gossip) = (CatalogServers::new(true), FakeMembership::alone());
     let (clock, rng) = (Clock::system(), Rng::from_seed(1));
     let loaded = crate::local::load(&config, clock, rng, &tasks);
-    let ((local, waiters), _) = loaded.await.expect("it starts");
+    let (local, waiters) = loaded.await.expect("it starts").default;
     let anti_entropy =
         crate::local::CatalogSyncer::new(Arc::clone(&local), servers.clone(), gossip, waiters);
     // With 64 files, 24 probes of each queue run at once.

@@ -241,6 +241,8 @@ pub enum Body {
     Primary(Box<PrimaryReply>),
     /// `Timeline`, for a read of the gaps.
     TimelineGaps(Vec<TimelineGap>),
+    /// `NamespaceLives`.
+    NamespaceLives(Vec<crate::namespace::NamespaceLife>),
 }
 
 /// Number of rows above which finding, encoding or freeing them takes more than about a millisecond.

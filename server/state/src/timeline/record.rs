@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::command::{Command, EnvelopeV1, NamespaceCommandV1};
+use model::command::{Command, EnvelopeV1};
 use model::row::{AGENT_ABSENT, CheckV1, SERF_HEALTH, ServiceV1, Status};
 use model::timeline::{EventKindV1, HealthV1, TimelineEventV1};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
@@ -43,11 +43,11 @@ impl State {
             return self.record_restore_event(envelope);
         }
         if let Command::NamespaceV1(command) = &envelope.command
-            && let NamespaceCommandV1::Delete(name) = &**command
+            && command.deletes()
             && !changes.is_empty()
         {
             // Another team may get the name.
-            return Arc::make_mut(&mut self.timeline).logs.remove(name);
+            return Arc::make_mut(&mut self.timeline).logs.remove(command.name());
         }
         if let Some(name) = self.created_namespace(changes) {
             let now = LogPointV1 { index: self.applied, wall_ms: envelope.wall_ms };

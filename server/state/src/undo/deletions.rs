@@ -77,7 +77,9 @@ impl State {
         };
 
         match self.undo().filed_events().find(is_next_deletion) {
-            Some(next) => self.undo.deletions.0.get(&next.index).is_some_and(|it| it.created == Some(created)),
+            Some(next) => {
+                self.undo.deletions.0.get(&next.index).is_some_and(|it| it.created == Some(created))
+            }
             None => created <= event.index,
         }
     }

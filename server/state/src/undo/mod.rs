@@ -9,11 +9,14 @@
 //! | `key_log` | the changes of keys |
 //! | `erasures` | what was erased on purpose |
 //! | `record` | notes what a log entry has done |
+//! | `team` | files a deleted namespace with the objects of its team |
+//! | `deletions` | the details of those events |
 //! | `stored` | the records in snapshots |
 //! | `read` | the versions of a key, and the list of events |
 //! | `part` | the states that undo files and partial restores consist of |
 //! | `report` | collects what a command changes and skips |
 
+mod deletions;
 mod erasures;
 mod key_log;
 mod part;
@@ -21,6 +24,7 @@ mod read;
 mod record;
 mod report;
 mod stored;
+mod team;
 
 use std::sync::Arc;
 
@@ -31,6 +35,7 @@ use model::undo::{
 use model::{LogIndex, Name};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::deletions::{NamespaceDeletionV1, NamespaceDeletions};
 pub(crate) use self::erasures::*;
 pub(crate) use self::key_log::{KeyChangeV1, KeyLog};
 pub use self::part::LostData;
@@ -87,6 +92,7 @@ pub(crate) struct UndoRecords {
     /// Oldest first.
     filed: Vector<Arc<FiledEventV1>>,
     pub(crate) erasures: Erasures,
+    deletions: NamespaceDeletions,
 }
 
 impl UndoRecords {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::acl::secret_hash;
-use model::command::{Command, EnvelopeV1, NamespaceCommandV1};
+use model::command::{Command, EnvelopeV1};
 use model::undo::{FILES_PER_KIND_MAX, UndoEventV1, UndoKindV1};
 use model::{AclId, DEFAULT_NAMESPACE, Name};
 
@@ -27,7 +27,7 @@ impl State {
     /// Returns a copy of the state, if this entry may drop tables without listing their rows.
     pub(crate) fn copy_for_undo(&self, envelope: &EnvelopeV1) -> Option<Box<State>> {
         let drops_tables = match &envelope.command {
-            Command::NamespaceV1(command) => matches!(**command, NamespaceCommandV1::Delete(_)),
+            Command::NamespaceV1(command) => command.deletes(),
             command => matches!(command, Command::RestoreCommitV1(_)),
         };
         (drops_tables && self.undo.is_on()).then(|| Box::new(self.for_archive()))
@@ -90,7 +90,7 @@ impl State {
         }
         match (before, &envelope.command) {
             (Some(before), Command::NamespaceV1(command)) if !changes.is_empty() => {
-                self.record_deleted_namespace(command.name(), &before, now);
+                self.record_deleted_namespace(command.name(), &before, changes, now);
             }
             (Some(before), _) if before.epoch != self.epoch => {
                 self.record_restore(*before, &envelope.actor, now);
@@ -153,7 +153,13 @@ impl State {
         self.file(FiledEventV1 { event, removed_token: None }, data);
     }
 
-    fn record_deleted_namespace(&mut self, name: &Name, before: &State, now: LogPointV1) {
+    fn record_deleted_namespace(
+        &mut self,
+        name: &Name,
+        before: &State,
+        changes: &[Change],
+        now: LogPointV1,
+    ) {
         let records = Arc::make_mut(&mut self.undo);
         // Another team may get the name.
         if self.version >= versions::NOISY_YIELD_FIRST {
@@ -163,9 +169,7 @@ impl State {
             records.logs.remove(name);
         }
 
-        let event = event(UndoKindV1::Namespace, name, now, before.space(name).kv.count());
-        let data = LostData::of_state(before.namespace_part(name));
-        self.file(FiledEventV1 { event, removed_token: None }, data);
+        self.file_namespace(name, before, changes, now);
     }
 
     fn record_restore(&mut self, before: State, actor: &str, now: LogPointV1) {
@@ -226,7 +230,12 @@ fn restoring_token(before: &State, actor: &str, now_ms: u64) -> Option<RemovedTo
     Some(RemovedTokenV1 { secret_hash: secret_hash(&token.secret.0), until_ms })
 }
 
-fn event(kind: UndoKindV1, namespace: &Name, at: LogPointV1, deleted_keys: usize) -> UndoEventV1 {
+pub(super) fn event(
+    kind: UndoKindV1,
+    namespace: &Name,
+    at: LogPointV1,
+    deleted_keys: usize,
+) -> UndoEventV1 {
     UndoEventV1 {
         index: at.index,
         wall_ms: at.wall_ms,

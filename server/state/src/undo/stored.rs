@@ -5,7 +5,9 @@ use std::sync::Arc;
 use model::{LogIndex, Name};
 use serde::{Deserialize, Serialize};
 
-use super::{ErasureV1, FiledEventV1, KeyChangeV1, LogPointV1, UndoHeadV1, UndoRecords};
+use super::{
+    ErasureV1, FiledEventV1, KeyChangeV1, LogPointV1, NamespaceDeletionV1, UndoHeadV1, UndoRecords,
+};
 use crate::retained::{ClockMarkV1, GapV1};
 use crate::table::LoggedChange as _;
 
@@ -23,6 +25,7 @@ pub(crate) enum StoredUndoV1 {
     /// A gap of the last namespace.
     Gap(GapV1),
     Mark(ClockMarkV1),
+    Deletion(NamespaceDeletionV1),
 }
 
 impl StoredUndoV1 {
@@ -50,7 +53,8 @@ impl UndoRecords {
         let marks = self.clock.marks().map(StoredUndoV1::Mark);
         let filed = self.filed.clone().into_iter().map(StoredUndoV1::Filed);
         let erasures = self.erasures.items().map(StoredUndoV1::Erasure);
-        head.into_iter().chain(filed).chain(logs).chain(erasures).chain(marks)
+        let deletions = self.deletions.items().map(StoredUndoV1::Deletion);
+        head.into_iter().chain(filed).chain(logs).chain(erasures).chain(marks).chain(deletions)
     }
 
     /// Adds the next item of a snapshot.
@@ -61,6 +65,7 @@ impl UndoRecords {
         match item {
             StoredUndoV1::Head(head) => self.head = head,
             StoredUndoV1::Filed(filed) => self.filed.push_back(filed),
+            StoredUndoV1::Deletion(deletion) => self.deletions.load(deletion),
             StoredUndoV1::Mark(mark) => self.clock.add(mark),
             StoredUndoV1::Erasure(erasure) => self.erasures.load(erasure),
             StoredUndoV1::Log(name, _) if last.as_ref() >= Some(&name) => return Err(OUT_OF_ORDER),

@@ -46,7 +46,11 @@ impl State {
         let event = UndoEventV1 { written_keys: count as u64, ..event };
         self.file(FiledEventV1 { event, removed_token: None }, LostData::of_state(part));
         if self.version >= versions::WHOLE_NAMESPACES {
-            self.put_deletion(NamespaceDeletionV1 { index: now.index, created, has_returned: false });
+            self.put_deletion(NamespaceDeletionV1 {
+                index: now.index,
+                created,
+                has_returned: false,
+            });
         }
     }
 

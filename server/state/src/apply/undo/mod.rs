@@ -8,20 +8,23 @@
 //! | `erased` | takes erased values out of undo files |
 //! | `keys` | returns keys to earlier values |
 //! | `namespace` | adds what else a namespace lacks |
+//! | `recovery` | adds an undo file, or a part of a snapshot |
+//! | `team` | brings back the objects of access control |
 
 mod erased;
 mod keys;
 mod namespace;
+mod recovery;
+mod team;
 
 use std::sync::Arc;
 
-use model::command::{
-    Command, EnvelopeV1, NamespaceCommandV1, NamespaceSettingsV1, Outcome, Rejection,
-};
+use model::command::{Command, EnvelopeV1, Outcome, Rejection};
 use model::row::{ClientKindV1, LeaseKeyV1};
-use model::undo::{EffectV1, ItemKindV1, RecoveryV1, UndoCommandV1};
+use model::undo::{RecoveryV1, UndoCommandV1};
 use model::{LogIndex, Name, SessionId};
 
+use self::recovery::recover;
 use super::{ApplyContext, silent};
 use crate::change::Changes;
 use crate::state::{Space, State};
@@ -68,52 +71,6 @@ fn records(state: &mut State) -> &mut UndoRecords {
     Arc::make_mut(&mut state.undo)
 }
 
-/// Adds what `part` has in the namespace of the entry. Creates the namespace if `part` has its settings.
-fn recover(
-    state: &mut State,
-    envelope: &EnvelopeV1,
-    part: &State,
-    recovery: &RecoveryV1,
-) -> (Outcome, Changes) {
-    let name = &envelope.namespace;
-    let source = part.space(name);
-    if let Err(rejection) = keys::require_recoverable(state, name, source, recovery) {
-        return silent(Err(rejection));
-    }
-
-    let mut created = Vec::new();
-    if let Some(settings) = settings_of(name, source).filter(|_| !state.has_namespace(name)) {
-        let command = NamespaceCommandV1::Create(settings);
-        match super::namespace::apply(state, state.applied, &command) {
-            (Outcome::Rejected(rejection), _) => return silent(Err(rejection)),
-            (_, changes) => created = changes,
-        }
-    }
-
-    let is_new = !created.is_empty();
-    let (outcome, changes) = run(state, envelope, |work, kept, report| {
-        if is_new {
-            report.add(ItemKindV1::Namespace, EffectV1::Restored, &**name);
-        }
-        work.recover_keys(kept, source, recovery, report);
-        work.recover_other_tables(source, envelope.wall_ms, report);
-        Ok(())
-    });
-    created.extend(changes);
-    (outcome, created)
-}
-
-fn settings_of(name: &Name, source: &Space) -> Option<NamespaceSettingsV1> {
-    let row = source.namespace.as_deref()?;
-    Some(NamespaceSettingsV1 {
-        name: Name::clone(name),
-        description: Name::clone(&row.description),
-        meta: row.meta.clone(),
-        appconfig_bytes_max: Some(row.limits.appconfig_bytes_max),
-        appconfig_file_bytes_max: Some(row.limits.appconfig_file_bytes_max),
-    })
-}
-
 /// Changes the namespace of the entry. `change` must not fail after its first write.
 fn run(
     state: &mut State,
@@ -152,9 +109,15 @@ impl State {
     }
 
     /// Like [`State::preview_undo`], for [`UndoCommandV1::Recover`] with the pieces of `part`.
-    pub fn preview_recovery(&self, namespace: &Name, part: &State, how: &RecoveryV1) -> Outcome {
+    pub fn preview_recovery(
+        &self,
+        namespace: &Name,
+        part: &State,
+        how: &RecoveryV1,
+        wall_ms: u64,
+    ) -> Outcome {
         let (mut copy, envelope) = self.next_entry(namespace);
-        recover(&mut copy, &envelope, part, how).0
+        recover(&mut copy, &EnvelopeV1 { wall_ms, ..envelope }, part, how).0
     }
 
     /// Ends the sessions and the leases of etcd that no longer exist in `current`, as if they had expired.

@@ -1,12 +1,14 @@
 //! Adds the content of an undo file, or a part of a snapshot, to the state.
 
+use model::Name;
 use model::command::{EnvelopeV1, NamespaceSettingsV1, Outcome};
 use model::row::NamespaceV1;
 use model::undo::{EffectV1, ItemKindV1, RecoveryV1};
 
 use super::namespace::AgentServices;
-use super::{run, team};
+use super::{keys, run, team};
 use crate::apply::namespace::bring_back;
+use crate::apply::silent;
 use crate::change::Changes;
 use crate::state::State;
 use crate::undo::ReportBuilder;
@@ -43,18 +45,21 @@ fn recover_namespace(
 ) -> (Outcome, Changes) {
     let name = &envelope.namespace;
     let source = part.space(name);
+    if let Err(rejection) = keys::require_recoverable(state, name, source, recovery) {
+        return silent(Err(rejection));
+    }
 
     let mut created = Vec::new();
     if let Some(row) = source.namespace.as_deref().filter(|_| !state.has_namespace(name)) {
-        let settings = NamespaceSettingsV1 { name: name.clone(), ..settings_of(row) };
-        match bring_back(state, settings, row.create_index) {
-            (Outcome::Rejected(rejection), _) => return (Outcome::Rejected(rejection), Vec::new()),
+        match bring_back(state, settings_of(name, row), row.create_index) {
+            (Outcome::Rejected(rejection), _) => return silent(Err(rejection)),
             (_, changes) => created = changes,
         }
     }
 
     let is_new = !created.is_empty();
-    let services = if is_new { agent_services(state, envelope, recovery) } else { AgentServices::Unknown };
+    let services =
+        if is_new { agent_services(state, envelope, recovery) } else { AgentServices::Unknown };
     let (outcome, changes) = run(state, envelope, |work, kept, report| {
         if is_new {
             report.add(ItemKindV1::Namespace, EffectV1::Restored, &**name);
@@ -78,9 +83,9 @@ fn agent_services(state: &State, envelope: &EnvelopeV1, recovery: &RecoveryV1) -
     }
 }
 
-fn settings_of(row: &NamespaceV1) -> NamespaceSettingsV1 {
+fn settings_of(name: &Name, row: &NamespaceV1) -> NamespaceSettingsV1 {
     NamespaceSettingsV1 {
-        name: row.name.clone(),
+        name: name.clone(),
         description: row.description.clone(),
         meta: row.meta.clone(),
         appconfig_bytes_max: Some(row.limits.appconfig_bytes_max),

@@ -61,7 +61,8 @@ pub(super) fn recover(
 fn admit(state: &State, name: &str, index: LogIndex) -> Result<NamespaceDeletionV1, EffectV1> {
     let mut from_there = state.deletions_of(name).skip_while(|(event, _)| event.index != index);
     let (_, deletion) = from_there.next().ok_or(EffectV1::Erased)?;
-    let is_same = |created: Option<LogIndex>| created.zip(deletion.created).is_none_or(|(a, b)| a == b);
+    let is_same =
+        |created: Option<LogIndex>| created.zip(deletion.created).is_none_or(|(a, b)| a == b);
 
     // A restore may have brought the team back, and some of its tokens may have been revoked after that.
     let is_outdated =
@@ -77,12 +78,19 @@ fn admit(state: &State, name: &str, index: LogIndex) -> Result<NamespaceDeletion
 }
 
 fn objects(acl: &Acl) -> Vec<TeamObject<'_>> {
-    let named = |kind, name: &str, row| TeamObject { kind, name: name.to_owned(), rows: vec![row], token: None };
+    let named = |kind, name: &str, row| TeamObject {
+        kind,
+        name: name.to_owned(),
+        rows: vec![row],
+        token: None,
+    };
     let accounts = acl.tokens.iter().map(|token| account(acl, token));
     let roles = acl.roles.iter();
-    let roles = roles.map(|it| named(ItemKindV1::Role, &it.name, AclRowV1::Role(Box::new((**it).clone()))));
+    let roles =
+        roles.map(|it| named(ItemKindV1::Role, &it.name, AclRowV1::Role(Box::new((**it).clone()))));
     let policies = acl.policies.iter();
-    let policies = policies.map(|it| named(ItemKindV1::Policy, &it.name, AclRowV1::Policy(Box::new((**it).clone()))));
+    let policies = policies
+        .map(|it| named(ItemKindV1::Policy, &it.name, AclRowV1::Policy(Box::new((**it).clone()))));
 
     let mut all: Vec<_> = accounts.chain(roles).chain(policies).collect();
     all.sort_by(|one, other| (other.kind, &one.name).cmp(&(one.kind, &other.name)));
@@ -123,5 +131,6 @@ fn has_ended(token: &AclTokenV1, acl: &Acl, deleted: LogIndex, now_ms: u64) -> b
             method.create_index < deleted && !matches!(&*method.kind, "ldap" | "oidc")
         })
     };
-    (1..=now_ms).contains(&token.expires_ms) || !(token.auth_method.is_empty() || is_login_of_program())
+    (1..=now_ms).contains(&token.expires_ms)
+        || !(token.auth_method.is_empty() || is_login_of_program())
 }

@@ -60,7 +60,7 @@ impl Machine {
 
     fn try_to_recover(&mut self, namespace: &str, part: State, recovery: RecoveryV1) -> Outcome {
         part.verify().expect("a valid part");
-        let preview = self.state.preview_recovery(&namespace.into(), &part, &recovery);
+        let preview = self.state.preview_recovery(&namespace.into(), &part, &recovery, self.now_ms);
         let pieces = pieces(&Machine { state: part, ..Machine::default() }, 4_000);
         let command = UndoCommandV1::Recover(commit(&pieces), recovery);
         self.run_all(pieces.into_iter().map(Command::RestoreChunkV1).collect());

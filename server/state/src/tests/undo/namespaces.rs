@@ -1,5 +1,7 @@
 //! Tests that a deleted namespace comes back, also into a new one with its name.
 
+mod teams;
+
 use model::command::{Command, KvCommandV1, NamespaceCommandV1};
 use model::undo::{EffectV1, ItemKindV1, RecoveryV1};
 use proptest::prelude::*;
