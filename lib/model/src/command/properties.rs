@@ -150,7 +150,9 @@ impl Command {
                 NamespaceCommandV1::DeleteTeam(..) => {
                     ("deletion of a team", 14, (crate::wire::encoded_length(write), Negligible))
                 }
-                _ => ("namespace", RELEASED, NO_PAYLOAD),
+                NamespaceCommandV1::Create(_)
+                | NamespaceCommandV1::Put(_)
+                | NamespaceCommandV1::Delete(_) => ("namespace", RELEASED, NO_PAYLOAD),
             },
             Command::AppConfigV1(write) => ("application configuration", RELEASED, write.payload()),
         };
