@@ -37,6 +37,7 @@
 //! | [`history`] | reads of recent changes, and the settings for keeping them |
 //! | [`timeline`] | what has happened to instances, nodes and locks, and why |
 //! | [`undo`] | taking back changes of keys, deletions of namespaces, and restores |
+//! | [`erasure`] | how agents learn which of their stored values were erased |
 //! | [`query`] | requests to write and run prepared queries |
 //! | [`diagnosis`] | the facts that `muster doctor` judges |
 //! | [`problem_report`] | how the problems of agents reach the leader |
@@ -57,6 +58,7 @@ pub mod command;
 pub mod config_entry;
 pub mod connect;
 pub mod diagnosis;
+pub mod erasure;
 pub mod etcd_auth;
 pub mod gossip;
 pub mod hash;

@@ -17,6 +17,7 @@ pub(crate) fn need(op: &UndoOp) -> RequiredPermission<'_> {
     match op {
         // Somebody may have replaced a value to keep it from the readers of the key.
         UndoOp::Versions { key, .. } => write_key(key),
+        UndoOp::Erasures(_) => RequiredPermission::Nothing,
         UndoOp::Run { action: UndoAction::RollBack(rollback), .. } => match rollback.is_prefix {
             true => RequiredPermission::WriteKeysBelow(&rollback.key),
             false => write_key(&rollback.key),

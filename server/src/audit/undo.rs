@@ -14,6 +14,7 @@ pub(super) fn describe(op: &UndoOp) -> AuditedOperation {
         UndoOp::Download(SavedFile::Snapshot(name)) => {
             ("undo.read", vec![object("snapshot", &**name)])
         }
+        UndoOp::Erasures(_) => ("undo.read", Vec::new()),
         UndoOp::Run { action, .. } => describe_action(action),
     }
 }

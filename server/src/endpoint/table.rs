@@ -221,7 +221,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
             UndoOp::List(_) | UndoOp::Versions { .. } => {
                 OpRule { target: OpLocation::Leader, ..OpRule::read() }
             }
-            UndoOp::Snapshots | UndoOp::OwnFiles => {
+            UndoOp::Snapshots | UndoOp::OwnFiles | UndoOp::Erasures(_) => {
                 OpRule { target: OpLocation::Here, ..OpRule::read() }
             }
             UndoOp::Download(_) => OpRule::archive().harmless(),

@@ -39,6 +39,9 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use model::NodeId;
 use model::command::{OPEN_RETRIES_MAX, Outcome, Rejection, RetryV1};
+use model::range::{RangeTxnOutcomeV1, StepResultV1};
+use model::row::KvV1;
+use model::txn::{TxnOutcomeV1, TxnResultV1};
 use model::wire::{self, WireKind};
 use serde::de::DeserializeOwned;
 
@@ -133,6 +136,19 @@ impl KeptOutcome {
         }
     }
 
+    /// Whether the outcome has the value of a key that meets a condition.
+    fn has_value(&self, is_wanted: &dyn Fn(&[u8]) -> bool) -> bool {
+        let is_wanted = |row: &KvV1| !row.value.is_empty() && is_wanted(&row.key);
+        match self {
+            Self::Txn(content) => {
+                let results = decoded::<TxnOutcomeV1>(content).unwrap_or_default();
+                results.iter().any(|it| matches!(it, TxnResultV1::Kv(row) if is_wanted(row)))
+            }
+            Self::RangeTxn(content) => has_row(&decoded(content), &is_wanted),
+            _ => false,
+        }
+    }
+
     /// Returns the [`weight`] of the outcome.
     pub(crate) fn bytes(&self) -> usize {
         match self {
@@ -151,6 +167,15 @@ impl From<Outcome> for KeptOutcome {
     fn from(outcome: Outcome) -> Self {
         Self::new(&outcome, &encoded_content(&outcome))
     }
+}
+
+fn has_row(outcome: &RangeTxnOutcomeV1, is_wanted: &dyn Fn(&KvV1) -> bool) -> bool {
+    outcome.results.iter().any(|result| match result {
+        StepResultV1::Read(read) => read.rows.iter().any(|row| is_wanted(row)),
+        StepResultV1::Put { previous, .. } => previous.iter().any(|row| is_wanted(row)),
+        StepResultV1::Delete { previous, .. } => previous.iter().any(|row| is_wanted(row)),
+        StepResultV1::Txn(nested) => has_row(nested, is_wanted),
+    })
 }
 
 /// Decodes [`encoded_content`].
@@ -266,6 +291,23 @@ impl RetryTable {
             };
             origin.bytes = origin.bytes.saturating_add(kept.bytes());
             origin.outcomes.insert(retry.seq, kept);
+        }
+    }
+
+    /// Replaces the outcomes that have values of some keys by "unknown", as if they had been too large.
+    pub(crate) fn drop_values(&mut self, is_erased: &dyn Fn(&[u8]) -> bool) {
+        let mut found = Vec::new();
+        for (_, id) in &self.due {
+            let outcomes = self.origins.get(id).into_iter().flat_map(|origin| &origin.outcomes);
+            let erased = outcomes.filter(|(_, kept)| kept.has_value(is_erased));
+            found.extend(erased.map(|(seq, _)| (*id, *seq)));
+        }
+
+        let unknown = KeptOutcome::from(Outcome::Rejected(Rejection::OutcomeUnknown));
+        for (id, seq) in found {
+            let Some(origin) = self.origins.get_mut(&id) else { continue };
+            let freed = origin.outcomes.insert(seq, unknown.clone()).map_or(0, |it| it.bytes());
+            origin.bytes = origin.bytes.saturating_sub(freed).saturating_add(unknown.bytes());
         }
     }
 

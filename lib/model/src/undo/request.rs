@@ -42,6 +42,8 @@ pub enum UndoOp {
         /// Whether the reply only says what would change.
         is_preview: bool,
     },
+    /// Asks the server that gets the request which of an agent's stored values were erased.
+    Erasures(crate::erasure::ErasureCheck),
 }
 
 /// What [`UndoOp::Run`] does.
@@ -97,6 +99,8 @@ pub enum UndoReply {
     Files(ServerFiles),
     /// To `Run`.
     Report(UndoReportV1),
+    /// To `Erasures`.
+    Erasures(crate::erasure::ErasureVerdicts),
 }
 
 /// What can be taken back. All times are in Unix milliseconds.

@@ -10,6 +10,7 @@ mod clients;
 mod cluster;
 mod config_entries;
 mod coordinates;
+mod erasures;
 mod etcd_auth;
 mod expiry;
 mod fixture;

@@ -49,6 +49,14 @@ impl Endpoint {
             }
             UndoOp::Snapshots => UndoReply::Snapshots(self.list_snapshots(request, &caller).await?),
             UndoOp::OwnFiles => UndoReply::Files(self.own_files(&caller).await?),
+            UndoOp::Erasures(check) => UndoReply::Erasures(match check.values.len() {
+                0 => state.check_erasures(check),
+                1..=model::erasure::CHECKED_VALUES_MAX => {
+                    let check = check.clone();
+                    on_thread(move || state.check_erasures(&check)).await?
+                }
+                _ => return Err(rejected("too many values")),
+            }),
             UndoOp::Download(_) | UndoOp::Run { .. } => {
                 return Err(rejected("this operation requires a body"));
             }
