@@ -156,6 +156,12 @@ pub(crate) static LOGIN_KEYS: ProblemKind = ProblemKind::new(
 )
 .lapsing(300);
 
+pub(crate) static ERASED_VALUES: ProblemKind = ProblemKind::new(
+    "erased-values",
+    "remove erased values from the files of Raft",
+    "Check the free space and the permissions of its data directory.",
+);
+
 pub(crate) static UNDO_FILES: ProblemKind = ProblemKind::new(
     "undo-files",
     "save an undo file or a default snapshot",

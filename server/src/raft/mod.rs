@@ -28,6 +28,7 @@
 //! | `checkpoint` | hashes of the state at certain log entries, and their comparison |
 //! | `policy` | when to take snapshots and to purge the log (no I/O) |
 //! | `maintenance` | takes snapshots, purges the log, watches openraft's core |
+//! | `erasure` | removes erased values from the log and the snapshots |
 //! | `disk_space` | rejects writes before the disk is full |
 //!
 //! `replication`:

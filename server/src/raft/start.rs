@@ -31,6 +31,7 @@ use super::replication::transport::RaftTransport;
 use super::replication::{connections, snapshot_receiver};
 use super::runtime::RaftRuntime;
 use super::storage::disk_space::DiskSpace;
+use super::storage::erasure::{ErasureTurn, LogEraser};
 use super::storage::log::{LogHandle, LogLocation, LogStore, ThreadMode};
 use super::storage::machine::{PublishedState, StateMachine};
 use super::storage::maintenance;
@@ -267,6 +268,7 @@ impl StartContext {
             clock: self.clock.clone(),
             stepping: self.stepping,
             disk_space,
+            erasure_turn: ErasureTurn::default(),
             state_version: STATE_VERSION,
             refusal_logged: Arc::default(),
             snapshots_received: Arc::new(AtomicU64::new(0)),
@@ -326,7 +328,9 @@ impl StartContext {
         tasks.spawn_until_stop("raft timer", timer::run(inbound.clone(), self.timing));
         tasks.spawn_until_stop("raft stalls", stall::watch(inbound.clone()));
         let leadership = leadership::start(inbound, self.timing, addresses.clone(), tasks);
-        maintenance::start(inbound, &self.config, lag, tasks);
+        maintenance::start(inbound, &self.config, lag.clone(), tasks);
+        let eraser = LogEraser { inbound: inbound.clone(), transport: Arc::clone(transport), lag };
+        tasks.spawn_until_stop("raft erasures", eraser.run());
         drop(own_thread);
         let saving = inbound.log.clone().save_committed_when_idle();
         tasks.spawn_until_stop("raft committed index", saving);

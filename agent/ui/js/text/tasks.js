@@ -29,6 +29,7 @@ export const CHINESE_TASKS = {
   'dns-token': ['应答 DNS，因为其令牌不存在', '请重新创建 acl.tokens.dns；由 init 创建的集群可运行 `muster init -finish`。'],
   'drain-notices': ['向 Agent 通知摘除操作', '它们会在几分钟内得知。请减少通过此 Server 发送的事件。'],
   'duplicate-member': ['区分声称拥有相同名称或 ID 的两个节点', '请确认哪台机器是原始机器，并保留其数据目录。停止另一台，为其设置独立的 node_name 和另一个 data_dir 后再启动。'],
+  'erased-values': ['从 Raft 的文件中清除已擦除的值', '请检查其数据目录的剩余空间和权限。'],
   'file-reserve': ['再打开大量文件', '请调高服务的 LimitNOFILE 并重启。'],
   'first-contact': ['连接应与其组成集群的 Server', '请在所有 Server 之间开放 RPC 端口（通常为 8300）。'],
   'former-address': ['迁移以本机原地址注册的服务', '其调用可能到达另一台机器。请用新地址重新注册，或不指定地址。'],

@@ -36,6 +36,7 @@ use crate::raft::membership::leadership::LeaderStatus;
 use crate::raft::repair::replica_check;
 use crate::raft::runtime::RaftRuntime;
 use crate::raft::storage::disk_space::DiskSpace;
+use crate::raft::storage::erasure::ErasureTurn;
 use crate::raft::storage::log::{LogHandle, ThreadMode};
 use crate::raft::storage::machine::{PublishedState, StateMachine};
 use crate::raft::storage::snapshot::SnapshotStore;
@@ -93,6 +94,7 @@ pub(crate) struct RaftRequestHandler {
     pub(crate) clock: Clock,
     pub(crate) stepping: ThreadMode,
     pub(in crate::raft) disk_space: DiskSpace,
+    pub(in crate::raft) erasure_turn: ErasureTurn,
     /// Newest version of the replicated state's format that this server supports. The leader uses
     /// it to decide which commands the log may contain.
     pub(crate) state_version: u32,
@@ -127,6 +129,7 @@ impl RaftRequestHandler {
             method::STATS => Ok(message(&self.stats())),
             method::LINEAGE => Ok(message(&self.report_lineage(read(&body)?).await?)),
             method::TERMS => Ok(message(&self.report_terms())),
+            method::ERASURE_TURN => Ok(message(&self.erasure_turn.is_claimed())),
             method::PERMIT_VOTE => {
                 let leader: Option<VoteRequestV1> = self.addressed(&body)?;
                 self.permit_vote(leader).await?;

@@ -47,11 +47,14 @@ pub(crate) mod method {
     pub(crate) const LINEAGE: u16 = RAFT + 12;
     /// Asks a server for the terms that it has applied. Empty request, response `TermsReportV1`.
     pub(crate) const TERMS: u16 = RAFT + 13;
+    /// Asks a server whether it claims the turn to remove erased values from its disk. Empty request,
+    /// response `bool`.
+    pub(crate) const ERASURE_TURN: u16 = RAFT + 14;
 
     /// Whether the requests of a method name their receiver and the sender's lineage. The others are
     /// questions that any server may ask any other.
     pub(crate) fn is_addressed(method: u16) -> bool {
-        !matches!(method, STATS | PROBE | LINEAGE | TERMS)
+        !matches!(method, STATS | PROBE | LINEAGE | TERMS | ERASURE_TURN)
     }
 }
 

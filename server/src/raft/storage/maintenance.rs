@@ -93,7 +93,7 @@ struct Maintenance {
 }
 
 /// openraft's core has stopped.
-struct CoreStopped;
+pub(super) struct CoreStopped;
 
 impl Maintenance {
     async fn run(mut self) -> Result<(), CoreStopped> {
@@ -113,7 +113,7 @@ impl Maintenance {
                 threshold: self.threshold.get(),
             };
             if facts.is_due() {
-                self.take_snapshot(&mut metrics, snapshot).await?;
+                take_snapshot(&self.core, &mut metrics, snapshot).await?;
             } else {
                 tokio::select! {
                     biased;
@@ -148,7 +148,7 @@ impl Maintenance {
         }
         let is_useful = self.is_snapshot_useful(snapshot, free).await;
         self.next_measurement = Instant::now() + started.elapsed() * MEASURE_PAUSE_FACTOR;
-        if is_useful { self.take_snapshot(metrics, snapshot).await } else { Ok(()) }
+        if is_useful { take_snapshot(&self.core, metrics, snapshot).await } else { Ok(()) }
     }
 
     /// Returns whether another snapshot would fit on the disk and free space. Encodes the state to
@@ -195,35 +195,35 @@ impl Maintenance {
         }
         Ok(())
     }
+}
 
-    /// Takes a snapshot, and waits until the newest snapshot covers entries after the index
-    /// `before`.
-    async fn take_snapshot(
-        &self,
-        metrics: &mut RaftMetricsWatch,
-        before: u64,
-    ) -> Result<(), CoreStopped> {
-        loop {
-            self.core.trigger().snapshot().await.map_err(|_| CoreStopped)?;
-            let newer = async {
-                while metrics.look_new(taken) <= before {
-                    metrics.changed().await.map_err(|_| CoreStopped)?;
-                }
-                Ok::<_, CoreStopped>(())
-            };
-            if let Ok(done) = timeout(SNAPSHOT_AGAIN, newer).await {
-                return done;
+/// Takes a snapshot, and waits until the newest snapshot covers entries after the index
+/// `before`.
+pub(super) async fn take_snapshot(
+    core: &Core,
+    metrics: &mut RaftMetricsWatch,
+    before: u64,
+) -> Result<(), CoreStopped> {
+    loop {
+        core.trigger().snapshot().await.map_err(|_| CoreStopped)?;
+        let newer = async {
+            while metrics.look_new(taken) <= before {
+                metrics.changed().await.map_err(|_| CoreStopped)?;
             }
+            Ok::<_, CoreStopped>(())
+        };
+        if let Ok(done) = timeout(SNAPSHOT_AGAIN, newer).await {
+            return done;
         }
     }
 }
 
-fn index(id: Option<LogId>) -> u64 {
+pub(super) fn index(id: Option<LogId>) -> u64 {
     id.map_or(0, |id| id.index)
 }
 
 /// Returns the last log index that the newest snapshot covers.
-fn taken(metrics: &RaftMetrics) -> u64 {
+pub(super) fn taken(metrics: &RaftMetrics) -> u64 {
     index(metrics.snapshot)
 }
 

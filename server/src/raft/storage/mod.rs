@@ -4,6 +4,7 @@ mod apply_thread;
 mod batch;
 pub(super) mod checkpoint;
 pub(super) mod disk_space;
+pub(super) mod erasure;
 pub(super) mod log;
 mod long_commands;
 pub(super) mod machine;

@@ -4,6 +4,7 @@
 mod catch_up;
 mod cluster;
 mod equal;
+mod erasure;
 mod hub;
 mod identity;
 mod idle;

@@ -45,6 +45,7 @@ impl LogChangesV1 {
                 | LogWork::StoreTerms { .. }
                 | LogWork::Sync { .. }
                 | LogWork::Compact { .. }
+                | LogWork::Rewrite { .. }
                 | LogWork::Close { .. } => {}
             }
         }

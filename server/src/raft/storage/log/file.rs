@@ -20,6 +20,7 @@ use super::journal::{self, Journal, JournalError};
 use super::owner::{OWNER, OwnerRecord, read_owner, write_owner};
 use super::queued_file::QueuedFile;
 use super::record;
+use super::rewrite::draft_path;
 use super::sizes::LogSizes;
 use super::tail::RecoveredLog;
 use super::transfer::take_over;
@@ -44,6 +45,7 @@ pub(super) mod meta {
     pub(in super::super) const VOTE_PERMISSION: &str = "enrolled";
     pub(in super::super) const LINEAGE: &str = "history";
     pub(in super::super) const TERMS: &str = "terms";
+    pub(in super::super) const ERASED: &str = "erased";
 }
 
 /// Version of the log's format. Format 2 added the journal, which contains the newest commits.
@@ -79,7 +81,9 @@ pub(super) struct OpenedLog {
     pub(super) found: RecoveredLog,
     pub(super) lineage: StoredLineageV1,
     pub(super) terms: StoredTermsV1,
-    /// The files below `db` and `journal`, if they are on a real disk.
+    /// See [`super::LogHandle::erased`].
+    pub(super) erased: u64,
+    /// The files below `db` and `journal`, in this order, if they are on a real disk.
     pub(super) files: Vec<QueuedFile>,
 }
 
@@ -275,9 +279,9 @@ fn open_directory(directory: &Path, owner: NodeId) -> Result<OpenedLog, StartErr
     // After a failed sync, the cache may have pages that never reached the disk, and redb would treat
     // them as durable. The journal still has their content.
     forget_cached(&path).map_err(|cause| StartError::io("read", &path, cause))?;
-    let db_file = open_queued(&path)?;
-    let db =
-        builder().create_with_backend(db_file.clone()).map_err(|cause| refusal(&path, cause))?;
+    let (db, db_file) = open_database(&path)?;
+    // A crash may have left a copy.
+    _ = fs::remove_file(draft_path(&path));
     let found = head(&db, &path, owner)?;
     if found.mark.is_none() {
         let mark = create_journal_file(directory)?;
@@ -291,12 +295,19 @@ fn open_directory(directory: &Path, owner: NodeId) -> Result<OpenedLog, StartErr
     Ok(OpenedLog { files: vec![db_file, journal_file], ..opened })
 }
 
+/// Opens the existing file of redb.
+pub(super) fn open_database(path: &Path) -> Result<(Database, QueuedFile), StartError> {
+    let file = open_queued(path)?;
+    let db = builder().create_with_backend(file.clone()).map_err(|cause| refusal(path, cause))?;
+    Ok((db, file))
+}
+
 fn open_queued(path: &Path) -> Result<QueuedFile, StartError> {
     let file = open_bytes(fs::OpenOptions::new().read(true).write(true), path)?;
     Ok(QueuedFile::new(path.to_owned(), file.0))
 }
 
-fn builder() -> Builder {
+pub(super) fn builder() -> Builder {
     let mut builder = Builder::new();
     builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
     builder
@@ -452,6 +463,7 @@ fn whole(
     let told: Option<VotePermissionV1> = get(&table, path, meta::VOTE_PERMISSION)?;
     let lineage = get(&table, path, meta::LINEAGE)?.unwrap_or_default();
     let terms = get(&table, path, meta::TERMS)?.unwrap_or_default();
+    let erased = get(&table, path, meta::ERASED)?.unwrap_or_default();
     let purged: Option<LogId> = purged.map(LogId::from);
     let log = read.open_table(LOG).map_err(unreadable(path))?;
     let (last, sizes) = scan(&log, path, purged)?;
@@ -473,6 +485,7 @@ fn whole(
         found,
         lineage,
         terms,
+        erased,
         files: Vec::new(),
     })
 }

@@ -89,11 +89,7 @@ impl Journal {
     /// later sync would also have to write file system metadata.
     pub(super) fn create(file: SharedBackend, mark: [u8; 8], bytes: u64) -> io::Result<Self> {
         file.set_len(bytes)?;
-        let zeros = [0; PAGE_BYTES];
-        for at in (0..bytes).step_by(PAGE_BYTES) {
-            let left = usize::try_from(bytes - at).unwrap_or(PAGE_BYTES);
-            file.write(at, &zeros[..left.min(PAGE_BYTES)])?;
-        }
+        write_zeros(&file, 0..bytes)?;
         file.write(0, &header(mark))?;
         file.sync_data()?;
         Ok(Self::new(file, mark, bytes))
@@ -157,6 +153,12 @@ impl Journal {
         Ok(true)
     }
 
+    /// Overwrites all records. Call this only after redb has stored all commits.
+    pub(super) fn clear(&mut self) -> io::Result<()> {
+        write_zeros(&self.file, HEADER as u64..self.file.len()?)?;
+        Ok(self.file.sync_data()?)
+    }
+
     /// Returns whether a commit fits into an empty half.
     pub(super) fn fits(&self, changes: &LogChangesV1) -> bool {
         (HEAD + wire::encoded_length(changes)) as u64 <= self.half
@@ -189,6 +191,20 @@ pub(super) fn fuzz(bytes: &[u8]) {
         written.expect("memory does not fail");
         let _ = Journal::open(file, mark, 0);
     }
+}
+
+/// Fills a part of the file with zeros, one page at a time.
+fn write_zeros(file: &SharedBackend, part: Range<u64>) -> io::Result<()> {
+    const PAGE: u64 = PAGE_BYTES as u64;
+    let zeros = [0; PAGE_BYTES];
+
+    let mut at = part.start;
+    while at < part.end {
+        let end = part.end.min((at / PAGE + 1) * PAGE);
+        file.write(at, &zeros[..(end - at) as usize])?;
+        at = end;
+    }
+    Ok(())
 }
 
 fn header(mark: [u8; 8]) -> [u8; HEADER] {

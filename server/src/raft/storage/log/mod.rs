@@ -13,6 +13,7 @@ mod journal;
 mod owner;
 mod queued_file;
 mod record;
+mod rewrite;
 mod sizes;
 mod space_wait;
 mod tail;
@@ -118,7 +119,7 @@ pub(crate) struct LogStore {
 struct Shared {
     tail: Mutex<LogTail>,
     tail_memory: rt::MemoryGauge,
-    /// Only a compaction takes the lock for writing.
+    /// Only a compaction and a rewrite take the lock for writing.
     db: RwLock<Database>,
     space: SpaceWait,
     /// Path of the log, for error messages.
@@ -134,6 +135,8 @@ struct Shared {
     appended: ValueSender<u64>,
     /// Index of the last entry that was committed since the log was opened.
     committed: Arc<AtomicU64>,
+    /// See [`LogHandle::erased`].
+    erased: AtomicU64,
 }
 
 impl Shared {
@@ -172,9 +175,20 @@ impl LogStore {
             LogLocation::Simulated { pace, .. } => pace.clone(),
             LogLocation::Directory(_) | LogLocation::Memory => CommitDelay::default(),
         };
-        let OpenedLog { db, place, witness, journal, sequence, found, lineage, terms, files } =
-            file::open(disk, owner)?;
+        let OpenedLog {
+            db,
+            place,
+            witness,
+            journal,
+            sequence,
+            found,
+            lineage,
+            terms,
+            erased,
+            files,
+        } = file::open(disk, owner)?;
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
+        let path = files.first().map(|file| file.path.clone());
         let shared = Arc::new(Shared {
             tail: Mutex::new(LogTail::new(found)),
             tail_memory: rt::MemoryGauge::new("raft_log"),
@@ -188,6 +202,7 @@ impl LogStore {
             terms: Mutex::new(terms),
             appended: ValueSender::default(),
             committed: Arc::default(),
+            erased: AtomicU64::new(erased),
         });
         let no_thread = |cause| StartError::io("start the writer of", shared.place.as_ref(), cause);
         let transfers = match stepping {
@@ -198,6 +213,7 @@ impl LogStore {
         };
         let writer = LogWriter {
             shared: Arc::clone(&shared),
+            path,
             witness,
             journal,
             transfers: transfers.map_err(no_thread)?,
@@ -373,6 +389,19 @@ impl LogHandle {
     /// Returns the space of purged entries to the file system. Appends wait in the meantime.
     pub(crate) async fn compact(&self) -> io::Result<()> {
         self.ask(|done| LogWork::Compact { done }).await
+    }
+
+    /// Returns the index of the last erasure whose values the log's files no longer have; 0 if there is none.
+    pub(crate) fn erased(&self) -> u64 {
+        self.shared.erased.load(Ordering::Relaxed)
+    }
+
+    /// Leaves nothing of the purged entries in the log's files, and records that for an erasure. Appends wait
+    /// in the meantime. Fails unless the log is purged up to `position`.
+    pub(crate) async fn rewrite(&self, position: u64, erasure: u64) -> io::Result<()> {
+        self.ask(|done| LogWork::Rewrite { position, erasure, done }).await?;
+        self.shared.erased.store(erasure, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Writes all changes that are only in memory, and stops the writer.

@@ -2,8 +2,11 @@
 //! cut off from the others: it neither leads, nor votes, nor accepts entries.
 
 use std::io;
-use std::sync::Mutex;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+use arc_swap::ArcSwap;
 
 use super::queued_file::QueuedFile;
 use crate::problems;
@@ -14,8 +17,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Waits until the log's files have stored their queues.
 pub(super) struct SpaceWait {
-    /// Empty if the log is not on a real disk.
-    files: Vec<QueuedFile>,
+    /// Empty if the log is not on a real disk. Only the log's writer changes the list.
+    files: ArcSwap<Vec<QueuedFile>>,
     pub(super) is_full: ValueSender<bool>,
     /// Held by the thread that makes the attempts.
     turn: Mutex<()>,
@@ -24,12 +27,26 @@ pub(super) struct SpaceWait {
 impl SpaceWait {
     pub(super) fn new(files: Vec<QueuedFile>) -> Self {
         let is_full = ValueSender::new(files.iter().any(QueuedFile::is_behind));
-        Self { files, is_full, turn: Mutex::default() }
+        Self { files: ArcSwap::from_pointee(files), is_full, turn: Mutex::default() }
+    }
+
+    /// Takes a file off the list. Its queue no longer reaches the disk.
+    pub(super) fn remove_file(&self, path: &Path) -> Option<QueuedFile> {
+        let mut files = Vec::clone(&self.files.load());
+        let removed = files.remove(files.iter().position(|file| file.path == path)?);
+        self.files.store(Arc::new(files));
+        Some(removed)
+    }
+
+    pub(super) fn add_file(&self, file: QueuedFile) {
+        let mut files = Vec::clone(&self.files.load());
+        files.push(file);
+        self.files.store(Arc::new(files));
     }
 
     /// Blocks until all syncs so far have reached the disk. Nothing may rely on them before.
     pub(super) fn until_stored(&self) -> io::Result<()> {
-        let behind = || self.files.iter().find(|file| file.is_behind());
+        let behind = || self.files.load().iter().find(|file| file.is_behind()).cloned();
         if behind().is_none() {
             return Ok(());
         }

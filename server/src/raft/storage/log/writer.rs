@@ -4,7 +4,7 @@
 //! calls it in a loop.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use metrics::Histogram;
@@ -16,6 +16,7 @@ use super::changes::LogChangesV1;
 use super::disk::CommitDelay;
 use super::file::{FILE, JOURNAL, META, WITNESS, meta};
 use super::journal::Journal;
+use super::rewrite::{RewriteOutcome, replace_file};
 use super::tail::DeferredWrites;
 use super::transfer::{JournalTransfer, JournalTransfers, compact};
 use super::witness::{self, Witness};
@@ -57,6 +58,8 @@ pub(super) enum LogWork {
     Sync { done: oneshot::Sender<io::Result<()>> },
     /// Shrinks the file of redb to the entries that are not purged, and responds.
     Compact { done: oneshot::Sender<io::Result<()>> },
+    /// See [`super::LogHandle::rewrite`].
+    Rewrite { position: u64, erasure: u64, done: oneshot::Sender<io::Result<()>> },
     /// Writes the pending changes, responds and stops the writer.
     Close { done: oneshot::Sender<io::Result<()>> },
 }
@@ -73,6 +76,8 @@ impl LogWriterJob {
 /// The state of the log's writer.
 pub(super) struct LogWriter {
     pub(super) shared: Arc<Shared>,
+    /// The file of redb, if it is on a real disk.
+    pub(super) path: Option<PathBuf>,
     pub(super) witness: Option<Box<dyn Witness>>,
     pub(super) journal: Journal,
     /// Moves the commits of the journal's other half to redb.
@@ -149,6 +154,7 @@ impl LogWriter {
     /// if one of the jobs was a `Close`.
     fn run(&mut self, jobs: Vec<LogWriterJob>) -> bool {
         let closes = jobs.iter().any(|job| matches!(job.work, LogWork::Close { .. }));
+        let mut rewritten = Ok(());
         let result = self.attempt(|writer| {
             // This commit may overwrite the part of the journal that the start has moved to redb.
             writer.until_stored(FILE)?;
@@ -172,6 +178,11 @@ impl LogWriter {
             if jobs.iter().any(|job| matches!(job.work, LogWork::Compact { .. })) {
                 writer.settle()?;
                 compact(&writer.shared, writer.sequence, writer.purged_below)?;
+            }
+            for job in &jobs {
+                if let LogWork::Rewrite { position, erasure, .. } = job.work {
+                    rewritten = writer.rewrite(position, erasure)?;
+                }
             }
             writer.until_stored(FILE)?;
             // Before the log is closed, move all commits to redb, so that the closed log is
@@ -199,6 +210,9 @@ impl LogWriter {
                 | LogWork::Compact { done }
                 | LogWork::Close { done } => {
                     let _ = done.send(answer());
+                }
+                LogWork::Rewrite { done, .. } => {
+                    let _ = done.send(answer().and(rewritten.clone().map_err(io::Error::other)));
                 }
                 LogWork::Truncate { .. } => {}
             }
@@ -263,6 +277,26 @@ impl LogWriter {
         self.meters.dispatch.record(took);
         self.meters.jobs.record(jobs.len() as f64);
         Ok(())
+    }
+
+    /// Clears the journal, and replaces the file of redb. The new file records the erasure, so it comes last.
+    fn rewrite(&mut self, position: u64, erasure: u64) -> Result<RewriteOutcome, WriteFailure> {
+        self.settle()?;
+        if self.purged_below <= position {
+            return Ok(Err("the purge of the log has not reached the disk yet".to_owned()));
+        }
+
+        self.until_stored(FILE)?;
+        self.journal.clear().map_err(WriteFailure::of(JOURNAL))?;
+        self.until_stored(JOURNAL)?;
+
+        match &self.path {
+            Some(path) => replace_file(&self.shared, path, self.purged_below, erasure),
+            None => {
+                store_row(&self.shared.db(), meta::ERASED, &erasure)?;
+                Ok(Ok(()))
+            }
+        }
     }
 
     /// Starts to move the commits of the journal's current half to redb. The next commits are

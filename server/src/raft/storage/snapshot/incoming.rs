@@ -61,6 +61,15 @@ pub(super) fn take(
     (kept.part.announced == *announced).then_some(kept.part)
 }
 
+/// Discards the kept part if it belongs to a snapshot before this one.
+pub(super) fn discard_older(slot: &InterruptedSnapshot, newest: &SnapshotMeta) {
+    let is_older =
+        |kept: &mut KeptSnapshotPart| kept.part.announced.meta.last_log_id < newest.last_log_id;
+    let older = rt::lock(slot).take_if(is_older);
+    // Drop the part after unlocking, because dropping it closes a file.
+    drop(older);
+}
+
 /// Discards the kept part if it was already there at the previous call. Periodic calls therefore
 /// remove the data of transfers that are not resumed.
 pub(super) fn age(slot: &InterruptedSnapshot) {

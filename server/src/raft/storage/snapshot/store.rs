@@ -263,6 +263,24 @@ impl SnapshotStore {
         }
     }
 
+    /// Removes all snapshots that are older than the newest one, also unfinished ones.
+    pub(crate) fn remove_older(&self) -> Result<(), SnapshotError> {
+        let Some(newest) = self.current() else { return Ok(()) };
+        incoming::discard_older(&self.kept, &newest.meta);
+        let Location::Directory(files, snapshots) = &self.location else { return Ok(()) };
+
+        // A directory after that of the newest snapshot may not be synced yet.
+        let whole = sweep_whole(&**files, snapshots)?;
+        let kept = snapshots.join(name(&newest.meta));
+        let older = whole.iter().position(|path| *path == kept).unwrap_or(0);
+        for path in &whole[..older] {
+            remove(&**files, path)?;
+        }
+
+        self.remove_unfinished(&**files, snapshots)?;
+        sync_names(&**files, snapshots)
+    }
+
     /// Verifies a received snapshot by loading it. The snapshot only becomes the store's newest one
     /// when it is installed.
     pub(crate) fn verify(
