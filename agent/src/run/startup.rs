@@ -123,6 +123,9 @@ impl<'a> AgentStartup<'a> {
             start_rechecks(last_known, &settings, self.tasks).await;
             self.backends.guard.protect(&authorizer, self.contact.clone());
         }
+        if let Some(last_known) = view.last_known_of_any() {
+            last_known.follow_erasures(&settings, self.tasks);
+        }
 
         let backend = Arc::clone(&self.backends.plain);
         let traffic = Traffic::new(&settings, &view, backend, clock, rng, self.tasks);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::appconfig::{
     AppOp, AppRead, AppReply, ContentBody, ContentView, FileView, ReleaseSelector, ReleaseView,
 };
-use model::row::AppFileV1;
+use model::row::{AppFileIdV1, AppFileV1};
 use model::rpc::{Body, Op};
 use model::{LogIndex, Name};
 
@@ -88,10 +88,16 @@ fn releases(view: &FileView) -> impl Iterator<Item = &ReleaseView> {
     std::iter::once(&view.current).chain(&view.grey)
 }
 
-/// Returns the contents of an answer. It has none unless it is about configuration files.
+/// Returns the releases of an answer, each with its file. It has none unless it is about configuration files.
+pub(super) fn file_releases(body: &Body) -> impl Iterator<Item = (&AppFileIdV1, &ReleaseView)> {
+    let single = single_release(body).map(|(file, release)| (&file.id, release));
+    let views = files(body).iter();
+    views.flat_map(|view| releases(view).map(move |release| (&view.file.id, release))).chain(single)
+}
+
+/// Returns the contents of these releases.
 pub(super) fn contents(body: &Body) -> impl Iterator<Item = &ContentView> {
-    let single = single_release(body).map(|(_, release)| release);
-    files(body).iter().flat_map(releases).chain(single).map(|release| &release.content)
+    file_releases(body).map(|(_, release)| &release.content)
 }
 
 /// Returns the number of bytes that the answer carries of a content.

@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex};
 use model::rpc::Body;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
 
+use super::erasure::HandledErasures;
 use super::stored_answers::AnswerInfo;
+use super::values::AnswerEdit;
 use crate::record::{decode, encode};
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
@@ -17,14 +19,20 @@ const INFOS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("infos");
 /// Value of `format` in the table `meta`.
 const FORMAT: &[u8] = b"muster last-known 1";
 
+/// Key of the [`HandledErasures`] in the table `meta`.
+const ERASURES: &str = "erasures";
+
 /// Size of redb's cache. It is small, because each answer is read only once.
 const CACHE_BYTES: usize = 1 << 20;
 
 /// The key of a stored answer, and what is known about the answer.
 type StoredInfo = (Arc<[u8]>, AnswerInfo);
 
-/// Gets the key and the record of an answer. Returns `None` to keep the record.
-type RecordEdit<'a> = &'a dyn Fn(&[u8], &[u8]) -> Option<Vec<u8>>;
+/// Gets the key and the record of an answer, and decides what a copy has of it.
+type RecordEdit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> AnswerEdit<Vec<u8>>;
+
+/// Gets the key and the record of an answer.
+type RecordVisit<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 
 /// Changes that are written together.
 #[derive(Debug, Default)]
@@ -34,6 +42,8 @@ pub(super) struct AnswerFileEdits {
     /// Encoded rows.
     pub(super) answers: Vec<(Arc<[u8]>, Vec<u8>)>,
     pub(super) infos: Vec<StoredInfo>,
+    /// It is only written together with other changes.
+    pub(super) erasures: HandledErasures,
 }
 
 impl AnswerFileEdits {
@@ -115,19 +125,7 @@ impl AnswerFile {
 
     /// Writes all changes in one transaction. After a failure, the next call opens the file again.
     pub(super) fn write(&self, changes: &AnswerFileEdits) -> Result<(), redb::Error> {
-        let open = rt::lock(&self.database).clone();
-        let written = rt::panic_as_error(|| {
-            let database = match open {
-                Some(database) => database,
-                None => {
-                    let database = connect(&self.path)?;
-                    create_tables(&database)?;
-                    *rt::lock(&self.database) = Some(Arc::clone(&database));
-                    database
-                }
-            };
-            put(&database, changes)
-        });
+        let written = rt::panic_as_error(|| put(&*self.connected()?, changes));
         let written = written.unwrap_or_else(|panic| Err(redb::Error::Corrupted(panic)));
         if written.is_err() {
             *rt::lock(&self.database) = None;
@@ -135,16 +133,18 @@ impl AnswerFile {
         written
     }
 
-    /// Replaces the file by a copy of its answers, which has nothing of earlier ones. `edit` gets the
-    /// key and the record of each answer, and can return another record.
-    pub(super) fn replace_by_copy(&self, edit: RecordEdit<'_>) -> Result<(), redb::Error> {
+    /// Replaces the file by a copy of its answers, which has nothing of earlier ones.
+    pub(super) fn replace_by_copy(
+        &self,
+        edit: RecordEdit<'_>,
+        erasures: &HandledErasures,
+    ) -> Result<(), redb::Error> {
         let draft = self.draft_path();
         let replaced = rt::panic_as_error(|| {
-            let open = rt::lock(&self.database).clone();
-            let old = open.map_or_else(|| connect(&self.path), Ok)?;
+            let old = self.connected()?;
             // An existing file would be opened with its contents.
             _ = std::fs::remove_file(&draft);
-            copy(&old, &*connect(&draft)?, edit)?;
+            copy(&old, &*connect(&draft)?, edit, erasures)?;
             drop(old);
 
             // Windows cannot replace an open file. Readers wait for the lock meanwhile.
@@ -157,6 +157,43 @@ impl AnswerFile {
 
         _ = std::fs::remove_file(&draft);
         replaced.unwrap_or_else(|panic| Err(redb::Error::Corrupted(panic)))
+    }
+
+    /// Visits all answers.
+    pub(super) fn for_each_record(&self, visit: RecordVisit<'_>) -> Result<(), redb::Error> {
+        let visited = rt::panic_as_error(|| {
+            let database = self.connected()?;
+            let answers = database.begin_read()?.open_table(ANSWERS)?;
+            for row in answers.iter()? {
+                let (key, record) = row?;
+                visit(key.value(), record.value());
+            }
+            Ok(())
+        });
+        visited.unwrap_or_else(|panic| Err(redb::Error::Corrupted(panic)))
+    }
+
+    /// Returns what the last write has recorded. `None` if the previous release has made it.
+    pub(super) fn handled_erasures(&self) -> Option<HandledErasures> {
+        let database = rt::lock(&self.database).clone()?;
+        let read = || {
+            let meta = database.begin_read().ok()?.open_table(META).ok()?;
+            let record = meta.get(ERASURES).ok()??;
+            decode(record.value()).ok()
+        };
+        rt::panic_as_error(read).ok()?
+    }
+
+    /// Returns the open database, and opens it again after a failure.
+    fn connected(&self) -> Result<Arc<Database>, redb::Error> {
+        let mut open = rt::lock(&self.database);
+        if let Some(database) = &*open {
+            return Ok(Arc::clone(database));
+        }
+
+        let database = connect(&self.path)?;
+        create_tables(&database)?;
+        Ok(Arc::clone(open.insert(database)))
     }
 
     fn draft_path(&self) -> PathBuf {
@@ -195,19 +232,35 @@ fn connect(path: &Path) -> Result<Arc<Database>, redb::Error> {
     Ok(Arc::new(database))
 }
 
-fn copy(old: &Database, new: &Database, edit: RecordEdit<'_>) -> Result<(), redb::Error> {
+fn copy(
+    old: &Database,
+    new: &Database,
+    edit: RecordEdit<'_>,
+    erasures: &HandledErasures,
+) -> Result<(), redb::Error> {
     create_tables(new)?;
     let read = old.begin_read()?;
     let write = new.begin_write()?;
 
-    for (table, edit) in [(ANSWERS, Some(edit)), (INFOS, None)] {
-        let mut copies = write.open_table(table)?;
-        for row in read.open_table(table)?.iter()? {
+    {
+        let old_infos = read.open_table(INFOS)?;
+        let mut answers = write.open_table(ANSWERS)?;
+        let mut infos = write.open_table(INFOS)?;
+        for row in read.open_table(ANSWERS)?.iter()? {
             let (key, record) = row?;
-            let edited = edit.and_then(|edit| edit(key.value(), record.value()));
-            copies.insert(key.value(), edited.as_deref().unwrap_or(record.value()))?;
+            match edit(key.value(), record.value()) {
+                AnswerEdit::Keep => _ = answers.insert(key.value(), record.value())?,
+                AnswerEdit::Replace(edited) => {
+                    _ = answers.insert(key.value(), edited.as_slice())?
+                }
+                AnswerEdit::Remove => continue,
+            }
+            if let Some(info) = old_infos.get(key.value())? {
+                infos.insert(key.value(), info.value())?;
+            }
         }
     }
+    write.open_table(META)?.insert(ERASURES, encode(erasures).as_slice())?;
     Ok(write.commit()?)
 }
 
@@ -236,6 +289,7 @@ fn put(database: &Database, changes: &AnswerFileEdits) -> Result<(), redb::Error
             infos.remove(&**key)?;
         }
     }
+    write.open_table(META)?.insert(ERASURES, encode(&changes.erasures).as_slice())?;
     write.commit()?;
     Ok(())
 }
@@ -271,9 +325,9 @@ mod tests {
     fn changes(key: &[u8], body: &Body) -> AnswerFileEdits {
         let info = AnswerInfo { index: LogIndex(7), ..AnswerInfo::default() };
         AnswerFileEdits {
-            removed: Vec::new(),
             answers: vec![(key.into(), encode(body))],
             infos: vec![(key.into(), info)],
+            ..AnswerFileEdits::default()
         }
     }
 

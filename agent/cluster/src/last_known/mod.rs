@@ -12,7 +12,9 @@
 //! |---|---|
 //! | `app_files` | finds files in the answers about their apps, and removes secrets (no I/O) |
 //! | `departed`, `listings` | leave out the instances that later answers lack (the second has no I/O) |
-//! | `erasure` | decides when the contents of files that have become secret leave the disk (no I/O) |
+//! | `erasure` | decides when erased values, and files that have become secret, leave the disk (no I/O) |
+//! | `values` | finds the values of keys and files in answers, and removes the erased ones (no I/O) |
+//! | `erasure_check` | asks the servers which stored values they have erased |
 //! | `lost_rows` | adds the rows of a replaced cluster to lists (no I/O) |
 //! | `premature` | recognises wrong answers just after an outage (no I/O) |
 //! | `read_key` | identifies the reads whose answers are stored (no I/O) |
@@ -28,6 +30,7 @@
 mod app_files;
 mod departed;
 mod erasure;
+mod erasure_check;
 mod file;
 mod listings;
 mod lost_rows;
@@ -41,6 +44,7 @@ mod share;
 mod stored_answers;
 #[cfg(test)]
 mod tests;
+mod values;
 mod writer;
 
 use std::cmp::Reverse;
@@ -410,6 +414,9 @@ impl LastKnown {
             queries.iter_mut().for_each(|query| Arc::make_mut(query).token = SecretV1::default());
         }
         self.answers(read.share()).put(read, info, Arc::new(body));
+        if !reply.meta.known_leader {
+            rt::lock(&self.erasures).on_lagging_answer(&read.bytes, now_ms);
+        }
         self.unsaved.notify_one();
     }
 

@@ -48,9 +48,14 @@ pub async fn start_rechecks(last_known: &Arc<LastKnown>, config: &ClusterSetting
     });
     let saved = Arc::clone(&tokens);
     record::keep_saved(path, &tokens.unsaved, tasks, move || saved.with(|known| known.encode()));
-    let interval = (config.acl.token_ttl / 3 * 2).max(PAUSE_MIN);
+    let interval = recheck_interval(config);
     let rechecker = Rechecker { last_known: Arc::clone(last_known), tokens, interval, age_max_ms };
     tasks.spawn_until_stop("recheck", rechecker.run());
+}
+
+/// Returns the usual time between two checks.
+pub(super) fn recheck_interval(config: &ClusterSettings) -> Duration {
+    (config.acl.token_ttl / 3 * 2).max(PAUSE_MIN)
 }
 
 impl Rechecker {

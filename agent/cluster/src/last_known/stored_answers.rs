@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::listings::{ListingIndex, ListingKind};
 use super::read_key::{DecodedRead, ReadKey};
+use super::values::AnswerEdit;
 use crate::settings::AnswerLimits;
 
 /// Memory that one row stands for, in bytes. Nodes, instances and checks take about this much. Keys
@@ -335,6 +336,37 @@ impl StoredAnswers {
                 answer.body = None;
             }
         }
+    }
+
+    /// Returns the answers whose rows are in memory, with their keys.
+    pub(super) fn in_memory(&self) -> Vec<(Arc<[u8]>, Arc<Body>)> {
+        let all = self.answers.iter();
+        all.filter_map(|(key, answer)| Some((Arc::clone(key), answer.body.clone()?))).collect()
+    }
+
+    /// Changes the rows that [`StoredAnswers::in_memory`] has returned, unless newer ones have arrived since.
+    pub(super) fn edit_in_memory(&mut self, key: &[u8], seen: &Arc<Body>, edit: AnswerEdit<Body>) {
+        let held = self.answers.get_mut(key).and_then(|answer| answer.body.as_mut());
+        let Some(body) = held.filter(|body| Arc::ptr_eq(body, seen)) else { return };
+
+        match edit {
+            AnswerEdit::Keep => {}
+            AnswerEdit::Replace(edited) => *body = Arc::new(edited),
+            AnswerEdit::Remove => self.remove(key),
+        }
+    }
+
+    /// Records that a copy of the file has changed or left out the rows of an answer.
+    pub(super) fn on_edited_on_disk(&mut self, key: &[u8], is_removed: bool) {
+        let Some(answer) = self.answers.get_mut(key) else { return };
+        if is_removed && !answer.unsaved {
+            return self.remove(key);
+        }
+
+        // The next answer must be written, even if it equals the one before the change.
+        answer.info.checksum = 0;
+        answer.stored_ms = 0;
+        answer.touched = true;
     }
 
     /// Returns the next answers to write.

@@ -1,5 +1,7 @@
 //! Tests with fake servers and a real file.
 
+mod erasures;
+
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::Name;
 use model::rpc::{Body, RpcError};
 use model::wire::{self, WireKind};
+use model::{LogIndex, Name};
 use tokio_util::sync::CancellationToken;
 
 use super::app_files::{secret_bytes, without_secrets};
+use super::erasure::{Erasure, HandledErasures};
 use super::file::AnswerFileEdits;
 use super::read_key::namespace_of;
 use super::share::AnswerBudget;
+use super::values::{AnswerEdit, ValueScope};
 use super::{LastKnown, ReadKey};
 use crate::problems;
 use crate::record::{self, RECORD_BYTES_MAX};
@@ -68,7 +70,7 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
                     break;
                 }
             }
-            return last_known.erase_secrets().await;
+            return last_known.erase_if_due().await;
         }
         let now = last_known.clock.now();
         let with_infos = now >= infos_due;
@@ -79,7 +81,7 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
             Some(bytes) => PAUSE.max(Duration::from_secs((bytes / BYTES_PER_SECOND) as u64)),
             None => RETRY,
         };
-        last_known.erase_secrets().await;
+        last_known.erase_if_due().await;
         if last_known.has_unsaved() || rt::lock(&last_known.erasures).is_pending() {
             last_known.unsaved.notify_one();
         }
@@ -90,11 +92,19 @@ impl LastKnown {
     /// Reads which answers are on disk.
     async fn load(&self) {
         let (file, is_on_server) = (Arc::clone(&self.file), self.is_on_server);
-        // Most servers never store an answer, and need no file.
-        let open =
-            move || if is_on_server && !file.exists() { Ok(Vec::new()) } else { file.open() };
+        let open = move || {
+            let existed = file.exists();
+            // Most servers never store an answer, and need no file.
+            let found = if is_on_server && !existed { Vec::new() } else { file.open()? };
+
+            let keys = found.iter().map(|(key, _)| &**key);
+            let handled =
+                existed.then(|| file.handled_erasures().unwrap_or_else(|| unhandled(keys)));
+            Ok::<_, redb::Error>((found, handled.unwrap_or_default()))
+        };
         match rt::spawn_blocking(open).await {
-            Ok(Ok(found)) => {
+            Ok(Ok((found, handled))) => {
+                rt::lock(&self.erasures).load(handled);
                 found.iter().for_each(|(key, _)| self.note_namespace(key));
                 for share in AnswerBudget::ALL {
                     let own = found.iter().filter(|(key, _)| AnswerBudget::of_key(key) == share);
@@ -120,22 +130,47 @@ impl LastKnown {
         AnswerBudget::ALL.into_iter().any(|share| self.answers(share).has_unsaved())
     }
 
-    /// Erases the earlier contents of secret files from the disk, if that is due.
-    async fn erase_secrets(self: &Arc<Self>) {
-        let Some(erasure) = rt::lock(&self.erasures).begin(self.clock.now()) else { return };
+    /// Removes erased values and the earlier contents of secret files from the disk, if that is due.
+    async fn erase_if_due(self: &Arc<Self>) {
+        let Some((erasure, handled)) = rt::lock(&self.erasures).begin(self.clock.now()) else {
+            return;
+        };
         let this = Arc::clone(self);
         let erase = move || {
-            let copied = this.file.replace_by_copy(&|key, record| erasure.apply(key, record));
+            let copied = this.erase(&erasure, &handled);
             problems::OUTAGE_FILES.note("last known answers without secrets", &copied);
             match copied {
                 Ok(()) => rt::lock(&this.erasures).on_erased(erasure),
                 Err(cause) => tracing::warn!(%cause,
-                    "cannot erase the earlier contents of secret files from the last known answers; \
-                     retrying"),
+                    "cannot remove erased values and secrets from the last known answers; retrying"),
             }
         };
         // This fails only if the runtime stops.
         let _ = rt::spawn_blocking(erase).await;
+    }
+
+    /// Replaces the file by a copy without the values, and drops them from the memory. Blocks the thread.
+    fn erase(&self, erasure: &Erasure, handled: &HandledErasures) -> Result<(), redb::Error> {
+        let mut edited = Vec::new();
+        let mut edit_record = |key: &[u8], record: &[u8]| {
+            let edit = erasure.edit_record(key, record);
+            if edit != AnswerEdit::Keep {
+                edited.push((key.to_vec(), edit == AnswerEdit::Remove));
+            }
+            edit
+        };
+        self.file.replace_by_copy(&mut edit_record, handled)?;
+
+        let answers = || self.answers(AnswerBudget::Configuration);
+        for (key, is_removed) in edited {
+            answers().on_edited_on_disk(&key, is_removed);
+        }
+        let held = answers().in_memory();
+        for (key, body) in held {
+            let edit = erasure.edit_body(&key, &body);
+            answers().edit_in_memory(&key, &body, edit);
+        }
+        Ok(())
     }
 
     /// Calls [`LastKnown::write_next`] for each share, and returns the sum of the results.
@@ -217,8 +252,12 @@ impl LastKnown {
             let checksum = checksum(&answer.body, &record);
             (record, (size, checksum))
         };
-        for answer in unsaved.iter().filter(|_| !self.cache_secrets) {
-            rt::lock(&self.erasures).on_answer(&answer.read.bytes, &answer.body);
+        for UnsavedAnswer { read, body, .. } in unsaved {
+            let mut erasures = rt::lock(&self.erasures);
+            erasures.on_values(&read.bytes, body);
+            if !self.cache_secrets {
+                erasures.on_files(&read.bytes, body);
+            }
         }
 
         // Encode before taking the lock, because this may take milliseconds.
@@ -245,6 +284,7 @@ impl LastKnown {
         if changes.is_empty() {
             return Some(0);
         }
+        changes.erasures = rt::lock(&self.erasures).handled();
         let written = self.file.write(&changes);
         problems::OUTAGE_FILES.note("last known answers", &written);
         let mut answers = self.answers(share);
@@ -262,6 +302,12 @@ impl LastKnown {
         }
         Some(changes.answers.iter().map(|(_, record)| record.len()).sum())
     }
+}
+
+/// Returns the datacenters to follow for a file that records none. Its freed pages may have values of ours.
+fn unhandled<'a>(keys: impl Iterator<Item = &'a [u8]>) -> HandledErasures {
+    let datacenters = keys.filter_map(ValueScope::of).map(|scope| scope.dc).chain([String::new()]);
+    datacenters.map(|dc| (dc, LogIndex::ZERO)).collect()
 }
 
 /// Returns a checksum by which equal answers are recognised. Prepared queries return their
