@@ -33,6 +33,7 @@ const BOOLEANS: &[&str] = &[
     "GET /v1/kv/a?recurse&streamed",
     "PUT /v1/kv/a?acquire=00000000-0000-4000-8000-000000000000&queue",
     "PUT /v1/kv-history/a?to=1&recurse",
+    "DELETE /v1/kv-history/a?recurse",
     "PUT /v1/operator/keyring?force",
     "DELETE /v1/operator/keyring?force",
     "GET /v1/search?q=a&public",

@@ -65,7 +65,7 @@ fn change(api: &AppConfigApi, app: &str, fields: &Value) -> Result<Value, Failur
     api::json(api.call(Method::PUT, ("policy", app), &[], body)?).inspect(display::warnings)
 }
 
-fn read(api: &AppConfigApi, app: &str) -> Result<Value, Failure> {
+pub(super) fn read(api: &AppConfigApi, app: &str) -> Result<Value, Failure> {
     api::json(api.call(Method::GET, ("policy", app), &[], None)?)
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use archives::FileName;
 use client::BlockingClient;
+use cmdline::escape::quoted;
 use cmdline::flags::{Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, FORMAT, Failure, input, out};
 use reqwest::Method;
@@ -11,8 +12,9 @@ use serde_json::Value;
 
 use super::api::{self, AppConfigApi, Release};
 use super::arguments::{FILE, arguments, only_file};
-use super::{COMMENT, OVERRIDE, VARIANT, YES, confirm, display, will_ask};
+use super::{COMMENT, OVERRIDE, VARIANT, YES, confirm, display, policy, will_ask};
 use crate::doctor::warn_of_missing_master_keys;
+use crate::undo::erase;
 
 pub(super) const COMMANDS: [Command; 5] = [
     Command {
@@ -32,7 +34,8 @@ Earlier releases stay unencrypted. On a terminal, the command offers to remove t
     Command {
         name: "appconfig prune",
         summary: "Removes old releases of a file for good.
-The current release stays, and so do those that a tag or a grey rule names.",
+The current release stays, and so do those that a tag or a grey rule names.
+Servers and agents clear their disks within minutes. The command names what may still have the contents.",
         arguments: FILE,
         flags: || {
             let before = flag("before", Kind::Value, "Remove only releases with a lower number.");
@@ -136,8 +139,29 @@ pub(super) fn offer_removal(api: &AppConfigApi, file: &FileName) -> CommandResul
     }
     remove(api, file, &[("unencrypted", "")])?;
     name_plain_releases(api, file)?;
-    out::error("warning: backups and the servers' files may still have the text; change passwords");
+    name_remains(api, file);
     Ok(())
+}
+
+/// Says what may still have the contents of removed releases.
+fn name_remains(api: &AppConfigApi, file: &FileName) {
+    let mut places =
+        vec!["the releases that stay, the draft, and other variants of the file".to_owned()];
+
+    let policy = policy::read(api, &file.app).unwrap_or_default();
+    let prefix = policy["Prefix"].as_str().filter(|it| !it.is_empty() && file.variant.is_empty());
+    places.extend(prefix.map(|prefix| {
+        format!(
+            "the earlier values of the key that the file is bound to. To erase them:\n      \
+             muster undo -erase {}{}",
+            erase::scope_flags(&api.agent),
+            quoted(&format!("{prefix}{}", file.name))
+        )
+    }));
+
+    places.push(erase::SERVER_FILES.to_owned());
+    places.extend(erase::stream_history(&api.agent));
+    erase::name_remains(places);
 }
 
 /// Warns of the unencrypted releases that could not be removed.
@@ -165,7 +189,11 @@ fn prune(given: &ParsedArgs) -> CommandResult {
     let api = AppConfigApi::new(given)?;
     confirm(given, &format!("Remove old releases of {file}? They cannot be restored."))?;
     remove(&api, &file, &api.flags(&["before", "unencrypted"]))?;
-    if given.is("unencrypted") { name_plain_releases(&api, &file) } else { Ok(()) }
+    if given.is("unencrypted") {
+        name_plain_releases(&api, &file)?;
+    }
+    name_remains(&api, &file);
+    Ok(())
 }
 
 fn rewrap(given: &ParsedArgs) -> CommandResult {

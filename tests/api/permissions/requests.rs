@@ -80,6 +80,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/kv-history/<key>", "undone?to=$written", ""),
     ("GET /v1/undo", "", ""),
     ("PUT /v1/undo/<index>", "$written", ""),
+    ("DELETE /v1/kv-history/<key>", "erased", ""),
     ("PUT /v1/session/create", "", ""),
     ("GET /v1/session/info/<id>", "$session", ""),
     ("GET /v1/session/list", "", ""),

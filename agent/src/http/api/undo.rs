@@ -12,8 +12,8 @@ use model::namespace::check_name;
 use model::rpc::{Reply, RpcError};
 use model::text::date::parse_rfc3339;
 use model::undo::{
-    KeyVersions, PastPointV1, RollbackV1, SnapshotList, SnapshotPart, UndoAction, UndoOp,
-    UndoOverview, UndoReportV1,
+    ErasedKeysV1, KeyVersions, PastPointV1, RollbackV1, SnapshotList, SnapshotPart, UndoAction,
+    UndoOp, UndoOverview, UndoReportV1,
 };
 use model::{LogIndex, Name};
 
@@ -33,6 +33,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::put("/v1/undo/", take_back).in_any_namespace(),
         Route::get("/v1/kv-history/", versions).namespaced(),
         Route::put("/v1/kv-history/", roll_back).namespaced(),
+        Route::delete("/v1/kv-history/", erase_keys).namespaced(),
         Route::get("/v1/snapshot/scheduled", snapshots).in_any_namespace(),
         Route::put("/v1/snapshot/scheduled/", restore_scheduled).in_any_namespace(),
         Route::upload("/v1/snapshot/part", restore_part).in_any_namespace(),
@@ -77,6 +78,13 @@ async fn snapshots(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn erase(call: Call) -> Result<ApiResponse, ApiError> {
     run(&call, UndoAction::Erase, Box::pin(stream::empty())).await
+}
+
+async fn erase_keys(call: Call) -> Result<ApiResponse, ApiError> {
+    let is_prefix = call.params.is_on("recurse")?;
+    let key = if is_prefix { call.rest.clone() } else { key(&call)? };
+    let action = UndoAction::EraseKeys(ErasedKeysV1 { key, is_prefix });
+    run(&call, action, Box::pin(stream::empty())).await
 }
 
 async fn take_back(call: Call) -> Result<ApiResponse, ApiError> {
@@ -146,6 +154,7 @@ async fn restore_part(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn run(call: &Call, action: UndoAction, body: ByteStream) -> Result<ApiResponse, ApiError> {
     let is_preview = call.params.is_on("dry-run")?;
+    let erases_keys = matches!(action, UndoAction::EraseKeys(_));
     let op = UndoOp::Run { action, is_preview };
     let request = call.request(&call.write_options()?, op.into(), Duration::ZERO);
 
@@ -153,6 +162,10 @@ async fn run(call: &Call, action: UndoAction, body: ByteStream) -> Result<ApiRes
         call.context.backend.stream(request, body).await.map_err(|error| match error {
             // Consul's routes answer these with 500, which would make clients try again.
             RpcError::Rejected(Rejection::Other(text)) => ApiError::BadRequest(text),
+            RpcError::Protocol(cause) if erases_keys => ApiError::BadRequest(format!(
+                "A server does not understand the erasure of single keys ({cause}); upgrade all \
+                 servers first"
+            )),
             other => other.into(),
         })?;
     let reply: Reply<UndoReportV1> = reply.typed()?;
