@@ -144,6 +144,7 @@ fn run_for_undo(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (O
     state.mark_time(envelope.wall_ms);
     state.record_timeline(envelope, &changes, epoch);
     state.record_for_undo(envelope, &changes, before);
+    state.record_implied_erasures(envelope, &outcome);
     (outcome, changes)
 }
 

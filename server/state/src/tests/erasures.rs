@@ -8,7 +8,7 @@ use model::erasure::{ErasureCheck, ValueId, ValueSource};
 use model::history::{HistoryCommandV1, HistoryModeV1, TopicV1};
 use model::range::{KeyRangeV1, RangeDeleteV1, RangeStepV1, RangeTxnV1};
 use model::row::{AppContentV1, AppFileIdV1};
-use model::undo::{ErasedKeysV1, UndoCommandV1};
+use model::undo::{ErasedKeysV1, FILE_AGE_MS, UndoCommandV1};
 use model::{LogIndex, NodeId};
 
 use super::fixture::{Machine, NS, bytes};
@@ -120,6 +120,12 @@ fn the_record_is_bounded_and_keeps_what_undo_files_need() {
 
     assert!(!is_refused(machine.run_there("shop", erase("db/"))));
     assert!(!is_refused(machine.run_there("shop", erase("other"))));
+
+    let last = machine.state.last_erasure();
+    machine.now_ms += 2 * FILE_AGE_MS;
+    machine.run(Command::UndoV1(Box::new(UndoCommandV1::Expire)));
+    assert!(!has_text(&machine, "busy/99-key") && !has_text(&machine, "db/"));
+    assert_eq!((machine.state.last_erasure(), machine.state.undo().next_expiry_ms()), (last, None));
 }
 
 #[test]

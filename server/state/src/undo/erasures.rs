@@ -21,7 +21,7 @@ use super::{LogPointV1, UndoRecords};
 use crate::state::State;
 use crate::versions;
 
-/// Maximum number of pinned erasures, and also that of the others. Applying commands depends on it, so it must
+/// Maximum number of pinned erasures of one namespace, and also that of all others. Applying commands depends on it, so it must
 /// never change.
 const ERASURES_MAX: usize = if cfg!(test) { 8 } else { 1_024 };
 
@@ -43,7 +43,7 @@ pub(crate) enum ErasedV1 {
     Keys(Name, ErasedKeysV1),
     /// Old releases of a file of this namespace.
     Releases(Name, AppFileIdV1),
-    /// No further ones, but an undo file has carried erased values through the Raft log again.
+    /// No further ones, but an undo file has carried pruned releases through the Raft log again.
     Replayed,
     /// Unknown ones. This record stands for the latest erasure that was forgotten.
     Forgotten,
@@ -87,10 +87,8 @@ impl ErasedV1 {
     /// Whether the undo file of an earlier event may have keys that this erases.
     fn concerns(&self, event: &UndoEventV1) -> bool {
         let Self::Keys(name, keys) = self else { return false };
-        // The undo of a restore is a restore, which brings back all that its snapshot has.
-        event.kind != UndoKindV1::Restore
-            && event.namespace == *name
-            && (keys.key.starts_with(&event.prefix) || keys.contains(&event.prefix))
+        let overlaps = keys.key.starts_with(&event.prefix) || keys.contains(&event.prefix);
+        event.kind == UndoKindV1::Restore || (event.namespace == *name && overlaps)
     }
 }
 
@@ -119,6 +117,12 @@ impl UndoRecords {
     pub(super) fn expire_erasures(&mut self, below: LogIndex) {
         let old = self.unpinned_erasures().take_while(|it| it.at.index < below).count();
         self.forget_erasures(old);
+    }
+
+    /// Returns the index of the oldest erasure that is still known. Undo files that pin it expire no later.
+    pub(super) fn next_expiring_erasure(&self) -> Option<LogIndex> {
+        let known = self.erasures.0.iter().find(|erasure| erasure.what != ErasedV1::Forgotten);
+        known.map(|erasure| erasure.at.index)
     }
 
     fn push_erasure(&mut self, erasure: ErasureV1) {
@@ -197,13 +201,17 @@ impl State {
         }
 
         let what = recorded(ErasedV1::Keys(Name::clone(namespace), keys.clone()));
-        let stays_pinned = |it: &&ErasureV1| !what.includes(&it.what) && self.undo.is_pinned(it);
+        let stays_pinned = |it: &&ErasureV1| {
+            matches!(&it.what, ErasedV1::Keys(name, _) if name == namespace)
+                && !what.includes(&it.what)
+                && self.undo.is_pinned(it)
+        };
         if events().any(|event| what.concerns(event))
             && self.undo.erasures.0.iter().filter(stays_pinned).count() >= ERASURES_MAX
         {
             return Err(Rejection::Other(format!(
-                "undo files have keys of {ERASURES_MAX} erasures already; erase a prefix that includes \
-                 some of those, or everything"
+                "undo files may have the keys of {ERASURES_MAX} erasures in this namespace already; erase a \
+                 prefix that includes some of those, or everything"
             )));
         }
         Ok(())
@@ -241,25 +249,17 @@ impl State {
                     }
                 }
             }
+            // Erased keys are taken out of an undo file before it is sent, but releases are not.
             (Command::UndoV1(command), _) => {
+                let is_prune = |what: &ErasedV1| matches!(what, ErasedV1::Releases(name, _) if *name == envelope.namespace);
                 if let UndoCommandV1::Recover(_, RecoveryV1::UndoFile { index, .. }) = &**command
-                    && self.file_has_erased_values(*index)
+                    && self.undo.erasures.after(*index).any(is_prune)
                 {
                     self.record_erasure(now, ErasedV1::Replayed);
                 }
             }
             _ => {}
         }
-    }
-
-    fn file_has_erased_values(&self, index: LogIndex) -> bool {
-        let Some(event) = self.undo().filed_events().find(|event| event.index == index) else {
-            return false;
-        };
-        self.undo.erasures.after(index).any(|what| match what {
-            ErasedV1::Releases(name, _) => *name == event.namespace,
-            other => other.concerns(event),
-        })
     }
 }
 

@@ -136,6 +136,7 @@ impl UndoRecords {
     fn expire(&mut self, cluster_ms: u64) {
         let files_below = self.clock.older_below(FILE_AGE_MS, cluster_ms);
         self.filed.retain(|filed| filed.event.index >= files_below);
+        self.expire_erasures(files_below);
 
         let below = self.clock.older_below(HISTORY_AGE_MS, cluster_ms);
         self.edit_all_logs(|log, files| log.expire(below, files));

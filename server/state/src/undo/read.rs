@@ -71,7 +71,9 @@ impl<'a> UndoReader<'a> {
         let change = logs.iter().filter_map(|(_, log)| first_of(log)).min();
         let change = change.and_then(|index| clock.end_ms(index, HISTORY_AGE_MS));
         let file = self.filed_events().next().and_then(|it| clock.end_ms(it.index, FILE_AGE_MS));
-        change.into_iter().chain(file).min()
+        let erasure = self.records.next_expiring_erasure();
+        let erasure = erasure.and_then(|index| clock.end_ms(index, FILE_AGE_MS));
+        change.into_iter().chain(file).chain(erasure).min()
     }
 
     /// Returns the time since which the changes of keys are kept, unless the limit in bytes is reached.

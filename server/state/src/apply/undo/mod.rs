@@ -45,6 +45,9 @@ pub(super) fn apply(
             state.record_erasure(now, ErasedV1::All);
         }
         UndoCommandV1::EraseKeys(keys) => {
+            if let Err(rejection) = state.admit_erasure(&envelope.namespace, keys) {
+                return silent(Err(rejection));
+            }
             records(state).erase_keys(&envelope.namespace, keys);
             state.record_erasure(now, ErasedV1::Keys(envelope.namespace.clone(), keys.clone()));
         }
