@@ -222,7 +222,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
             UndoOp::List(_) | UndoOp::Versions { .. } | UndoOp::Room(_) | UndoOp::Gaps => {
                 OpRule { target: OpLocation::Leader, ..OpRule::read() }
             }
-            UndoOp::Snapshots | UndoOp::OwnFiles => {
+            UndoOp::Snapshots | UndoOp::OwnFiles | UndoOp::Erasures(_) => {
                 OpRule { target: OpLocation::Here, ..OpRule::read() }
             }
             UndoOp::Download(_) | UndoOp::CopyForServer(_) => OpRule::archive().harmless(),

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{ErasedKeysV1, RollbackV1, UndoEventV1, UndoReportV1};
+use crate::erasure::{ErasureCheck, ErasureVerdicts};
 use crate::row::KvV1;
 use crate::rpc::{Body, Op};
 use crate::{LogIndex, Name, NodeId};
@@ -51,6 +52,8 @@ pub enum UndoOp {
     /// Lists the keys that the token may write, and whose history is shorter than that of their namespace.
     /// The reply is [`KeyGaps`].
     Gaps,
+    /// Asks the server that gets the request which of an agent's stored values were erased.
+    Erasures(ErasureCheck),
 }
 
 /// What [`UndoOp::Run`] does.
@@ -110,6 +113,8 @@ pub enum UndoReply {
     Room(UndoRoom),
     /// To `Gaps`.
     Gaps(KeyGaps),
+    /// To `Erasures`.
+    Erasures(ErasureVerdicts),
 }
 
 /// Whether the leader could keep what a deletion removes.

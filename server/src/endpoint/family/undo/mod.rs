@@ -54,6 +54,14 @@ impl Endpoint {
                 UndoReply::Room(self.room(&request.namespace, prefix.clone()).await?)
             }
             UndoOp::Gaps => UndoReply::Gaps(on_thread(move || list::gaps(&state, &caller)).await?),
+            UndoOp::Erasures(check) => UndoReply::Erasures(match check.values.len() {
+                0 => state.check_erasures(check),
+                1..=model::erasure::CHECKED_VALUES_MAX => {
+                    let check = check.clone();
+                    on_thread(move || state.check_erasures(&check)).await?
+                }
+                _ => return Err(rejected("too many values")),
+            }),
             UndoOp::Download(_) | UndoOp::CopyForServer(_) | UndoOp::Run { .. } => {
                 return Err(rejected("this operation requires a body"));
             }
