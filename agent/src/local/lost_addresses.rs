@@ -44,7 +44,9 @@ impl LocalRegistry {
                 if !state.is_marked(&service, address) {
                     let check = maintenance_check(&id, Some(&service.id), &reason(address));
                     // A namespace at its limit of checks must not keep the other edits from the disk.
-                    edits.extend(state.add_check(check, DefinitionSource::Api, now).unwrap_or_default());
+                    edits.extend(
+                        state.add_check(check, DefinitionSource::Api, now).unwrap_or_default(),
+                    );
                 }
             }
             Ok(edits)

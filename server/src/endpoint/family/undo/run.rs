@@ -84,6 +84,19 @@ impl UndoRun<'_> {
         let file = SavedFile::Undo(event.index);
         let saved = self.endpoint.load_file(self.request, &self.caller, &file).await?;
 
+        let (filed, current) = (event.clone(), self.state());
+        let (saved, erased) =
+            on_thread(move || saved.without_erased_values(&filed, &current)).await?;
+        let (index, mut report) = self.bring_back(event, saved).await?;
+
+        report.counts.extend(erased.counts);
+        report.counts.sort_by_key(|it| (it.kind, it.effect));
+        report.skipped.extend(erased.skipped);
+        Ok((index, report))
+    }
+
+    /// `saved` is the content of the event's undo file.
+    async fn bring_back(&self, event: &UndoEventV1, saved: State) -> RunResult {
         let current = self.state();
         if event.kind == UndoKindV1::Restore {
             return self
