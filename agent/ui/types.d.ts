@@ -856,6 +856,7 @@ interface UndoEvent {
   Prefix: string;
   DeletedKeys: number;
   WrittenKeys: number;
+  DeletedACLObjects: number;
   Available: boolean;
 }
 

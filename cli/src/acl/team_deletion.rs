@@ -18,6 +18,7 @@ use super::object::{POLICY, ROLE, TOKEN, USER};
 use super::show::AclLink;
 use super::team_objects::{OtherDatacenters, TeamObjects, binding_rules};
 use super::{CommandResult, Failure};
+use crate::undo::{Deletion, UndoRoom};
 
 /// All that the plan depends on.
 #[derive(Debug, Default)]
@@ -85,6 +86,8 @@ pub(super) fn delete(agent: &BlockingClient, given: &ParsedArgs, name: &str) -> 
             return Err("the team has changed meanwhile, so nothing was deleted".into());
         }
     }
+
+    UndoRoom::confirm(agent, Deletion::Namespace(name), given.is("yes"))?;
 
     let preview = facts.preview(agent, &plan);
     let mut entries = Vec::new();

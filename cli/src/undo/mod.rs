@@ -28,6 +28,7 @@ pub(super) const COMMAND: Command = Command {
     summary: "Takes back a deletion of keys or of a namespace, or the restore of a snapshot.
 Without an index, it lists what can be taken back. With one, it shows what will change, and asks on a
 terminal. Keys that were written since then stay, and so do those of locks.
+With -erase, it erases the earlier values of a key or a prefix, or else all that is kept.
 
     muster undo
     muster undo 48211

@@ -9,13 +9,16 @@ const KINDS = {
   file: ['Files', '配置文件'],
   draft: ['Drafts', '草稿'],
   tag: ['Tags', '标签'],
-  policy: ['Policies of apps', '应用策略'],
+  policy: ['Policies', '策略'],
   znode: ['Znodes', 'Znode'],
   node: ['Nodes', '节点'],
   instance: ['Instances', '实例'],
   rule: ['Rules of services', '服务规则'],
   query: ['Prepared queries', '预备查询'],
   'etcd-logins': ['Lists of etcd’s users and roles', 'etcd 用户和角色列表'],
+  token: ['Tokens', '令牌'],
+  user: ['Users', '用户'],
+  role: ['Roles', '角色'],
 };
 
 /** @type {Record<string, [string, string]>} */
@@ -25,9 +28,12 @@ const EFFECTS = {
   deleted: ['to delete', '将删除'],
   'changed-since': ['was changed since then', '此后已被更改'],
   held: ['belongs to a lock, a session or a lease', '属于锁、会话或租约'],
-  'of-agent': ['must be registered at its agent again', '须在其 Agent 上重新注册'],
+  'of-agent': ['returns only if its agent still has it', '仅当其 Agent 仍保留它时才会恢复'],
   conflict: ['does not fit what the namespace has now', '与命名空间的现有内容冲突'],
   erased: ['was erased', '已被清除'],
+  ended: ['was a sign-in, or has expired', '是一次登录，或已过期'],
+  'name-taken': ['stays away, because the namespace or a name of the team was created again', '不会恢复，因为该命名空间或团队的某个名称已被重新创建'],
+  'not-primary': ['stays away, because this is no longer the primary datacenter', '不会恢复，因为这里已不再是主数据中心'],
 };
 
 /**
@@ -35,13 +41,14 @@ const EFFECTS = {
  *
  * @param {UndoEvent} event
  */
-function describeEvent({ Kind, Namespace, Prefix, DeletedKeys, WrittenKeys }) {
+function describeEvent({ Kind, Namespace, Prefix, DeletedKeys, WrittenKeys, DeletedACLObjects }) {
   const keys = (/** @type {number} */ count) => plural(count, '# key', '# keys');
   if (Kind === 'restore') return { en: 'A snapshot replaced all data', zh: '快照替换了所有数据' };
   if (Kind === 'namespace') {
+    const [what, zhWhat] = DeletedACLObjects > 0 ? ['team', '团队'] : ['namespace', '命名空间'];
     return {
-      en: `Deleted the namespace ${Namespace} with ${keys(DeletedKeys)}`,
-      zh: `删除了命名空间 ${Namespace} 及其 ${number(DeletedKeys)} 个键`,
+      en: `Deleted the ${what} ${Namespace} with ${keys(DeletedKeys)}`,
+      zh: `删除了${zhWhat} ${Namespace} 及其 ${number(DeletedKeys)} 个键`,
     };
   }
 
