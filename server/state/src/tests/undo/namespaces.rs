@@ -102,8 +102,11 @@ proptest! {
             prop_assert_eq!(machine.contents(), before.contents());
         }
 
-        let skipped_instances = report.skipped.iter().filter(|it| it.kind == ItemKindV1::Instance);
-        prop_assert_eq!(machine.state.sizes().instances + skipped_instances.count(), before.state.sizes().instances);
+        // The instances of agents count as restored too, but the agents register them.
+        let reported = report.counts.iter().filter(|it| it.kind == ItemKindV1::Instance);
+        prop_assert_eq!(reported.map(|it| it.count).sum::<u64>(), before.state.sizes().instances as u64);
+        let persistent = before.state.recoverable_rows(TEAM).filter(|row| matches!(row, Row::Service(_)));
+        prop_assert_eq!(machine.state.sizes().instances, persistent.count());
         prop_assert_eq!(machine.state.sizes().locks, 0);
         prop_assert!(machine.state.space(TEAM).sessions.iter().next().is_none());
     }
