@@ -74,9 +74,12 @@ fn switch_file(shared: &Shared, draft: &Path, path: &Path) -> Result<RewriteOutc
     let mut db = shared.db.write().unwrap_or_else(PoisonError::into_inner);
     std::mem::replace(&mut *db, placeholder).close()?;
 
-    // Windows cannot replace an open file. Elsewhere, the last handle frees the blocks, which can take long.
-    let former = shared.space.remove_file(path).filter(|_| cfg!(unix));
-    let renamed = rt::os::rename(draft, path);
+    // Closing the last handle frees the blocks, which can take long. But Windows may refuse to replace an open file.
+    let mut former = shared.space.remove_file(path);
+    let renamed = rt::os::rename(draft, path).or_else(|_| {
+        drop(former.take());
+        rt::os::rename(draft, path)
+    });
     rt::os::sync_folder(rt::os::folder_of(path))?;
 
     let (opened, file) =
