@@ -999,7 +999,7 @@ interface Reads {
   '/v1/status/leader': string;
   '/v1/status/peers': string[] | null;
   '/v1/undo': UndoOverview;
-  '/v1/undo-gaps': { Gaps: { Namespace: string; Key: string; Since: string }[]; Count: number };
+  '/v1/undo-gaps': { Gaps: { Namespace: string; Key: string; Prefix: boolean; Since: string }[]; Count: number };
   '/v1/undo-room': { LacksRoom: boolean };
   '/v1/znodes/': Znode;
   '/v1/traffic/explain/': TrafficExplanation;

@@ -161,6 +161,7 @@ fn only_the_contact_decides_about_an_outage() {
         "agent/gossip/src/coordinate/upload.rs",
         "agent/node/src/auto_encrypt.rs",
         "agent/src/local/sync/mod.rs",
+        "agent/src/registries/dormant.rs",
     ];
     for path in sources().iter().filter(|path| path.starts_with(root().join("agent"))) {
         let may_read = path.ends_with("agent/cluster/src/contact.rs")

@@ -23,6 +23,10 @@ const EXEMPT: [(&str, &str); 20] = [
     ("server/src/leader/primary/previous_release.rs", "its driver reports"),
     ("agent/src/containers/tracker.rs", "its driver reports"),
     ("agent/src/peer_driver/grant_store.rs", "its driver reports"),
+    (
+        "agent/src/registries/dormant.rs",
+        "anti-entropy has the same token and connection, and reports",
+    ),
     ("agent/src/templates/follow.rs", "its driver reports"),
     ("agent/src/templates/schedule.rs", "its driver reports"),
     ("lib/rt", "the mechanism itself"),

@@ -91,7 +91,19 @@ struct KeyGaps {
 struct KeyGap {
     namespace: String,
     key: String,
+    prefix: bool,
     since: String,
+}
+
+impl KeyGap {
+    fn description(&self) -> String {
+        let Self { namespace, key, .. } = self;
+        match (self.prefix, key.is_empty()) {
+            (true, true) => format!("Keys in {namespace}"),
+            (true, false) => format!("Keys with the prefix {key} in {namespace}"),
+            (false, _) => format!("The key {key} in {namespace}"),
+        }
+    }
 }
 
 impl Overview {
@@ -195,7 +207,7 @@ fn reach(overview: &Overview, gaps: &KeyGaps) -> Vec<Vec<String>> {
     let shorter = shorter.map(|it| row(format!("Keys in {}", it.namespace), &it.since));
     let more = gaps.count.saturating_sub(GAPS_SHOWN);
     let gaps = gaps.gaps.iter().take(GAPS_SHOWN);
-    let gaps = gaps.map(|it| row(format!("The key {} in {}", it.key, it.namespace), &it.since));
+    let gaps = gaps.map(|it| row(it.description(), &it.since));
     let more =
         (more > 0).then(|| vec![format!("{more} more keys"), "see muster kv history".into()]);
     let files = overview.files_since.iter();

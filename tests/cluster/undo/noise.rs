@@ -1,7 +1,5 @@
 //! Busy keys and services do not take the past of others, and undo does not take the room of writes.
 
-use std::time::Duration;
-
 use serde_json::json;
 use support::disk::Disk;
 use support::{Muster, Network, eventually};
@@ -85,10 +83,6 @@ fn the_history_of_keys_does_not_block_writes_on_a_small_disk() {
 
     for n in 0..330_u16 {
         let body = n.to_be_bytes().repeat(200_000);
-        // The server looks at its disk once a second. A faster writer would fill the reserve in between.
-        if rt::os::disk_space(&disk.path).expect("the free space").free < 48 << 20 {
-            std::thread::sleep(Duration::from_millis(100));
-        }
         eventually("a write is taken", || match server.http("PUT", "/v1/kv/large", &body) {
             answer if answer.status == 200 => Ok(()),
             answer => Err(answer.text()),

@@ -34,7 +34,7 @@ export default function undo(page) {
     return h('ul', { 'aria-label': say.reach },
       KeysSince && h('li', say.keysSince(shown(KeysSince))),
       ShorterHistories.map(({ Namespace, Since }) => h('li', say.namespaceSince(Namespace, shown(Since)))),
-      Gaps.map(({ Namespace, Key, Since }) => h('li', say.keySince(visible(Key), Namespace, shown(Since)))),
+      Gaps.map(({ Namespace, Key, Prefix, Since }) => h('li', say.keySince(visible(Key) + (Prefix ? '*' : ''), Namespace, shown(Since)))),
       Count > Gaps.length && h('li', say.more(Count - Gaps.length)),
       FilesSince && h('li', say.filesSince(shown(FilesSince))));
   }

@@ -57,6 +57,7 @@ pub fn gaps(gaps: &KeyGaps) -> Vec<u8> {
             json.object(|fields| {
                 fields.text("Namespace", &gap.namespace);
                 fields.name("Key").bytes_as_text(&gap.key);
+                fields.bool("Prefix", gap.is_prefix);
                 time(fields, "Since", Some(gap.since_ms));
             });
         });

@@ -140,6 +140,8 @@ pub struct KeyGap {
     pub namespace: Name,
     /// The key.
     pub key: Bytes,
+    /// Whether the gaps of several keys were merged, so that this stands for all keys that begin with `key`.
+    pub is_prefix: bool,
     /// The time in Unix milliseconds since which all its changes are kept.
     pub since_ms: u64,
 }

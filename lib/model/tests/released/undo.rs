@@ -63,7 +63,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
     let item = UndoItemV1 { kind: ItemKindV1::Token, effect: EffectV1::Conflict, name: "k".into() };
     let counts = vec![UndoCountV1 { kind: item.kind, effect: item.effect, count: 1 }];
 
-    let gap = KeyGap { namespace: "shop".into(), key: "k".into(), since_ms: 5 };
+    let gap = KeyGap { namespace: "shop".into(), key: "k".into(), is_prefix: true, since_ms: 5 };
 
     let replies = [
         ("undo room reply", UndoReply::Room(UndoRoom { is_lacking: true })),

@@ -200,6 +200,7 @@ impl Proposer {
             self.gate.admit(properties.state_version, properties.name).await?;
         }
         self.disk_space.admit(properties.growth)?;
+        self.disk_space.on_proposal(properties.bytes as u64);
         let is_urgent = is_urgent(&command, retry.is_some());
         if !is_urgent && self.queue.capacity() <= QUEUE_RESERVED {
             return Err(RpcError::Busy);

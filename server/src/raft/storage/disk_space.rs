@@ -13,9 +13,11 @@ use tokio::sync::Notify;
 use crate::consensus::DiskStats;
 use crate::raft::encoding::DiskSpaceV1;
 
-/// Interval between checks of the free disk space. It must be so short that even the fastest
-/// writers cannot fill the reserve in between.
+/// Longest interval between checks of the free disk space.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The leader also checks after proposing this share of the reserve. A fast writer could otherwise fill a small
+/// reserve between two checks.
+const LOOK_AFTER_SHARE: u64 = 16;
 
 /// Determines the free space at which writes are accepted again after disk space was low: the
 /// reserve plus `reserve / SLACK`. Without this margin, the server would switch between accepting
@@ -30,6 +32,11 @@ pub(crate) struct DiskSpace(Arc<DiskSpaceState>);
 struct DiskSpaceState {
     low: AtomicBool,
     free: AtomicU64,
+    /// False until the first check, and always without a data directory.
+    is_measured: AtomicBool,
+    /// Size in bytes of the commands that were proposed since the last check.
+    proposed: AtomicU64,
+    look_wanted: Notify,
     reserve: u64,
     /// The level of free disk space that a majority of the voters has, as a number that stands for
     /// a [`SpaceLevel`]. It is only up to date while this server leads.
@@ -75,6 +82,7 @@ impl DiskSpace {
     async fn run(self, data_dir: PathBuf) {
         loop {
             let asked = data_dir.clone();
+            self.0.proposed.store(0, Ordering::Relaxed);
             let free = tokio::task::spawn_blocking(move || free_bytes(&asked)).await;
             match free {
                 Ok(Ok(free)) => self.note(free, &data_dir),
@@ -84,7 +92,15 @@ impl DiskSpace {
                 ),
                 Err(_) => return,
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            _ = tokio::time::timeout(LOOK_EVERY, self.0.look_wanted.notified()).await;
+        }
+    }
+
+    /// Counts a command of this size that is about to be written.
+    pub(crate) fn on_proposal(&self, bytes: u64) {
+        let before = self.0.proposed.fetch_add(bytes, Ordering::Relaxed);
+        if (before..before.saturating_add(bytes)).contains(&(self.0.reserve / LOOK_AFTER_SHARE)) {
+            self.0.look_wanted.notify_one();
         }
     }
 
@@ -96,6 +112,7 @@ impl DiskSpace {
         let enough = if was { reserve.saturating_add(reserve / SLACK) } else { *reserve };
         let is = free < enough;
         low.store(is, Ordering::Relaxed);
+        self.0.is_measured.store(true, Ordering::Release);
         if is {
             self.0.found_low.notify_one();
         }
@@ -154,11 +171,12 @@ impl DiskSpace {
     }
 
     /// Returns this server's disk space for its report to the leader. Returns `None` if no space is
-    /// reserved.
+    /// reserved, or the free space is not known.
     pub(in crate::raft) fn stats(&self) -> Option<DiskSpaceV1> {
-        let DiskSpaceState { low, free, reserve, .. } = &*self.0;
+        let DiskSpaceState { low, free, reserve, is_measured, .. } = &*self.0;
+        let is_measured = is_measured.load(Ordering::Acquire);
         let (low, free) = (low.load(Ordering::Relaxed), free.load(Ordering::Relaxed));
-        (*reserve > 0).then_some(DiskSpaceV1 { free, reserve: *reserve, low })
+        is_measured.then_some(DiskSpaceV1 { free, reserve: *reserve, low })
     }
 
     /// Records the level of disk space that a majority of the voters has.
@@ -229,6 +247,16 @@ mod tests {
         }
         let Err(RpcError::Rejected(why)) = admit(&disk_space, &set()) else { panic!("refused") };
         assert!(why.to_string().starts_with("disk space exhausted: 0 bytes"), "{why}");
+    }
+
+    #[test]
+    fn a_disk_that_was_not_measured_yet_is_not_reported_as_empty() {
+        let disk_space =
+            DiskSpace(Arc::new(DiskSpaceState { reserve: 800, ..DiskSpaceState::default() }));
+        assert!(disk_space.stats().is_none());
+
+        disk_space.note(900, Path::new("/data"));
+        assert_eq!(disk_space.stats().map(|disk| disk.free), Some(900));
     }
 
     #[test]

@@ -93,16 +93,16 @@ impl<'a> UndoReader<'a> {
         logs.filter_map(move |(name, log)| Some((name, times.wall_ms(log.dropped?))))
     }
 
-    /// Returns the keys whose history is shorter than that of their namespace, each with the time up to which
-    /// its changes are missing. For lack of room, a prefix may stand for many keys. Changes that an undo file
+    /// Returns the keys whose history is shorter than that of their namespace, each with whether it is a prefix
+    /// that stands for many, and the time up to which its changes are missing. Changes that an undo file
     /// has do not count as missing.
-    pub fn gaps(self, namespace: &str) -> impl Iterator<Item = (&'a [u8], u64)> + use<'a> {
+    pub fn gaps(self, namespace: &str) -> impl Iterator<Item = (&'a [u8], bool, u64)> + use<'a> {
         let filed: Vec<_> = self.filed_events().map(|event| event.index).collect();
         let times = self.times();
 
         let gaps = self.records.log(namespace).into_iter().flat_map(KeyLog::open_gaps);
         gaps.filter(move |(.., up_to)| filed.binary_search(&up_to.index).is_err())
-            .map(move |(key, _, up_to)| (key, times.wall_ms(up_to)))
+            .map(move |(key, is_prefix, up_to)| (key, is_prefix, times.wall_ms(up_to)))
     }
 
     /// Returns where undo would keep the keys with a prefix, if they were deleted now while it is on.

@@ -44,9 +44,10 @@ impl Endpoint {
         let mut overview = on_thread(move || of_state(&current, &reader, only, now_ms)).await?;
 
         let undo = state.undo();
+        // The history drops an entry with a file first. So only its file is worth a promise.
         let needs_file = |index: &LogIndex| {
             undo.filed_events().any(|filed| filed.index == *index)
-                && undo.recent_event(*index).is_none()
+                && (only.is_some() || undo.recent_event(*index).is_none())
         };
         let filed: Vec<_> = overview.events.iter().map(|it| it.index).filter(needs_file).collect();
         if only.is_none() || !filed.is_empty() {
@@ -152,16 +153,18 @@ pub(super) fn gaps(state: &State, caller: &UndoCaller) -> KeyGaps {
     for namespace in state.namespaces() {
         let there = subject.clone().in_namespace(namespace);
         let gaps = state.undo().gaps(namespace);
-        let gaps = gaps.filter(|(key, _)| there.allows(Resource::Key, Access::Write, key));
-        found.extend(gaps.map(|(key, since_ms)| (Reverse(since_ms), namespace, key)));
+        let gaps = gaps.filter(|(key, ..)| there.allows(Resource::Key, Access::Write, key));
+        found.extend(gaps.map(|(key, is_prefix, ms)| (Reverse(ms), namespace, key, is_prefix)));
     }
     found.sort_unstable();
 
-    let newest = found.iter().take(GAPS_MAX).map(|&(Reverse(since_ms), namespace, key)| KeyGap {
-        namespace: Name::clone(namespace),
-        key: Bytes::copy_from_slice(key),
-        since_ms,
-    });
+    let newest =
+        found.iter().take(GAPS_MAX).map(|&(Reverse(since_ms), namespace, key, is_prefix)| KeyGap {
+            namespace: Name::clone(namespace),
+            key: Bytes::copy_from_slice(key),
+            is_prefix,
+            since_ms,
+        });
     KeyGaps { newest: newest.collect(), count: found.len() as u64 }
 }
 

@@ -76,7 +76,8 @@ fn a_noisy_key_yields_first_and_its_gap_stops_only_its_own_rollback() {
     machine.overwrite_often("tf/state");
     machine.reload();
 
-    let gaps: Vec<_> = machine.state.undo().gaps(NS).collect();
+    let gaps: Vec<_> =
+        machine.state.undo().gaps(NS).map(|(key, _, up_to_ms)| (key, up_to_ms)).collect();
     assert_eq!(gaps, [(&b"tf/state"[..], machine.since_ms(NS, "tf/state").expect("undo is on"))]);
     assert!(gaps[0].1 > 30, "{gaps:?}");
     assert_eq!(machine.since_ms(NS, "app/0"), Some(0));
