@@ -83,7 +83,6 @@ fn the_history_of_keys_does_not_block_writes_on_a_small_disk() {
 
     for n in 0..330_u16 {
         let body = n.to_be_bytes().repeat(200_000);
-        // Each write waits for room, so that the reserve is never overrun.
         eventually("a write is taken", || match server.http("PUT", "/v1/kv/large", &body) {
             answer if answer.status == 200 => Ok(()),
             answer => Err(answer.text()),
