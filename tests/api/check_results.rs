@@ -132,13 +132,19 @@ fn first_output_of_a_new_or_changed_check_reaches_the_catalog_at_once() {
         wait_for(&dev, "web", "Output", reason);
     }
 
-    register(&dev, &json!({"Name": "job", "Check": {"TTL": "1h"}}));
-    dev.put("/v1/agent/check/fail/service:job?note=first", "");
-    wait_for(&dev, "job", "Output", "first");
-    // The registration returns after a push, which would have included the later output.
-    dev.put("/v1/agent/check/fail/service:job?note=later", "");
-    register(&dev, &json!({"Name": "other"}));
-    assert_eq!(of_checks(&dev, "job", "Output"), ["first"]);
+    // A later output may go along with the push of the first one, if the agent has not finished that yet.
+    eventually("a later output that waits", || {
+        dev.http("PUT", "/v1/agent/service/deregister/job", "");
+        register(&dev, &json!({"Name": "job", "Check": {"TTL": "1h"}}));
+        dev.put("/v1/agent/check/fail/service:job?note=first", "");
+        wait_for(&dev, "job", "Output", "first");
+
+        // The registration returns after a push, which would have included the later output.
+        dev.put("/v1/agent/check/fail/service:job?note=later", "");
+        register(&dev, &json!({"Name": "other"}));
+        let outputs = of_checks(&dev, "job", "Output");
+        if outputs == ["first"] { Ok(()) } else { Err(format!("{outputs:?}")) }
+    });
 }
 
 #[test]

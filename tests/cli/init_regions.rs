@@ -160,5 +160,6 @@ fn directories_of_an_earlier_release_follow_a_handover() {
     cluster.work_in("muster-dc2");
     cluster.run("muster init -retire=dc1 -dir=muster-dc2").expect("retired");
     let left = cluster.run("muster acl token list; muster acl policy list").expect("lists");
-    assert!(!left.contains("dc1"), "{left}");
+    // A random id may contain these letters too.
+    assert!(left.split([' ', '-', '\n']).all(|word| word != "dc1"), "{left}");
 }
