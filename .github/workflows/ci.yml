@@ -13,7 +13,7 @@ permissions:
   contents: read
 
 jobs:
-  # The arguments of .ci/run for each job of `test`. A change has one job without arguments, and one for the simulators.
+  # The arguments of .ci/run for each job of `test`. A change has one job without arguments, and two for single steps.
   plan:
     runs-on: ubuntu-24.04
     outputs:
@@ -25,7 +25,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          steps='["", "simulators"]'
+          steps='["", "without-root", "simulators"]'
           if [ "$GITHUB_REF_TYPE" = tag ]; then
             steps=$(.ci/run --list | awk '$2 != "manual" { print $1 }' | jq --compact-output --null-input --raw-input '[inputs]')
           fi
