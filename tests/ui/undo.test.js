@@ -93,6 +93,7 @@ test('the history compares the ends of long values, and follows a write that mak
   const long = (end) => `${'line\n'.repeat(500)}${end}`;
   for (const end of ['first', 'second']) await put('long', long(end));
   const page = await open(t, agent, '/ui/dc1/kv?key=long');
+  await page.getByRole('button', { name: 'More actions for this key' }).click();
   await page.getByRole('button', { name: 'History…' }).click();
   const history = page.getByRole('dialog', { name: 'History of long' });
   const versions = history.getByRole('listitem');
