@@ -228,7 +228,8 @@ fn write(given: &ParsedArgs) -> CommandResult {
 }
 
 fn delete(given: &ParsedArgs) -> CommandResult {
-    let (id, mut agent) = (only(given, "NAME")?, BlockingClient::new(given)?);
+    let id = only(given, "NAME")?;
+    let mut agent = BlockingClient::new(given)?;
     let name = agent.run(agent.namespace_for(id))?;
     let path = path(&name);
     let question = format!(

@@ -101,7 +101,8 @@ impl LastKnown {
     async fn stored_values(&self, dc: &str) -> Result<BTreeSet<ValueId>, RpcError> {
         // An answer leaves the memory only once it is on disk, so look there first.
         let held = self.answers(AnswerBudget::Configuration).in_memory();
-        let (file, dc) = (Arc::clone(&self.file), dc.to_owned());
+        let file = Arc::clone(&self.file);
+        let dc = dc.to_owned();
 
         let collect = move || {
             let scope_of = |key: &[u8]| ValueScope::of(key).filter(|scope| scope.dc == dc);

@@ -84,7 +84,8 @@ impl UndoRun<'_> {
         let file = SavedFile::Undo(event.index);
         let saved = self.endpoint.load_file(self.request, &self.caller, &file).await?;
 
-        let (filed, current) = (event.clone(), self.state());
+        let filed = event.clone();
+        let current = self.state();
         let (saved, erased) =
             on_thread(move || saved.without_erased_values(&filed, &current)).await?;
         let (index, mut report) = self.bring_back(event, saved).await?;
