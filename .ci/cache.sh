@@ -2,16 +2,14 @@
 #
 # Keeps compiled libraries, linters and clients from one run of .ci/run to the next.
 
-# Prints a hash of the compiler and the libraries. Cargo notices by itself what it must compile again, so
-# the hash only keeps the cache from growing with each new version.
-cache_key() {
-    { rustc -vV && grep '^checksum' Cargo.lock; } | sha256sum
-}
+# Cargo notices by itself what it must compile again, but deletes nothing. So the cache is emptied for
+# a new compiler, and at this size. One run fills about a third of it.
+CACHE_MIB_MAX=24000
 
 # use_cache FOLDER: makes FOLDER/target the target folder of cargo and of all suites.
 use_cache() {
     local folder key
-    mkdir -p "$1" && folder=$(realpath "$1") && key=$(cache_key) || return
+    mkdir -p "$1" && folder=$(realpath "$1") && key=$(rustc -V) || return
 
     # The lock ends with this script and the programs that it starts.
     exec 9>"$folder/lock"
@@ -22,7 +20,7 @@ use_cache() {
     fi
 
     export CARGO_TARGET_DIR="$folder/target"
-    if [ "$(cat "$folder/key" 2>/dev/null)" != "$key" ]; then
+    if [ "$(cat "$folder/key" 2>/dev/null)" != "$key" ] || (($(du -sm "$folder" | cut -f 1) > CACHE_MIB_MAX)); then
         echo "starting with an empty cache in $folder"
         rm -rf "$CARGO_TARGET_DIR" && echo "$key" >"$folder/key"
         return
@@ -39,7 +37,8 @@ forget_own_crates() {
     "${clean[@]}" || return
 
     if [ -d "$CARGO_TARGET_DIR/lint" ]; then
-        "${clean[@]}" --target-dir "$CARGO_TARGET_DIR/lint" || return
+        # With --target-dir, cargo refuses a folder that it has not created itself.
+        CARGO_TARGET_DIR="$CARGO_TARGET_DIR/lint" "${clean[@]}" || return
     fi
     for built in "$CARGO_TARGET_DIR"/{x86_64,aarch64}-*; do
         [ ! -d "$built" ] || "${clean[@]}" --target "$(basename "$built")" || return

@@ -90,7 +90,18 @@ class CacheTests(WorkspaceTest):
         self.assertEqual(self.run_program(), "second")
         self.assertTrue(self.tool.exists())
 
-    def test_cache_of_other_versions_is_emptied(self):
+    def test_folder_of_the_lints_is_cleaned_although_a_linter_has_created_it(self):
+        (self.folder / "cache/target/lint/linters").mkdir(parents=True)
+
+        self.assertEqual(self.run_program(), "first")
+
+    def test_cache_that_has_grown_too_large_is_emptied(self):
+        code, lines = self.shell("source ./cache.sh && CACHE_MIB_MAX=0 && use_cache cache")
+
+        self.assertEqual(code, 0, lines)
+        self.assertFalse(self.tool.exists())
+
+    def test_cache_of_another_compiler_is_emptied(self):
         (self.folder / "cache/key").write_text("other")
 
         self.assertEqual(self.run_program(), "first")
