@@ -145,8 +145,8 @@ pub enum HistoryCommandV1 {
     /// revision is above that of the last compaction. Needs `operator:write`, or the permission to
     /// write all keys of the namespace.
     Compact(LogIndex),
-    /// Give this entry and all later ones indexes above the revision of a migration's source. For keys,
-    /// also compact, because the history lacks the changes of the source. Needs `acl:write`.
+    /// Give this entry, all later ones and all reads indexes above the revision of a migration's source.
+    /// For keys, also compact, because the history lacks the changes of the source. Needs `acl:write`.
     ContinueAbove(TopicV1, LogIndex),
 }
 

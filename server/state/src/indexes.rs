@@ -64,7 +64,7 @@ impl Default for TableIndexes {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Indexes {
     tables: TableIndexes,
-    /// Index of the last restore. No response has a lower index.
+    /// Index of the last restore or migration. No response has a lower index.
     pub(crate) floor: LogIndex,
     /// Index of the last entry that removed the last instance of a service.
     pub(crate) service_extinction: LogIndex,
@@ -95,8 +95,8 @@ impl Indexes {
         *at = index.max(*at);
     }
 
-    /// Sets every index to the index of the log entry that completed a restore.
-    pub(crate) fn restored(&mut self, index: LogIndex) {
+    /// Sets every index to that of the log entry that completes a restore, or begins a migration.
+    pub(crate) fn raise_all(&mut self, index: LogIndex) {
         self.tables.0.fill(index);
         self.floor = index;
         (self.service_extinction, self.node_extinction) = (index, index);

@@ -222,7 +222,7 @@ impl State {
     }
 
     /// Whether there is a namespace other than `default`, or a namespace was changed or deleted
-    /// since the last restore.
+    /// since the last restore or migration.
     pub fn uses_namespaces(&self) -> bool {
         let indexes = &self.space(DEFAULT_NAMESPACE).indexes;
         self.namespace_count() > 1 || indexes.table(Table::Namespaces) > indexes.floor
@@ -390,7 +390,7 @@ impl Space {
     /// completed the restore. So no index falls, and every blocking read wakes. Lock-delays keep
     /// their remaining time.
     pub(crate) fn restored(&mut self, index: LogIndex, then_ms: u64, now_ms: u64) {
-        self.indexes.restored(index);
+        self.indexes.raise_all(index);
         Arc::make_mut(&mut self.history).restored(index);
         // Tombstones are not needed any more: every index is now above those for which blocking
         // reads wait.

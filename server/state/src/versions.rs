@@ -64,3 +64,7 @@ pub(crate) const FIRST_OUTPUTS: u32 = 14;
 pub(crate) const WHOLE_NAMESPACES: u32 = 14;
 /// The drain of an address includes the nodes that have it in brackets or with a zone.
 pub(crate) const ADDRESS_SPELLINGS: u32 = 14;
+/// After a migration, every read has a higher index than its source had.
+pub(crate) const MIGRATION_RAISES_READS: u32 = 14;
+/// Checks of the type `session` follow their sessions.
+pub(crate) const SESSION_CHECKS: u32 = 14;

@@ -8,7 +8,7 @@ use super::json::ObjectWriter;
 use super::proxy::object_text;
 use crate::id::Name;
 
-const TEXTS: [&str; 12] = [
+const TEXTS: [&str; 13] = [
     "HTTP",
     "Method",
     "Body",
@@ -21,6 +21,7 @@ const TEXTS: [&str; 12] = [
     "DockerContainerID",
     "Shell",
     "AliasNode",
+    "SessionName",
 ];
 
 /// A normalised definition, and the type of check that it describes.

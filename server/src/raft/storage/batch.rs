@@ -75,6 +75,7 @@ impl EntryBatch {
     pub(super) fn finish(self, state: &mut State, published: &PublishedState) {
         let Some(last) = self.entries.last().map(|last| last.id) else { return };
         let (epoch, offset) = (state.epoch(), state.index_offset());
+        let floor = state.index_floor();
         let was_restoring = state.restoring().is_some();
         let results =
             rt::fatal_on_panic("state machine", || self.apply(state, published, last.index));
@@ -101,7 +102,8 @@ impl EntryBatch {
                 responder.send((LogIndex(id.index + offset), outcome.unwrap_or(Outcome::Done)));
             }
         }
-        if announced {
+        let has_migrated = !restored && state.index_floor() != floor;
+        if announced || has_migrated {
             published.wakes.replaced();
         }
         if wakes::may_be_needed(published.registry(), &changed) {

@@ -21,6 +21,7 @@ mod lease;
 mod live_nodes;
 mod lock_delay;
 mod lock_queue;
+mod migration;
 mod namespace;
 mod node_copies;
 mod prepared_query;
@@ -31,6 +32,7 @@ mod removed_service;
 mod restore;
 mod restored_locks;
 mod session;
+mod session_checks;
 mod traffic;
 mod txn;
 mod undo;
@@ -189,7 +191,7 @@ fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, C
         // all blocking reads.
         Command::RestoreCommitV1(commit) => return silent(state.restore(commit, index, envelope)),
         Command::HistoryV1(HistoryCommandV1::ContinueAbove(_, revision)) => {
-            return match state.continue_above(*revision) {
+            return match state.begin_migration(*revision) {
                 Ok(()) => in_namespace(state, state.applied, envelope),
                 refused => silent(refused),
             };
@@ -349,6 +351,9 @@ impl<'a> ApplyContext<'a> {
 
     /// Does what follows from the changes so far, and returns all changes.
     fn finish(mut self, envelope: &EnvelopeV1, version: u32) -> Changes {
+        if version >= crate::versions::SESSION_CHECKS {
+            self.update_session_checks();
+        }
         self.end_empty_leases();
         if !self.left_details.is_empty() {
             self.remove_vacated();

@@ -9,6 +9,7 @@ use model::row::{SessionBehavior, SessionMarkV1, SessionV1, Status};
 use model::{Name, SessionId};
 
 use super::ApplyContext;
+use super::session_checks::follows;
 use crate::fold::fold;
 use crate::versions;
 
@@ -29,6 +30,7 @@ impl ApplyContext<'_> {
         for id in session.check_ids() {
             match self.space.checks.get(&node, &fold(id)) {
                 None => return Err(Rejection::SessionCheck(id.to_string())),
+                Some(check) if version >= versions::SESSION_CHECKS && follows(check, session) => {}
                 Some(check) if check.status == Status::Critical => {
                     return Err(Rejection::SessionCheckCritical(id.to_string()));
                 }

@@ -153,6 +153,31 @@ fn with_version(version: u32, index: u64) -> Machine {
 }
 
 #[test]
+fn every_read_is_above_the_source_of_a_migration() {
+    let migrate = |source| {
+        let command = model::history::HistoryCommandV1::ContinueAbove;
+        Command::HistoryV1(command(model::history::TopicV1::Kv, LogIndex(source)))
+    };
+    // The log is behind the source's, or ahead of it.
+    for position in [0, 5_000] {
+        let mut machine = with_version(versions::MIGRATION_RAISES_READS, position);
+        machine.set("kept", "older");
+        assert_eq!(machine.run(migrate(4_153)), Outcome::Done);
+
+        let index = machine.state.applied().0;
+        assert!(index > 4_153 && reads().iter().all(|op| machine.index_of(op) == index));
+
+        machine.run(migrate(4_200));
+        assert!(reads().iter().all(|op| machine.index_of(op) == index), "a repetition");
+
+        let mut loader = SnapshotLoader::new();
+        dump(&machine.state).for_each(|block| loader.push(&block).expect("valid"));
+        let replica = Machine { state: loader.finish().expect("whole"), ..machine.clone() };
+        assert!(reads().iter().all(|op| replica.index_of(op) == index), "after a restart");
+    }
+}
+
+#[test]
 fn indexes_are_kept_and_continue_above_those_of_the_archive() {
     let mut from = archive();
     // The second archive is from a cluster that was itself restored.
