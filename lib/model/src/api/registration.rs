@@ -111,13 +111,25 @@ pub fn deregister<V: JsonValue>(body: &V) -> Result<Deregistration, Registration
     let given = |text: &str| if text.is_empty() { None } else { Some(text.into()) };
     let service = given(object.text(&["ServiceID"])?);
     let check = given(object.text(&["CheckID"])?);
-    object.ignore(&["Address", "Token", "WriteRequest", "PeerName"]);
+    object.ignore(&["Address", "Token", "WriteRequest"]);
+    refuse_peer(&mut object)?;
     allow_namespace(&mut object)?;
     object.finish()?;
     if node.is_empty() {
         return invalid("Must provide node");
     }
     Ok((dc.into(), node.into(), service, check))
+}
+
+/// Refuses the objects of a peered cluster. The request would otherwise change the local ones.
+pub(super) fn refuse_peer<V: JsonValue>(
+    object: &mut ObjectReader<'_, V>,
+) -> Result<(), InputError> {
+    if object.text(&["PeerName"])?.is_empty() {
+        return Ok(());
+    }
+    let text = "the field \"PeerName\" must be empty: there is no cluster peering";
+    Err(InputError::Syntax(text.to_owned()))
 }
 
 /// Refuses all namespaces and partitions except `default`, for objects that exist only there.
@@ -230,7 +242,8 @@ pub(crate) fn read_service<V: JsonValue>(value: &V, node: &str) -> Result<Servic
         create_index: LogIndex::ZERO,
         modify_index: LogIndex::ZERO,
     };
-    object.ignore(&["CreateIndex", "ModifyIndex", "PeerName"]);
+    object.ignore(&["CreateIndex", "ModifyIndex"]);
+    refuse_peer(&mut object)?;
     allow_namespace(&mut object)?;
     object.finish()?;
     Ok(service)
@@ -335,7 +348,8 @@ pub(crate) fn read_check<V: JsonValue>(
         create_index: LogIndex::ZERO,
         modify_index: LogIndex::ZERO,
     };
-    object.ignore(&["CreateIndex", "ModifyIndex", "PeerName"]);
+    object.ignore(&["CreateIndex", "ModifyIndex"]);
+    refuse_peer(&mut object)?;
     allow_namespace(&mut object)?;
     object.finish()?;
     Ok(check)

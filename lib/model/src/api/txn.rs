@@ -225,7 +225,8 @@ fn node<V: JsonValue>(value: &V) -> Result<TxnOp, InputError> {
         modify_index: modify_index(value)?,
         ..NodeV1::default()
     };
-    object.ignore(&["Datacenter", "Partition", "PeerName", "CreateIndex", "ModifyIndex"]);
+    object.ignore(&["Datacenter", "Partition", "CreateIndex", "ModifyIndex"]);
+    super::registration::refuse_peer(&mut object)?;
     object.finish()?;
     let verb = match verb {
         Ok(verb) => verb,

@@ -1,6 +1,7 @@
 //! Finds the rows for a read, and removes those that its token may not see.
 
 use bytes::Bytes;
+use model::acl::Resource;
 use model::appconfig::AppRead;
 use model::catalog::delta;
 use model::catalog::summary::CatalogSummary;
@@ -66,6 +67,8 @@ pub(super) fn filtered(
     changes: Option<ListChanges>,
 ) -> Result<(Body, bool), RpcError> {
     let (mut body, is_filtered) = acl::filter(subject, op.unordered(), body)?;
+    // The answer must not tell whether a hidden node has the guessed metadata.
+    let is_filtered = is_filtered || selects_by_node_meta(op) && !subject.reads_all(Resource::Node);
     if let Op::Filtered(read) = op {
         return Ok((read.apply(body).map_err(|why| rejected(&why))?, is_filtered));
     }
@@ -83,6 +86,22 @@ pub(super) fn filtered(
         body = changes.reply(subject, service, body, lists::order_of(op));
     }
     Ok((body, is_filtered))
+}
+
+/// Whether a read has the parameter `node-meta`.
+fn selects_by_node_meta(op: &Op) -> bool {
+    match op {
+        Op::Nodes { meta }
+        | Op::Services { meta }
+        | Op::AllInstances { meta }
+        | Op::ServiceNodes { meta, .. }
+        | Op::HealthService { meta, .. }
+        | Op::HealthChecks { meta, .. }
+        | Op::HealthState { meta, .. } => !meta.is_empty(),
+        Op::Nearest { op, .. } => selects_by_node_meta(op),
+        Op::Filtered(read) => selects_by_node_meta(&read.op),
+        _ => false,
+    }
 }
 
 /// Returns the read of a page of files or releases, if its end depends on the permissions of the subject.
