@@ -17,7 +17,7 @@ const ONE: &str = "/v1/acl/auth-method";
 static NAME: Flag = flag("name", Kind::Value, "Name of the auth method.");
 static TYPE: Flag =
     flag("type", Kind::Value, "Type of the auth method: jwt, kubernetes, ldap or oidc.");
-static CONTENT: [Flag; 8] = [
+static CONTENT: [Flag; 9] = [
     flag("display-name", Kind::Value, "Name for display."),
     flag("description", Kind::Value, "Description of the auth method."),
     flag(
@@ -26,6 +26,7 @@ static CONTENT: [Flag; 8] = [
         "Lifetime of the tokens, such as 1h. Default: 8h for ldap and oidc, otherwise no limit.",
     ),
     flag("token-locality", Kind::Value, "Where the tokens are valid: local or global."),
+    flag("token-name-format", Kind::Value, "Name of the tokens, such as ci-${value.job}."),
     flag("kubernetes-host", Kind::Value, "URL of the Kubernetes API server."),
     flag(
         "kubernetes-ca-cert",
@@ -116,6 +117,7 @@ struct AuthMethod {
     #[serde(rename = "MaxTokenTTL")]
     max_token_ttl: String,
     token_locality: String,
+    token_name_format: String,
     config: Value,
     create_index: u64,
     modify_index: u64,
@@ -132,6 +134,7 @@ fn fields(method: &AuthMethod, named: bool, meta: bool) -> String {
         ("Display Name", &method.display_name),
         ("Max Token TTL", &method.max_token_ttl),
         ("Token Locality", &method.token_locality),
+        ("Token Names", &method.token_name_format),
     ] {
         if !value.is_empty() {
             lines.field(name, value);
@@ -166,6 +169,7 @@ fn set(method: &mut Map<String, Value>, given: &ParsedArgs) -> CommandResult {
         ("description", "Description"),
         ("max-token-ttl", "MaxTokenTTL"),
         ("token-locality", "TokenLocality"),
+        ("token-name-format", "TokenNameFormat"),
     ];
     set_texts(method, given, &texts);
     if let Some(argument) = given.get("config") {

@@ -92,6 +92,7 @@ pub(super) struct Token {
     pub(super) accessor: String,
     #[serde(rename = "SecretID")]
     secret: String,
+    name: String,
     pub(super) description: String,
     local: bool,
     auth_method: String,
@@ -243,6 +244,9 @@ fn token_head(token: &Token, meta: bool) -> FieldLines {
     let mut lines = FieldLines::new(18);
     lines.field("AccessorID", &token.accessor);
     lines.field("SecretID", &token.secret);
+    if !token.name.is_empty() {
+        lines.field("Name", &token.name);
+    }
     lines.field("Description", &token.description);
     lines.field("Local", token.local);
     if !token.auth_method.is_empty() {

@@ -22,6 +22,7 @@ static ACCESSOR: [Flag; 2] = [
     flag("id", Kind::Value, "Old name of -accessor-id."),
 ];
 static DESCRIPTION: Flag = flag("description", Kind::Value, "Description of the token.");
+static NAME: Flag = flag("name", Kind::Value, "Name of the token, for display.");
 static CREATE: [Flag; 4] = [
     flag("accessor", Kind::Value, "Accessor id, a UUID. Default: random."),
     flag("secret", Kind::Value, "Secret, a UUID. Default: random."),
@@ -62,7 +63,7 @@ A token for a team's programs, with the role NAME-app, also gets the policy NAME
     muster acl token create -description='web servers' -policy-name=web
     muster acl token create -service-identity=web -node-identity=n1:dc1 -expires-ttl=24h",
         arguments: "",
-        flags: || [&[DESCRIPTION], &CREATE[..], &SHARED, &OF_TOKENS, &OUTPUT].concat(),
+        flags: || [&[NAME, DESCRIPTION], &CREATE[..], &SHARED, &OF_TOKENS, &OUTPUT].concat(),
         client: true,
         run: create,
     },
@@ -84,7 +85,7 @@ the flags that begin with -append.",
             let merge = MERGE.map(|(name, _)| {
                 flag(name, Kind::Bool, "Add the given permissions of this kind, as -append… does.")
             });
-            let own = [&ACCESSOR[..], &[DESCRIPTION], &SHARED, &OF_TOKENS].concat();
+            let own = [&ACCESSOR[..], &[NAME, DESCRIPTION], &SHARED, &OF_TOKENS].concat();
             [&own[..], &APPEND, &TEMPLATES_OF_UPDATE, &merge, &[moves::YES], &OUTPUT].concat()
         },
         client: true,
@@ -134,6 +135,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     let fields = [
         ("accessor", "AccessorID"),
         ("secret", "SecretID"),
+        ("name", "Name"),
         ("description", "Description"),
         ("expires-ttl", "ExpirationTTL"),
     ];
@@ -163,7 +165,7 @@ fn update(given: &ParsedArgs) -> CommandResult {
     let agent = BlockingClient::new(given)?;
     let path = TOKEN.path(&accessor(&agent, given)?);
     let mut token: Map<String, Value> = parse(&TOKEN.read(&agent, &path)?)?;
-    set_texts(&mut token, given, &[("description", "Description")]);
+    set_texts(&mut token, given, &[("name", "Name"), ("description", "Description")]);
     let merged = |field: &str| MERGE.iter().any(|(flag, of)| *of == field && given.is(flag));
     let lists = permissions::from_flags(&agent, given, "")?;
     let (added, replaced) = lists.into_iter().partition(|(field, _)| merged(field));

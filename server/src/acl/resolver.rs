@@ -54,7 +54,10 @@ impl TokenHolder {
     pub(crate) fn of(token: &AclTokenV1, tables: &AclTables) -> Self {
         let user = match tables.user_of(token.accessor) {
             Some(user) => Name::clone(&user.name),
-            None => token.description.chars().take(USER_CHARS_MAX).collect::<String>().into(),
+            None => {
+                let title = model::acl::AclLabel::of(&token.description).title();
+                title.chars().take(USER_CHARS_MAX).collect::<String>().into()
+            }
         };
         Self { accessor: token.accessor, user }
     }

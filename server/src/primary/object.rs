@@ -49,7 +49,8 @@ pub(super) fn label(object: &GlobalObject) -> Name {
         GlobalObject::Role(row) => Name::clone(&row.name),
         GlobalObject::User(row) => Name::clone(&row.name),
         GlobalObject::Token(row) => {
-            row.description.chars().take(LABEL_CHARS_MAX).collect::<String>().into()
+            let title = model::acl::AclLabel::of(&row.description).title();
+            title.chars().take(LABEL_CHARS_MAX).collect::<String>().into()
         }
         GlobalObject::Entry(row) => Name::clone(&row.name),
     }

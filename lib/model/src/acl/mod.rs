@@ -11,6 +11,7 @@
 //! | `table` | finds the rule for a name |
 //! | `builtin` | policies and templates that every cluster has |
 //! | `spelling` | upper-case letters in accessor ids |
+//! | `label` | the names of tokens |
 //! | `tokens` | the tokens that an agent uses for its own requests |
 //! | `down_policy` | the choices for tokens that cannot be checked |
 //! | `grant` | signed permissions, with which agents prove registrations to each other |
@@ -26,6 +27,7 @@ mod grant;
 mod home;
 mod item;
 mod known_rules;
+mod label;
 mod layer;
 mod moves;
 mod recheck;
@@ -51,6 +53,7 @@ pub use down_policy::DownPolicy;
 pub use grant::{GrantReply, GrantRequest, GrantTerms, NamePattern, PublicKey, SignedGrant};
 pub use home::TokenHome;
 pub use known_rules::KnownRules;
+pub use label::AclLabel;
 pub use moves::{HomeChange, MOVE_TOKENS, MOVES_CONFIRMED, TokenRights};
 pub use recheck::{
     RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint, TokenVerdict, secret_hash,

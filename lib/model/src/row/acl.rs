@@ -16,7 +16,7 @@ pub struct AclTokenV1 {
     pub accessor: AclId,
     /// The secret that clients send. Usually a UUID, but operators can choose any text.
     pub secret: SecretV1,
-    /// Description for operators.
+    /// Description and name, see [`crate::acl::AclLabel`].
     pub description: Name,
     /// Policies of the token.
     pub policies: Vec<AclId>,
@@ -139,7 +139,7 @@ pub struct AclAuthMethodV1 {
     pub kind: Name,
     /// Name for display.
     pub display_name: Name,
-    /// Description for operators.
+    /// Description, and format of the tokens' names, see [`crate::acl::AclLabel`].
     pub description: Name,
     /// Lifetime of the tokens in nanoseconds; 0 for the default of the method's type.
     pub max_token_ttl_ns: u64,

@@ -39,6 +39,7 @@ mod settings;
 mod signature;
 #[cfg(test)]
 mod tests;
+mod token_name;
 mod token_rules;
 
 use std::sync::Arc;
@@ -57,6 +58,7 @@ use self::kubernetes::KubernetesMethod;
 use self::ldap::LdapMethod;
 use self::oidc::OidcMethod;
 pub(crate) use self::oidc::{LoginClient, OidcLogins};
+pub(crate) use self::token_name::token_name;
 use super::names::is_word;
 use super::{HIDDEN, check_size, rejected};
 
@@ -127,9 +129,12 @@ pub(crate) fn check_method(row: &AclAuthMethodV1) -> Result<(), RpcError> {
         ));
     }
 
-    let checked = Method::parse(row).and_then(|method| match method {
-        Method::Ldap(method) => method.check_account(),
-        _ => Ok(()),
+    let checked = Method::parse(row).and_then(|method| {
+        token_name(row, &method.sample()).map_err(|why| format!("TokenNameFormat: {why}"))?;
+        match method {
+            Method::Ldap(method) => method.check_account(),
+            _ => Ok(()),
+        }
     });
     checked.map_err(|why| rejected(format!("Invalid Auth Method: {why}")))
 }

@@ -73,9 +73,12 @@ pub(crate) fn log_in(
         None => context.new_id,
     };
     let ttl_ms = lifetime_ms(method);
+    // A name is only for display, so it prevents no login.
+    let name = crate::acl::login::token_name(method, attributes).unwrap_or_default();
+    let label = model::acl::AclLabel { description: &description(&text, meta)?, name: &name };
     Ok(AclChange::create(AclRowV1::Token(Box::new(AclTokenV1 {
         secret: SecretV1(new_secret(context.rng)),
-        description: description(&text, meta)?,
+        description: label.stored(),
         policies,
         roles,
         service_identities: services,

@@ -91,7 +91,7 @@ async fn change(call: Call) -> Result<ApiResponse, ApiError> {
     written(&call, write).await
 }
 
-/// Creates a copy of a token. All fields of the body except the description are ignored.
+/// Creates a copy of a token. All fields of the body except the description and the name are ignored.
 async fn clone(call: &Call, accessor: &str) -> Result<ApiResponse, ApiError> {
     let description = optional_body(call, "Token decoding failed", decode::token)?.description;
     written(call, AclWrite::TokenClone { accessor: accessor.into(), description }).await

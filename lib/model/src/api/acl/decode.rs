@@ -7,8 +7,8 @@
 use serde_json::Value;
 
 use crate::acl::{
-    AclLink, AclPolicyInput, AclRoleInput, AclTokenInput, AclUserInput, AclWrite, BindingRuleInput,
-    OidcCallback, OidcStart, PasswordLogin, templates,
+    AclLabel, AclLink, AclPolicyInput, AclRoleInput, AclTokenInput, AclUserInput, AclWrite,
+    BindingRuleInput, OidcCallback, OidcStart, PasswordLogin, templates,
 };
 use crate::api::input::{InputError, ObjectReader};
 use crate::api::registration::{names, refuse_tenants};
@@ -21,14 +21,16 @@ use crate::text::duration::quote;
 
 /// Parses a token.
 pub fn token(body: &Value) -> Result<AclTokenInput, InputError> {
-    token_in(ObjectReader::new(body, "ACLToken")?)
+    let mut object = ObjectReader::new(body, "ACLToken")?;
+    let name = object.text(&["Name"])?;
+    token_in(object, name)
 }
 
 /// Parses a user, which also has the fields of its token.
 pub fn user(body: &Value) -> Result<AclUserInput, InputError> {
     let mut object = ObjectReader::new(body, "ACLUser")?;
     let PasswordLogin { name, password } = name_and_password(&mut object)?;
-    Ok(AclUserInput { name, password, token: token_in(object)? })
+    Ok(AclUserInput { name, password, token: token_in(object, "")? })
 }
 
 /// Parses the body of `/v1/acl/login/password`.
@@ -53,11 +55,11 @@ fn name_and_password(object: &mut ObjectReader<'_>) -> Result<PasswordLogin, Inp
     Ok(PasswordLogin { name, password: SecretV1(object.text(&["Password"])?.into()) })
 }
 
-fn token_in(mut object: ObjectReader<'_>) -> Result<AclTokenInput, InputError> {
+fn token_in(mut object: ObjectReader<'_>, name: &str) -> Result<AclTokenInput, InputError> {
     let read = AclTokenInput {
         accessor: object.text(&["AccessorID"])?.into(),
         secret: SecretV1(object.text(&["SecretID"])?.into()),
-        description: object.text(&["Description"])?.into(),
+        description: AclLabel { description: object.text(&["Description"])?, name }.stored(),
         policies: list(&mut object, "Policies", link)?,
         roles: list(&mut object, "Roles", link)?,
         service_identities: list(&mut object, "ServiceIdentities", service_identity)?,
@@ -110,11 +112,15 @@ pub fn auth_method(body: &Value) -> Result<AclAuthMethodV1, InputError> {
     let mut object = ObjectReader::new(body, "ACLAuthMethod")?;
     let ttl = object.duration(&["MaxTokenTTL"])?.unwrap_or_default();
     let config = object.object("Config", "map[string]interface {}")?;
+    let label = AclLabel {
+        description: object.text(&["Description"])?,
+        name: object.text(&["TokenNameFormat"])?.trim(),
+    };
     let read = AclAuthMethodV1 {
         name: object.text(&["Name"])?.into(),
         kind: object.text(&["Type"])?.into(),
         display_name: object.text(&["DisplayName"])?.into(),
-        description: object.text(&["Description"])?.into(),
+        description: label.stored(),
         max_token_ttl_ns: u64::try_from(ttl.0).map_err(|_| {
             InputError::Syntax(format!("MaxTokenTTL {ttl} cannot be less than 1m0s"))
         })?,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::hash;
 use crate::acl::{
-    AclNames, AclReplication, AclUser, ExpandedToken, PolicyTemplate, template, templates,
+    AclLabel, AclNames, AclReplication, AclUser, ExpandedToken, PolicyTemplate, template, templates,
 };
 use crate::api::catalog::indexes;
 use crate::api::input;
@@ -194,7 +194,9 @@ fn list<T>(rows: &[Arc<T>], mut fill: impl FnMut(&mut ObjectWriter<'_>, &T)) -> 
 fn token_fields(fields: &mut ObjectWriter<'_>, row: &AclTokenV1, names: &AclNames) {
     fields.text("AccessorID", &row.accessor_text());
     fields.text("SecretID", &row.secret.0);
-    fields.text("Description", &row.description);
+    let label = AclLabel::of(&row.description);
+    fields.text_unless_empty("Name", label.name);
+    fields.text("Description", label.description);
     links(fields, "Policies", &row.policies, &names.policies);
     links(fields, "Roles", &row.roles, &names.roles);
     grants(fields, &row.service_identities, &row.node_identities, &row.templated_policies);
@@ -211,7 +213,7 @@ fn token_fields(fields: &mut ObjectWriter<'_>, row: &AclTokenV1, names: &AclName
 fn user_fields(fields: &mut ObjectWriter<'_>, AclUser { user, token }: &AclUser, names: &AclNames) {
     fields.text("Name", &user.name);
     fields.text("AccessorID", &token.accessor_text());
-    fields.text("Description", &token.description);
+    fields.text("Description", AclLabel::of(&token.description).description);
     links(fields, "Policies", &token.policies, &names.policies);
     links(fields, "Roles", &token.roles, &names.roles);
     grants(fields, &token.service_identities, &token.node_identities, &token.templated_policies);
@@ -246,7 +248,9 @@ fn method_fields(fields: &mut ObjectWriter<'_>, row: &AclAuthMethodV1) {
     fields.text("Name", &row.name);
     fields.text("Type", &row.kind);
     fields.text_unless_empty("DisplayName", &row.display_name);
-    fields.text_unless_empty("Description", &row.description);
+    let label = AclLabel::of(&row.description);
+    fields.text_unless_empty("Description", label.description);
+    fields.text_unless_empty("TokenNameFormat", label.name);
     if row.max_token_ttl_ns != 0 {
         let ttl = GoDuration(i64::try_from(row.max_token_ttl_ns).unwrap_or(i64::MAX));
         fields.name("MaxTokenTTL").plain(ttl);

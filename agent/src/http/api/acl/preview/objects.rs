@@ -84,7 +84,7 @@ impl AclObjects {
 
     pub(super) fn add_token(&mut self, row: &AclTokenV1) {
         let token = GrantHolder {
-            title: Name::clone(&row.description),
+            title: model::acl::AclLabel::of(&row.description).title().into(),
             policies: row.policies.clone(),
             roles: row.roles.clone(),
             synthetic: made_for(
@@ -199,7 +199,7 @@ impl AclObjects {
 
     fn token_of(&self, input: &AclTokenInput) -> Result<GrantHolder, String> {
         Ok(GrantHolder {
-            title: Name::clone(&input.description),
+            title: model::acl::AclLabel::of(&input.description).title().into(),
             policies: linked(&input.policies, |name| self.policy_named(name))?,
             roles: linked(&input.roles, |name| self.role_named(name))?,
             synthetic: made_for(
