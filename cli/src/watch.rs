@@ -32,7 +32,11 @@ static FLAGS: &[Flag] = &[
     ),
     flag("passingonly", Kind::Value, "true: only healthy instances, for the type service."),
     flag("prefix", Kind::Value, "Key prefix, for the type keyprefix."),
-    flag("service", Kind::Value, "Name of a service, for the types service and checks."),
+    flag(
+        "service",
+        Kind::Value,
+        "Name of a service, for the types service, checks and connect_leaf.",
+    ),
     flag(
         "shell",
         Kind::Bool,
@@ -47,11 +51,11 @@ static FLAGS: &[Flag] = &[
     flag(
         "type",
         Kind::Value,
-        "key, keyprefix, services, nodes, service, checks, event, approvals or appconfig.",
+        "key, keyprefix, services, nodes, service, checks, event, connect_roots, connect_leaf, approvals or appconfig.",
     ),
 ];
 
-const TYPES: [&str; 9] = [
+const TYPES: [&str; 11] = [
     "key",
     "keyprefix",
     "services",
@@ -59,6 +63,8 @@ const TYPES: [&str; 9] = [
     "service",
     "checks",
     "event",
+    "connect_roots",
+    "connect_leaf",
     "approvals",
     "appconfig",
 ];

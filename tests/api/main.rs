@@ -24,6 +24,7 @@ mod limits;
 mod log_secrets;
 mod metrics;
 mod namespaces;
+mod newer_consul;
 mod parameters;
 mod permissions;
 mod ports;

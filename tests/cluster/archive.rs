@@ -308,6 +308,11 @@ fn the_command_line_saves_inspects_and_restores() {
     let arguments = ["snapshot", "save", "-stale", "-append-filename=version,dc", &address, file];
     assert_eq!(cli(&arguments).0, 0);
     assert!(dir.join("state-1.21.4-dc1.snap").exists());
+    assert_eq!(cli(&["snapshot", "save", "-append-filename=status,node", &address, file]).0, 0);
+    let names = std::fs::read_dir(dir).expect("a folder").map(|it| it.expect("a file").file_name());
+    let has_status =
+        |name: &str| name.ends_with("-leader.snap") || name.ends_with("-follower.snap");
+    assert_eq!(names.filter(|name| has_status(&name.to_string_lossy())).count(), 1);
 
     let (code, out, err) = cli(&["snapshot", "inspect", "-kvdetails", file]);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");

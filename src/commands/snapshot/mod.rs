@@ -10,7 +10,7 @@ use std::io::{self, BufRead as _, Read, Write};
 use std::path::{Path, PathBuf};
 
 use client::BlockingClient;
-use client::agent::AgentIdentity;
+use client::agent::AgentDescription;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::progress::Progress;
 use cmdline::{Command, CommandResult, Failure, input, out};
@@ -20,7 +20,7 @@ use server::raft::archive::{self, ArchiveError, ArchiveMeta, BlockConsumer, Chec
 static SAVE: &[Flag] = &[flag(
     "append-filename",
     Kind::Value,
-    "Add to the file name, before its extension: version, dc, or version,dc.",
+    "Add to the file name, before its extension: some of version,dc,node,status.",
 )];
 
 pub(super) const COMMANDS: [Command; 5] = [
@@ -271,20 +271,21 @@ impl<R: Read, W: Write> Read for TeeReader<R, W> {
     }
 }
 
-/// Adds the version, the datacenter or both to the file name, always the version first.
+/// Adds facts about the agent to the file name, always in Consul's order.
 fn appended(path: &Path, additions: &str, agent: &BlockingClient) -> Result<PathBuf, Failure> {
+    const PARTS: [&str; 4] = ["version", "dc", "node", "status"];
     let additions: Vec<&str> = additions.split(',').map(str::trim).collect();
-    if let Some(other) = additions.iter().find(|part| !matches!(**part, "version" | "dc")) {
-        return Err(format!("-append-filename {other}: use version, dc, or version,dc").into());
+    if let Some(other) = additions.iter().find(|part| !PARTS.contains(part)) {
+        return Err(format!("-append-filename {other}: use some of {}", PARTS.join(",")).into());
     }
-    let AgentIdentity { datacenter, version, .. } = AgentIdentity::of(agent)?;
-    let mut parts = Vec::new();
-    if additions.contains(&"version") {
-        parts.push(version);
-    }
-    if additions.contains(&"dc") {
-        parts.push(datacenter);
-    }
+
+    let AgentDescription { config, stats, .. } = agent.read(agent.agent_self())?;
+    let leads = stats.get("consul").and_then(|it| it.get("leader")).is_some_and(|it| it == "true");
+    let status = if leads { "leader" } else { "follower" };
+    let values = [config.version, config.datacenter, config.node_name, status.to_owned()];
+
+    let wanted = PARTS.iter().zip(values).filter(|(part, _)| additions.contains(part));
+    let parts: Vec<String> = wanted.map(|(_, value)| value.replace(['/', '\\'], "_")).collect();
     Ok(renamed(path, &parts))
 }
 

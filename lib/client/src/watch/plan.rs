@@ -27,6 +27,8 @@ pub struct WatchState {
     seen_events: Option<SeenEvents>,
     /// Whether this is a watch of releases. Its handler gets each release once, from its start on.
     is_of_releases: bool,
+    /// Whether the data has a `ContentHash`, and the responses no index.
+    uses_hash: bool,
     /// The index up to which that handler has got all releases.
     released_until: Option<u64>,
     /// Whether the last response brought no change: it had the same index as its request.
@@ -38,17 +40,25 @@ impl WatchState {
     /// Creates the state of a watch that has received no data yet.
     pub fn new(spec: &WatchSpec) -> Self {
         let seen_events = spec.is_of_events().then(SeenEvents::default);
-        Self { seen_events, is_of_releases: spec.is_of_releases(), ..Self::default() }
+        Self {
+            seen_events,
+            is_of_releases: spec.is_of_releases(),
+            uses_hash: spec.uses_hash(),
+            ..Self::default()
+        }
     }
 
     /// Returns the index for the next blocking query. `None` means that the next request returns
     /// immediately.
     pub fn index(&self) -> Option<u64> {
-        self.index
+        self.index.filter(|_| !self.uses_hash)
     }
 
     /// Returns the parameter with which the next request continues a list of releases.
     pub fn continuation(&self) -> Option<(&'static str, String)> {
+        if self.uses_hash {
+            return self.seen["ContentHash"].as_str().map(|hash| ("hash", hash.to_owned()));
+        }
         self.released_until.map(|index| ("after", index.to_string()))
     }
 
@@ -63,7 +73,7 @@ impl WatchState {
     pub fn on_answer(&mut self, index: u64, data: Value) -> Option<Value> {
         self.failures = 0;
         let before = self.index.replace(index);
-        self.unchanged = before == Some(index);
+        self.unchanged = before == Some(index) && (!self.uses_hash || self.seen == data);
         if self.unchanged {
             return None;
         }
@@ -130,6 +140,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_service_of_the_agent_is_followed_by_its_hash() {
+        let mut plan = WatchState { uses_hash: true, ..WatchState::default() };
+        assert_eq!(plan.on_answer(0, json!(null)), Some(json!(null)), "not registered yet");
+        assert_eq!(plan.on_answer(0, json!(null)), None);
+        assert_eq!(plan.pause(Duration::ZERO), UNCHANGED_MIN);
+
+        for hash in ["a1", "b2"] {
+            let service = json!({"ContentHash": hash});
+            assert_eq!(plan.on_answer(0, service.clone()), Some(service.clone()));
+            assert_eq!(plan.on_answer(0, service), None);
+            assert_eq!((plan.index(), plan.continuation()), (None, Some(("hash", hash.into()))));
+        }
+    }
 
     #[test]
     fn only_changed_data_is_reported() {

@@ -38,6 +38,8 @@ enum Shape {
     Events,
     /// A list of releases. Each request asks for those that the handler has not received yet.
     Releases,
+    /// A service of the agent. It has a hash of its content in place of an index.
+    AgentService,
     /// Any other response, passed on unchanged.
     Answer,
 }
@@ -98,6 +100,15 @@ impl WatchSpec {
                 };
                 (path, Shape::Answer)
             }
+            "connect_roots" => ("/v1/agent/connect/ca/roots".to_owned(), Shape::Answer),
+            "connect_leaf" => {
+                let service = text(from, "service")?.ok_or("Must specify a service to watch")?;
+                (crate::path("/v1/agent/connect/ca/leaf", &service), Shape::Answer)
+            }
+            "agent_service" => {
+                let id = text(from, "service_id")?.ok_or("Must specify a service_id to watch")?;
+                (crate::path("/v1/agent/service", &id), Shape::AgentService)
+            }
             "approvals" => ("/v1/appconfig/approvals".to_owned(), Shape::Answer),
             "appconfig" => {
                 query.extend(text(from, "app")?.map(|app| ("app", app)));
@@ -138,6 +149,11 @@ impl WatchSpec {
         self.shape == Shape::Releases
     }
 
+    /// Returns whether this watch waits with a hash, and not with an index.
+    pub fn uses_hash(&self) -> bool {
+        self.shape == Shape::AgentService
+    }
+
     /// Returns the index and the data of the agent's response. An `index` of 0 means that the
     /// response has no index.
     pub fn answered(
@@ -151,6 +167,8 @@ impl WatchSpec {
                 WatchError::Temporary(format!("cannot parse the agent's response: {error}"))
             })?),
             404 if index > 0 => None,
+            // The service may still be registered.
+            404 if self.uses_hash() => None,
             _ => {
                 let text = String::from_utf8_lossy(body);
                 let why = format!("Unexpected response code: {status} ({})", text.trim());
@@ -162,7 +180,7 @@ impl WatchSpec {
                 });
             }
         };
-        if index == 0 {
+        if index == 0 && !self.uses_hash() {
             let why = "the response has no X-Consul-Index, so it cannot be watched".to_owned();
             return Err(WatchError::Permanent(why));
         }
@@ -174,7 +192,7 @@ impl WatchSpec {
     /// is `None` if the agent found nothing.
     fn data(&self, answer: Option<Value>) -> Result<Value, String> {
         match (self.shape, answer) {
-            (Shape::Pair | Shape::Pairs, None) => Ok(Value::Null),
+            (Shape::Pair | Shape::Pairs | Shape::AgentService, None) => Ok(Value::Null),
             (Shape::Answer | Shape::Events | Shape::Releases, None) => {
                 Err("the agent has no data at this path".to_owned())
             }
@@ -182,7 +200,7 @@ impl WatchSpec {
                 Ok(pairs.pop().map_or(Value::Null, pair))
             }
             (Shape::Pairs, Some(Value::Array(pairs))) => Ok(pairs.into_iter().map(pair).collect()),
-            (Shape::Answer | Shape::Releases, Some(answer)) => Ok(answer),
+            (Shape::Answer | Shape::Releases | Shape::AgentService, Some(answer)) => Ok(answer),
             (Shape::Events, Some(events @ Value::Array(_))) => Ok(events),
             (Shape::Events, Some(_)) => {
                 Err("the agent's response is not a list of events".to_owned())
@@ -310,6 +328,9 @@ mod tests {
             (json!({"type": "checks"}), "health/state/any", vec![]),
             (json!({"type": "checks", "state": "warning"}), "health/state/warning", vec![]),
             (json!({"type": "checks", "service": "w"}), "health/checks/w", vec![]),
+            (json!({"type": "connect_roots"}), "agent/connect/ca/roots", vec![]),
+            (json!({"type": "connect_leaf", "service": "w"}), "agent/connect/ca/leaf/w", vec![]),
+            (json!({"type": "agent_service", "service_id": "w1"}), "agent/service/w1", vec![]),
             (json!({"type": "event"}), "event/list", vec![]),
             (json!({"type": "event", "name": "a"}), "event/list", vec![("name", "a")]),
         ] {
