@@ -18,6 +18,15 @@ use crate::tree_captures::TreeCaptures;
 use crate::unsaved_data::UnsavedData;
 use crate::watched::ValueReceiver;
 
+/// The beginning of a server's log.
+#[derive(Debug, Clone, Copy)]
+pub struct LogStart {
+    /// Position of the first entry.
+    pub(crate) position: u64,
+    /// When the first command was proposed, in Unix milliseconds.
+    pub(crate) proposed_ms: u64,
+}
+
 /// Raft as the rest of the server uses it.
 pub trait Consensus: Send + Sync + 'static {
     /// Returns the newest published state, without waiting.
@@ -85,6 +94,11 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// Returns the position of the last entry in this server's log, which may be uncommitted.
     fn last_position(&self) -> LogIndex;
+
+    /// Returns the beginning of this server's log. If that is still `known`, reads nothing from the disk.
+    fn log_start(&self, _known: Option<LogStart>) -> BoxFuture<'static, Option<LogStart>> {
+        Box::pin(std::future::ready(None))
+    }
 
     /// Returns whether this server has caught up after its start. This means that it has applied
     /// the log that it had when it started, and everything that was committed when it first heard

@@ -6,13 +6,14 @@ use std::time::Duration;
 use metrics::{Gauge, Histogram};
 use model::NodeId;
 use model::gossip::members::Membership;
-use rt::MemoryGauge;
+use rt::{Clock, MemoryGauge};
 use tokio::time::sleep;
 
 use crate::appconfig::FileMonitor;
 use crate::consensus::Consensus;
 use crate::diagnosis::orphaned_syncs;
 use crate::master_keys::MasterKeys;
+use crate::time_gauges::TimeGauges;
 
 /// Interval between two measurements. The leader collects the servers' reports at the same
 /// interval.
@@ -67,10 +68,13 @@ pub(crate) async fn run(
     datacenter: String,
     us: NodeId,
     master_keys: MasterKeys,
+    clock: Clock,
 ) {
     let (gauges, mut files) = (Gauges::new(&datacenter), FileMonitor::default());
     let tables = consensus.state().memory().map(|(name, _)| MemoryGauge::new(name));
+    let mut times = TimeGauges::new();
     loop {
+        times.measure(consensus.as_ref(), clock.wall_ms()).await;
         measure(&gauges, consensus.as_ref(), gossip.as_ref(), us);
         for (gauge, (_, bytes)) in tables.iter().zip(consensus.state().memory()) {
             gauge.set(bytes);

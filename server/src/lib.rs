@@ -79,7 +79,8 @@ mod search;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod start;
-pub mod tree_captures;
+pub mod time_gauges;
+mod tree_captures;
 mod undo;
 pub mod unsaved_data;
 mod watched;

@@ -129,6 +129,7 @@ async fn start_server(
         config.datacenter.clone(),
         config.node_id,
         config.master_keys.clone(),
+        clock.clone(),
     );
     tasks.spawn_until_stop("server gauges", measuring);
     let (schedule, consensus) = (config.snapshot_schedule.clone(), Arc::clone(&raft));

@@ -11,9 +11,10 @@ use super::filter::PrefixFilter;
 /// Beginnings of the names that are not Consul's. All other names get the prefix `consul.`.
 const OWN: [&str; 2] = ["muster.", "process."];
 
-/// Beginnings of the names of distributions whose values are counts. These names are Consul's. All
+/// Beginnings of the names of distributions whose values are counts or shares. These names are Consul's. All
 /// other distributions with Consul's names are timers.
-const NUMBERS: [&str; 2] = ["consul.serf.queue.", "consul.memberlist.queue."];
+const NUMBERS: [&str; 3] =
+    ["consul.raft.thread.", "consul.serf.queue.", "consul.memberlist.queue."];
 
 /// Timers that are exported with buckets, so that the values of several agents can be added.
 const WITH_BUCKETS: [&str; 1] = ["muster.endpoint.seconds"];

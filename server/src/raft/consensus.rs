@@ -19,7 +19,7 @@ use super::storage::machine::PublishedState;
 use super::timing::RaftTiming;
 use super::types::LogId;
 use super::{Core, Node, Raft, errors, metrics};
-use crate::consensus::{Consensus, Leadership, PeerStats, Proposal, StagedState};
+use crate::consensus::{Consensus, Leadership, LogStart, PeerStats, Proposal, StagedState};
 use crate::delays::RecentDelays;
 use crate::planted::{Bug, planted};
 use crate::tree_captures::TreeCaptures;
@@ -324,6 +324,10 @@ impl Consensus for Raft {
 
     fn delays(&self) -> RecentDelays {
         self.0.log.delays()
+    }
+
+    fn log_start(&self, known: Option<LogStart>) -> BoxFuture<'static, Option<LogStart>> {
+        Box::pin(super::storage::log_start::find(self.0.log.clone(), known))
     }
 
     fn stats(&self) -> Vec<(String, String)> {

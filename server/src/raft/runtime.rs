@@ -8,10 +8,15 @@
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rt::Tasks;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+/// Time that one sample of the thread's saturation covers.
+const SATURATION_PERIOD: Duration = Duration::from_secs(5);
 
 /// An async runtime with its own thread. The thread ends when the last clone of this value is
 /// dropped.
@@ -30,7 +35,13 @@ impl RaftRuntime {
         let handle = runtime.handle().clone();
         let (open, closed) = oneshot::channel::<()>();
         std::thread::Builder::new().name("raft".to_owned()).spawn(move || {
-            let _ = runtime.block_on(closed);
+            runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    _ = closed => {}
+                    () = measure_saturation() => {}
+                }
+            });
             runtime.shutdown_background();
         })?;
         Ok(Self { handle, _open: Arc::new(open) })
@@ -56,6 +67,20 @@ impl RaftRuntime {
             });
         }
         result.await.ok()
+    }
+}
+
+/// Records the share of its time in which the current thread is busy.
+async fn measure_saturation() {
+    let saturation = metrics::histogram!("raft.thread.main.saturation");
+    let runtime = Handle::current().metrics();
+    loop {
+        let began = Instant::now();
+        let busy_before = runtime.worker_total_busy_duration(0);
+        sleep(SATURATION_PERIOD).await;
+
+        let busy = runtime.worker_total_busy_duration(0).saturating_sub(busy_before);
+        saturation.record(busy.div_duration_f64(began.elapsed()).min(1.0));
     }
 }
 

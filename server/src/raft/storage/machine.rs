@@ -252,6 +252,11 @@ impl StateMachine {
     }
 }
 
+/// Records how long it has taken to load a snapshot.
+pub(super) fn note_restore(took: std::time::Duration) {
+    metrics::gauge!("raft.fsm.lastRestoreDuration").set(took.as_secs_f64() * 1_000.0);
+}
+
 fn note_snapshot(log: &LogHandle, meta: &SnapshotMeta) {
     if let Some(last) = meta.last_log_id {
         log.terms().applied.on_snapshot(last);
@@ -311,8 +316,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // log.
         self.log.sync().await?;
         let (snapshots, mode) = (self.snapshots.clone(), self.stepping);
+        let began = tokio::time::Instant::now();
         let install = move || snapshots.install_when_possible(&stored, mode);
         let state = off_runtime(mode, "raft-install", install).await?.map_err(io::Error::other)?;
+        note_restore(began.elapsed());
+        metrics::histogram!("raft.rpc.installSnapshot").record(began.elapsed());
         let replaced = std::mem::replace(&mut self.state, state);
         note_snapshot(&self.log, meta);
         self.applied = meta.last_log_id;

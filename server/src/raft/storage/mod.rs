@@ -6,6 +6,7 @@ pub(super) mod checkpoint;
 pub(super) mod disk_space;
 pub(super) mod erasure;
 pub(super) mod log;
+pub(super) mod log_start;
 mod long_commands;
 pub(super) mod machine;
 pub(super) mod maintenance;

@@ -7,7 +7,7 @@ use model::NodeId;
 use rt::Tasks;
 
 use super::log::{LogHandle, LogLocation, LogStore, ThreadMode, raft_directory};
-use super::machine::{PublishedState, StateMachine};
+use super::machine::{PublishedState, StateMachine, note_restore};
 use super::snapshot::SnapshotStore;
 use crate::raft::fault::{StartError, StorageFaultHandler};
 use crate::raft::types::LogId;
@@ -35,10 +35,12 @@ pub(in crate::raft) fn open_storage(
         LogLocation::Directory(_) | LogLocation::Memory => None,
     };
     let (store, log) = LogStore::open(disk, owner, stepping, on_fault, tasks)?;
+    let began = tokio::time::Instant::now();
     let (snapshots, loaded) = match simulated {
         Some(files) => SnapshotStore::open_on(files, PathBuf::from("/snapshots"))?,
         None => SnapshotStore::open(data_dir)?,
     };
+    note_restore(began.elapsed());
     let covered = loaded.as_ref().and_then(|(meta, _)| meta.last_log_id);
     must_meet(log.bounds().last_purged_log_id, covered, data_dir)?;
     let (machine, published) = StateMachine::new(snapshots.clone(), loaded, log.clone(), stepping);
