@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::acl::TokenStore;
-use cluster::last_known::LastKnown;
 use cluster::{Cluster, LimitedBackend};
 use futures_util::future::join_all;
 use gossip::join::{self, JoinExhausted};
@@ -233,11 +232,6 @@ impl Agent {
         })
     }
 
-    /// Returns the last known answers of the servers, if the agent stores them.
-    pub fn last_known(&self) -> Option<Arc<LastKnown>> {
-        self.cluster.view.last_known().map(Arc::clone)
-    }
-
     /// Returns the agent's access to the servers, for protocol adapters.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
@@ -265,6 +259,7 @@ impl Agent {
     /// Follows the requests for maintenance mode that the catalog has, which would go with the node when it
     /// leaves.
     pub fn prepare_leave(&self) -> BoxFuture<'_, ()> {
+        self.local.of_default().begin_stop();
         Box::pin(async {
             let registries = self.local.all();
             let following = join_all(registries.iter().map(|it| it.follow_requests_now()));
@@ -284,6 +279,7 @@ impl Agent {
     /// Prepares for a restart of this process, during which the services of this node continue to
     /// run. Returns when the process may stop.
     pub async fn prepare_restart(&self) {
+        self.local.of_default().begin_stop();
         self.local.all().iter().for_each(|registry| registry.keep_statuses());
         self.gossip.announce_restart().await;
     }

@@ -12,6 +12,7 @@ mod readiness;
 mod reload;
 mod runtime;
 mod signals;
+mod start_report;
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -30,9 +31,10 @@ use self::address_watch::AddressWatch;
 use self::announce::announce;
 use self::expiry::report_expiry;
 use self::notify::ServiceManager;
-use self::readiness::{extend_start, own_token, ready, report_readiness};
+use self::readiness::{own_token, ready};
 use self::reload::LiveSettings;
 use self::signals::{AgentSignal, AgentSignals};
+use self::start_report::{StartReport, extend_start};
 use crate::config::reloader::Reloader;
 use crate::config::{ReloadTrigger, Settings, listener_lifetimes};
 use crate::log::{LogHandle, LogMonitor};
@@ -192,11 +194,14 @@ async fn start(
         announce(config, &settings.adapters);
     }
     if manager.listens() {
-        let (manager, backend) = (Arc::clone(&manager), Arc::clone(&node.backend));
-        let last_known = node.agent.last_known();
-        tasks.spawn_until_stop("readiness", async move {
-            report_readiness(&manager, &tokens, backend.as_ref(), last_known.as_deref()).await;
-        });
+        let report = StartReport {
+            manager: Arc::clone(&manager),
+            tokens,
+            backend: Arc::clone(&node.backend),
+            control: Arc::clone(&node.backend_control),
+            is_server: config.server,
+        };
+        tasks.spawn_until_stop("readiness", report.run());
     }
     Ok(RunningProcess {
         node,
@@ -342,7 +347,7 @@ impl RunningProcess {
 
     /// Prepares for a restart. Another signal ends the preparation immediately.
     async fn resign(&self, signals: &mut AgentSignals) {
-        self.manager.notify("STOPPING=1");
+        self.manager.notify_stop();
         tokio::select! {
             biased;
             _ = signals.next() => {}
@@ -352,7 +357,7 @@ impl RunningProcess {
 
     /// Leaves the cluster. Another signal stops the attempt.
     async fn leave(&self, signals: &mut AgentSignals) -> Result<(), String> {
-        self.manager.notify("STOPPING=1");
+        self.manager.notify_stop();
         tokio::select! {
             biased;
             _ = signals.next() => Err("interrupted by another signal".to_owned()),

@@ -1,17 +1,19 @@
 //! Reports the agent's state to systemd (sd_notify(3)), for units of `Type=notify`.
 
 use std::ffi::OsString;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The service manager that started this process, if it expects notifications.
 pub(crate) struct ServiceManager {
     socket: Option<OsString>,
+    is_stopping: AtomicBool,
 }
 
 impl ServiceManager {
     /// Creates a client for the service manager. `socket` is the value of `NOTIFY_SOCKET`: a path,
     /// or `@` and a name in the abstract namespace (unix(7)).
     pub(crate) fn new(socket: Option<OsString>) -> Self {
-        Self { socket: socket.filter(|socket| !socket.is_empty()) }
+        Self { socket: socket.filter(|socket| !socket.is_empty()), is_stopping: false.into() }
     }
 
     /// Returns whether notifications are expected.
@@ -19,9 +21,18 @@ impl ServiceManager {
         self.socket.is_some()
     }
 
+    /// Reports that the process ends. Nothing is sent after this.
+    pub(crate) fn notify_stop(&self) {
+        self.notify("STOPPING=1");
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
     /// Sends lines such as `READY=1`. A failure is only logged: the agent works without systemd.
     pub(crate) fn notify(&self, state: &str) {
         let Some(socket) = &self.socket else { return };
+        if self.is_stopping.load(Ordering::Relaxed) {
+            return;
+        }
         if let Err(error) = rt::os::notify_systemd(socket, state) {
             let socket = socket.display();
             tracing::warn!(%socket, %error,

@@ -1,34 +1,19 @@
-//! Finds out whether the servers respond and whether this node is in the catalog. Reports the
-//! progress of the start to systemd.
+//! Finds out whether this node is in the catalog.
 
 use std::time::Duration;
 
 use agent::config::Config;
 use cluster::acl::TokenStore;
-use cluster::last_known::LastKnown;
 use model::Name;
 use model::backend::Backend;
-use model::rpc::{Body, Consistency, Instance, Op, Request};
-
-use super::notify::ServiceManager;
+use model::rpc::{Body, Instance, Op, Request};
 
 /// Longest time that an agent in `-dev` mode waits until its own service is in the catalog. After
 /// this time, the agent reports that it is running even if its service is still missing.
 const READY_MAX: Duration = Duration::from_secs(5);
 
-/// Pause before asking again whether a server is ready.
-const READY_PAUSE: Duration = Duration::from_millis(500);
-
 /// Pause before looking again for this node's own service in the catalog.
 const LISTED_PAUSE: Duration = Duration::from_millis(50);
-
-/// Notification that is sent during the start. It gives the agent another 30 s. Otherwise systemd
-/// might stop an agent that reads a long Raft log or waits for its peers.
-const STARTING: &str = "EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for a server that is ready";
-/// Interval at which [`extend_start`] sends [`STARTING`]. It is well below the 30 s that each
-/// notification grants. [`report_readiness`] sends [`STARTING`] before each of its requests, which
-/// take no longer than this interval.
-const STARTING_PERIOD: Duration = Duration::from_secs(10);
 
 /// Returns the token with which this process reads its own service from the catalog: the agent's
 /// token or, if it has none, the server's initial management token.
@@ -38,50 +23,13 @@ pub(super) fn own_token(tokens: &TokenStore, initial_management: Option<Name>) -
 }
 
 /// Returns a request for the instances of the service `consul`, which every cluster has.
-fn servers() -> Request {
+pub(super) fn servers() -> Request {
     Request::new(Op::HealthService {
         service: "consul".into(),
         tags: Vec::new(),
         meta: Default::default(),
         connect: false,
     })
-}
-
-/// Repeatedly asks systemd for more time to start, until this future is dropped.
-pub(super) async fn extend_start(manager: &ServiceManager) -> ! {
-    loop {
-        manager.notify(STARTING);
-        tokio::time::sleep(STARTING_PERIOD).await;
-    }
-}
-
-/// Reports `READY=1` to systemd once a server responds. A server asks itself. A client agent asks a
-/// server that it has joined.
-///
-/// A server answers stale reads once it has caught up and heard from a leader, or has found that
-/// the other servers have no leader either. A server without any data always waits for a leader.
-///
-/// A server that refuses the agent's token is ready too, because operators cannot create this token
-/// before the cluster runs.
-///
-/// An agent that answers from the last known data is ready without a server. Otherwise, the units
-/// that start after it could not start during an outage of the servers.
-pub(super) async fn report_readiness(
-    manager: &ServiceManager,
-    tokens: &TokenStore,
-    backend: &dyn Backend,
-    last_known: Option<&LastKnown>,
-) {
-    loop {
-        manager.notify(STARTING);
-        let token = Name::clone(&tokens.current().for_agent().0);
-        let request = Request { token, consistency: Consistency::Stale, ..servers() };
-        let is_answered = backend.ask(request).await.err().is_none_or(|error| error.is_denied());
-        if is_answered || last_known.is_some_and(LastKnown::is_answering) {
-            return manager.notify("READY=1\nSTATUS=");
-        }
-        tokio::time::sleep(READY_PAUSE).await;
-    }
 }
 
 /// Waits until this node's own service is in the catalog with its checks. Does not wait if the
@@ -125,7 +73,7 @@ mod tests {
 
     use model::LogIndex;
     use model::backend::{BoxFuture, ByteStream, ServerLinkState};
-    use model::rpc::{Meta, Reply, RpcError, RpcResult};
+    use model::rpc::{Consistency, Meta, Reply, RpcError, RpcResult};
 
     use super::*;
 

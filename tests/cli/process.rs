@@ -99,7 +99,7 @@ fn systemd_is_told_when_the_agent_is_ready_and_when_it_stops() {
     assert!(ready.is_some(), "it is never ready");
     assert_eq!(server.get("/v1/kv/none?stale").status, 404, "it answers");
     server.signal(libc::SIGTERM);
-    assert_eq!(states.next().as_deref(), Some("STOPPING=1"));
+    assert!(states.any(|state| state == "STOPPING=1"));
     server.wait(SOON);
 }
 

@@ -74,7 +74,8 @@ pub struct Node {
     pub backend: Arc<dyn Backend>,
     /// The tokens that the agent uses.
     pub tokens: Arc<TokenStore>,
-    backend_control: Arc<dyn BackendControl>,
+    /// Controls the server, or the connection to the servers.
+    pub backend_control: Arc<dyn BackendControl>,
     gossip: Arc<Gossip>,
     wan: Option<Arc<Gossip>>,
     clock: Clock,

@@ -10,7 +10,7 @@ use rt::ProcessGroup;
 use rt::os::{self, OutputPipe};
 use tokio::io::AsyncReadExt as _;
 
-use super::ProbeResult;
+use super::{ProbeResult, unit_limits};
 use crate::local::status::output::OutputTail;
 
 /// How long to keep reading output after the program has ended. If the program has left a child
@@ -19,6 +19,12 @@ const DRAIN: Duration = Duration::from_millis(200);
 
 /// Pause between two looks at the processes that a program has left running.
 const LEFT_LOOK: Duration = Duration::from_millis(20);
+
+/// Time that the result of a program waits if a signal has ended it. A service manager or a container's
+/// first process may signal the program before the agent, and a stopping agent ignores the result.
+const SIGNALLED_WAIT: Duration = Duration::from_secs(1);
+/// The same for other failures. A program may catch the signal, and then exit with any code.
+const FAILED_WAIT: Duration = Duration::from_millis(100);
 
 /// The processes of one run. Dropping this kills all that are left, so that they cannot pile up.
 struct CheckProcesses(ProcessGroup);
@@ -52,7 +58,8 @@ pub(super) async fn probe(argv: &[String], timeout: Duration, limit: usize) -> P
         Ok(started) => started,
         Err(cause) => {
             let program = argv.first().map_or("", String::as_str);
-            return ProbeResult::new(Status::Critical, format!("cannot run {program}: {cause}"));
+            let output = format!("cannot run {program}: {cause}");
+            return ProbeResult::new(Status::Critical, unit_limits::explained(output));
         }
     };
     let mut tail = OutputTail::new(limit);
@@ -62,7 +69,10 @@ pub(super) async fn probe(argv: &[String], timeout: Duration, limit: usize) -> P
     match ended {
         Ok(Ok(exit)) => {
             processes.await_children().await;
-            ProbeResult::new(status_of(exit.code().map(i64::from)), tail.into_text())
+            match status_after_exit(exit.code().map(i64::from)).await {
+                Status::Passing => ProbeResult::new(Status::Passing, tail.into_text()),
+                status => ProbeResult::new(status, unit_limits::explained(tail.into_text())),
+            }
         }
         Ok(Err(cause)) => ProbeResult::new(Status::Critical, cause.to_string()),
         Err(_) => {
@@ -75,13 +85,17 @@ pub(super) async fn probe(argv: &[String], timeout: Duration, limit: usize) -> P
 }
 
 /// Returns the status for the exit code of a program. `exit_code` is `None` if a signal has ended
-/// the program.
-pub(super) fn status_of(exit_code: Option<i64>) -> Status {
-    match exit_code {
-        Some(0) => Status::Passing,
-        Some(1) => Status::Warning,
-        _ => Status::Critical,
-    }
+/// the program. After a failure, first waits whether the agent stops too.
+pub(super) async fn status_after_exit(exit_code: Option<i64>) -> Status {
+    let wait = match exit_code {
+        Some(0) => return Status::Passing,
+        // A shell adds 128 to the number of SIGHUP, SIGINT or SIGTERM.
+        None | Some(129 | 130 | 143) => SIGNALLED_WAIT,
+        Some(_) => FAILED_WAIT,
+    };
+    tokio::time::sleep(wait).await;
+
+    if exit_code == Some(1) { Status::Warning } else { Status::Critical }
 }
 
 /// Returns the result for a program that was still running at its time limit.

@@ -56,7 +56,9 @@ impl DockerProber {
         let run = self.run(check, container, argv, &mut output);
         let ran = tokio::time::timeout(timeout, run).await;
         match ran {
-            Ok(Ok(code)) => ProbeResult::new(command::status_of(code), output.into_text()),
+            Ok(Ok(code)) => {
+                ProbeResult::new(command::status_after_exit(code).await, output.into_text())
+            }
             Ok(Err(error)) => ProbeResult::cut(Status::Critical, &error.to_string(), limit),
             Err(_) => command::timed_out(timeout, output),
         }

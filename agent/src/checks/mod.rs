@@ -36,6 +36,7 @@ mod stream;
 mod tcp;
 mod threshold;
 mod udp;
+mod unit_limits;
 
 pub(crate) use command::{prepare, read_until_exit, start_aside, wait_for_exit};
 pub(crate) use docker::{DockerClient, DockerError, DockerStream};

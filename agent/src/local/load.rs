@@ -62,6 +62,8 @@ pub(super) struct NodeContext {
     pub(super) changed: watch::Sender<u64>,
     /// Number of [`SyncPause`](super::SyncPause) guards.
     pub(super) paused: watch::Sender<usize>,
+    /// Whether the agent has begun to stop.
+    pub(super) is_stopping: std::sync::atomic::AtomicBool,
     /// Number of the attempts at a full comparison in `default`.
     pub(super) comparisons: watch::Sender<u64>,
     /// Notified when the leader refuses a change for lack of disk space.
@@ -96,6 +98,7 @@ pub(crate) async fn load(
         store,
         changed: watch::Sender::new(0),
         paused: watch::Sender::new(0),
+        is_stopping: false.into(),
         comparisons: watch::Sender::new(0),
         catalog_full: Notify::new(),
         clock,

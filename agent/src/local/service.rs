@@ -438,10 +438,19 @@ impl LocalRegistry {
         Arc::clone(&rt::lock(&self.shared.check_tls))
     }
 
+    /// Ignores all further results of checks, in all namespaces. The stop of the agent may kill their programs.
+    pub(crate) fn begin_stop(&self) {
+        self.shared.is_stopping.store(true, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// Records the result of a check that the agent runs. Ignores a result that belongs to an
     /// earlier registration of the check. Also stores the status on disk, for the next start of the
     /// agent.
     pub(crate) fn check_result(&self, id: &str, generation: u64, status: Status, output: &str) {
+        if self.shared.is_stopping.load(std::sync::atomic::Ordering::Relaxed) {
+            return;
+        }
+
         let now = self.shared.clock.now();
         let draw = self.shared.rng.unit();
         let mut state = self.state();

@@ -63,6 +63,11 @@ pub trait BackendControl: Send + Sync + 'static {
     /// Their clients can then only come here.
     fn stopped_servers(&self) -> Vec<Name>;
 
+    /// Whether this is a server that takes no part, because the others have the data of another cluster.
+    fn stays_out(&self) -> bool {
+        false
+    }
+
     /// Statistics for operators (`/v1/agent/self`, `muster info`), by group and name.
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>>;
 

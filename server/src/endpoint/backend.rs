@@ -191,6 +191,10 @@ impl BackendControl for LocalBackend {
         servers.into_iter().filter(|it| it.id != parts.config.node_id).map(|it| it.node).collect()
     }
 
+    fn stays_out(&self) -> bool {
+        self.0.endpoint.parts.consensus.has_other_lineage()
+    }
+
     fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {
         let parts = &self.0.endpoint.parts;
         let leadership = parts.consensus.leadership().get();

@@ -36,7 +36,9 @@ fn read_file(path: &str) -> Result<MasterKeys, String> {
         let mode = access.mode & 0o777;
         // Kubernetes mounts a secret for root, and lets the group of the pod read it.
         let is_own_group = Some(access.group) == os::own_account(AccountKind::Group);
-        if mode & if is_own_group { 0o037 } else { 0o077 } != 0 {
+        // A credential of systemd belongs to root. Its access list for the unit's user looks like a group's mode.
+        let is_trusted_group = is_own_group || access.group == 0;
+        if mode & if is_trusted_group { 0o037 } else { 0o077 } != 0 {
             return Err(format!("other users have access (mode {mode:04o}); run chmod 600 on it"));
         }
     }

@@ -551,11 +551,6 @@ impl LastKnown {
         AnswerBudget::ALL.into_iter().all(|share| self.answers(share).is_empty())
     }
 
-    /// Whether the agent answers from the last known data now.
-    pub fn is_answering(&self) -> bool {
-        self.contact.has_no_server(Duration::MAX) && !self.is_empty()
-    }
-
     /// Returns the index of the last known answer, if that has no rows.
     pub(crate) fn index_of_empty(&self, read: &ReadKey) -> Option<LogIndex> {
         let (known, _) = self.answers(read.share()).get(&read.bytes, self.clock.wall_ms())?;

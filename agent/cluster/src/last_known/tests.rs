@@ -208,7 +208,6 @@ async fn last_answer_is_returned_without_servers_also_after_a_restart() {
     assert_eq!(agent.ask(&servers, "reader").await, seen("s2", false));
     assert!(before.elapsed() <= Duration::from_millis(150), "{:?}", before.elapsed());
     assert_eq!((agent.ask(&servers, "").await, agent.ask(&servers, "x").await), (None, None));
-    assert!(agent.last_known.is_answering());
     // A server responds, but there is no leader yet.
     servers.fake.set_link(true, false);
     assert_eq!(agent.ask(&servers, "reader").await, seen("s2", false));
@@ -216,7 +215,6 @@ async fn last_answer_is_returned_without_servers_also_after_a_restart() {
     servers.set_up(true);
     agent.last_known.contact.until_leader().await;
     assert_eq!(agent.ask(&servers, "reader").await, seen("s3", true));
-    assert!(!agent.last_known.is_answering());
     agent.stop().await;
 }
 

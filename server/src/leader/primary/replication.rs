@@ -60,9 +60,11 @@ pub(super) async fn run(context: LeaderContext, primary: Name, stream: ObjectStr
         ObjectStream::Acl => &problems::ACL_REPLICATION,
         ObjectStream::Entries => &problems::CONFIG_REPLICATION,
     });
+    let _unknown_afterwards = StreamGauges(stream);
 
     loop {
         let Err(error) = replication.follow(&mut retry).await;
+        stream.set_gauges("status", 0.0);
         let Replication { context, primary, .. } = &replication;
         let pause = retry.fail(&error) + context.rng.jitter(PAUSE_MIN);
         tracing::warn!(%primary, %error, retry_in = ?pause,
@@ -84,7 +86,28 @@ pub(super) async fn run(context: LeaderContext, primary: Name, stream: ObjectStr
     }
 }
 
+/// Sets the metrics of a stream to NaN when its task ends. Otherwise a former leader would keep an alert firing.
+struct StreamGauges(ObjectStream);
+
+impl Drop for StreamGauges {
+    fn drop(&mut self) {
+        self.0.set_gauges("status", f64::NAN);
+        self.0.set_gauges("index", f64::NAN);
+    }
+}
+
 impl ObjectStream {
+    /// Sets Consul's metrics `leader.replication.*.NAME`.
+    fn set_gauges(self, name: &str, value: f64) {
+        let kinds: &[&str] = match self {
+            Self::Acl => &["acl-policies", "acl-roles", "acl-tokens"],
+            Self::Entries => &["config-entries"],
+        };
+        for kind in kinds {
+            metrics::gauge!(format!("leader.replication.{kind}.{name}")).set(value);
+        }
+    }
+
     fn plural(self) -> &'static str {
         match self {
             Self::Acl => "tokens and policies",
@@ -126,6 +149,9 @@ impl Replication {
             };
 
             retry.succeed();
+            self.stream.set_gauges("status", 1.0);
+            #[expect(clippy::cast_precision_loss, reason = "indexes are below 2^53")]
+            self.stream.set_gauges("index", index.0 as f64);
             let now_ms = self.context.clock.wall_ms();
             rounds.confirm(now_ms);
             self.report(|status| {
