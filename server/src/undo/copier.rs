@@ -12,6 +12,7 @@ use futures_util::stream;
 use model::LogIndex;
 use model::rpc::{Consistency, Request, RpcError};
 use model::undo::{UndoEventV1, UndoOp};
+use rt::Backoff;
 use tokio::time::Instant;
 
 use super::folder::UndoFolder;
@@ -22,9 +23,8 @@ use crate::raft::archive::{self, RowCounter};
 
 /// Maximum wait until a server begins to send a file.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
-/// The first and the longest pause after an attempt that has failed.
-const PAUSE_MIN: Duration = Duration::from_secs(5);
-const PAUSE_MAX: Duration = Duration::from_secs(3_600);
+/// Pauses after attempts that have failed.
+const RETRY: Backoff = Backoff::from_millis(5_000, 3_600_000);
 
 pub(super) struct FileCopier {
     peers: Arc<dyn Peers>,
@@ -64,7 +64,7 @@ impl FileCopier {
             if self.copy(event, &mut round).await {
                 return true;
             }
-            let pause = failure.map_or(PAUSE_MIN, |(_, pause)| PAUSE_MAX.min(pause * 2));
+            let pause = RETRY.after(failure.map_or(Duration::ZERO, |(_, pause)| pause));
             self.failures.insert(event.index, (round.now, pause));
         }
         false
