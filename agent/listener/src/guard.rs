@@ -22,7 +22,7 @@ pub const HEAD: Duration = Duration::from_secs(10);
 
 /// Maximum idle time between requests. The connection pools of clients close idle connections
 /// earlier than this. Consul has no such limit.
-const IDLE: Duration = Duration::from_secs(600);
+pub(crate) const IDLE: Duration = Duration::from_secs(600);
 
 /// Time within which a client must accept at least one byte of the response.
 const WRITE_STALL: Duration = Duration::from_secs(30);
