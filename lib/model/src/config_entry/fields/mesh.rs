@@ -1,6 +1,6 @@
 //! Fields of `service-intentions`, `mesh`, `exported-services` and `jwt-provider`.
 
-use super::super::schema::EntryFieldType::{Bool, Int, List, Nanoseconds, Object, Text};
+use super::super::schema::EntryFieldType::{Bool, Int, List, Map, Nanoseconds, Object, Text};
 use super::super::schema::{EntryField, always, field, ignored, optional};
 use super::{HEADER_MATCH, JWT_REQUIREMENT, KIND, META, NAME, TEXTS};
 
@@ -32,9 +32,10 @@ pub(in super::super) const SERVICE_INTENTIONS: &[EntryField] = &[
             always("Precedence", Int),
             always("Type", Text),
             field("Description", Text),
+            // The `Meta` of an intention.
+            field("LegacyMeta", Map(&Text)),
             // Only `/v1/connect/intentions` sets these.
             ignored("LegacyID"),
-            ignored("LegacyMeta"),
             ignored("LegacyCreateTime"),
             ignored("LegacyUpdateTime"),
         ])),

@@ -100,8 +100,8 @@ pub enum ArchiveError {
     Checksum(&'static str),
     /// Consul has written the archive. Its `state.bin` has another format.
     #[error(
-        "this is a snapshot of Consul, whose format Muster cannot read; copy the data from a \
-         running Consul with `muster migrate`"
+        "this is a snapshot of Consul, which Muster cannot restore; copy its data with \
+         `muster migrate -from=FILE`"
     )]
     Consul,
 }
