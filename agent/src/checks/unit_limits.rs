@@ -12,6 +12,7 @@ const CAUSES: [(&str, &str); 4] = [
 ];
 
 /// Whether systemd has started this very process (systemd.exec(5), `$SYSTEMD_EXEC_PID`).
+#[expect(clippy::disallowed_methods, reason = "systemd sets the variable")]
 static IS_SERVICE: LazyLock<bool> = LazyLock::new(|| {
     std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid.parse() == Ok(std::process::id()))
 });

@@ -95,7 +95,7 @@ impl Indexes {
         *at = index.max(*at);
     }
 
-    /// Sets every index to that of the log entry that completes a restore, or begins a migration.
+    /// Sets every index to that of a log entry, such as the one that completes a restore.
     pub(crate) fn raise_all(&mut self, index: LogIndex) {
         self.tables.0.fill(index);
         self.floor = index;

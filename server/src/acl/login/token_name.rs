@@ -31,6 +31,7 @@ pub(crate) fn token_name(
 ) -> Result<String, String> {
     let format = AclLabel::of(&method.description).name;
     expression::render(format, &NameVariables { method, attributes }, &mut { NAME_BYTES_MAX })
+        .map_err(|why| why.to_string())
 }
 
 #[cfg(test)]

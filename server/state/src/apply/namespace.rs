@@ -98,7 +98,7 @@ fn change(
             space_mut(state, &DEFAULT_NAMESPACE.into()).deleted_namespaces.remove(name);
             let space = space_mut(state, name);
             if !exists {
-                space.indexes.restored(index);
+                space.indexes.raise_all(index);
             }
             space.indexes.raise(Table::Namespaces, index);
             Some(Arc::clone(space.namespace.insert(Arc::new(row))))

@@ -146,7 +146,7 @@ impl State {
 /// Returns tables with these keys. Those of locks stay only so that reports can name them.
 fn space_of_keys<'a>(rows: impl Iterator<Item = &'a KvRow>, index: LogIndex) -> Space {
     let mut space = Space::default();
-    space.indexes.restored(index);
+    space.indexes.raise_all(index);
 
     for row in rows {
         space.kv.put(if row.is_lock() { row.as_released_lock() } else { row.clone() });

@@ -30,7 +30,7 @@ impl State {
         };
 
         let mut objects = Space::default();
-        objects.indexes.restored(now.index);
+        objects.indexes.raise_all(now.index);
         let deleted = changes.iter().filter(|change| TEAM_TABLES.contains(&change.table));
         for row in deleted.filter_map(|change| change.before.clone()) {
             row.put(&mut objects);
