@@ -121,7 +121,7 @@ pub(super) async fn read_keys(
 async fn copy_keys(pair: &ClusterPair, dry_run: bool) -> Result<Vec<SkippedItem>, ApiError> {
     let (source, target, _) = read_keys(pair).await?;
     let mut omissions = Vec::new();
-    for (name, _) in source.iter().filter(|(_, content)| content.locked) {
+    for (name, _) in source.iter().filter(|(_, content)| content.session.is_some()) {
         let what = format!("the lock on {}", keys::describe(name));
         omissions.push(SkippedItem::note(what, "its program must acquire it again"));
     }

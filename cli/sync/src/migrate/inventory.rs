@@ -24,8 +24,8 @@ pub(crate) type NodeInventory = BTreeMap<String, CatalogNode>;
 pub(crate) struct KeyContent {
     pub(crate) flags: u64,
     pub(crate) value: Vec<u8>,
-    /// Whether a session holds the key.
-    pub(crate) locked: bool,
+    /// Id of the session that holds the key.
+    pub(crate) session: Option<String>,
 }
 
 impl KeyContent {

@@ -1,13 +1,13 @@
 //! `migrate`: moves a running Consul cluster to Muster.
 //!
-//! `read` turns the responses of a cluster into the types of `inventory`. `plan` compares two
-//! inventories without any I/O, and `write` carries out the result. `copy`, `compare` and `follow`
-//! combine these steps. `data_dir` is separate: it works on one machine, with files. `source`
-//! selects the module of another system by the scheme of `-from`. `mirror` follows the instances
-//! of such a system.
+//! `read` turns the `records` of a cluster into the types of `inventory`. `plan` compares two
+//! inventories without any I/O, and `write` carries out the result. `consul` combines these steps.
+//! `data_dir` is separate: it works on one machine, with files. `source` selects the module of
+//! another system by the scheme of `-from`. `mirror` follows the instances of such a system.
 
 mod cluster;
 mod compare;
+mod consul;
 mod copy;
 mod data_dir;
 mod etcd;
@@ -18,6 +18,7 @@ mod mirror;
 mod nacos;
 mod plan;
 mod read;
+mod records;
 mod source;
 mod write;
 mod zookeeper;
@@ -25,7 +26,6 @@ mod zookeeper;
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, no_arguments};
 
-use self::cluster::ClusterPair;
 pub(crate) use self::inventory::{MIRROR_MARK, SOURCE_MARK};
 use self::source::{MigrationMode, MigrationSource};
 use crate::address::SourceAddress;
@@ -40,12 +40,16 @@ static FLAGS: &[Flag] = &[
         Kind::Value,
         "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://…, eureka://…, nacos://… or zookeeper://…, each with [user:password@]host:port.",
     ),
-    flag("dry-run", Kind::Bool, "Print what would be copied, and change nothing."),
+    flag(
+        "dry-run",
+        Kind::Bool,
+        "Print what would be copied, changed or left out, and change nothing. For Consul, it needs no Muster.",
+    ),
     flag("compare", Kind::Bool, "List the differences. The exit code is 0 only if there are none."),
     flag(
         "follow",
         Kind::Bool,
-        "Keep running. Mirror instances in both directions, and keys from Consul to Muster.",
+        "Keep running. Mirror instances in both directions, and keys, tokens and all other data from Consul to Muster.",
     ),
     flag(
         "cleanup",
@@ -81,7 +85,8 @@ pub(super) const COMMAND: Command = Command {
     summary: "Moves a running Consul cluster to Muster.
 
 Copies keys, policies, roles, tokens with their secrets, auth methods, binding rules,
-prepared queries, config entries and external nodes, and names what it cannot copy.
+prepared queries, config entries, external nodes, and the settings of autopilot and
+of the certificate authority. It names what it cannot copy.
 It can be run again. Environment variables apply only to Muster.
 From etcd, it copies the keys that have no lease.
 From ZooKeeper, it copies the persistent znodes.
@@ -125,6 +130,12 @@ fn run(given: &ParsedArgs) -> CommandResult {
         return Err("-stale cannot be used: a migration needs current data".into());
     }
     let mode = modes.first().copied();
+    let action = match mode {
+        Some("dry-run") => MigrationMode::DryRun,
+        Some("compare") => MigrationMode::Compare,
+        Some("follow") => MigrationMode::Follow,
+        _ => MigrationMode::Copy,
+    };
     if given.get("from").is_some() && given.get("from-data-dir").is_some() {
         return Err("-from and -from-data-dir cannot be used together".into());
     }
@@ -135,32 +146,20 @@ fn run(given: &ParsedArgs) -> CommandResult {
         let Some(address) = SourceAddress::parse(given, from, source.scheme, source.port)? else {
             continue;
         };
-        let mode = match mode {
-            None => MigrationMode::Copy,
-            Some("dry-run") => MigrationMode::DryRun,
-            Some("compare") => MigrationMode::Compare,
-            Some("follow") => MigrationMode::Follow,
-            Some(mode) => {
-                return Err(format!("-{mode} does not work with {}://", source.scheme).into());
-            }
-        };
-        return client::run((source.run)(given, &address, mode));
+        if mode == Some("cleanup") {
+            return Err(format!("-cleanup does not work with {}://", source.scheme).into());
+        }
+        return client::run((source.run)(given, &address, action));
     }
     match (given.get("from"), given.get("from-data-dir"), mode) {
         (_, Some(dir), None | Some("dry-run")) => data_dir::run(given, dir, mode.is_some()),
         (_, Some(_), Some(mode)) => {
             Err(format!("-{mode} does not work with -from-data-dir").into())
         }
-        (_, None, Some("cleanup")) => client::run(follow::clean_up(given)),
+        (_, None, Some("cleanup")) => client::run(consul::clean_up(given)),
         (None, None, _) => {
             Err("name a Consul agent or a server of etcd, Eureka, Nacos or ZooKeeper with -from, or Consul's data with -from-data-dir".into())
         }
-        (Some(_), None, Some("follow")) => client::run(follow::run(given)),
-        (Some(_), None, Some("compare")) => {
-            client::run(async { compare::run(&ClusterPair::connect(given).await?).await })
-        }
-        (Some(_), None, _) => client::run(async {
-            copy::run(&ClusterPair::connect(given).await?, mode.is_some()).await
-        }),
+        (Some(_), None, _) => client::run(consul::run(given, action, None)),
     }
 }

@@ -66,8 +66,8 @@ fn keys_of(body: &[u8]) -> Result<KeyInventory, String> {
         let value = entry.bytes();
         let KvEntry { key, flags, session, .. } = entry;
         let value = value.ok_or_else(|| format!("the value of \"{key}\" is not base64"))?;
-        let locked = session.is_some_and(|session| !session.is_empty());
-        keys.insert(key, KeyContent { flags, value, locked });
+        let session = session.filter(|session| !session.is_empty());
+        keys.insert(key, KeyContent { flags, value, session });
     }
     Ok(keys)
 }

@@ -109,8 +109,8 @@ pub(crate) fn take_locked<'a>(
     changes: &mut Vec<KeyChange<'a>>,
     target: &KeyInventory,
 ) -> Vec<&'a str> {
-    let locked =
-        changes.extract_if(.., |(name, _)| target.get(*name).is_some_and(|old| old.locked));
+    let locked = changes
+        .extract_if(.., |(name, _)| target.get(*name).is_some_and(|old| old.session.is_some()));
     locked.map(|(name, _)| name).collect()
 }
 
@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn locked_key_is_left_alone_and_tried_again() {
         let (source, mut target, old) = (keys("b"), keys("a"), record_of(&keys("a")));
-        target.values_mut().for_each(|content| content.locked = true);
+        target.values_mut().for_each(|content| content.session = Some("s".to_owned()));
         let (mut changes, mut record) = old.follow(&source, &target);
         assert_eq!(take_locked(&mut changes, &target), ["k"]);
         assert!(changes.is_empty());
