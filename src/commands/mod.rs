@@ -9,6 +9,7 @@ mod idle_flags;
 mod init;
 mod man;
 mod master_key;
+mod prepare;
 mod proxy;
 mod raft_reset;
 mod services;
@@ -29,7 +30,7 @@ fn commands() -> Vec<Command> {
     let mut commands = cli::commands();
     commands.extend([agent::COMMAND, proxy::COMMAND, validate::COMMAND]);
     commands.extend([completion::COMMAND, docs::COMMAND, help::COMMAND, man::COMMAND]);
-    commands.extend([init::COMMAND, master_key::COMMAND, raft_reset::COMMAND]);
+    commands.extend([init::COMMAND, master_key::COMMAND, prepare::COMMAND, raft_reset::COMMAND]);
     commands.extend(services::COMMANDS);
     commands.extend(snapshot::COMMANDS);
     commands.extend(sync::commands());

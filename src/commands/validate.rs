@@ -50,7 +50,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
 }
 
 /// Builds the settings as the agent does at its start, but does not write to the data directory.
-fn check(given: &ParsedArgs) -> Result<Settings, String> {
+pub(super) fn check(given: &ParsedArgs) -> Result<Settings, String> {
     let mut tree = config::load(given)?;
     // The agent may get its directory from a flag, or from a file that is not being checked.
     let lacks_dir = tree.filled("data_dir").is_none();

@@ -250,6 +250,20 @@ impl SettingsTree {
         self.origins.locate_at(paths, message)
     }
 
+    /// Returns all settings as the object of a configuration file.
+    pub(crate) fn to_json(&self) -> Value {
+        let values = self.values.iter().map(|(path, value)| (path, value.clone()));
+        let blocks = self.blocks.iter().map(|(path, blocks)| {
+            (path, blocks.iter().map(|block| block.value().clone()).collect())
+        });
+
+        let mut object = Value::Object(serde_json::Map::new());
+        for (path, value) in values.chain(blocks) {
+            *path.split('.').fold(&mut object, |parent, name| &mut parent[name]) = value;
+        }
+        object
+    }
+
     /// Returns the value of any setting.
     pub(super) fn value(&self, path: &str) -> Option<&Value> {
         // A mistyped path would silently give the default.

@@ -39,6 +39,7 @@ mod outage;
 mod outage_large;
 mod parked;
 mod peers;
+mod preparing;
 mod primary;
 mod private_data;
 mod problems;

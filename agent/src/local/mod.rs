@@ -20,6 +20,7 @@
 //! | `dormancy` | services whose checks were critical for too long |
 //! | `lost_addresses` | takes services out of use while the machine lacks their address |
 //! | `offer` | what this agent tells its peers while no server can be reached |
+//! | `offline` | the registry of an agent that does not run |
 //! | `unplaced` | registrations whose namespace is not certain yet |
 //! | `transfer` | sets the services of a deleted namespace aside, and wakes them |
 //! | `paused` | the guard that pauses anti-entropy |
@@ -39,6 +40,7 @@ mod maintenance;
 mod merge;
 mod node;
 mod offer;
+mod offline;
 mod paused;
 mod restrictions;
 mod service;

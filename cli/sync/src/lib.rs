@@ -11,6 +11,7 @@
 //! | `kubernetes` | the connector of `services` for Kubernetes |
 //! | `files` | `sync files`: configuration files from git or from another cluster |
 //! | `migrate` | `migrate`, which uses `services` for the instances of Eureka and Nacos |
+//! | [`takeover`] | copies the services of a Consul agent, for `migrate` and `migrate prepare` |
 
 mod address;
 mod driver;
@@ -20,8 +21,12 @@ mod kubernetes;
 mod migrate;
 mod pattern;
 mod services;
+pub mod takeover;
 
 use cmdline::Command;
+
+#[cfg(fuzzing)]
+pub use self::migrate::snapshot::fuzz as fuzz_snapshot;
 
 /// Returns the commands of this crate.
 pub fn commands() -> Vec<Command> {
