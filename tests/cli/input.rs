@@ -68,6 +68,7 @@ fn snapshot_of_consul_is_not_called_damaged() {
         answer.text(),
     ] {
         assert!(said.contains("a snapshot of Consul") && !said.contains("damaged"), "{said}");
+        assert!(said.contains("muster migrate -from="), "{said}");
     }
 }
 

@@ -78,3 +78,31 @@ fn agent_takes_over_stored_services_despite_a_damaged_file() {
         "{checks}"
     );
 }
+
+#[test]
+fn snapshot_of_consul_is_copied_and_compared() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let token = "0b0b0b0b-0000-4000-8000-000000000001";
+    let acl =
+        format!(r#"-hcl=acl {{ enabled = true, tokens {{ initial_management = "{token}" }} }}"#);
+    let agent = Muster::dev(dir.path(), &Network::new().ip(1), &[&acl]);
+    support::eventually("the token", || {
+        agent.get(&format!("/v1/acl/token/self?token={token}")).try_json()
+    });
+    let recorded = concat!(env!("CARGO_MANIFEST_DIR"), "/cli/sync/src/migrate/snapshot/recorded");
+    let from = format!("-from={recorded}/consul-1.16.3.snap");
+    let migrate =
+        |mode: &str| agent.command(&["migrate"], &[&from, &format!("-token={token}"), mode]);
+
+    let (code, out, err) = migrate("-dry-run=false");
+    assert!(code == 0 && out.contains("cluster peering"), "{out}{err}");
+    assert_eq!(agent.get("/v1/kv/library/motto?raw").text(), "Bücher für alle");
+    let reader = agent.json("/v1/acl/token/self?token=cccccccc-0000-4000-8000-000000000001");
+    assert_eq!(reader["Policies"][0]["Name"], "readers");
+    assert_eq!(agent.json("/v1/catalog/service/print")[0]["ServicePort"], 631);
+
+    let (code, out, err) = migrate("-compare");
+    assert_eq!(code, 0, "{out}{err}");
+    let (code, _, err) = migrate("-follow");
+    assert!(code == 1 && err.contains("needs a running Consul"), "{err}");
+}

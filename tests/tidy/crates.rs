@@ -152,6 +152,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "nacos",
             "polaris",
             "spring",
+            "sync",
             "xds",
             "zookeeper-core",
         ],

@@ -2,8 +2,9 @@
 //!
 //! `read` turns the `records` of a cluster into the types of `inventory`. `plan` compares two
 //! inventories without any I/O, and `write` carries out the result. `consul` combines these steps.
-//! `data_dir` is separate: it works on one machine, with files. `source` selects the module of
-//! another system by the scheme of `-from`. `mirror` follows the instances of such a system.
+//! `snapshot` reads the same records from a file. `data_dir` is separate: it works on one machine.
+//! `source` selects the module of another system by the scheme of `-from`. `mirror` follows the
+//! instances of such a system.
 
 mod cluster;
 mod compare;
@@ -19,9 +20,12 @@ mod nacos;
 mod plan;
 mod read;
 mod records;
+pub(crate) mod snapshot;
 mod source;
 mod write;
 mod zookeeper;
+
+use std::path::Path;
 
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag};
 use cmdline::{Command, CommandResult, no_arguments};
@@ -38,7 +42,7 @@ static FLAGS: &[Flag] = &[
     flag(
         "from",
         Kind::Value,
-        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://…, eureka://…, nacos://… or zookeeper://…, each with [user:password@]host:port.",
+        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or a snapshot of Consul. Or the address of another system: etcd://…, eureka://…, nacos://… or zookeeper://…, each with [user:password@]host:port.",
     ),
     flag(
         "dry-run",
@@ -78,16 +82,22 @@ static FLAGS: &[Flag] = &[
     flag("from-client-cert", Kind::Value, "Like -client-cert, for the source."),
     flag("from-client-key", Kind::Value, "Like -client-key, for the source."),
     flag("from-tls-server-name", Kind::Value, "Like -tls-server-name, for the source."),
+    flag(
+        "write-ca-config",
+        Kind::Value,
+        "Copy nothing, but write the root certificate of the snapshot in -from and its key to this new file, as connect.ca_config.",
+    ),
 ];
 
 pub(super) const COMMAND: Command = Command {
     name: "migrate",
-    summary: "Moves a running Consul cluster to Muster.
+    summary: "Moves a Consul cluster to Muster.
 
 Copies keys, policies, roles, tokens with their secrets, auth methods, binding rules,
 prepared queries, config entries, external nodes, and the settings of autopilot and
 of the certificate authority. It names what it cannot copy.
 It can be run again. Environment variables apply only to Muster.
+To move a machine, see muster migrate prepare -help.
 From etcd, it copies the keys that have no lease.
 From ZooKeeper, it copies the persistent znodes.
 From Eureka, -follow mirrors the instances.
@@ -95,6 +105,7 @@ From Nacos, it copies the configuration files, and -follow mirrors the instances
 
     muster migrate -from=http://consul:8500 -from-token-file=consul.token -dry-run
     muster migrate -from=http://consul:8500 -from-token-file=consul.token -follow
+    muster migrate -from=backup.snap
     muster migrate -from-data-dir=/opt/consul
     muster migrate -from=eureka://eureka1:8761 -follow
     muster migrate -from=nacos://nacos@nacos1:8848 -from-token-file=password.txt
@@ -140,6 +151,21 @@ fn run(given: &ParsedArgs) -> CommandResult {
         return Err("-from and -from-data-dir cannot be used together".into());
     }
     refuse_foreign_flags(given)?;
+
+    let file = given.get("from").and_then(snapshot::named_by);
+    match (file, given.get("write-ca-config"), mode) {
+        (Some(_), _, Some(mode @ ("follow" | "cleanup"))) => {
+            return Err(format!("-{mode} needs a running Consul, and not a snapshot").into());
+        }
+        (Some(file), None, _) => {
+            return client::run(consul::run(given, action, Some(snapshot::read(file)?)));
+        }
+        (Some(file), Some(to), None) => return snapshot::write_ca_config(file, Path::new(to)),
+        (_, Some(_), _) => {
+            return Err("-write-ca-config needs a snapshot in -from, and no other mode".into());
+        }
+        (None, None, _) => {}
+    }
 
     for source in SOURCES {
         let from = given.get("from").unwrap_or_default();
