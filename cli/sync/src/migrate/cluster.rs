@@ -16,6 +16,8 @@ use crate::fields::{list, text};
 const REQUEST_MAX: Duration = Duration::from_secs(120);
 /// Time limit of a request for an index. While there is no leader, servers hold a request for 7 s.
 const INDEX_REQUEST_MAX: Duration = Duration::from_secs(12);
+/// Longest wait of a blocking query.
+const WAIT: Duration = Duration::from_secs(60);
 /// Id of the policy `global-management`.
 const MANAGEMENT_POLICY: &str = "00000000-0000-0000-0000-000000000001";
 
@@ -28,8 +30,8 @@ pub(super) struct ClusterPair {
 impl ClusterPair {
     /// Connects to both clusters. Fails unless they are two different ones.
     pub(super) async fn connect(given: &ParsedArgs) -> Result<Self, Failure> {
-        let (source, target) =
-            (ClusterClient::source(given).await?, ClusterClient::target(given).await?);
+        let source = ClusterClient::source(given).await?;
+        let target = ClusterClient::target(given).await?;
         let leader =
             async |cluster: &ClusterClient| cluster.get::<String>("/v1/status/leader", &[]).await;
         let source_leader = leader(&source).await?;
@@ -76,6 +78,11 @@ impl ClusterClient {
         Ok(target)
     }
 
+    /// Returns the client of a server of Muster that the command has started itself.
+    pub(super) fn of_own_server(agent: ApiClient) -> Self {
+        Self { name: "Muster", agent, token_flag: "-token" }
+    }
+
     /// Returns the client of the HTTP API.
     pub(super) fn api(&self) -> &ApiClient {
         &self.agent
@@ -119,7 +126,7 @@ impl ClusterClient {
         path: &str,
         query: &[(&str, &str)],
     ) -> Result<T, ApiError> {
-        self.parsed(self.read(path, query, REQUEST_MAX).await?)
+        self.parsed(self.read(path, query).await?)
     }
 
     /// Like [`ClusterClient::get`], but returns `None` if the object, or the whole feature, is missing.
@@ -128,16 +135,35 @@ impl ClusterClient {
         path: &str,
         query: &[(&str, &str)],
     ) -> Result<Option<T>, ApiError> {
-        let response = self.read(path, query, REQUEST_MAX).await?;
-        let says = |words: &str| String::from_utf8_lossy(&response.body).contains(words);
+        let response = self.read(path, query).await?;
         let is_missing = match response.status {
             StatusCode::OK => false,
             StatusCode::NOT_FOUND => true,
             // Old releases of Consul answer so for a deleted policy or token, but not for keys.
-            StatusCode::FORBIDDEN => path.starts_with("/v1/acl/") && says("ACL not found"),
-            _ => says("invalid config entry kind"),
+            StatusCode::FORBIDDEN => {
+                path.starts_with("/v1/acl/") && says(&response, "ACL not found")
+            }
+            _ => lacks_feature(&response),
         };
         if is_missing { Ok(None) } else { self.parsed(response).map(Some) }
+    }
+
+    /// Reads a list, which is empty if its feature is missing.
+    pub(super) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiError> {
+        Ok(self.find::<Option<Vec<Value>>>(path, &[]).await?.flatten().unwrap_or_default())
+    }
+
+    /// Returns the response to a read if its status is 200 or 404.
+    pub(super) async fn found(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<ApiResponse, ApiError> {
+        let response = self.read(path, query).await?;
+        match response.status {
+            StatusCode::NOT_FOUND => Ok(response),
+            _ => self.accepted(response),
+        }
     }
 
     /// Returns the body of a read, or `None` if its object is missing.
@@ -146,20 +172,24 @@ impl ClusterClient {
         path: &str,
         query: &[(&str, &str)],
     ) -> Result<Option<Vec<u8>>, ApiError> {
-        let response = self.read(path, query, REQUEST_MAX).await?;
-        match response.status {
-            StatusCode::NOT_FOUND => Ok(None),
-            _ => self.accepted(response).map(|response| Some(response.body)),
-        }
+        let response = self.found(path, query).await?;
+        Ok((response.status == StatusCode::OK).then_some(response.body))
     }
 
     /// Returns the index of a read, which changes whenever its data does.
     pub(super) async fn index(&self, path: &str, query: &[(&str, &str)]) -> Result<u64, ApiError> {
-        let response = self.read(path, query, INDEX_REQUEST_MAX).await?;
-        match response.status {
-            StatusCode::NOT_FOUND => Ok(response.index),
-            _ => self.accepted(response).map(|response| response.index),
-        }
+        Ok(self.accepted(self.read_after(path, query, 0).await?)?.index)
+    }
+
+    /// Returns the response to a read of any status, once its index is above `index` or some time
+    /// has passed. With the index 0, it does not wait.
+    pub(super) async fn read_after(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        index: u64,
+    ) -> Result<ApiResponse, ApiError> {
+        self.send(self.reading(path, query).within(INDEX_REQUEST_MAX).after(index, WAIT)).await
     }
 
     /// Sends a write with a body in JSON.
@@ -197,14 +227,17 @@ impl ClusterClient {
         .map(drop)
     }
 
-    async fn read(
+    /// Returns the response to a read, of any status.
+    pub(super) async fn read(
         &self,
         path: &str,
         query: &[(&str, &str)],
-        limit: Duration,
     ) -> Result<ApiResponse, ApiError> {
-        let request = self.agent.request(Method::GET, path).query(query);
-        self.send(request.query(&[("consistent", "")]).within(limit)).await
+        self.send(self.reading(path, query).within(REQUEST_MAX)).await
+    }
+
+    fn reading(&self, path: &str, query: &[(&str, &str)]) -> ApiRequest<'_> {
+        self.agent.request(Method::GET, path).query(query).query(&[("consistent", "")])
     }
 
     /// Applies a transaction.
@@ -231,6 +264,16 @@ impl ClusterClient {
             name => format!("{name}: {why}"),
         })
     }
+}
+
+/// Whether a read has failed because the cluster lacks a kind of config entry, or has the service mesh off.
+pub(super) fn lacks_feature(response: &ApiResponse) -> bool {
+    let texts = ["invalid config entry kind", "Connect must be enabled"];
+    response.status != StatusCode::OK && texts.into_iter().any(|words| says(response, words))
+}
+
+fn says(response: &ApiResponse, words: &str) -> bool {
+    String::from_utf8_lossy(&response.body).contains(words)
 }
 
 /// Fails unless this response of `/v1/agent/self` is from Muster.

@@ -2,27 +2,43 @@
 
 use cmdline::{CommandResult, Failure, out};
 
-use super::cluster::ClusterPair;
-use super::copy::{ObjectSurvey, read_keys};
+use super::cluster::ClusterClient;
 use super::inventory::SkippedItem;
-use super::plan::{keys, nodes};
-use super::read;
+use super::plan::objects::ObjectComparison;
+use super::plan::{DifferenceKind, keys, nodes};
+use super::read::{self, ClusterContents};
 
-pub(super) async fn run(pair: &ClusterPair) -> CommandResult {
-    let ObjectSurvey { mut comparison, omissions, source_secret } =
-        ObjectSurvey::read(pair).await?;
-    if let Some(secret) = source_secret {
-        comparison.ignore_token(&secret);
+pub(super) async fn run(consul: &ClusterContents, cluster: &ClusterClient) -> CommandResult {
+    let muster = ClusterContents::read(cluster).await?;
+    let mut lines = setting_differences(consul, &muster);
+    if read::nodes_index(cluster).await? <= consul.index {
+        lines.push("different: the index: Muster's is not above Consul's".to_owned());
     }
-    let mut lines = comparison.differences();
-    lines.extend(omissions.iter().filter(|omission| omission.is_error).map(SkippedItem::line));
-    let (source, target, _) = read_keys(pair).await?;
-    lines.extend(keys::differences("Consul", &source, &target));
-    lines.extend(nodes::differences(
-        &read::nodes(&pair.source).await?,
-        &read::nodes(&pair.target).await?,
-    ));
+
+    let line = |(what, difference): (String, DifferenceKind)| difference.line(&what);
+    let objects = ObjectComparison::new(&consul.objects, &muster.objects);
+    lines.extend(objects.differences().map(line));
+    lines.extend(objects.omissions.iter().filter(|it| it.is_error()).map(SkippedItem::line));
+    lines.extend(keys::differences(&consul.keys, &consul.session_keys, &muster.keys));
+    lines.extend(nodes::differences(&consul.nodes, &muster.nodes).into_iter().map(line));
     report(lines)
+}
+
+/// Compares the settings of the agents that decide what the same request returns.
+fn setting_differences(consul: &ClusterContents, muster: &ClusterContents) -> Vec<String> {
+    fn differ<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
+        one.zip(other).is_some_and(|(one, other)| one != other)
+    }
+    // Without ACLs, everything is allowed.
+    let allows = |it: &ClusterContents| {
+        it.facts.allows_by_default.map(|allows| allows || !it.objects.has_acls)
+    };
+
+    let difference = DifferenceKind::in_marked(&[
+        ("datacenter", differ(consul.facts.datacenter.as_ref(), muster.facts.datacenter.as_ref())),
+        ("acl.default_policy", differ(allows(consul), allows(muster))),
+    ]);
+    difference.iter().map(|difference| difference.line("the configuration")).collect()
 }
 
 /// Prints the differences, and fails if there are any.

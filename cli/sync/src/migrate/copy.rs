@@ -1,23 +1,110 @@
-//! The plain `migrate` and its `-dry-run`: copies everything once.
+//! The plain `migrate`: copies everything once.
+
+use std::collections::BTreeSet;
 
 use client::ApiError;
 use cmdline::progress::Progress;
 use cmdline::{CommandResult, out};
-use model::AclId;
+use rt::Clock;
 
-use super::cluster::{ClusterClient, ClusterPair};
-use super::inventory::{KeyInventory, NodeOwner, SkippedItem};
-use super::plan::keys::{self, CopiedKeyHashes};
-use super::plan::nodes;
-use super::plan::objects::ObjectComparison;
-use super::read::{self, ObjectListing};
+use super::cluster::ClusterClient;
+use super::inventory::{NodeOwner, SkippedItem};
+use super::plan::keys::{self, KeyChange};
+use super::plan::nodes::{self, NodeChange};
+use super::plan::objects::{ObjectComparison, ObjectWrite};
+use super::plan::record::CopyRecord;
+use super::read::ClusterContents;
 use super::write;
 
-pub(super) async fn run(pair: &ClusterPair, dry_run: bool) -> CommandResult {
-    let mut errors = report(&copy_objects(pair, dry_run).await?);
-    errors += report(&copy_keys(pair, dry_run).await?);
-    errors += report(&copy_nodes(pair, dry_run).await?);
-    verdict(errors)
+pub(super) async fn run(consul: &ClusterContents, muster: &ClusterClient) -> CommandResult {
+    write::index_above(muster, consul.index).await?;
+    let mut plan = CopyPlan::new(consul, &ClusterContents::read(muster).await?);
+    let refused = plan.write(muster).await?;
+    plan.take_refused(refused);
+    plan.summarize(false);
+    verdict(report(&plan.omissions))
+}
+
+/// The writes that give Muster all that can be copied.
+pub(super) struct CopyPlan<'a> {
+    consul: &'a ClusterContents,
+    object_count: usize,
+    pub(super) objects: Vec<ObjectWrite>,
+    pub(super) keys: Vec<KeyChange<'a>>,
+    pub(super) nodes: Vec<NodeChange>,
+    pub(super) omissions: Vec<SkippedItem>,
+}
+
+impl<'a> CopyPlan<'a> {
+    pub(super) fn new(consul: &'a ClusterContents, muster: &ClusterContents) -> Self {
+        let mut comparison = ObjectComparison::new(&consul.objects, &muster.objects);
+        let objects = comparison.writes(&CopyRecord::default(), Clock::system().wall_ms());
+        let object_count = comparison.source_count();
+        let mut omissions = comparison.omissions;
+
+        for (name, _) in consul.keys.iter().filter(|(_, content)| content.session.is_some()) {
+            let key = keys::describe(name);
+            omissions.push(match consul.session_keys.contains(name) {
+                true => SkippedItem::note(
+                    key,
+                    "it ends with its session; its program must write it again",
+                ),
+                false => SkippedItem::note(
+                    format!("the lock on {key}"),
+                    "its program must acquire it again",
+                ),
+            });
+        }
+        let mut keys = keys::copies(&consul.keys, &consul.session_keys, &muster.keys);
+        let locked = keys::take_locked(&mut keys, &muster.keys).into_iter();
+        omissions.extend(locked.map(|name| keys::refusal((name, keys::LOCKED))));
+
+        let nodes = nodes::copies(&consul.nodes, &muster.nodes, &mut omissions);
+        Self { consul, object_count, objects, keys, nodes, omissions }
+    }
+
+    /// Carries out the writes, and returns what was refused.
+    pub(super) async fn write(&self, muster: &ClusterClient) -> Result<Vec<SkippedItem>, ApiError> {
+        let progress =
+            Progress::count("Copying ACLs, queries and config entries", self.objects.len() as u64);
+        let objects = write::objects(muster, &self.objects, |_| progress.add(1)).await?;
+        let mut refused: Vec<SkippedItem> =
+            objects.into_iter().map(|(write, why)| SkippedItem::error(write.what(), why)).collect();
+        drop(progress);
+
+        let progress = Progress::count("Copying keys", self.keys.len() as u64);
+        let keys = write::keys(muster, &self.keys, |done| progress.add(done)).await?;
+        refused.extend(keys.into_iter().map(keys::refusal));
+        drop(progress);
+
+        let progress = Progress::count("Copying external nodes", self.nodes.len() as u64);
+        refused.extend(write::nodes(muster, &self.nodes, |done| progress.add(done)).await?);
+        Ok(refused)
+    }
+
+    /// Turns refused writes into omissions. A node counts as refused if one of its instances is.
+    pub(super) fn take_refused(&mut self, refused: Vec<SkippedItem>) {
+        let named: BTreeSet<&str> = refused.iter().map(|item| item.what.as_str()).collect();
+        self.objects.retain(|write| !named.contains(write.what().as_str()));
+        self.keys.retain(|(name, _)| !named.contains(keys::describe(name).as_str()));
+
+        let owners =
+            named.iter().map(|what| what.rsplit_once(" of ").map_or(*what, |(_, node)| node));
+        let owners: BTreeSet<&str> = owners.collect();
+        self.nodes.retain(|change| !owners.contains(change.what().as_str()));
+        self.omissions.extend(refused);
+    }
+
+    pub(super) fn summarize(&self, dry_run: bool) {
+        let external = self.consul.nodes.values().filter(|node| node.owner == NodeOwner::External);
+        for (what, total, written) in [
+            ("ACLs, queries, config entries and settings", self.object_count, self.objects.len()),
+            ("Keys", self.consul.keys.len(), self.keys.len()),
+            ("External nodes", external.count(), self.nodes.len()),
+        ] {
+            summary_for("Consul", what, total, written, dry_run);
+        }
+    }
 }
 
 /// Fails if a copy had errors.
@@ -31,149 +118,14 @@ pub(super) fn verdict(errors: usize) -> CommandResult {
 /// Prints omissions, and returns the number of errors among them.
 pub(super) fn report(omissions: &[SkippedItem]) -> usize {
     let (errors, notes): (Vec<&SkippedItem>, Vec<&SkippedItem>) =
-        omissions.iter().partition(|omission| omission.is_error);
+        omissions.iter().partition(|omission| omission.is_error());
     out::lines(notes.iter().map(|note| note.line()));
     out::errors(errors.iter().map(|error| error.line()));
     errors.len()
-}
-
-fn summary(what: &str, total: usize, written: usize, dry_run: bool) {
-    summary_for("Consul", what, total, written, dry_run);
 }
 
 /// Prints how many objects the source with this name has, and how many were written.
 pub(super) fn summary_for(source: &str, what: &str, total: usize, written: usize, dry_run: bool) {
     let verb = if dry_run { "to write" } else { "written" };
     out::line(format!("{what}: {total} in {source}, {written} {verb}"));
-}
-
-/// The objects of both clusters, without the token that is used for Muster.
-pub(super) struct ObjectSurvey {
-    pub(super) comparison: ObjectComparison,
-    pub(super) omissions: Vec<SkippedItem>,
-    /// Secret of the token that is used for Consul, unless it is also used for Muster.
-    pub(super) source_secret: Option<String>,
-}
-
-impl ObjectSurvey {
-    pub(super) async fn read(pair: &ClusterPair) -> Result<Self, ApiError> {
-        let source_secret = pair.source.management_secret().await?;
-        let target_secret = pair.target.management_secret().await?;
-        let with_acls = source_secret.is_some() && target_secret.is_some();
-        let ObjectListing { objects, mut omissions } =
-            ObjectListing::read(&pair.source, with_acls).await?;
-        if source_secret.is_some() && !with_acls {
-            let why = "Consul uses ACLs, but Muster does not; set acl.enabled";
-            omissions.push(SkippedItem::error("policies, roles and tokens", why));
-        }
-        let target = ObjectListing::read(&pair.target, with_acls).await?.objects;
-        let mut comparison = ObjectComparison::new(objects, target);
-        if let Some(secret) = &target_secret {
-            comparison.ignore_token(secret);
-        }
-        let source_secret = source_secret.filter(|secret| Some(secret) != target_secret.as_ref());
-        Ok(Self { comparison, omissions, source_secret })
-    }
-}
-
-/// Copies everything except keys and nodes.
-pub(super) async fn copy_objects(
-    pair: &ClusterPair,
-    dry_run: bool,
-) -> Result<Vec<SkippedItem>, ApiError> {
-    let ObjectSurvey { mut comparison, mut omissions, source_secret } =
-        ObjectSurvey::read(pair).await?;
-    // Only a token from the configuration can have such a secret, in Consul as in Muster.
-    if let Some(secret) = source_secret.filter(|secret| secret.parse::<AclId>().is_err()) {
-        comparison.ignore_token(&secret);
-        let why = "its secret is not a UUID; to keep it, set it as acl.tokens.initial_management";
-        omissions.push(SkippedItem::note("the token of -from-token", why));
-    }
-    let writes = comparison.writes(&mut omissions);
-    let mut refused = Vec::new();
-    if dry_run {
-        out::lines(writes.iter().map(|write| {
-            let verb = if write.existing.is_some() { "update" } else { "create" };
-            format!("{verb} {}", write.kind.describe(&write.name))
-        }));
-    } else {
-        let progress =
-            Progress::count("Copying ACLs, queries and config entries", writes.len() as u64);
-        refused = write::objects(&pair.target, &writes, |done| progress.add(done)).await?;
-    }
-    let written = writes.len() - refused.len();
-    summary("ACLs, queries and config entries", comparison.source_count(), written, dry_run);
-    omissions.extend(refused);
-    Ok(omissions)
-}
-
-/// Returns the keys of the source and of the target, and the record of `-follow`.
-pub(super) async fn read_keys(
-    pair: &ClusterPair,
-) -> Result<(KeyInventory, KeyInventory, CopiedKeyHashes), ApiError> {
-    let (mut source, mut target) =
-        (read::keys(&pair.source).await?, read::keys(&pair.target).await?);
-    CopiedKeyHashes::take_from(&mut source);
-    let record = CopiedKeyHashes::take_from(&mut target);
-    Ok((source, target, record))
-}
-
-async fn copy_keys(pair: &ClusterPair, dry_run: bool) -> Result<Vec<SkippedItem>, ApiError> {
-    let (source, target, _) = read_keys(pair).await?;
-    let mut omissions = Vec::new();
-    for (name, _) in source.iter().filter(|(_, content)| content.session.is_some()) {
-        let what = format!("the lock on {}", keys::describe(name));
-        omissions.push(SkippedItem::note(what, "its program must acquire it again"));
-    }
-    let written = write_keys(&pair.target, &source, &target, dry_run, &mut omissions).await?;
-    summary("Keys", source.len(), written, dry_run);
-    Ok(omissions)
-}
-
-/// Gives Muster, which has the keys `target`, all keys of the source. Returns the number of writes.
-async fn write_keys(
-    muster: &ClusterClient,
-    source: &KeyInventory,
-    target: &KeyInventory,
-    dry_run: bool,
-    omissions: &mut Vec<SkippedItem>,
-) -> Result<usize, ApiError> {
-    let mut changes = keys::copies(source, target);
-    for name in keys::take_locked(&mut changes, target) {
-        omissions.push(SkippedItem::error(keys::describe(name), "a session in Muster holds it"));
-    }
-    let mut refused = Vec::new();
-    if dry_run {
-        out::lines(changes.iter().map(|(name, _)| {
-            let verb = if target.contains_key(*name) { "update" } else { "create" };
-            format!("{verb} {}", keys::describe(name))
-        }));
-    } else {
-        let progress = Progress::count("Copying keys", changes.len() as u64);
-        refused = write::keys(muster, &changes, |done| progress.add(done)).await?;
-    }
-    let written = changes.len() - refused.len();
-    omissions.extend(
-        refused.into_iter().map(|(name, why)| SkippedItem::error(keys::describe(name), why)),
-    );
-    Ok(written)
-}
-
-async fn copy_nodes(pair: &ClusterPair, dry_run: bool) -> Result<Vec<SkippedItem>, ApiError> {
-    let (source, target) = (read::nodes(&pair.source).await?, read::nodes(&pair.target).await?);
-    let mut omissions = Vec::new();
-    let changes = nodes::copies(&source, &target, &mut omissions);
-    let mut refused = Vec::new();
-    if dry_run {
-        out::lines(changes.iter().map(|change| format!("{} {}", change.verb, change.what())));
-    } else {
-        let progress = Progress::count("Copying external nodes", changes.len() as u64);
-        refused = write::nodes(&pair.target, &changes, |done| progress.add(done)).await?;
-    }
-    let total = source.values().filter(|node| node.owner == NodeOwner::External).count();
-    let is_complete = |what: &String| !refused.iter().any(|omission| omission.what.ends_with(what));
-    let written = changes.iter().map(|change| change.what()).filter(is_complete).count();
-    summary("External nodes", total, written, dry_run);
-    omissions.extend(refused);
-    Ok(omissions)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::text::date::parse_rfc3339;
 use serde_json::Value;
 
 use crate::fields::text;
@@ -12,6 +13,11 @@ pub(crate) const MIRROR_MARK: &str = "muster-mirror-of";
 pub(crate) const COPY_MARK: &str = "muster-copied-from";
 /// Node metadata that marks the mirror of instances of Eureka or Nacos. Its value names the source.
 pub(crate) const SOURCE_MARK: &str = "muster-mirror-from";
+
+/// Name of the settings of autopilot.
+pub(crate) const AUTOPILOT: &str = "autopilot";
+/// Name of the settings of the certificate authority.
+pub(crate) const AUTHORITY: &str = "the certificate authority";
 
 /// Keys by their names.
 pub(crate) type KeyInventory = BTreeMap<String, KeyContent>;
@@ -35,6 +41,30 @@ impl KeyContent {
     }
 }
 
+/// A part of the keys that one request reads.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum KeyRange {
+    /// The keys that begin with this text.
+    Prefix(String),
+    Single(String),
+}
+
+impl KeyRange {
+    pub(crate) const ALL: Self = Self::Prefix(String::new());
+
+    /// Returns the entries of a map that lie in this range.
+    pub(crate) fn of<'a, T>(
+        &'a self,
+        keys: &'a BTreeMap<String, T>,
+    ) -> impl Iterator<Item = (&'a String, &'a T)> {
+        let (Self::Prefix(first) | Self::Single(first)) = self;
+        keys.range(first.clone()..).take_while(move |(name, _)| match self {
+            Self::Prefix(prefix) => name.starts_with(prefix),
+            Self::Single(single) => *name == single,
+        })
+    }
+}
+
 /// Kinds of objects. An object refers only to those of its own kind and of earlier kinds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ObjectType {
@@ -45,6 +75,8 @@ pub(crate) enum ObjectType {
     BindingRule,
     ConfigEntry,
     Query,
+    /// Stored settings, which exist in every cluster: [`AUTOPILOT`] and [`AUTHORITY`].
+    Settings,
 }
 
 impl ObjectType {
@@ -58,8 +90,14 @@ impl ObjectType {
             Self::BindingRule => "binding rule",
             Self::ConfigEntry => "config entry",
             Self::Query => "prepared query",
+            Self::Settings => return format!("the settings of {name}"),
         };
         format!("{kind} \"{name}\"")
+    }
+
+    /// Whether a cluster has such objects only if it uses ACLs.
+    pub(crate) fn needs_acls(self) -> bool {
+        self <= Self::BindingRule
     }
 }
 
@@ -69,6 +107,22 @@ pub(crate) struct MigratedObject {
     pub(crate) id: String,
     /// Body of the request that creates the object in any cluster.
     pub(crate) body: Value,
+}
+
+impl MigratedObject {
+    /// Whether the primary datacenter owns the object, so that the others only have replicas.
+    pub(crate) fn is_global(&self, kind: ObjectType) -> bool {
+        match kind {
+            ObjectType::Policy | ObjectType::Role | ObjectType::ConfigEntry => true,
+            ObjectType::Token => self.body["Local"] != true,
+            _ => false,
+        }
+    }
+}
+
+/// Returns the time at which a token expires, in milliseconds since 1970.
+pub(crate) fn expiry_ms(token: &Value) -> Option<u64> {
+    u64::try_from(parse_rfc3339(text(token, "ExpirationTime"))?).ok()
 }
 
 /// A node with its services and checks, each as the body of a registration, without empty fields.
@@ -108,26 +162,47 @@ impl NodeOwner {
     }
 }
 
-/// Something that is not copied.
+/// Something that is not copied, or not as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SkippedItem {
+    pub(crate) verdict: CopyVerdict,
     pub(crate) what: String,
     pub(crate) why: String,
-    /// True if the user has to act. False for what no migration can copy, such as a session.
-    pub(crate) is_error: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CopyVerdict {
+    /// The copy differs from the original.
+    Changed,
+    /// No migration can copy such a thing, for example a session.
+    LeftOut,
+    /// The user has to act.
+    Refused,
 }
 
 impl SkippedItem {
+    pub(crate) fn changed(what: impl Into<String>, why: impl Into<String>) -> Self {
+        Self { verdict: CopyVerdict::Changed, what: what.into(), why: why.into() }
+    }
+
     pub(crate) fn note(what: impl Into<String>, why: impl Into<String>) -> Self {
-        Self { what: what.into(), why: why.into(), is_error: false }
+        Self { verdict: CopyVerdict::LeftOut, what: what.into(), why: why.into() }
     }
 
     pub(crate) fn error(what: impl Into<String>, why: impl Into<String>) -> Self {
-        Self { what: what.into(), why: why.into(), is_error: true }
+        Self { verdict: CopyVerdict::Refused, what: what.into(), why: why.into() }
+    }
+
+    pub(crate) fn is_error(&self) -> bool {
+        self.verdict == CopyVerdict::Refused
     }
 
     pub(crate) fn line(&self) -> String {
-        let verdict = if self.is_error { "cannot copy" } else { "not copied:" };
+        let verdict = match self.verdict {
+            CopyVerdict::Changed => "changed:",
+            CopyVerdict::LeftOut => "not copied:",
+            CopyVerdict::Refused => "cannot copy",
+        };
         format!("{verdict} {}: {}", self.what, self.why)
     }
 }

@@ -3,16 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::inventory::KeyInventory;
+use crate::fields::text;
 
 /// Everything except keys and nodes. Empty fields may be missing.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ObjectRecords {
     /// With their rules, and with the built-in ones.
     pub(crate) policies: Vec<Value>,
-    /// Links to policies need only an `ID`. Those to missing policies are dropped.
+    /// In a snapshot, links to policies need only an `ID`.
     pub(crate) roles: Vec<Value>,
     /// With their secrets. Links are as in roles.
     pub(crate) tokens: Vec<Value>,
@@ -30,6 +31,27 @@ pub(crate) struct ObjectRecords {
     pub(crate) authority: Option<Value>,
 }
 
+impl ObjectRecords {
+    /// Gives links the current names of their policies and roles, and drops those to deleted ones.
+    /// A running cluster does this itself, but a snapshot has the links as they were written.
+    pub(crate) fn resolve_links(&mut self) {
+        let names = |objects: &[Value]| -> BTreeMap<String, Value> {
+            let named = |it: &Value| (text(it, "ID").to_owned(), it["Name"].clone());
+            objects.iter().map(named).collect()
+        };
+        let linked = [("Policies", names(&self.policies)), ("Roles", names(&self.roles))];
+
+        for owner in self.roles.iter_mut().chain(&mut self.tokens) {
+            for (field, names) in &linked {
+                let Some(links) = owner.get_mut(field) else { continue };
+                let ids = links.as_array().into_iter().flatten().map(|link| text(link, "ID"));
+                let current = ids.filter_map(|id| Some(json!({"ID": id, "Name": names.get(id)?})));
+                *links = current.collect();
+            }
+        }
+    }
+}
+
 /// The contents of one of Consul's snapshots.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ConsulSnapshot {
@@ -41,4 +63,21 @@ pub(crate) struct ConsulSnapshot {
     pub(crate) nodes: Vec<Value>,
     /// The numbers of records that were not understood, by a name for their type.
     pub(crate) unknown: BTreeMap<String, usize>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_get_current_names_and_dead_ones_are_dropped() {
+        let links = json!([{"ID": "1", "Name": "old"}, {"ID": "2", "Name": "deleted"}]);
+        let mut records = ObjectRecords {
+            policies: vec![json!({"ID": "1", "Name": "new"})],
+            tokens: vec![json!({"Policies": links})],
+            ..ObjectRecords::default()
+        };
+        records.resolve_links();
+        assert_eq!(records.tokens, [json!({"Policies": [{"ID": "1", "Name": "new"}]})]);
+    }
 }

@@ -14,16 +14,19 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::cluster::ClusterClient;
-use super::inventory::{COPY_MARK, MIRROR_MARK, ObjectType, SOURCE_MARK, SkippedItem};
+use super::inventory::{AUTHORITY, COPY_MARK, MIRROR_MARK, ObjectType, SOURCE_MARK, SkippedItem};
 use super::plan::keys::KeyChange;
 use super::plan::nodes::{NodeChange, NodeStep};
-use super::plan::objects::ObjectWrite;
+use super::plan::objects::{ObjectAction, ObjectWrite};
+use super::read::{AUTHORITY_PATH, AUTOPILOT_PATH};
 use crate::fields::{only, text};
 
 /// Maximum number of keys in one transaction.
 const BATCH_KEYS_MAX: usize = 64;
 /// Maximum size of the names and values in one transaction, in bytes, before base64.
-const BATCH_BYTES_MAX: usize = 128 << 10;
+pub(super) const BATCH_BYTES_MAX: usize = 128 << 10;
+/// Number of writes that Consul may take after its index was read.
+const INDEX_MARGIN: u64 = 1_000_000;
 
 /// The reply of `/v1/catalog/node`, unless the node is missing.
 #[derive(Deserialize)]
@@ -47,29 +50,26 @@ pub(super) fn refusal(result: Result<(), ApiError>) -> Result<Option<String>, Ap
     per_object(result).map(Result::err)
 }
 
-/// Writes objects and returns those that were refused. Config entries can depend on each other, so
-/// refused objects are tried again as long as others succeed.
-pub(super) async fn objects(
+/// Writes objects, and returns those that were refused with the reasons. Config entries can depend on
+/// each other, so refused objects are tried again as long as others succeed.
+pub(super) async fn objects<'a>(
     cluster: &ClusterClient,
-    writes: &[ObjectWrite],
-    progress: impl Fn(u64),
-) -> Result<Vec<SkippedItem>, ApiError> {
+    writes: &'a [ObjectWrite],
+    on_written: impl Fn(&ObjectWrite),
+) -> Result<Vec<(&'a ObjectWrite, String)>, ApiError> {
     let mut pending: Vec<&ObjectWrite> = writes.iter().collect();
     loop {
-        let (mut again, mut refused) = (Vec::new(), Vec::new());
+        let mut refused = Vec::new();
         for write in &pending {
             match refusal(object(cluster, write).await)? {
-                Some(why) => {
-                    again.push(*write);
-                    refused.push(SkippedItem::error(write.kind.describe(&write.name), why));
-                }
-                None => progress(1),
+                Some(why) => refused.push((*write, why)),
+                None => on_written(write),
             }
         }
-        if again.len() == pending.len() {
+        if refused.len() == pending.len() {
             return Ok(refused);
         }
-        pending = again;
+        pending = refused.into_iter().map(|(write, _)| write).collect();
     }
 }
 
@@ -81,25 +81,48 @@ async fn object(cluster: &ClusterClient, write: &ObjectWrite) -> Result<(), ApiE
         ObjectType::AuthMethod => "/v1/acl/auth-method",
         ObjectType::BindingRule => "/v1/acl/binding-rule",
         ObjectType::Query => "/v1/query",
-        ObjectType::ConfigEntry => {
-            return cluster.write(Method::PUT, "/v1/config", &write.body).await;
-        }
+        ObjectType::ConfigEntry => "/v1/config",
+        ObjectType::Settings if write.name == AUTHORITY => AUTHORITY_PATH,
+        ObjectType::Settings => AUTOPILOT_PATH,
     };
-    let may_move_tokens =
-        matches!(write.kind, ObjectType::Policy | ObjectType::Role | ObjectType::Token);
-    match &write.existing {
-        // The source has made this edit already, and the copy must follow it.
-        Some(id) if may_move_tokens => {
-            let path = client::path(folder, id);
-            let body = write.body.to_string().into_bytes();
-            cluster.write_bytes(Method::PUT, &path, &[(MOVE_TOKENS, "")], body).await
+    let (method, path, body) = match (&write.action, write.kind) {
+        (ObjectAction::Delete(id), _) => (Method::DELETE, client::path(folder, id), None),
+        (ObjectAction::Update(_, body), ObjectType::Settings) if write.name == AUTHORITY => {
+            return authority(cluster, body).await;
         }
-        Some(id) => cluster.write(Method::PUT, &client::path(folder, id), &write.body).await,
-        None if write.kind == ObjectType::Query => {
-            cluster.write(Method::POST, folder, &write.body).await
+        (ObjectAction::Create(body), ObjectType::Query) => {
+            (Method::POST, folder.to_owned(), Some(body))
         }
-        None => cluster.write(Method::PUT, folder, &write.body).await,
+        (ObjectAction::Create(body), _)
+        | (ObjectAction::Update(_, body), ObjectType::ConfigEntry | ObjectType::Settings) => {
+            (Method::PUT, folder.to_owned(), Some(body))
+        }
+        (ObjectAction::Update(id, body), _) => (Method::PUT, client::path(folder, id), Some(body)),
+    };
+
+    // The source has made this edit already, and the copy must follow it.
+    let may_move_tokens = write.kind <= ObjectType::Token;
+    let query = if may_move_tokens { &[(MOVE_TOKENS, "")][..] } else { &[] };
+    let body = body.map(|body| body.to_string().into_bytes()).unwrap_or_default();
+    cluster.write_bytes(method, &path, query, body).await
+}
+
+/// Changes the settings of the certificate authority, and keeps the type of its key.
+async fn authority(cluster: &ClusterClient, settings: &Value) -> Result<(), ApiError> {
+    let stored: Value = cluster.get(AUTHORITY_PATH, &[]).await?;
+    let mut config = settings.clone();
+    for name in ["PrivateKeyType", "PrivateKeyBits"] {
+        config[name] = stored["Config"][name].clone();
     }
+    let body = json!({"Provider": stored["Provider"], "Config": config});
+    cluster.write(Method::PUT, AUTHORITY_PATH, &body).await
+}
+
+/// Makes each read of Muster answer with an index above this one of Consul, so that watchers notice
+/// changes and fencing tokens rise. Does nothing if that is so already.
+pub(super) async fn index_above(muster: &ClusterClient, index: u64) -> Result<(), ApiError> {
+    let body = json!({"Revision": index.saturating_add(INDEX_MARGIN)});
+    muster.write(Method::PUT, "/v1/operator/keys", &body).await
 }
 
 /// Changes keys, many in each transaction. Returns the refused ones with the reasons.

@@ -1,106 +1,94 @@
 //! Compares keys.
-//!
-//! While `-follow` runs, programs write to both clusters. A key that only Muster has may be new
-//! there, or deleted in Consul. The [`CopiedKeyHashes`] tells these cases apart, also after a restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::record::CopyRecord;
 use super::{DifferenceKind, stable_hash};
-use crate::migrate::inventory::{KeyContent, KeyInventory};
+use crate::migrate::inventory::{KeyContent, KeyInventory, SkippedItem};
 
-/// Prefix of the keys in which Muster stores the record. They are neither copied nor compared.
-pub(crate) const RECORD_PREFIX: &str = "muster-migrate/";
-/// Number of keys over which the record is spread. An entry has 16 bytes, so values of 512 KiB hold
-/// the entries of 500,000 keys.
-const RECORD_PARTS: u64 = 16;
+/// The reason why a key of [`take_locked`] is not written.
+pub(crate) const LOCKED: &str = "a session in Muster holds it";
+/// Is combined with the recorded hash of a key that ends with its session.
+const SESSION_MARK: u64 = 1;
 
 /// A key with its new content, or with `None` to delete it.
 pub(crate) type KeyChange<'a> = (&'a str, Option<&'a KeyContent>);
 
-/// Hashes of the names and contents of Consul's keys, as they were last mirrored.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct CopiedKeyHashes {
-    contents: BTreeMap<u64, u64>,
+/// The states of some of Consul's keys. `None` stands for a key that Consul does not have.
+pub(crate) type KeyStates = BTreeMap<String, Option<KeyState>>;
+
+/// A key of Consul, with the hash by which the record knows its content.
+#[derive(Debug, Clone)]
+pub(crate) struct KeyState {
+    content: KeyContent,
+    hash: u64,
 }
 
-impl CopiedKeyHashes {
-    /// Removes the keys of the record from `keys`, and returns the record.
-    pub(crate) fn take_from(keys: &mut KeyInventory) -> Self {
-        let mut contents = BTreeMap::new();
-        for (_, part) in keys.extract_if(.., |name, _| name.starts_with(RECORD_PREFIX)) {
-            let (numbers, _) = part.value.as_chunks::<8>();
-            let (entries, _) = numbers.as_chunks::<2>();
-            for [name, content] in entries {
-                contents.insert(u64::from_be_bytes(*name), u64::from_be_bytes(*content));
+impl KeyState {
+    pub(crate) fn new(content: KeyContent, ends_with_session: bool) -> Self {
+        let mark = if ends_with_session { SESSION_MARK } else { 0 };
+        Self { hash: content_hash(&content) ^ mark, content }
+    }
+}
+
+/// Returns the changes that these keys have had in Consul since the record. A key that Muster's
+/// clients have changed stays until it changes in Consul, and is not deleted.
+pub(crate) fn follow<'a>(
+    record: &CopyRecord,
+    source: &'a KeyStates,
+    target: &KeyInventory,
+) -> Vec<KeyChange<'a>> {
+    let change = |(name, state): (&'a String, &'a Option<KeyState>)| {
+        let copied = record.get(name_hash(name));
+        let old = target.get(name);
+        let is_due = match state {
+            Some(KeyState { content, hash }) => {
+                copied != Some(*hash) && old.is_none_or(|old| !old.same_as(content))
             }
-        }
-        Self { contents }
-    }
-
-    /// Returns the keys to write, so that the stored record `old` becomes this one.
-    pub(crate) fn changed_parts(&self, old: &Self) -> KeyInventory {
-        let changed = (0..RECORD_PARTS).filter_map(|number| {
-            let value = self.part(number);
-            let name = format!("{RECORD_PREFIX}{number:x}");
-            (value != old.part(number))
-                .then(|| (name, KeyContent { value, ..KeyContent::default() }))
-        });
-        changed.collect()
-    }
-
-    fn part(&self, number: u64) -> Vec<u8> {
-        let entries = self.contents.iter().filter(|(name, _)| *name % RECORD_PARTS == number);
-        entries
-            .flat_map(|(name, content)| [name.to_be_bytes(), content.to_be_bytes()])
-            .flatten()
-            .collect()
-    }
-
-    /// Returns the changes that Consul's keys have had since this record, and the record after
-    /// them. A key that Muster's clients have changed stays until it changes in Consul, and is not
-    /// deleted.
-    pub(crate) fn follow<'a>(
-        &self,
-        source: &'a KeyInventory,
-        target: &'a KeyInventory,
-    ) -> (Vec<KeyChange<'a>>, Self) {
-        let (mut changes, mut contents) = (Vec::new(), BTreeMap::new());
-        for (name, content) in source {
-            let hash = content_hash(content);
-            contents.insert(stable_hash(name.as_bytes()), hash);
-            let is_there = target.get(name).is_some_and(|old| old.same_as(content));
-            if !is_there && self.get(name) != Some(hash) {
-                changes.push((name.as_str(), Some(content)));
-            }
-        }
-        for (name, content) in target {
-            if !source.contains_key(name) && self.get(name) == Some(content_hash(content)) {
-                changes.push((name.as_str(), None));
-            }
-        }
-        (changes, Self { contents })
-    }
-
-    /// Takes back the entry of a key whose change has failed, so that it is tried again.
-    pub(crate) fn restore(&mut self, name: &str, old: &Self) {
-        match old.get(name) {
-            Some(content) => self.contents.insert(stable_hash(name.as_bytes()), content),
-            None => self.contents.remove(&stable_hash(name.as_bytes())),
+            None => copied? | SESSION_MARK == content_hash(old?) | SESSION_MARK,
         };
-    }
+        is_due.then(|| (name.as_str(), state.as_ref().map(|state| &state.content)))
+    };
+    source.iter().filter_map(change).collect()
+}
 
-    fn get(&self, name: &str) -> Option<u64> {
-        self.contents.get(&stable_hash(name.as_bytes())).copied()
+/// Records that these states have been copied.
+pub(crate) fn remember(record: &mut CopyRecord, copied: &KeyStates) {
+    for (name, state) in copied {
+        record.set(name_hash(name), state.as_ref().map(|state| state.hash));
     }
+}
+
+/// Returns the deletions of the unchanged copies of keys that would end with their session in Consul.
+pub(crate) fn session_copies<'a>(
+    record: &CopyRecord,
+    target: &'a KeyInventory,
+) -> Vec<KeyChange<'a>> {
+    let copies = target.iter().filter(|(name, content)| {
+        content.session.is_none()
+            && record.get(name_hash(name)) == Some(content_hash(content) ^ SESSION_MARK)
+    });
+    copies.map(|(name, _)| (name.as_str(), None)).collect()
+}
+
+pub(crate) fn name_hash(name: &str) -> u64 {
+    stable_hash(name.as_bytes())
 }
 
 fn content_hash(content: &KeyContent) -> u64 {
     stable_hash(content.flags.to_be_bytes().iter().chain(&content.value))
 }
 
-/// Returns the changes that give the target all keys of the source.
-pub(crate) fn copies<'a>(source: &'a KeyInventory, target: &'a KeyInventory) -> Vec<KeyChange<'a>> {
-    CopiedKeyHashes::default().follow(source, target).0
+/// Returns the changes that give the target all keys of the source, except those in `left_out`.
+pub(crate) fn copies<'a>(
+    source: &'a KeyInventory,
+    left_out: &BTreeSet<String>,
+    target: &KeyInventory,
+) -> Vec<KeyChange<'a>> {
+    let due = source.iter().filter(|(name, content)| {
+        !left_out.contains(*name) && target.get(*name).is_none_or(|old| !old.same_as(content))
+    });
+    due.map(|(name, content)| (name.as_str(), Some(content))).collect()
 }
 
 /// Removes the changes of keys that a session holds in the target, and returns their names. The
@@ -114,20 +102,27 @@ pub(crate) fn take_locked<'a>(
     locked.map(|(name, _)| name).collect()
 }
 
-/// Returns one line for each difference.
+/// Returns one line for each difference. The target may lack the keys in `optional`.
 pub(crate) fn differences(
-    source_name: &str,
     source: &KeyInventory,
+    optional: &BTreeSet<String>,
     target: &KeyInventory,
 ) -> Vec<String> {
     let changed = source.iter().filter_map(|(name, content)| {
-        let Some(old) = target.get(name) else { return Some((name, DifferenceKind::OnlyInSource)) };
+        let Some(old) = target.get(name) else {
+            return (!optional.contains(name)).then_some((name, DifferenceKind::OnlyInSource));
+        };
         let fields = [("Flags", old.flags != content.flags), ("Value", old.value != content.value)];
         Some((name, DifferenceKind::in_marked(&fields)?))
     });
     let extra = target.keys().filter(|name| !source.contains_key(*name));
     let all = changed.chain(extra.map(|name| (name, DifferenceKind::OnlyInTarget)));
-    all.map(|(name, difference)| difference.line_for(source_name, &describe(name))).collect()
+    all.map(|(name, difference)| difference.line(&describe(name))).collect()
+}
+
+/// Returns the omission for a key that was not written, with the reason.
+pub(crate) fn refusal((name, why): (&str, impl Into<String>)) -> SkippedItem {
+    SkippedItem::error(describe(name), why)
 }
 
 pub(crate) fn describe(name: &str) -> String {
@@ -144,8 +139,15 @@ mod tests {
         (!value.is_empty()).then(|| ("k".to_owned(), content)).into_iter().collect()
     }
 
-    fn record_of(source: &KeyInventory) -> CopiedKeyHashes {
-        CopiedKeyHashes::default().follow(source, &KeyInventory::new()).1
+    fn states(value: &str, ends_with_session: bool) -> KeyStates {
+        let state = keys(value).remove("k").map(|it| KeyState::new(it, ends_with_session));
+        [("k".to_owned(), state)].into()
+    }
+
+    fn record_of(source: &KeyStates) -> CopyRecord {
+        let mut record = CopyRecord::default();
+        remember(&mut record, source);
+        record
     }
 
     #[test]
@@ -162,34 +164,36 @@ mod tests {
             ("a", "", "a", "delete"),
             ("a", "", "b", ""),
         ] {
-            let (source, target) = (keys(consul), keys(muster));
-            let (changes, after) = record_of(&keys(mirrored)).follow(&source, &target);
-            let verb = |(_, content): &KeyChange<'_>| content.map_or("delete", |_| "write");
-            assert_eq!(changes.first().map_or("", verb), wanted, "{mirrored}/{consul}/{muster}");
-            assert_eq!(after, record_of(&source));
+            for ends_with_session in [false, true] {
+                let record = record_of(&states(mirrored, ends_with_session));
+                let source = states(consul, ends_with_session);
+                let changes = follow(&record, &source, &keys(muster));
+                let verb = |(_, content): &KeyChange<'_>| content.map_or("delete", |_| "write");
+                assert_eq!(
+                    changes.first().map_or("", verb),
+                    wanted,
+                    "{mirrored}/{consul}/{muster}"
+                );
+            }
         }
     }
 
     #[test]
-    fn record_is_read_back_from_its_keys() {
-        let source: KeyInventory =
-            (0..100).map(|n| (format!("k{n}"), KeyContent::default())).collect();
-        let record = record_of(&source);
-        let mut stored = record.changed_parts(&CopiedKeyHashes::default());
-        stored.extend(keys("a"));
-        assert_eq!(CopiedKeyHashes::take_from(&mut stored), record);
-        assert_eq!(stored, keys("a"));
-        assert!(record.changed_parts(&record).is_empty());
+    fn cleanup_deletes_only_unchanged_copies_of_keys_that_end_with_a_session() {
+        for (ends_with_session, muster, count) in [(true, "a", 1), (true, "b", 0), (false, "a", 0)]
+        {
+            let record = record_of(&states("a", ends_with_session));
+            assert_eq!(session_copies(&record, &keys(muster)).len(), count);
+        }
     }
 
     #[test]
-    fn locked_key_is_left_alone_and_tried_again() {
-        let (source, mut target, old) = (keys("b"), keys("a"), record_of(&keys("a")));
+    fn locked_key_is_left_alone() {
+        let source = keys("b");
+        let mut target = keys("a");
         target.values_mut().for_each(|content| content.session = Some("s".to_owned()));
-        let (mut changes, mut record) = old.follow(&source, &target);
+        let mut changes = copies(&source, &BTreeSet::new(), &target);
         assert_eq!(take_locked(&mut changes, &target), ["k"]);
         assert!(changes.is_empty());
-        record.restore("k", &old);
-        assert_eq!(record, old);
     }
 }

@@ -3,6 +3,14 @@
 pub(super) mod keys;
 pub(super) mod nodes;
 pub(super) mod objects;
+pub(super) mod prefixes;
+pub(super) mod record;
+pub(super) mod rules;
+pub(super) mod sight;
+
+use serde_json::Value;
+
+use crate::fields::differing;
 
 /// The way in which something differs between the source and the target.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +25,16 @@ impl DifferenceKind {
     /// Returns `None` if no field differs.
     pub(super) fn in_fields(names: Vec<String>) -> Option<Self> {
         (!names.is_empty()).then_some(Self::Fields(names))
+    }
+
+    /// Compares an object of the source with one of the target. Each may be missing.
+    pub(super) fn between(source: Option<&Value>, target: Option<&Value>) -> Option<Self> {
+        match (source, target) {
+            (Some(one), Some(other)) => Self::in_fields(differing(one, other)),
+            (Some(_), None) => Some(Self::OnlyInSource),
+            (None, Some(_)) => Some(Self::OnlyInTarget),
+            (None, None) => None,
+        }
     }
 
     /// Like [`Self::in_fields`], for names that each come with whether the field differs.

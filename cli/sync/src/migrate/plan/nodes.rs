@@ -6,13 +6,16 @@
 //! of its own, the mirror already serves when the original disappears. While the name `web1` is
 //! free, an empty mirror has it, for lookups of the node.
 
+mod differences;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::row::SERF_HEALTH;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{DifferenceKind, stable_hash};
-use crate::fields::{compact, differing, only, select, text};
+pub(crate) use self::differences::differences;
+use super::stable_hash;
+use crate::fields::{compact, only, select, text};
 use crate::migrate::inventory::{
     COPY_MARK, CatalogNode, MIRROR_MARK, NodeInventory, NodeOwner, SOURCE_MARK, SkippedItem,
 };
@@ -36,6 +39,8 @@ const SERVICE_FIELDS: &[&str] = &[
     "Proxy",
     "Connect",
 ];
+/// Fields of a service that only newer releases of Consul have. Only mirrors in Muster get them.
+const NEWER_SERVICE_FIELDS: &[&str] = &["Ports", "SocketPath", "Locality"];
 /// Fields of a mirrored check. Without its definition, no external monitor runs it.
 const CHECK_FIELDS: &[&str] = &["CheckID", "Name", "Status", "Notes", "Output", "ServiceID"];
 
@@ -182,11 +187,11 @@ fn empty_mirror_of(node: &CatalogNode, name: &str) -> CatalogNode {
 fn mirror_of(node: &CatalogNode, direction: MirrorDirection) -> CatalogNode {
     let mut mirror = empty_mirror_of(node, &mirror_name(node.name(), direction));
     for (id, service) in &node.services {
-        let mut mirrored = only(service, SERVICE_FIELDS);
-        if let (MirrorDirection::ToMuster, Some(ports)) = (direction, service.get("Ports")) {
-            mirrored["Ports"] = ports.clone();
-        }
-        mirror.services.insert(id.clone(), mirrored);
+        let is_mirrored = |name: &str| {
+            SERVICE_FIELDS.contains(&name)
+                || (direction == MirrorDirection::ToMuster && NEWER_SERVICE_FIELDS.contains(&name))
+        };
+        mirror.services.insert(id.clone(), select(service, is_mirrored));
     }
     for (id, check) in &node.checks {
         let id = if id == SERF_HEALTH { MIRRORED_SERF_HEALTH } else { id.as_str() };
@@ -198,7 +203,7 @@ fn mirror_of(node: &CatalogNode, direction: MirrorDirection) -> CatalogNode {
 }
 
 /// SRV records contain the name, so a label that would get too long is shortened with a hash.
-fn mirror_name(name: &str, direction: MirrorDirection) -> String {
+pub(super) fn mirror_name(name: &str, direction: MirrorDirection) -> String {
     let suffix = match direction {
         MirrorDirection::ToMuster => "-via-consul",
         MirrorDirection::ToConsul => "-via-muster",
@@ -270,79 +275,6 @@ pub(crate) fn steps(node: &CatalogNode, mut old: Option<&CatalogNode>) -> Vec<No
         steps.extend(checks.map(|(id, _)| NodeStep::RemoveCheck(id.clone())));
     }
     steps
-}
-
-/// Returns one line for each difference. External nodes are compared as a whole. Of other nodes,
-/// the instances are compared with their health, whether they are originals or mirrors.
-pub(crate) fn differences(source: &NodeInventory, target: &NodeInventory) -> Vec<String> {
-    let mut lines = Vec::new();
-    let mut compared = BTreeSet::new();
-    for (key, node) in source.iter().filter(|(_, node)| node.owner == NodeOwner::External) {
-        let whole = |node: &CatalogNode| {
-            let mut whole = unmarked(node);
-            whole["Services"] = json!(node.services);
-            whole["Checks"] = json!(node.checks);
-            whole
-        };
-        let difference = match target.get(key) {
-            Some(other) => DifferenceKind::in_fields(differing(&whole(node), &whole(other))),
-            None => Some(DifferenceKind::OnlyInSource),
-        };
-        lines.extend(difference.map(|difference| difference.line(&describe(node.name()))));
-        compared.insert(key);
-    }
-    for (key, node) in target {
-        if matches!(node.owner, NodeOwner::External | NodeOwner::Copy) && !source.contains_key(key)
-        {
-            lines.push(DifferenceKind::OnlyInTarget.line(&describe(node.name())));
-            compared.insert(key);
-        }
-    }
-    let (source, target) = (instances(source), instances(target));
-    let keys: BTreeSet<&(String, String)> = source.keys().chain(target.keys()).collect();
-    for key @ (node, id) in keys.into_iter().filter(|(node, _)| !compared.contains(node)) {
-        let difference = match (source.get(key), target.get(key)) {
-            (Some(these), Some(those)) => {
-                unmatched(these, those).or_else(|| unmatched(those, these))
-            }
-            (Some(_), None) => Some(DifferenceKind::OnlyInSource),
-            (None, _) => Some(DifferenceKind::OnlyInTarget),
-        };
-        let what = format!("instance \"{id}\" of {}", describe(node));
-        lines.extend(difference.map(|difference| difference.line(&what)));
-    }
-    lines
-}
-
-/// Describes the first of `these` that equals none of `those`.
-fn unmatched(these: &[Value], those: &[Value]) -> Option<DifferenceKind> {
-    let one = these.iter().find(|one| !those.contains(one))?;
-    DifferenceKind::in_fields(differing(one, those.first()?))
-}
-
-/// Returns the instances by original node and id. While a machine runs both agents, a cluster has
-/// two versions of each of its instances.
-fn instances(nodes: &NodeInventory) -> BTreeMap<(String, String), Vec<Value>> {
-    let mut instances: BTreeMap<_, Vec<Value>> = BTreeMap::new();
-    for node in nodes.values() {
-        let origin = match node.owner {
-            NodeOwner::Mirror => text(&node.row["Meta"], MIRROR_MARK),
-            _ => node.name(),
-        };
-        for (id, service) in &node.services {
-            let has = |status: &&str| {
-                let applies =
-                    |check: &&Value| ["", id.as_str()].contains(&text(check, "ServiceID"));
-                node.checks.values().filter(applies).any(|check| check["Status"] == *status)
-            };
-            let mut instance = only(service, SERVICE_FIELDS);
-            instance["NodeAddress"] = node.row["Address"].clone();
-            instance["Health"] =
-                ["critical", "warning"].into_iter().find(has).unwrap_or("passing").into();
-            instances.entry((origin.to_lowercase(), id.clone())).or_default().push(instance);
-        }
-    }
-    instances
 }
 
 #[cfg(test)]

@@ -1,125 +1,252 @@
 //! Compares policies, tokens and the other objects that are copied one at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use model::AclId;
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
 use super::DifferenceKind;
-use crate::fields::{differing, text};
-use crate::migrate::inventory::{ObjectInventory, ObjectType, SkippedItem};
+use super::record::CopyRecord;
+use crate::fields::{compact, text, without};
+use crate::migrate::inventory::{AUTHORITY, MigratedObject, ObjectType, SkippedItem, expiry_ms};
+use crate::migrate::read::ClusterObjects;
 
-/// An object to create or update.
+/// No cluster creates a token that expires within a minute. This adds time for the copy.
+const LIFE_MIN_MS: u64 = 65_000;
+
+/// An object to create, update or delete.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ObjectWrite {
     pub(crate) kind: ObjectType,
     pub(crate) name: String,
-    /// Id of the object in the target, if it exists there.
-    pub(crate) existing: Option<String>,
-    pub(crate) body: Value,
+    /// The hash of what identifies the object in both clusters.
+    pub(crate) identity: u64,
+    pub(crate) action: ObjectAction,
 }
 
-/// The objects of both clusters.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum ObjectAction {
+    Create(Value),
+    /// Has the id of the object in the target.
+    Update(String, Value),
+    Delete(String),
+}
+
+impl ObjectWrite {
+    pub(crate) fn what(&self) -> String {
+        self.kind.describe(&self.name)
+    }
+
+    /// Returns words such as `create policy "app"`.
+    pub(crate) fn line(&self) -> String {
+        let verb = match self.action {
+            ObjectAction::Create(_) => "create",
+            ObjectAction::Update(..) => "update",
+            ObjectAction::Delete(_) => "delete",
+        };
+        format!("{verb} {}", self.what())
+    }
+}
+
+/// One object as each cluster has it.
+#[derive(Debug)]
+struct ObjectPair {
+    kind: ObjectType,
+    name: String,
+    identity: u64,
+    source: Option<MigratedObject>,
+    target: Option<MigratedObject>,
+}
+
+impl ObjectPair {
+    fn difference(&self) -> Option<DifferenceKind> {
+        let [new, old] = [&self.source, &self.target].map(|it| it.as_ref().map(|it| &it.body));
+        DifferenceKind::between(new, old)
+    }
+
+    /// Returns the hash by which the record knows the source's object.
+    fn content_hash(&self) -> Option<u64> {
+        let mut body = compact(&without(&self.source.as_ref()?.body, &["AccessorID"]));
+        body.sort_all_objects();
+        Some(secret_hash(&body.to_string()))
+    }
+}
+
+/// The objects that both clusters can have.
 #[derive(Debug)]
 pub(crate) struct ObjectComparison {
-    source: ObjectInventory,
-    target: ObjectInventory,
+    /// In the order of their kinds and names.
+    pairs: Vec<ObjectPair>,
+    /// What the source has, and the target cannot get.
+    pub(crate) omissions: Vec<SkippedItem>,
 }
 
 impl ObjectComparison {
-    /// Tokens with the same secret count as the same token. Their accessor ids differ if the
-    /// target has created its own from `initial_management`.
-    pub(crate) fn new(source: ObjectInventory, target: ObjectInventory) -> Self {
-        let tokens = target.iter().filter(|((kind, _), _)| *kind == ObjectType::Token);
-        let accessors: BTreeMap<&str, &String> =
-            tokens.map(|((_, id), token)| (text(&token.body, "SecretID"), id)).collect();
-        let source = source.into_iter().map(|((kind, mut name), mut object)| {
-            if let Some(id) = accessors.get(text(&object.body, "SecretID")) {
-                name = id.to_string();
-                object.body["AccessorID"] = id.as_str().into();
+    /// Leaves out the token that is used for the target, so that the command never changes its own rights.
+    pub(crate) fn new(source: &ClusterObjects, target: &ClusterObjects) -> Self {
+        let mut omissions = source.omissions.clone();
+        let mut pairs = pairs(source, target);
+        if source.has_acls && !target.has_acls {
+            let why = "Consul uses ACLs, but Muster does not; set acl.enabled";
+            omissions.push(SkippedItem::error("policies, roles and tokens", why));
+        }
+        if !(source.has_acls && target.has_acls) {
+            pairs.retain(|_, pair| !pair.kind.needs_acls());
+        }
+
+        let mut take_token = |secret: &String| pairs.remove(&identity(ObjectType::Token, secret));
+        target.secret.as_ref().and_then(&mut take_token);
+        // Only a token from the configuration can have such a secret, in Consul as in Muster.
+        let configured = source.secret.as_ref().filter(|secret| secret.parse::<AclId>().is_err());
+        if configured.and_then(take_token).is_some_and(|pair| pair.target.is_none()) {
+            let why =
+                "its secret is not a UUID; to keep it, set it as acl.tokens.initial_management";
+            omissions.push(SkippedItem::note("the token of -from-token", why));
+        }
+
+        let is_one_sided = |it: &ObjectPair| it.source.is_none() || it.target.is_none();
+        let settings =
+            pairs.extract_if(.., |_, it| it.kind == ObjectType::Settings && is_one_sided(it));
+        for (_, pair) in settings {
+            if pair.name == AUTHORITY && pair.source.is_some() {
+                let what = pair.kind.describe(&pair.name);
+                omissions.push(SkippedItem::note(what, "Muster has the service mesh off"));
             }
-            ((kind, name), object)
-        });
-        Self { source: source.collect(), target }
+        }
+
+        let mut pairs: Vec<ObjectPair> = pairs.into_values().collect();
+        pairs.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
+        Self { pairs, omissions }
     }
 
-    /// Leaves out the token with this secret, on both sides.
-    pub(crate) fn ignore_token(&mut self, secret: &str) {
-        for objects in [&mut self.source, &mut self.target] {
-            objects.retain(|_, object| object.body["SecretID"] != secret);
-        }
+    /// Leaves out the objects that the primary datacenter owns.
+    pub(crate) fn keep_local(&mut self) {
+        let is_global = |pair: &ObjectPair| {
+            pair.source.iter().chain(&pair.target).any(|object| object.is_global(pair.kind))
+        };
+        self.pairs.retain(|pair| !is_global(pair));
     }
 
     pub(crate) fn source_count(&self) -> usize {
-        self.source.len()
+        self.pairs.iter().filter(|pair| pair.source.is_some()).count()
     }
 
-    /// Returns one line for each difference.
-    pub(crate) fn differences(&self) -> Vec<String> {
-        let changed = self.source.iter().filter_map(|(key, object)| match self.target.get(key) {
-            Some(old) => {
-                Some((key, DifferenceKind::in_fields(differing(&object.body, &old.body))?))
-            }
-            None => Some((key, DifferenceKind::OnlyInSource)),
+    /// Returns the words for each object that differs, with its difference.
+    pub(crate) fn differences(&self) -> impl Iterator<Item = (String, DifferenceKind)> {
+        self.pairs.iter().filter_map(|it| Some((it.kind.describe(&it.name), it.difference()?)))
+    }
+
+    /// Returns the writes for the changes that the source has had since the record. With an empty
+    /// record, they give the target all objects of the source. Never changes a secret.
+    ///
+    /// Tokens are deleted first, because that is urgent. Other objects are deleted last, so that a
+    /// token never lacks a policy that was only renamed.
+    pub(crate) fn writes(&mut self, record: &CopyRecord, now_ms: u64) -> Vec<ObjectWrite> {
+        let write = |pair: &ObjectPair, action| ObjectWrite {
+            kind: pair.kind,
+            name: pair.name.clone(),
+            identity: pair.identity,
+            action,
+        };
+        let is_gone =
+            |pair: &ObjectPair| pair.source.is_none() && record.get(pair.identity).is_some();
+        let deletions = self.pairs.iter().rev().filter(|pair| is_gone(pair)).filter_map(|pair| {
+            Some(write(pair, ObjectAction::Delete(pair.target.as_ref()?.id.clone())))
         });
-        let extra = self.target.keys().filter(|key| !self.source.contains_key(key));
-        let all = changed.chain(extra.map(|key| (key, DifferenceKind::OnlyInTarget)));
-        all.map(|((kind, name), difference)| difference.line(&kind.describe(name))).collect()
-    }
+        let (mut writes, last): (Vec<_>, Vec<_>) =
+            deletions.partition(|it| it.kind == ObjectType::Token);
 
-    /// Returns the writes that give the target all objects of the source. Never changes a secret.
-    pub(crate) fn writes(&self, omissions: &mut Vec<SkippedItem>) -> Vec<ObjectWrite> {
-        let mut writes = Vec::new();
-        for (key @ (kind, name), object) in &self.source {
-            let old = self.target.get(key);
-            if old.is_some_and(|old| old.body["SecretID"] != object.body["SecretID"]) {
-                let why = "Muster has this accessor id with another secret; delete that token";
-                omissions.push(SkippedItem::error(kind.describe(name), why));
-            } else if old.is_none_or(|old| !differing(&object.body, &old.body).is_empty()) {
-                writes.push(ObjectWrite {
-                    kind: *kind,
-                    name: name.clone(),
-                    existing: old.map(|old| old.id.clone()),
-                    body: object.body.clone(),
-                });
+        let staying = self.pairs.iter().filter(|it| it.kind == ObjectType::Token && !is_gone(it));
+        let accessors: BTreeSet<&str> =
+            staying.filter_map(|it| Some(it.target.as_ref()?.id.as_str())).collect();
+        for pair in &self.pairs {
+            let Some(MigratedObject { id, body }) = &pair.source else { continue };
+            let copied = record.get(pair.identity);
+            if pair.difference().is_none() || copied == pair.content_hash() {
+                continue;
+            }
+
+            let what = || pair.kind.describe(&pair.name);
+            match (&pair.target, pair.kind) {
+                (Some(old), _) => {
+                    writes.push(write(pair, ObjectAction::Update(old.id.clone(), body.clone())))
+                }
+                // The token was revoked in Muster.
+                (None, ObjectType::Token) if copied.is_some() => {}
+                (None, ObjectType::Token) if accessors.contains(id.as_str()) => {
+                    let why = "Muster has this accessor id with another secret; delete that token";
+                    self.omissions.push(SkippedItem::error(what(), why));
+                }
+                (None, ObjectType::Token)
+                    if expiry_ms(body).is_some_and(|ms| ms < now_ms + LIFE_MIN_MS) =>
+                {
+                    self.omissions.push(SkippedItem::note(what(), "it expires within a minute"));
+                }
+                (None, _) => writes.push(write(pair, ObjectAction::Create(body.clone()))),
             }
         }
+        writes.extend(last);
         writes
     }
+
+    /// Records the source's objects as copied, after the writes of [`Self::writes`]. `tried` has the
+    /// identities of those writes, and `refused` of the ones that have failed.
+    pub(crate) fn remember(
+        &self,
+        record: &mut CopyRecord,
+        tried: &BTreeSet<u64>,
+        refused: &BTreeSet<u64>,
+    ) {
+        for pair in self.pairs.iter().filter(|pair| !refused.contains(&pair.identity)) {
+            if pair.target.is_some() || tried.contains(&pair.identity) {
+                record.set(pair.identity, pair.content_hash());
+            }
+        }
+    }
+
+    pub(crate) fn identities(&self) -> BTreeSet<u64> {
+        self.pairs.iter().map(|pair| pair.identity).collect()
+    }
+}
+
+/// Pairs the objects of both clusters by their identities.
+fn pairs(source: &ClusterObjects, target: &ClusterObjects) -> BTreeMap<u64, ObjectPair> {
+    let mut pairs = BTreeMap::new();
+    for (objects, is_source) in [(target, false), (source, true)] {
+        for ((kind, name), object) in &objects.inventory {
+            let identity = match kind {
+                ObjectType::Token => identity(*kind, text(&object.body, "SecretID")),
+                ObjectType::BindingRule => identity(*kind, name),
+                _ => identity(*kind, &name.to_lowercase()),
+            };
+            let new = || ObjectPair {
+                kind: *kind,
+                name: name.clone(),
+                identity,
+                source: None,
+                target: None,
+            };
+            let pair = pairs.entry(identity).or_insert_with(new);
+            let mut object = object.clone();
+            // The accessor ids differ if the target has created its token from `initial_management`.
+            if *kind == ObjectType::Token {
+                object.body["AccessorID"] = pair.name.as_str().into();
+            }
+            *if is_source { &mut pair.source } else { &mut pair.target } = Some(object);
+        }
+    }
+    pairs
+}
+
+fn identity(kind: ObjectType, name: &str) -> u64 {
+    secret_hash(&kind.describe(name))
+}
+
+/// Returns a hash that reveals nothing about its text. Results are stored, so it must never change.
+fn secret_hash(text: &str) -> u64 {
+    Sha256::digest(text).iter().take(8).fold(0, |hash, byte| hash << 8 | u64::from(*byte))
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::migrate::inventory::MigratedObject;
-
-    fn tokens(list: &[(&str, &str, &str)]) -> ObjectInventory {
-        let token = |(id, secret, description): &(&str, &str, &str)| {
-            let body = json!({"AccessorID": id, "SecretID": secret, "Description": description});
-            ((ObjectType::Token, (*id).to_owned()), MigratedObject { id: (*id).to_owned(), body })
-        };
-        list.iter().map(token).collect()
-    }
-
-    #[test]
-    fn tokens_are_created_and_updated_but_no_secret_changes() {
-        let source = [("a", "s1", ""), ("b", "s2", "new"), ("c", "s3", ""), ("d", "s4", "")];
-        let target = [("b", "s2", "old"), ("c", "other", ""), ("x", "s4", ""), ("y", "s5", "")];
-        let mut comparison = ObjectComparison::new(tokens(&source), tokens(&target));
-        let mut omissions = Vec::new();
-        let writes = comparison.writes(&mut omissions);
-        let writes: Vec<_> =
-            writes.iter().map(|write| (&*write.name, write.existing.is_some())).collect();
-        assert_eq!(writes, [("a", false), ("b", true)]);
-        assert!(omissions.len() == 1 && omissions[0].line().starts_with("cannot copy token \"c\""));
-
-        comparison.ignore_token("s1");
-        let wanted = [
-            "different: token \"b\": Description",
-            "different: token \"c\": SecretID",
-            "only in Muster: token \"y\"",
-        ];
-        assert_eq!(comparison.differences(), wanted);
-    }
-}
+mod tests;

@@ -1,3 +1,5 @@
+use serde_json::json;
+
 use super::MirrorDirection::{ToConsul, ToMuster};
 use super::*;
 use crate::migrate::read::nodes_of;
@@ -111,7 +113,7 @@ fn copy_does_not_replace_a_node_of_the_target() {
         (nodes_of(&[external("x", "passing")]), nodes_of(&[agent("x", "passing")]));
     let mut omissions = Vec::new();
     assert!(copies(&source, &target, &mut omissions).is_empty());
-    assert!(omissions.len() == 1 && omissions[0].is_error);
+    assert!(omissions.len() == 1 && omissions[0].is_error());
 }
 
 #[test]
@@ -122,16 +124,55 @@ fn long_names_of_mirrors_fit_into_dns_and_stay_different() {
     assert_ne!(one, other);
 }
 
+fn compared(source: &[Value], target: &[Value]) -> String {
+    let found = differences(&nodes_of(source), &nodes_of(target));
+    let lines: Vec<String> = found.iter().map(|(what, difference)| difference.line(what)).collect();
+    lines.join("\n").replace('"', "")
+}
+
 #[test]
 fn instances_are_compared_whether_they_are_mirrored_or_real() {
-    let source = nodes_of(&[agent("a", "passing")]);
+    let mut without_check = agent("a", "passing");
+    without_check["Checks"] = json!([{"CheckID": "serfHealth", "Status": "passing"}]);
+    let mut elsewhere = agent("a", "passing");
+    elsewhere["Meta"] = json!({"rack": "7"});
     for (target, wanted) in [
         (mirrored("passing"), ""),
         (vec![agent("a", "passing")], ""),
-        (mirrored("critical"), "different: instance \"web\" of node \"a\": Health"),
-        (vec![], "only in Consul: instance \"web\" of node \"a\""),
-        (vec![agent("a", "passing"), external("x", "passing")], "only in Muster: node \"x\""),
+        (mirrored("critical"), "different: instance web of node a: Health"),
+        (vec![without_check], "different: instance web of node a: Checks"),
+        (vec![elsewhere], "different: node a: Meta"),
+        (vec![], "only in Consul: instance web of node a"),
+        (
+            vec![agent("a", "passing"), external("x", "passing")],
+            "only in Muster: instance web of node x",
+        ),
     ] {
-        assert_eq!(differences(&source, &nodes_of(&target)).join("\n"), wanted);
+        assert_eq!(compared(&[agent("a", "passing")], &target), wanted);
     }
+}
+
+#[test]
+fn mirrors_do_not_hide_a_difference_between_the_two_agents_of_a_machine() {
+    let consuls = agent("a", "passing");
+    let mut empty = agent("a", "passing");
+    empty["Services"] = json!([]);
+    let mirror = |node: &Value, direction| listed(&mirror_of(&one(node.clone()), direction));
+    for (musters, is_mirrored, wanted) in [
+        (agent("a", "passing"), true, ""),
+        (agent("a", "critical"), true, "different: instance web of node a: Health"),
+        (empty, false, "only in Consul: instance web of node a"),
+        (agent("a", "passing"), false, "only in Muster: the mirror of instance web of node a"),
+    ] {
+        let mut source = vec![consuls.clone()];
+        source.extend(is_mirrored.then(|| mirror(&musters, ToConsul)));
+        assert_eq!(compared(&source, &[musters, mirror(&consuls, ToMuster)]), wanted);
+    }
+}
+
+#[test]
+fn node_without_instances_is_missed_unless_it_is_a_server() {
+    let client = json!({"Node": "c", "Checks": [{"CheckID": "serfHealth"}]});
+    let server = json!({"Node": "s", "Services": [{"ID": "consul", "Service": "consul"}]});
+    assert_eq!(compared(&[client, server], &[]), "only in Consul: node c");
 }
