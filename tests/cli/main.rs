@@ -30,6 +30,7 @@ mod logs;
 mod lost_region;
 mod maintenance;
 mod manual;
+mod migrate;
 mod namespace;
 mod output;
 mod process;
