@@ -86,6 +86,7 @@ pub fn fuzz(bytes: &[u8]) {
     let _ = http::parse_listened(&String::from_utf8_lossy(bytes));
     let _ = grpc::GrpcMessage::decode(bytes.to_vec().into()).map(|it| it.parse().is_ok());
     let (form, json) = (HttpParams::parse(bytes), fields::parse_json(bytes).unwrap_or_default());
+    let _ = locks::LockRequest::parse(&json, 0);
     for fields in [RequestFields::Form(&form), RequestFields::Json(&json)] {
         let _ = config::file_id(fields);
         if let Ok(service) = ServiceName::parse(fields)

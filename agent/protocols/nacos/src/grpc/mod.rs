@@ -7,11 +7,13 @@
 //! |---|---|
 //! | `requests` | answers the calls of a session |
 //! | `fuzzy_watches` | the requests and pushes of fuzzy watches |
+//! | `locks` | the requests and pushes of locks |
 //! | `push_stream` | the stream, with which a session begins and ends |
 //! | `session` | what belongs to a connection |
 //! | `payload` | encodes and decodes messages (no I/O) |
 
 mod fuzzy_watches;
+mod locks;
 mod payload;
 mod push_stream;
 mod requests;

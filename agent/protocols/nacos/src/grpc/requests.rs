@@ -20,7 +20,6 @@ use crate::credentials::Credentials;
 use crate::error::{NacosError, NacosResult};
 use crate::fields::{RequestFields, object, sized_object};
 use crate::fuzzy::WatchedKind;
-use crate::locks;
 use crate::names::ServiceName;
 use crate::naming::hosts::{HostList, RecordStyle, ServiceQuery};
 use crate::naming::instance::{self, InstanceAddress, registration};
@@ -156,10 +155,7 @@ impl GrpcApi {
                 Box::pin(self.fuzzy_watch(kind, request, &sender, session)).await?;
                 Ok(Vec::new())
             }
-            RequestKind::Lock => {
-                let result = Box::pin(locks::operate(&self.access, &sender, &request.body)).await?;
-                Ok(object(|response| response.bool("result", result)))
-            }
+            RequestKind::Lock => Box::pin(self.lock(request, &sender, session)).await,
         }
     }
 

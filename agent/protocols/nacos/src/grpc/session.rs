@@ -18,7 +18,7 @@ use model::appconfig::AppClient;
 use model::instance::{InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1};
 use model::text::case::fold;
 use rt::MemoryGauge;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Instant;
 
 use super::payload::{DETECTION_RESPONSE, GrpcMessage, GrpcRequest, detection_request, push};
@@ -39,7 +39,7 @@ const LEASE_TTL: Duration = Duration::from_secs(45);
 /// died, its instances would otherwise stay for another [`LEASE_TTL`].
 const QUIET_MAX: Duration = Duration::from_secs(8);
 
-/// Maximum number of subscriptions of a connection.
+/// Maximum number of subscriptions of a connection. A wait for a lock counts as one.
 const SUBSCRIPTIONS_MAX: usize = 10_000;
 
 /// Maximum number of fuzzy watches of a connection.
@@ -57,6 +57,9 @@ const LABEL_BYTES_MAX: usize = 512;
 /// Measured memory of a session with its lease, and of each subscription, in bytes.
 const SESSION_BYTES: usize = 5 << 10;
 const SUBSCRIPTION_BYTES: usize = 500;
+
+/// The namespace, the name of the lock, and the owner that waits for it.
+pub(super) type LockWaiter = [Name; 3];
 
 /// A connection whose client has introduced itself.
 pub(super) struct GrpcSession {
@@ -89,6 +92,8 @@ struct SessionState {
     files: FileListeners,
     /// The fuzzy watches. Each yields what `sources` do.
     patterns: BTreeMap<NamePattern, BoxStream<'static, Option<EncodedMessage>>>,
+    /// Dropping a sender ends the source of that wait.
+    lock_waits: BTreeMap<LockWaiter, oneshot::Sender<()>>,
     memory: MemoryGauge,
 }
 
@@ -135,6 +140,7 @@ impl GrpcSession {
             connection: Some(Arc::default()),
             files: FileListeners::new(configs),
             patterns: BTreeMap::new(),
+            lock_waits: BTreeMap::new(),
             memory: MemoryGauge::new("connections"),
         };
         state.count_memory();
@@ -165,6 +171,11 @@ impl GrpcSession {
             last_heard,
             state: Mutex::new(state),
         }
+    }
+
+    /// Returns a random number that stands for the connection.
+    pub(super) fn id(&self) -> u64 {
+        self.lease_id
     }
 
     /// Returns the client of a request as grey rules see it.
@@ -285,15 +296,7 @@ impl GrpcSession {
             Some((message, receiver))
         });
         let mut state = rt::lock(&self.state);
-        // Ended subscriptions also count until the client reads its stream.
-        if state.sources.len()
-            >= SUBSCRIPTIONS_MAX
-                + state.leases.len()
-                + usize::from(self.context.agent.cluster.is_server)
-        {
-            let text = format!("a connection can have at most {SUBSCRIPTIONS_MAX} subscriptions");
-            return Err(NacosError::invalid(text));
-        }
+        self.require_room(&state)?;
         let handle = state.add_source(stream::iter([Some(first)]).chain(later).boxed());
         if let Some(replaced) = state.subscriptions.insert(key, handle) {
             replaced.abort();
@@ -308,6 +311,39 @@ impl GrpcSession {
             subscription.abort();
         }
         state.count_memory();
+    }
+
+    /// Sends the pushes for a client that waits for a lock, until that wait is ended.
+    pub(super) fn wait_for_lock(
+        &self,
+        waiter: LockWaiter,
+        pushes: BoxStream<'static, EncodedMessage>,
+    ) -> NacosResult<()> {
+        let mut state = rt::lock(&self.state);
+        self.require_room(&state)?;
+        if state.lock_waits.len() > 2 * state.sources.len() {
+            state.lock_waits.retain(|_, wait| !wait.is_closed());
+        }
+
+        let (wait, end) = oneshot::channel();
+        state.add_source(pushes.map(Some).take_until(end).boxed());
+        state.lock_waits.insert(waiter, wait);
+        Ok(())
+    }
+
+    pub(super) fn end_lock_wait(&self, waiter: &LockWaiter) {
+        rt::lock(&self.state).lock_waits.remove(waiter);
+    }
+
+    /// Fails if the connection may have no further subscription. Ended ones also count until the client
+    /// reads its stream.
+    fn require_room(&self, state: &SessionState) -> NacosResult<()> {
+        let others = state.leases.len() + usize::from(self.context.agent.cluster.is_server);
+        if state.sources.len() >= SUBSCRIPTIONS_MAX + others {
+            let text = format!("a connection can have at most {SUBSCRIPTIONS_MAX} subscriptions");
+            return Err(NacosError::invalid(text));
+        }
+        Ok(())
     }
 
     pub(super) fn listen(
