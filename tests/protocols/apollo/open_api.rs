@@ -127,6 +127,50 @@ fn items_are_published_and_rolled_back() {
 }
 
 #[test]
+fn a_batch_of_items_is_one_change_of_the_draft_or_none() {
+    let agent = DevAgent::start(PORTS);
+    let api = OpenApi::with_app(&agent);
+    let send = |verb: &str, body: Value| {
+        let method = if verb == "update" { "PUT" } else { "POST" };
+        api.status(method, &format!("{MAIN}/items/batch-{verb}?operator=ann"), body)
+    };
+    let draft = || admin(&agent).ok("GET", "draft/shop/application.properties", "");
+    let item = |key: &str, value: &str| json!({"key": key, "value": value});
+
+    let typed = json!({"key": "a", "value": "1", "type": 1, "comment": "why"});
+    assert_eq!(send("create", json!([typed, item("b", "1"), item("c", "1"), item("d", "1")])), 200);
+    let first = draft()["Revision"].as_u64().expect("a number");
+    assert_eq!(send("update", json!([item("b", "0"), item("a", "2"), item("b", "2")])), 200);
+    assert_eq!(send("delete", json!(["c", "d"])), 200);
+    let before = draft();
+    assert_eq!(before["Revision"], first + 2);
+
+    for (verb, body, status) in [
+        ("create", json!([item("e", "1"), item("a", "3")]), 400),
+        ("create", json!([item("e", "1"), item("e", "2")]), 400),
+        ("create", json!([item("e", "1"), {"key": "f"}]), 400),
+        ("create", json!([item("e", "1"), null]), 400),
+        ("create", item("e", "1"), 400),
+        ("update", json!([item("a", "3"), item("c", "3")]), 404),
+        ("update", json!([]), 400),
+        ("delete", json!(["a", "c"]), 404),
+        ("delete", json!(["a", ""]), 400),
+        ("rename", json!(["a"]), 404),
+    ] {
+        assert_eq!(send(verb, body.clone()), status, "{verb} {body}");
+    }
+    assert_eq!(draft(), before);
+    api.release(&format!("{MAIN}/releases"));
+    let file = admin(&agent).get("file/shop/application.properties").text();
+    assert_eq!(file, "# [type=number] why\na=2\nb=2\n");
+
+    for key in ["batch-create", "batch-update"] {
+        api.set(MAIN, key, "1");
+        assert_eq!(api.get(&format!("{MAIN}/items/{key}"))["value"], "1");
+    }
+}
+
+#[test]
 fn clusters_namespaces_and_environments_are_created() {
     let settings = r#"apollo { envs { DEV = "default", PRO = "pro" }
         listeners = [{ port = 8081, namespace = "pro" }] }"#;

@@ -57,6 +57,10 @@ impl ParsedFile {
         self.items.iter().find(|item| item.key == key)
     }
 
+    pub(crate) fn by_key(&self) -> BTreeMap<&str, &ConfigItem> {
+        self.items.iter().map(|item| (item.key.as_str(), item)).collect()
+    }
+
     /// Adds the keys and values to an object. They replace those that it has.
     pub(crate) fn add_to(self, configurations: &mut Map<String, Value>) {
         configurations.extend(self.items.into_iter().map(|item| (item.key, item.value.into())));
@@ -89,8 +93,7 @@ impl ParsedFile {
 
     /// Returns the document with the changes that have led from `base` to `draft`.
     pub(crate) fn merged(&self, base: &Self, draft: &Self) -> ApolloResult<Self> {
-        let mut unseen: BTreeMap<&str, &ConfigItem> =
-            base.items.iter().map(|item| (item.key.as_str(), item)).collect();
+        let mut unseen = base.by_key();
         let set = draft.items.iter().filter(|item| unseen.remove(item.key.as_str()) != Some(*item));
         let set: Vec<ConfigItem> = set.cloned().collect();
         self.changed(&set, &unseen.into_keys().collect::<Vec<_>>())

@@ -95,6 +95,7 @@ const ROUTES: &[(M, &str, RouteAction)] = &[
     (M::GET, "/items", Namespace(|it, at| items::page(it, at).boxed())),
     (M::POST, "/items", Namespace(|it, at| items::create(it, at).boxed())),
     (M::GET, "/items/{key}", Namespace(|it, at| items::get(it, at).boxed())),
+    (M::POST, "/items/{key}", Namespace(|it, at| items::run_batch(it, at).boxed())),
     (M::PUT, "/items/{key}", Namespace(|it, at| items::update(it, at).boxed())),
     (M::DELETE, "/items/{key}", Namespace(|it, at| items::remove(it, at).boxed())),
     (M::GET, "/encodedItems/{encoded}", Namespace(|it, at| items::get(it, at).boxed())),
