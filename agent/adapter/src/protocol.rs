@@ -36,6 +36,11 @@ pub trait Adapter: Sync {
         &[]
     }
 
+    /// Returns the names of those boolean [`Adapter::settings`] that an entry of `listeners` can replace.
+    fn listener_switches(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Checks what [`SettingKind`](crate::SettingKind) cannot express. An error begins with the full
     /// path of a setting, so that it gets the file and line of that setting.
     fn check(&self, _settings: &AdapterSettings) -> Result<(), String> {

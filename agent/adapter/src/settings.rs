@@ -43,7 +43,7 @@ pub enum SettingKind {
     TextMap,
 }
 
-/// The values of an adapter's own settings, by name. All its listeners share them. The methods
+/// The values of an adapter's own settings, by name, as they apply to one listener. The methods
 /// return `None` or nothing for a setting that is not set.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct AdapterSettings(pub BTreeMap<&'static str, Value>);

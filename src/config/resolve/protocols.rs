@@ -19,13 +19,22 @@ use crate::protocols::ADAPTERS;
 /// Maximum number of entries in `listeners`: one for each namespace.
 const LISTENERS_MAX: usize = model::namespace::NAMESPACES_MAX;
 
-/// The keys of an entry in `listeners`.
+/// The keys of an entry in `listeners` that all adapters have.
 const LISTENER_KEYS: [(&str, SettingType); 4] = [
     ("port", SettingType::Int),
     ("namespace", SettingType::Text),
     ("token", SettingType::Text),
     ("tls", SettingType::Bool),
 ];
+
+/// A listener as the settings describe it, without its addresses.
+struct ConfiguredListener {
+    /// The name of the setting with its port.
+    port_setting: String,
+    listener: ListenerSettings,
+    /// The adapter's own settings that it replaces.
+    switches: BTreeMap<&'static str, Value>,
+}
 
 /// Reads the listeners of all adapters.
 pub(super) fn read(
@@ -37,7 +46,7 @@ pub(super) fn read(
     for &adapter in ADAPTERS {
         let name = adapter.protocol().name();
         let settings = own_settings(tree, adapter)?;
-        let listeners = listeners(tree, name)?;
+        let listeners = listeners(tree, adapter)?;
         if listeners.is_empty() {
             let is_set = |key| tree.value(&format!("{name}.{key}")).is_some();
             let has_block =
@@ -48,7 +57,7 @@ pub(super) fn read(
             continue;
         }
         let addresses = ip_addresses(tree, name, interfaces)?;
-        for (port_setting, listener) in listeners {
+        for ConfiguredListener { port_setting, listener, switches } in listeners {
             let port = listener.port;
             if let Some(far) =
                 adapter.extra_ports().iter().find(|it| it.checked_add(port).is_none())
@@ -58,7 +67,8 @@ pub(super) fn read(
                 ));
             }
             let listener = ListenerSettings { addresses: addresses.clone(), ..listener };
-            let settings = settings.clone();
+            let mut settings = settings.clone();
+            settings.0.extend(switches);
             enabled.push(EnabledAdapter { adapter, settings, listener, port_setting });
         }
     }
@@ -135,8 +145,11 @@ fn own_settings(tree: &SettingsTree, adapter: &dyn Adapter) -> Result<AdapterSet
     Ok(settings)
 }
 
-/// Returns the listeners of an adapter without their addresses, each with the setting of its port.
-fn listeners(tree: &SettingsTree, name: &str) -> Result<Vec<(String, ListenerSettings)>, String> {
+fn listeners(
+    tree: &SettingsTree,
+    adapter: &dyn Adapter,
+) -> Result<Vec<ConfiguredListener>, String> {
+    let name = adapter.protocol().name();
     let setting = format!("{name}.namespace");
     let block = ListenerSettings {
         addresses: Vec::new(),
@@ -148,7 +161,8 @@ fn listeners(tree: &SettingsTree, name: &str) -> Result<Vec<(String, ListenerSet
     let mut all = Vec::new();
     let setting = format!("ports.{name}");
     if let Some(port) = ports::optional(tree, &setting, -1)? {
-        all.push((setting, ListenerSettings { port, ..block.clone() }));
+        let listener = ListenerSettings { port, ..block.clone() };
+        all.push(ConfiguredListener { port_setting: setting, listener, switches: BTreeMap::new() });
     }
     let setting = format!("{name}.listeners");
     let entries = tree.value(&setting).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
@@ -157,7 +171,7 @@ fn listeners(tree: &SettingsTree, name: &str) -> Result<Vec<(String, ListenerSet
     }
     for (i, entry) in entries.iter().enumerate() {
         let place = format!("{setting}[{i}]");
-        all.push((format!("{place}.port"), further_listener(&place, entry, &block)?));
+        all.push(further_listener(&place, entry, &block, adapter.listener_switches())?);
     }
     Ok(all)
 }
@@ -167,22 +181,24 @@ fn further_listener(
     place: &str,
     entry: &Value,
     block: &ListenerSettings,
-) -> Result<ListenerSettings, String> {
+    switches: &[&'static str],
+) -> Result<ConfiguredListener, String> {
+    let keys =
+        LISTENER_KEYS.into_iter().chain(switches.iter().map(|key| (*key, SettingType::Bool)));
     let mut values = BTreeMap::new();
     for (key, value) in entry.as_object().into_iter().flatten() {
-        let Some(&(key, kind)) = LISTENER_KEYS.iter().find(|it| it.0.eq_ignore_ascii_case(key))
-        else {
+        let Some((key, kind)) = keys.clone().find(|it| it.0.eq_ignore_ascii_case(key)) else {
             let key = shortened(key);
-            return Err(format!(
-                "{place}: unknown key \"{key}\"; use port, namespace, token or tls"
-            ));
+            let known: Vec<_> = keys.map(|(key, _)| key).collect();
+            return Err(format!("{place}: unknown key \"{key}\"; use one of {}", known.join(", ")));
         };
         let value = typed(kind, value.clone());
         values.insert(key, value.map_err(|wrong| format!("{place}.{key}: {}", wrong.text))?);
     }
+
     let text = |key| values.get(key).and_then(Value::as_str).map(str::trim);
     let port = values.get("port").and_then(|port| u16::try_from(port.as_u64()?).ok());
-    Ok(ListenerSettings {
+    let listener = ListenerSettings {
         addresses: Vec::new(),
         port: port
             .filter(|port| *port > 0)
@@ -190,7 +206,10 @@ fn further_listener(
         namespace: namespace(place, text("namespace").unwrap_or(&block.namespace))?,
         token: text("token").unwrap_or(&block.token).into(),
         tls: values.get("tls").and_then(Value::as_bool).unwrap_or(block.tls),
-    })
+    };
+
+    values.retain(|key, _| switches.contains(key));
+    Ok(ConfiguredListener { port_setting: format!("{place}.port"), listener, switches: values })
 }
 
 pub(super) fn namespace(setting: &str, text: &str) -> Result<Name, String> {
@@ -264,6 +283,17 @@ mod tests {
     }
 
     #[test]
+    fn a_listener_can_replace_a_switch_of_its_adapter() {
+        let listeners = json!([{"port": 2182}, {"port": 2183, "creator_means_rules": false}]);
+        let block = json!({"creator_means_rules": true, "listeners": listeners});
+        let settings = built(&json!({"ports": {"zookeeper": 2181}, "zookeeper": block}));
+        let adapters = settings.expect("valid").adapters;
+        let found: Vec<_> =
+            adapters.iter().map(|it| it.settings.bool("creator_means_rules")).collect();
+        assert_eq!(found, [Some(true), Some(true), Some(false)]);
+    }
+
+    #[test]
     fn mistakes_name_the_file_and_the_setting() {
         let listener = |entry: Value| json!({"etcd": {"listeners": [entry]}});
         for (object, said) in [
@@ -278,6 +308,7 @@ mod tests {
             (listener(json!({})), "etcd.listeners[0] needs a port"),
             (listener(json!({"port": "1"})), "etcd.listeners[0].port: expected a whole number"),
             (listener(json!({"port": 1, "ns": "a"})), "unknown key \"ns\""),
+            (listener(json!({"port": 1, "creator_means_rules": true})), "unknown key"),
             (listener(json!({"port": 8600})), "already configured for DNS"),
         ] {
             let error = built(&object).expect_err(said);

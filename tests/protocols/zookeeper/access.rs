@@ -199,3 +199,38 @@ fn a_deleted_user_cannot_keep_its_session_by_reconnecting() {
     let reads = [auth("digest", ROOT), get("/early", false), get("/late", false)];
     assert_eq!(ZookeeperClient::of(&agent).codes(&reads), [0, -101, -101]);
 }
+
+#[test]
+fn at_one_listener_the_creator_means_all_whom_the_rules_allow() {
+    let listener = "zookeeper { listeners = [{ port = 2281, creator_means_rules = true }] }";
+    let agent = DevAgent::start(&format!("{ACL}\n{PORT}\n{listener}"));
+    let [first, second, reader] = ["write", "write", "read"].map(|policy| {
+        token(&agent, &format!(r#"znode_prefix "/dubbo" {{ policy = "{policy}" }}"#))
+    });
+    let connect = |port, logins: &[Request]| {
+        let stream = Box::new(socket(&agent, port));
+        let mut client = ZookeeperClient::over(stream, &new_session()).expect("a session");
+        client.ok(logins);
+        client
+    };
+    let digest = |secret: &str| auth("digest", &format!("app:{secret}"));
+
+    connect(2281, &[digest(&first)]).ok(&[create_private("/dubbo")]);
+    connect(2281, &[auth("muster", &first)]).ok(&[create_private("/dubbo/token")]);
+    let password = [auth("muster", &first), auth("digest", "u:p")];
+    connect(2281, &password).ok(&[create_private("/dubbo/password")]);
+    connect(2181, &[digest(&first)]).ok(&[create_private("/dubbo/usual")]);
+
+    let mut other = connect(2281, &[digest(&second)]);
+    other.ok(&[create_private("/dubbo/second"), set("/dubbo/token", "1")]);
+    assert_eq!(other.codes(&[get("/dubbo/usual", false)]), [-102]);
+    let log = agent.wait_for_log("its token allows the request, but the ACL of the znode");
+    assert!(log.contains("/dubbo/usual") && log.contains("creator_means_rules"), "{log}");
+    assert_eq!(other.codes(&[get("/dubbo/password", false)]), [-102]);
+
+    let requests = [get("/dubbo/second", false), set("/dubbo/second", "1")];
+    assert_eq!(connect(2181, &[digest(&reader)]).codes(&requests), [0, -102]);
+    assert_eq!(connect(2281, &[]).codes(&requests), [-102, -102]);
+    let log = agent.wait_for_log("its token has no znode rule");
+    assert!(!log.contains(&second) && !log.contains(&reader), "{log}");
+}

@@ -25,6 +25,7 @@ use zookeeper_core::{CloseReason, DriverAction, LoginResult, Session};
 use crate::clients::ConnectedClient;
 use crate::logins::{Login, SASL_USERS};
 use crate::port::ListenerState;
+use crate::refusals;
 use crate::sasl::{SaslChallenge, SaslError};
 
 /// Number of bytes that are read at once.
@@ -47,6 +48,8 @@ pub(crate) struct ConnectionDriver<'a> {
     authentication: Option<BoxFuture<'a, (LoginResult, Login)>>,
     /// Finds out whether the client's own token has ended.
     token_check: Option<BoxFuture<'a, bool>>,
+    /// Logs the cause of a `NoAuth`.
+    explanation: Option<BoxFuture<'a, ()>>,
     /// Whether TLS may still have bytes to write.
     needs_flush: bool,
 }
@@ -80,6 +83,7 @@ impl<'a> ConnectionDriver<'a> {
             renewal: None,
             authentication: None,
             token_check: None,
+            explanation: None,
             needs_flush: false,
         }
     }
@@ -148,6 +152,7 @@ impl<'a> ConnectionDriver<'a> {
                     None => break,
                 }
             }
+            self.explain_refusal(context);
             if self.write(context, now) || (self.session.wants_input() && !waits_for_input) {
                 continue;
             }
@@ -288,6 +293,20 @@ impl<'a> ConnectionDriver<'a> {
                 matches!(resolved, Err(AclError::Rpc(RpcError::AclNotFound)))
             }));
         }
+    }
+
+    /// Logs the cause of the latest `NoAuth`. Without Muster's ACLs, it can have only one.
+    fn explain_refusal(&mut self, context: &mut Context<'_>) {
+        if self.explanation.is_none()
+            && let Some(request) = self.session.take_refused()
+            && self.port.context.agent.acl_enabled
+        {
+            let sender = self.login.sender.clone();
+            let client = self.client.connection.peer;
+            self.explanation =
+                Some(Box::pin(refusals::explain(self.port, sender, client, request)));
+        }
+        take_result(&mut self.explanation, context);
     }
 
     fn continue_sasl(&mut self, token: &[u8], now: Instant) {

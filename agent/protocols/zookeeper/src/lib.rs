@@ -12,6 +12,7 @@
 //! | `port` | what the connections of a listener share |
 //! | `clients` | the list of these connections, and their statistics |
 //! | `logins` | turns credentials into identities and tokens |
+//! | `refusals` | logs why a client has got `NoAuth` |
 //! | `sasl` | the mechanism DIGEST-MD5 |
 //! | `tables` | follows the changes of znodes for each token with watches |
 
@@ -20,6 +21,7 @@ mod combiner;
 mod driver;
 mod logins;
 mod port;
+mod refusals;
 mod sasl;
 mod server;
 mod tables;
@@ -33,7 +35,7 @@ use model::rpc::ClientProtocol;
 use model::znode::{DATA_BYTES_MAX, SESSION_TIMEOUT_MS};
 use zookeeper_core::SessionLimits;
 
-use self::logins::SASL_USERS;
+use self::logins::{CREATOR_MEANS_RULES, SASL_USERS};
 use self::port::ListenerState;
 
 const PACKET_BYTES_MAX: &str = "max_packet_bytes";
@@ -50,6 +52,7 @@ const SETTINGS: &[Setting] = &[
     Setting::new(TIMEOUT_MIN, TIMEOUT),
     Setting::new(TIMEOUT_MAX, TIMEOUT),
     Setting::new(SASL_USERS, SettingKind::TextMap),
+    Setting::new(CREATOR_MEANS_RULES, SettingKind::Bool),
 ];
 
 /// The adapter for the clients of ZooKeeper.
@@ -74,6 +77,10 @@ impl Adapter for ZookeeperAdapter {
 
     fn settings(&self) -> &'static [Setting] {
         SETTINGS
+    }
+
+    fn listener_switches(&self) -> &'static [&'static str] {
+        &[CREATOR_MEANS_RULES]
     }
 
     fn check(&self, settings: &AdapterSettings) -> Result<(), String> {

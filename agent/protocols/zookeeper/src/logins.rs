@@ -22,6 +22,10 @@ use crate::sasl::SaslUser;
 /// Name of the setting with the names and passwords for SASL.
 pub(crate) const SASL_USERS: &str = "sasl_users";
 
+/// Name of the setting with which "only the creator", from a login of Muster, means all whom Muster's
+/// rules allow.
+pub(crate) const CREATOR_MEANS_RULES: &str = "creator_means_rules";
+
 /// Time for which a digest is remembered that is no login of Muster, and the number of such digests.
 const PLAIN_TIME: Duration = Duration::from_secs(60);
 const PLAIN_MAX: usize = 4_096;
@@ -73,7 +77,7 @@ impl LoginChecker {
         let is_bare_secret = matches!(found, Ok(Some(_))) && !text.contains(':');
         let digest =
             digest.map(|id| if is_bare_secret { digest_id(&format!("token:{text}")) } else { id });
-        outcome(found, before, digest, None)
+        outcome(context, found, before, digest, None)
     }
 
     /// Like [`LoginChecker::authenticate`], for a user that SASL has verified.
@@ -88,7 +92,7 @@ impl LoginChecker {
             true => self.try_digest(context, &before, &digest_id(&text), &text).await,
             false => Ok(None),
         };
-        outcome(found, before, Some(identity("sasl", user.name)), Some(user.proof.into()))
+        outcome(context, found, before, Some(identity("sasl", user.name)), Some(user.proof.into()))
     }
 
     /// Returns the login for a digest, if it has one. ZooKeeper accepts all other digests too.
@@ -118,6 +122,7 @@ impl LoginChecker {
 }
 
 fn outcome(
+    context: &AdapterContext,
     found: Result<Option<Login>, LoginError>,
     before: Login,
     id: Option<Name>,
@@ -126,9 +131,11 @@ fn outcome(
     match found {
         Ok(found) => {
             let has_new_token = found.as_ref().is_some_and(|it| it.sender != before.sender);
+            let means_rules =
+                found.is_some() && context.settings.bool(CREATOR_MEANS_RULES) == Some(true);
             let login = found.unwrap_or(before);
             let is_super = login.is_super;
-            (LoginResult::Accepted { id, proof, has_new_token, is_super }, login)
+            (LoginResult::Accepted { id, proof, has_new_token, is_super, means_rules }, login)
         }
         Err(LoginError::Refused) => (LoginResult::Refused, before),
         Err(LoginError::Rpc(error)) => (LoginResult::Unavailable(error), before),

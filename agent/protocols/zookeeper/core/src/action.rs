@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use model::Name;
+use model::acl::Access;
 use model::rpc::{Consistency, RpcError};
 use model::znode::ZnodeOp;
 
@@ -38,6 +39,8 @@ pub enum LoginResult {
         has_new_token: bool,
         /// Whether the ACLs of znodes do not apply to the connection's token.
         is_super: bool,
+        /// Whether this login, as the creator of a znode, stands for all whom Muster's rules allow.
+        means_rules: bool,
     },
     /// The next message of SASL, or `None` if SASL is not offered.
     Challenge(Option<Bytes>),
@@ -45,6 +48,15 @@ pub enum LoginResult {
     Refused,
     /// The credentials cannot be checked now.
     Unavailable(RpcError),
+}
+
+/// A request that has got `NoAuth`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RefusedRequest {
+    /// The path that it names.
+    pub path: Name,
+    /// The access to that path that Muster's rules must allow.
+    pub access: Access,
 }
 
 /// Why a connection ends. Only the first two end its session too.

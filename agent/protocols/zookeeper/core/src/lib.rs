@@ -27,7 +27,7 @@ pub mod planted;
 mod session;
 mod watch;
 
-pub use self::action::{CloseReason, DriverAction, LoginResult};
+pub use self::action::{CloseReason, DriverAction, LoginResult, RefusedRequest};
 pub use self::output::PacketCounters;
 pub use self::session::{Session, SessionLimits, SessionStatus};
 pub use self::watch::WatchTable;

@@ -32,7 +32,7 @@ use self::pipeline::Pipeline;
 use crate::codec::{ConnectRequest, ConnectResponse, Malformed, Request, split_frame};
 use crate::output::{IDLE_CAPACITY, OutputBuffer, PacketCounters};
 use crate::planted::{Bug, planted};
-use crate::{CloseReason, DriverAction, LoginResult, WatchTable};
+use crate::{CloseReason, DriverAction, LoginResult, RefusedRequest, WatchTable};
 
 /// Maximum size of the first packet, in bytes. Clients send 45.
 const CONNECT_BYTES_MAX: usize = 1 << 10;
@@ -267,6 +267,11 @@ impl Session {
     /// Returns the traffic since the last call.
     pub fn take_traffic(&mut self) -> PacketCounters {
         std::mem::take(&mut self.output.traffic)
+    }
+
+    /// Returns the latest request that has got `NoAuth` since the last call.
+    pub fn take_refused(&mut self) -> Option<RefusedRequest> {
+        self.pipeline.refused.take()
     }
 
     fn end_on(&mut self, result: Result<(), CloseReason>) {

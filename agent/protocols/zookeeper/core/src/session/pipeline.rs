@@ -16,12 +16,12 @@ use model::{LogIndex, Name};
 use tokio::time::Instant;
 
 use super::queue::{FormerWatchKind, QueuedWork, RequestPart, RequestQueue};
-use super::translate::{self, ReadResult};
+use super::translate::{self, AclAuthor, ReadResult};
 use crate::codec::{Reply, Request, Response, WatchEvent, code, op};
 use crate::output::OutputBuffer;
 use crate::planted::{Bug, planted};
 use crate::watch::{WatchKind, WatchTable, Watches};
-use crate::{CloseReason, DriverAction, LoginResult};
+use crate::{CloseReason, DriverAction, LoginResult, RefusedRequest};
 
 /// Size in bytes up to which several requests share an operation.
 const BATCH_BYTES: usize = 1 << 20;
@@ -34,6 +34,16 @@ enum Outcome {
     Done,
 }
 
+impl Outcome {
+    /// Returns the position of the step that has failed, which is 0 outside of a `multi`.
+    fn failed_step(&self) -> usize {
+        match self {
+            Self::Write(Err(failure)) => failure.position as usize,
+            _ => 0,
+        }
+    }
+}
+
 /// The requests, identities and watches of one connection.
 #[derive(Default)]
 pub(super) struct Pipeline {
@@ -43,6 +53,11 @@ pub(super) struct Pipeline {
     /// The outcomes of the first entries of the queue, with the revisions that they reflect.
     outcomes: VecDeque<(LogIndex, Outcome)>,
     caller: ZnodeCallerV1,
+    /// Whether a login stands for all whom Muster's rules allow, and whether one of these has an id.
+    has_rules_login: bool,
+    has_rules_id: bool,
+    /// The latest request that has got `NoAuth`.
+    pub(super) refused: Option<RefusedRequest>,
     next_write: u64,
     /// The highest revision that a server has reported to this connection.
     pub(super) seen: LogIndex,
@@ -192,8 +207,10 @@ impl Pipeline {
                 token = challenge;
                 None
             }
-            LoginResult::Accepted { id, proof, has_new_token, is_super } => {
+            LoginResult::Accepted { id, proof, has_new_token, is_super, means_rules } => {
                 token = proof;
+                self.has_rules_login |= means_rules;
+                self.has_rules_id |= means_rules && id.is_some();
                 let digests = &mut self.caller.digests;
                 digests.extend(id.filter(|id| !digests.contains(id)));
                 self.caller.is_super = is_super;
@@ -286,8 +303,12 @@ impl Pipeline {
     fn begin_writes(&mut self, session: SessionTicketV1) -> Option<DriverAction> {
         let (mut writes, mut bytes) = (Vec::new(), 0);
         let (mut between, mut reads) = (Vec::new(), Vec::new());
+        // A token alone must not open znodes that a password or a certificate is to protect.
+        let means_rules =
+            self.has_rules_id || (self.has_rules_login && self.caller.digests.is_empty());
+        let author = AclAuthor { caller: &self.caller, means_rules };
         for entry in self.queue.entries().iter().take(BATCH_MAX) {
-            let Some(steps) = translate::steps(&entry.work, &self.caller) else {
+            let Some(steps) = translate::steps(&entry.work, author) else {
                 bytes += entry.bytes;
                 let may_join = !writes.is_empty() && matches!(entry.work, RequestPart::Request(_));
                 let Some(read) = translate::read(&entry.work, session.id).filter(|_| may_join)
@@ -354,6 +375,13 @@ impl Pipeline {
             } else if translate::sets_watch(&work, result) {
                 watches.set(kind, path, true);
             }
+        }
+        if let RequestPart::Request(request) | RequestPart::Part(request) = &work
+            && let Outcome::Read(Err(error)) | Outcome::Write(Err(StepFailureV1 { error, .. })) =
+                &outcome
+            && *error == ZnodeErrorV1::NoAuth
+        {
+            self.refused = translate::refused(request, outcome.failed_step());
         }
         let result = match (&work, outcome) {
             // The zxid of the client must not rise before it has set all its watches again.

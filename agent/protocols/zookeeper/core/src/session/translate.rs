@@ -1,6 +1,7 @@
 //! Turns requests into reads and steps, and their results into responses.
 
 use model::Name;
+use model::acl::Access;
 use model::row::ZnodeKindV1;
 use model::znode::{
     STEPS_MAX, StepFailureV1, TTL_MS, ZnodeAclV1, ZnodeAnswer, ZnodeCallerV1, ZnodeCreateV1,
@@ -9,11 +10,20 @@ use model::znode::{
 };
 
 use super::queue::{FormerWatchKind, RequestPart};
+use crate::RefusedRequest;
 use crate::codec::{AclEntry, CreateRequest, Request, Response, code, op};
 use crate::watch::WatchKind;
 
 /// The result of a read.
 pub(super) type ReadResult = Result<ZnodeAnswer, ZnodeErrorV1>;
+
+/// The client that sets an ACL, for which the scheme `auth` stands.
+#[derive(Clone, Copy)]
+pub(super) struct AclAuthor<'a> {
+    pub(super) caller: &'a ZnodeCallerV1,
+    /// Whether it stands for all whom Muster's rules allow.
+    pub(super) means_rules: bool,
+}
 
 /// Returns the read that `work` needs, if it is one.
 pub(super) fn read(work: &RequestPart, session: u64) -> Option<ZnodeRead> {
@@ -144,24 +154,24 @@ pub(super) fn read_response(request: &Request, result: ReadResult) -> Result<Res
 }
 
 /// Returns the steps of `work`, if it is a write.
-pub(super) fn steps(work: &RequestPart, caller: &ZnodeCallerV1) -> Option<Vec<ZnodeStepV1>> {
+pub(super) fn steps(work: &RequestPart, author: AclAuthor<'_>) -> Option<Vec<ZnodeStepV1>> {
     match work {
         RequestPart::Request(Request::Multi(parts)) if parts.len() > STEPS_MAX => {
             Some(vec![ZnodeStepV1::Fail(ZnodeErrorV1::BadArguments)])
         }
         RequestPart::Request(Request::Multi(parts)) => {
-            parts.iter().map(|it| step(it, caller)).collect()
+            parts.iter().map(|it| step(it, author)).collect()
         }
         RequestPart::Request(Request::Check { .. }) => None,
-        RequestPart::Request(request) => Some(vec![step(request, caller)?]),
+        RequestPart::Request(request) => Some(vec![step(request, author)?]),
         _ => None,
     }
 }
 
-fn step(request: &Request, caller: &ZnodeCallerV1) -> Option<ZnodeStepV1> {
+fn step(request: &Request, author: AclAuthor<'_>) -> Option<ZnodeStepV1> {
     Some(match request {
         Request::Create(new) => {
-            create(new, caller).map_or_else(ZnodeStepV1::Fail, ZnodeStepV1::Create)
+            create(new, author).map_or_else(ZnodeStepV1::Fail, ZnodeStepV1::Create)
         }
         Request::Delete { path, version } => {
             ZnodeStepV1::Delete { path: Name::clone(path), version: *version }
@@ -169,7 +179,7 @@ fn step(request: &Request, caller: &ZnodeCallerV1) -> Option<ZnodeStepV1> {
         Request::SetData { path, data, version } => {
             ZnodeStepV1::SetData { path: Name::clone(path), data: data.clone(), version: *version }
         }
-        Request::SetAcl { path, acl, version } => match parse_acl(acl, path, false, caller) {
+        Request::SetAcl { path, acl, version } => match parse_acl(acl, path, false, author) {
             Ok(acl) => ZnodeStepV1::SetAcl { path: Name::clone(path), acl, version: *version },
             Err(error) => ZnodeStepV1::Fail(error),
         },
@@ -180,7 +190,7 @@ fn step(request: &Request, caller: &ZnodeCallerV1) -> Option<ZnodeStepV1> {
     })
 }
 
-fn create(new: &CreateRequest, caller: &ZnodeCallerV1) -> Result<ZnodeCreateV1, ZnodeErrorV1> {
+fn create(new: &CreateRequest, author: AclAuthor<'_>) -> Result<ZnodeCreateV1, ZnodeErrorV1> {
     let ttl_ms = new.ttl_ms.try_into().unwrap_or(0);
     let kind = match (new.flags, new.op == op::CREATE_TTL) {
         (0 | 2, false) => ZnodeKindV1::Persistent,
@@ -190,7 +200,7 @@ fn create(new: &CreateRequest, caller: &ZnodeCallerV1) -> Result<ZnodeCreateV1, 
         _ => return Err(ZnodeErrorV1::BadArguments),
     };
     let is_sequential = matches!(new.flags, 2 | 3 | 6);
-    let acl = parse_acl(&new.acl, &new.path, is_sequential, caller)?;
+    let acl = parse_acl(&new.acl, &new.path, is_sequential, author)?;
     let (path, data) = (Name::clone(&new.path), new.data.clone());
     Ok(ZnodeCreateV1 { path, data, acl, kind, is_sequential })
 }
@@ -200,12 +210,19 @@ fn parse_acl(
     acl: &[AclEntry],
     path: &str,
     is_sequential: bool,
-    caller: &ZnodeCallerV1,
+    author: AclAuthor<'_>,
 ) -> Result<ZnodeAclV1, ZnodeErrorV1> {
-    let entries: Vec<_> = acl.iter().map(|it| (it.permissions, &*it.scheme, &*it.id)).collect();
-    ZnodeAclV1::parse(&entries, caller).map_err(|error| match is_valid_path(path, is_sequential) {
-        true => error,
-        false => ZnodeErrorV1::BadArguments,
+    let entries = acl.iter().map(|entry| match &*entry.scheme {
+        // Muster's rules apply to each request before the ACL does.
+        "auth" if author.means_rules => (entry.permissions, "world", "anyone"),
+        scheme => (entry.permissions, scheme, &*entry.id),
+    });
+    let entries: Vec<_> = entries.collect();
+    ZnodeAclV1::parse(&entries, author.caller).map_err(|error| {
+        match is_valid_path(path, is_sequential) {
+            true => error,
+            false => ZnodeErrorV1::BadArguments,
+        }
     })
 }
 
@@ -248,6 +265,25 @@ fn step_response(op: i32, result: ZnodeResultV1) -> Response {
         ZnodeResultV1::Changed(stat) => Response::Stat(stat.into()),
         ZnodeResultV1::Done => Response::Empty,
     }
+}
+
+/// Describes a request that has got `NoAuth`. `step` is the position of the refused part of a `multi`.
+pub(super) fn refused(request: &Request, step: usize) -> Option<RefusedRequest> {
+    let (path, access) = match request {
+        Request::Multi(parts) => return refused(parts.get(step)?, 0),
+        Request::Create(CreateRequest { path, .. })
+        | Request::Delete { path, .. }
+        | Request::SetData { path, .. }
+        | Request::SetAcl { path, .. } => (path, Access::Write),
+        Request::Exists { path, .. }
+        | Request::GetData { path, .. }
+        | Request::GetChildren { path, .. }
+        | Request::GetAcl { path }
+        | Request::GetAllChildrenNumber { path }
+        | Request::Check { path, .. } => (path, Access::Read),
+        _ => return None,
+    };
+    Some(RefusedRequest { path: Name::clone(path), access })
 }
 
 /// Returns the answer to `whoAmI`, which has no hashes.

@@ -169,8 +169,13 @@ fn a_client_with_watches_reconnects_when_it_gets_another_token() {
     {
         it.send(&[Request::Auth { scheme: "muster".into(), credentials: "secret".into() }]);
         assert!(matches!(it.action(), Some(DriverAction::Authenticate(..))));
-        let accepted =
-            LoginResult::Accepted { id: None, proof: None, has_new_token, is_super: false };
+        let accepted = LoginResult::Accepted {
+            id: None,
+            proof: None,
+            has_new_token,
+            is_super: false,
+            means_rules: false,
+        };
         it.session.on_authentication(accepted, it.now);
         assert_eq!(it.action(), end);
     }
