@@ -16,7 +16,7 @@
   </modules>
 
   <properties>
-    <!-- The applications with Spring Cloud Alibaba, Tencent or Dubbo replace these with Spring Boot 3. -->
+    <!-- The applications with Spring Cloud Alibaba or Tencent replace these with the versions that those support. -->
     <boot.version>4.2.1</boot.version>
     <cloud.version>2026.0.1</cloud.version>
     <maven.compiler.release>25</maven.compiler.release>

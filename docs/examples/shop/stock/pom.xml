@@ -8,16 +8,14 @@
   <artifactId>stock</artifactId>
 
   <properties>
-    <boot.version>3.2.9</boot.version>
-    <cloud.version>2023.0.3</cloud.version>
-    <!-- This version of Spring cannot read classes for Java 25. -->
-    <maven.compiler.release>21</maven.compiler.release>
+    <boot.version>4.0.11</boot.version>
+    <cloud.version>2025.1.6</cloud.version>
   </properties>
 
   <dependencies>
     <dependency>
       <groupId>org.springframework.boot</groupId>
-      <artifactId>spring-boot-starter-web</artifactId>
+      <artifactId>spring-boot-starter-webmvc</artifactId>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
@@ -26,22 +24,17 @@
     <dependency>
       <groupId>com.alibaba.cloud</groupId>
       <artifactId>spring-cloud-starter-alibaba-nacos-discovery</artifactId>
-      <version>2023.0.3.4</version>
+      <version>2025.1.0.0</version>
     </dependency>
     <dependency>
       <groupId>com.alibaba.cloud</groupId>
       <artifactId>spring-cloud-starter-alibaba-nacos-config</artifactId>
-      <version>2023.0.3.4</version>
+      <version>2025.1.0.0</version>
     </dependency>
     <dependency>
       <groupId>org.apache.dubbo</groupId>
       <artifactId>dubbo-spring-boot-starter</artifactId>
       <version>3.3.7</version>
-    </dependency>
-    <dependency>
-      <groupId>com.alibaba.nacos</groupId>
-      <artifactId>nacos-client</artifactId>
-      <version>2.5.2</version>
     </dependency>
     <dependency>
       <groupId>shop</groupId>

@@ -6,8 +6,4 @@
     <version>1</version>
   </parent>
   <artifactId>warehouse-api</artifactId>
-  <properties>
-    <!-- As in the applications that use it. -->
-    <maven.compiler.release>21</maven.compiler.release>
-  </properties>
 </project>

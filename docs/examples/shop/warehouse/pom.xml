@@ -7,13 +7,6 @@
   </parent>
   <artifactId>warehouse</artifactId>
 
-  <properties>
-    <boot.version>3.2.9</boot.version>
-    <cloud.version>2023.0.3</cloud.version>
-    <!-- This version of Spring cannot read classes for Java 25. -->
-    <maven.compiler.release>21</maven.compiler.release>
-  </properties>
-
   <dependencies>
     <dependency>
       <groupId>org.springframework.boot</groupId>
@@ -22,7 +15,7 @@
     <dependency>
       <groupId>com.ctrip.framework.apollo</groupId>
       <artifactId>apollo-client</artifactId>
-      <version>2.5.0</version>
+      <version>2.6.0</version>
     </dependency>
     <dependency>
       <groupId>org.apache.dubbo</groupId>
@@ -32,7 +25,14 @@
     <dependency>
       <groupId>com.alibaba.nacos</groupId>
       <artifactId>nacos-client</artifactId>
-      <version>2.5.2</version>
+      <version>3.3.1</version>
+      <exclusions>
+        <!-- It is only for Logback 1.2. -->
+        <exclusion>
+          <groupId>com.alibaba.nacos</groupId>
+          <artifactId>nacos-logback-adapter-12</artifactId>
+        </exclusion>
+      </exclusions>
     </dependency>
     <dependency>
       <groupId>shop</groupId>
