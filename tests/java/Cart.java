@@ -4,7 +4,7 @@ import org.springframework.core.env.Environment;
 import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.RestController;
 
-/** An application with the libraries of the shop's stock. A wrong setting breaks its calls, but not its heartbeats. */
+/** An application with Spring Cloud Alibaba 2023.0. A wrong setting breaks its calls, but not its heartbeats. */
 @EnableAutoConfiguration
 @RestController
 public class Cart {

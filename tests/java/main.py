@@ -2,12 +2,15 @@
 
 import sys
 
+from apollo import ApolloScenarios
 from connect import ConnectScenarios
+from dubbo import DubboScenarios
 from example import ExampleScenarios
 from jetcd import JetcdScenarios
 from jvm import TARGET
 from kafka import KafkaScenarios
 from nacos import NacosScenarios
+from nacos_locks import NacosLockScenarios
 from polaris import PolarisScenarios, TencentScenarios
 from production import ProductionBehindBalancerScenarios, ProductionScenarios
 from region_bytes import RegionByteScenarios
@@ -34,6 +37,9 @@ GROUPS = {
     "shop-servers": ShopOnServersScenarios,
     "shop-balancer": ShopBehindBalancerScenarios,
     "nacos": NacosScenarios,
+    "nacos-locks": NacosLockScenarios,
+    "dubbo": DubboScenarios,
+    "apollo": ApolloScenarios,
     "kafka": KafkaScenarios,
     "jetcd": JetcdScenarios,
     "polaris": PolarisScenarios,

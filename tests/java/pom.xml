@@ -46,7 +46,86 @@
         <dependency>
           <groupId>com.alibaba.nacos</groupId>
           <artifactId>nacos-client</artifactId>
+          <version>3.3.1</version>
+          <exclusions>
+            <!-- It is only for Logback 1.2. -->
+            <exclusion>
+              <groupId>com.alibaba.nacos</groupId>
+              <artifactId>nacos-logback-adapter-12</artifactId>
+            </exclusion>
+          </exclusions>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>nacos3.2</id>
+      <dependencies>
+        <dependency>
+          <groupId>com.alibaba.nacos</groupId>
+          <artifactId>nacos-client</artifactId>
           <version>3.2.1</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>alibaba2023</id>
+      <dependencyManagement>
+        <dependencies>
+          <dependency>
+            <groupId>org.springframework.boot</groupId>
+            <artifactId>spring-boot-dependencies</artifactId>
+            <version>3.2.9</version>
+            <type>pom</type>
+            <scope>import</scope>
+          </dependency>
+          <dependency>
+            <groupId>org.springframework.cloud</groupId>
+            <artifactId>spring-cloud-dependencies</artifactId>
+            <version>2023.0.3</version>
+            <type>pom</type>
+            <scope>import</scope>
+          </dependency>
+        </dependencies>
+      </dependencyManagement>
+      <dependencies>
+        <dependency>
+          <groupId>org.springframework.boot</groupId>
+          <artifactId>spring-boot-starter-web</artifactId>
+        </dependency>
+        <dependency>
+          <groupId>com.alibaba.cloud</groupId>
+          <artifactId>spring-cloud-starter-alibaba-nacos-discovery</artifactId>
+          <version>2023.0.3.4</version>
+        </dependency>
+        <dependency>
+          <groupId>com.alibaba.cloud</groupId>
+          <artifactId>spring-cloud-starter-alibaba-nacos-config</artifactId>
+          <version>2023.0.3.4</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>dubbo</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.dubbo</groupId>
+          <artifactId>dubbo</artifactId>
+          <version>3.3.8</version>
+        </dependency>
+        <dependency>
+          <groupId>org.apache.curator</groupId>
+          <artifactId>curator-x-discovery</artifactId>
+          <version>5.9.0</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>apollo</id>
+      <dependencies>
+        <dependency>
+          <groupId>com.ctrip.framework.apollo</groupId>
+          <artifactId>apollo-openapi</artifactId>
+          <version>2.5.0</version>
         </dependency>
       </dependencies>
     </profile>

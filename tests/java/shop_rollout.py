@@ -1,4 +1,4 @@
-"""Rollouts of a file to three instances of Spring Cloud Alibaba, each with its own address and client agent."""
+"""Rollouts of a file to three instances of Spring Cloud Alibaba 2023.0, each with its own address and client agent."""
 
 from addresses import AddedAddress
 from init_cluster import MUSTER, InitAgent, InitCluster
@@ -34,10 +34,11 @@ class Cart(Jvm):
             "spring.cloud.nacos.password": token,
             "spring.cloud.nacos.discovery.ip": ip,
             "com.alibaba.nacos.client.local.ip": ip,
-            "dubbo.enabled": "false",
+            # The class path also has the simple logger of the other clients.
+            "slf4j.provider": "ch.qos.logback.classic.spi.LogbackServiceProvider",
         }
         options = [f"-D{name}={value}" for name, value in settings.items()]
-        super().__init__(agent.cluster.machine, f"cart-{port}", "test-java/cart", [*options, "Cart"])
+        super().__init__(agent.cluster.machine, f"cart-{port}", "test-java/alibaba2023", [*options, "Cart"])
         wait_for_start(self, lambda: "Started Cart in" in self.log.read_text())
 
     def price(self) -> int | None:
