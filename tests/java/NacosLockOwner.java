@@ -85,7 +85,7 @@ public class NacosLockOwner {
     }
 
     private Lock named(String name) {
-        return locks.computeIfAbsent(name, _ -> name.startsWith("once") ? service.getNonReentrantLock(name) : service.getReentrantLock(name));
+        return locks.computeIfAbsent(name, name.startsWith("once") ? service::getNonReentrantLock : service::getReentrantLock);
     }
 
     private boolean run(Callable<Boolean> call) throws Exception {
