@@ -92,7 +92,7 @@ fn a_guess_of_node_metadata_tells_nothing_about_hidden_nodes() {
         let guess = |value: &str| {
             let answer =
                 dev.get(&format!("/v1/{path}?node-meta=secret:{value}&token={}", anyone(&dev)));
-            (answer.header("X-Consul-Results-Filtered-By-ACLs").map(str::to_owned), answer.text())
+            (answer.header("X-Consul-Results-Filtered-By-ACLs").to_owned(), answer.text())
         };
         assert_eq!(guess("abc"), guess("xyz"), "{path}");
     }
