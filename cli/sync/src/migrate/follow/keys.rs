@@ -52,10 +52,11 @@ impl Follower for KeyFollower {
     }
 
     async fn round(&mut self, pair: &ClusterPair) -> Result<RoundOutcome, ApiError> {
-        let clock = Clock::system();
-        let start = clock.now();
         // While Muster is down, Consul need not be read.
         confirm_reads(pair).await?;
+
+        let clock = Clock::system();
+        let start = clock.now();
         let (index, names) = read::key_names(&pair.source, "").await?;
         self.known.take_if(|it| index < it.index || clock.wall().abs_diff(it.since) > TRUST_MAX);
         let ranges = match &self.known {

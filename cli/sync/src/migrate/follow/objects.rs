@@ -1,23 +1,27 @@
 //! Follows tokens, policies and the other objects from Consul to Muster.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use client::ApiError;
 use cmdline::out;
 use rt::Clock;
 use serde_json::Value;
 
-use super::rounds::{Changes, Follower, RoundOutcome, watch};
+use super::rounds::{Changes, Follower, PAUSE_FACTOR, RoundOutcome, watch};
 use super::{confirm_reads, save};
 use crate::migrate::cluster::{ClusterClient, ClusterPair};
 use crate::migrate::inventory::{CopyVerdict, KeyRange, SkippedItem};
-use crate::migrate::plan::objects::ObjectComparison;
+use crate::migrate::plan::objects::{ObjectComparison, announce};
 use crate::migrate::plan::record::CopyRecord;
 use crate::migrate::read::{self, ClusterObjects, ObjectReader};
 use crate::migrate::write;
 
 /// Prefix of the keys of the objects' record.
 const RECORD_PREFIX: &str = "muster-migrate/objects/";
+/// Longest pause after a read. It is short because of revocations, and only spares a Consul at which
+/// programs log in all the time.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct ObjectFollower {
@@ -65,10 +69,14 @@ impl Follower for ObjectFollower {
     }
 
     async fn round(&mut self, pair: &ClusterPair) -> Result<RoundOutcome, ApiError> {
+        let clock = Clock::system();
+        let start = clock.now();
         let consul = read_objects(&mut self.consul, &pair.source).await?;
+        let pause = (clock.now().duration_since(start) * PAUSE_FACTOR).min(PAUSE_MAX);
         if self.finished.as_ref().is_some_and(|old| old.inventory == consul.inventory) {
-            return Ok(RoundOutcome::default());
+            return Ok(RoundOutcome { pause, ..RoundOutcome::default() });
         }
+
         self.finished = None;
         let muster = read_objects(&mut self.muster, &pair.target).await?;
         let stored = read::keys(&pair.target, &KeyRange::Prefix(RECORD_PREFIX.to_owned())).await?;
@@ -83,7 +91,10 @@ impl Follower for ObjectFollower {
         if self.is_secondary {
             comparison.keep_local();
         }
-        let writes = comparison.writes(&record, Clock::system().wall_ms());
+        let writes = comparison.writes(&record, clock.wall_ms());
+        announce(&mut record, &writes);
+        // A refused part is written again below, and reported there.
+        save(&pair.target, &mut record).await?;
         let failures =
             write::objects(&pair.target, &writes, |it| out::line(format!("Muster: {}", it.line())))
                 .await?;
@@ -98,7 +109,7 @@ impl Follower for ObjectFollower {
 
         self.print_notes(&notes);
         self.finished = refused.is_empty().then_some(consul);
-        Ok(RoundOutcome { refused, ..RoundOutcome::default() })
+        Ok(RoundOutcome { refused, pause, unfinished: None })
     }
 }
 

@@ -48,6 +48,7 @@ pub(super) async fn repeat<F: Follower>(pair: &ClusterPair, mut follower: F) -> 
     let mut changes = select_all(F::watches(pair));
     let mut problems = ProblemLog::default();
     let mut is_following = false;
+    let mut retry = RETRY_PAUSE;
     loop {
         let outcome = match follower.round(pair).await {
             Ok(outcome) => {
@@ -65,7 +66,9 @@ pub(super) async fn repeat<F: Follower>(pair: &ClusterPair, mut follower: F) -> 
         };
 
         sleep(outcome.pause.max(PAUSE_MIN)).await;
-        let idle = if outcome.refused.is_empty() { IDLE_MAX } else { RETRY_PAUSE };
+        let idle = if outcome.refused.is_empty() { IDLE_MAX } else { retry };
+        // A change that is refused again and again must not keep both clusters busy.
+        retry = if outcome.refused.is_empty() { RETRY_PAUSE } else { (retry * 2).min(IDLE_MAX) };
         let _ = timeout(idle.min(outcome.unfinished.unwrap_or(idle)), changes.next()).await;
         // One round covers all changes so far.
         while let Some(Some(())) = changes.next().now_or_never() {}

@@ -14,6 +14,8 @@ use crate::migrate::read::ClusterObjects;
 
 /// No cluster creates a token that expires within a minute. This adds time for the copy.
 const LIFE_MIN_MS: u64 = 65_000;
+/// Is recorded in place of a hash for an object that may or may not have been written.
+const UNCERTAIN: u64 = 0;
 
 /// An object to create, update or delete.
 #[derive(Debug, Clone, PartialEq)]
@@ -162,7 +164,7 @@ impl ObjectComparison {
             staying.filter_map(|it| Some(it.target.as_ref()?.id.as_str())).collect();
         for pair in &self.pairs {
             let Some(MigratedObject { id, body }) = &pair.source else { continue };
-            let copied = record.get(pair.identity);
+            let copied = record.get(pair.identity).filter(|hash| *hash != UNCERTAIN);
             if pair.difference().is_none() || copied == pair.content_hash() {
                 continue;
             }
@@ -207,6 +209,13 @@ impl ObjectComparison {
 
     pub(crate) fn identities(&self) -> BTreeSet<u64> {
         self.pairs.iter().map(|pair| pair.identity).collect()
+    }
+}
+
+/// Records that these writes begin. If they are interrupted, a later revocation still finds the copy.
+pub(crate) fn announce(record: &mut CopyRecord, writes: &[ObjectWrite]) {
+    for write in writes {
+        record.set(write.identity, record.get(write.identity).or(Some(UNCERTAIN)));
     }
 }
 

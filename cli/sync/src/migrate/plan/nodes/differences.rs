@@ -28,7 +28,8 @@ pub(crate) fn differences(
 ) -> Vec<(String, DifferenceKind)> {
     let has_mirrors =
         source.values().chain(target.values()).any(|it| it.owner == NodeOwner::Mirror);
-    let (mut source, mut target) = (by_origin(source), by_origin(target));
+    let mut source = by_origin(source);
+    let mut target = by_origin(target);
     let names: BTreeSet<String> = source.keys().chain(target.keys()).cloned().collect();
 
     let mut found = Vec::new();
@@ -106,7 +107,8 @@ fn compare(
         found.extend(difference.map(|difference| (format!("{prefix}{node}"), difference)));
     }
 
-    let (in_consul, in_muster) = (consul.map(instances), muster.map(instances));
+    let in_consul = consul.map(instances);
+    let in_muster = muster.map(instances);
     for id in ids {
         let [one, other] =
             [&in_consul, &in_muster].map(|it| it.as_ref().and_then(|all| all.get(id)));

@@ -87,6 +87,15 @@ fn token_that_could_not_be_copied_is_tried_again() {
 }
 
 #[test]
+fn token_of_an_interrupted_round_is_still_copied_or_revoked() {
+    let mut record = CopyRecord::default();
+    let writes = ObjectComparison::new(&objects("token:a:s:"), &objects("")).writes(&record, 0);
+    announce(&mut record, &writes);
+    assert_eq!(round(&mut record.clone(), "token:a:s:", ""), "create token a");
+    assert_eq!(round(&mut record, "", "token:a:s:"), "delete token a");
+}
+
+#[test]
 fn secondary_datacenter_gets_only_local_objects() {
     let source = objects("policy:p:: token:a:s: local:b:t:");
     let mut comparison = ObjectComparison::new(&source, &objects(""));
