@@ -8,6 +8,7 @@ import shutil
 import signal
 import sys
 import time
+from functools import partial
 from pathlib import Path
 
 from migration_clients import DnsCaller, KeyWatcher, KeyWriter, LockUser, addresses, value
@@ -23,9 +24,13 @@ START_CLIENT, SWITCH = manual("4. Move each client")
 COMPARE = FOLLOW.replace("-follow", "-compare")
 
 
-def within_five_seconds(what, look):
+def is_gone(api, path):
+    return api.request("GET", path)[0] in (403, 404)
+
+
+def within_five_seconds(what, look, wanted):
     start = time.monotonic()
-    eventually(what, look)
+    eventually(what, lambda: look() == wanted)
     assert time.monotonic() - start < 5, f"{what}: only after {time.monotonic() - start:.1f} s"
 
 
@@ -37,7 +42,7 @@ class Migration:
         self.old, self.new = self.primary.usual, self.primary.next
         self.hosts = self.consul.servers + self.consul.clients
         for host in self.hosts:
-            eventually(f"the answers of {host.node}", lambda: self.answers(host) == self.consul.wanted)
+            self.wait_for_answers(host)
 
         self.callers = {host: DnsCaller(host.ip, self.consul.wanted) for host in self.hosts}
         self.writer = KeyWriter(self.old, "shop/colour")
@@ -45,8 +50,9 @@ class Migration:
         self.fencing_tokens = []
         self.start_lock_users()
 
-    def answers(self, host, port=8600):
-        return {name: addresses(host.ip, name, port) for name in self.consul.wanted}
+    def wait_for_answers(self, host):
+        wanted = self.consul.wanted
+        eventually(f"the answers of {host.node}", lambda: {name: addresses(host.ip, name) for name in wanted} == wanted)
 
     def start_lock_users(self):
         self.lock_users = [LockUser(host.usual, "jobs/lock", self.fencing_tokens) for host in self.consul.clients[:2]]
@@ -88,7 +94,7 @@ class Migration:
     def test_follow_copies_secrets_fields_and_settings(self):
         self.followers = []
         for host in self.consul.servers:
-            eventually(f"the token works on {host.node}", lambda: host.next.call("GET", "acl/token/self"))
+            eventually(f"the token works on {host.node}", partial(host.next.call, "GET", "acl/token/self"))
             host.run(EXPORT)
             self.followers.append(host.start("follow", FOLLOW))
             self.wait_until_equal(host)
@@ -119,20 +125,20 @@ class Migration:
         for origin, other_port, name in ((self.old, 9600, "stale"), (self.new, 8600, "fresh")):
             for verb, wanted in (("pass", {ip}), ("fail", set()), ("pass", {ip})):
                 origin.call("PUT", f"agent/check/{verb}/service:{name}")
-                within_five_seconds(verb, lambda: addresses(ip, f"{name}.service.consul", other_port) == wanted)
+                within_five_seconds(verb, partial(addresses, ip, f"{name}.service.consul", other_port), wanted)
             assert len(origin.call("GET", f"health/service/{name}")) == 1, "mirrored back"
             said = self.primary.run(COMPARE, code=1)
             assert f'instance "{name}" of node "s1"' in said, said
             origin.call("PUT", f"agent/service/deregister/{name}")
 
         self.old.call("PUT", "kv/app/1", b"new")
-        within_five_seconds("a changed key", lambda: value(self.new, "app/1") == b"new")
+        within_five_seconds("a changed key", partial(value, self.new, "app/1"), b"new")
         for host in self.consul.servers:
             for is_local in (False, True):
                 path = f"acl/token/{host.usual.call('PUT', 'acl/token', {'Local': is_local})['AccessorID']}"
-                eventually("a new token", lambda: host.next.call("GET", path))
+                eventually("a new token", partial(host.next.call, "GET", path))
                 host.usual.call("DELETE", path)
-                within_five_seconds("a revocation", lambda: host.next.request("GET", path)[0] in (403, 404))
+                within_five_seconds("a revocation", partial(is_gone, host.next, path), True)
         for follower in self.followers[1:]:
             said = follower.log.read_text()
             assert said.count("create token") == 1 and "create policy" not in said, said
@@ -169,7 +175,7 @@ class Migration:
         self.moved = {}
         for host in self.consul.clients:
             host.run(*START_CLIENT)
-            eventually("the new agent", lambda: host.server.next.call("GET", f"health/node/{host.node}"))
+            eventually("the new agent", partial(host.server.next.call, "GET", f"health/node/{host.node}"))
             self.wait_until_equal(host)
             self.switch(host, SWITCH)
             self.moved[host] = time.monotonic()
@@ -216,7 +222,7 @@ class Migration:
         assert [value(api, key) for key in ("owner", "leader")] == [b"me", None]
         assert addresses(self.primary.ip, "stays.service.consul") == {f"{NETWORK}.1"}
         for host in self.hosts:
-            eventually(f"the answers of {host.node}", lambda: self.answers(host) == self.consul.wanted)
+            self.wait_for_answers(host)
 
     def test_no_dns_answer_was_wrong_or_empty(self):
         self.watcher.stop()

@@ -2,6 +2,7 @@
 
 import socketserver
 import threading
+from functools import partial
 from typing import Any
 
 from secure_agents import Host, Site
@@ -94,7 +95,7 @@ class ConsulCluster:
         call("PUT", "kv/folder/", b"")
         call("PUT", "kv/large", b"x" * 500_000)
         for key, behavior in (("owner", "release"), ("leader", "delete")):
-            session = eventually("a session", lambda: call("PUT", "session/create", {"Behavior": behavior}))["ID"]
+            session = eventually("a session", partial(call, "PUT", "session/create", {"Behavior": behavior}))["ID"]
             call("PUT", f"kv/{key}?acquire={session}", b"me")
         call("POST", "query", {"Name": "any-web", "Service": {"Service": "web"}, "DNS": {"TTL": "3s"}})
         call("POST", "query", {"Name": "pay", "Service": {"Service": "billing"}})

@@ -75,7 +75,7 @@ class Api:
 class Host:
     """A machine with a Consul agent. A folder stands for its file system. Without `server`, it is one."""
 
-    def __init__(self, site: Site, node: str, number: int, datacenter: str, server: "Host | None" = None) -> None:
+    def __init__(self, site: Site, node: str, number: int, datacenter: str, server: Host | None = None) -> None:
         self.site, self.node, self.datacenter = site, node, datacenter
         self.ip = f"{NETWORK}.{number}"
         self.server = server or self
