@@ -150,7 +150,7 @@ impl SettingsTranslation<'_> {
 
         let own = port.saturating_add(self.offset.into());
         let mut all = CLIENT_PORTS.into_iter().chain(CLUSTER_PORTS).chain([("grpc", -1)]);
-        if own > u16::MAX.into()
+        if own > i64::from(u16::MAX)
             || all.any(|(name, default)| self.consuls_port(name, default) == own)
         {
             return Err(format!(

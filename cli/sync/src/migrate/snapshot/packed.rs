@@ -64,7 +64,7 @@ fn fraction(number: f64) -> Value {
 /// Converts a time of Go to RFC 3339: a version, the seconds since the year 1, the nanoseconds, and a zone
 /// that does not change the moment. Times before 1970 become the first moment of that year.
 pub(super) fn time(value: &Packed) -> Option<String> {
-    let ([1 | 2], rest) = bytes(value)?.split_first_chunk()? else { return None };
+    let ([1 | 2], rest) = bytes(value)?.split_first_chunk::<1>()? else { return None };
     let (seconds, rest) = rest.split_first_chunk()?;
     let nanoseconds = u32::from_be_bytes(*rest.first_chunk()?);
 
