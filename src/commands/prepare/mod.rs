@@ -113,6 +113,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
         owner.write(&keyring, Value::from(consul.keyring.clone()).to_string().as_bytes())?;
     }
 
+    // The settings come last, because a service manager may start the agent as soon as they exist.
+    let taken_over = agent.take_over(given, &stored);
     let text = format!("{object:#}\n");
     if fs::read_to_string(&file).is_ok_and(|old| old == text) {
         out::line(format!("{} is up to date", file.display()));
@@ -120,7 +122,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         owner.write(&file, text.as_bytes())?;
         out::line(format!("Wrote {}; start or restart Muster's agent", file.display()));
     }
-    agent.take_over(given, &stored)
+    taken_over
 }
 
 /// Returns the directory of Muster that a flag names, unless writing there would change Consul's files.
