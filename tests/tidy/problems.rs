@@ -20,6 +20,7 @@ const EXEMPT: [(&str, &str); 21] = [
     ("agent/cluster/src/view/overlay.rs", "only during an outage"),
     ("server/src/raft/replication/connections.rs", "the pool of connections reports"),
     ("server/src/raft/storage/disk_space.rs", "`doctor` measures the disk itself"),
+    ("server/src/undo/copier.rs", "an undo looks on all servers, and says if none has its file"),
     ("server/src/leader/primary/previous_release.rs", "its driver reports"),
     ("agent/src/containers/tracker.rs", "its driver reports"),
     ("agent/src/peer_driver/grant_store.rs", "its driver reports"),
