@@ -5,7 +5,7 @@ use regex::Regex;
 use super::{read, root, sources};
 
 /// Files and folders that retry without a report of their own, each with the reason.
-const EXEMPT: [(&str, &str); 21] = [
+const EXEMPT: [(&str, &str); 22] = [
     ("tests", "not part of the program"),
     ("cli/src", "a command prints its errors"),
     ("src/commands", "a command prints its errors"),
