@@ -70,7 +70,7 @@ impl SnapshotState {
                 objects.authority = Some(without(&settings, &["ClusterID"]));
             }
             17 => objects.tokens.push(token(record)?),
-            19 => objects.policies.push(object(record)?),
+            19 => objects.policies.push(without(&object(record)?, &["Syntax"])),
             22 => objects.config_entries.push(config_entry(record)?),
             23 => objects.roles.push(object(record)?),
             25 => objects.binding_rules.push(object(record)?),

@@ -79,6 +79,7 @@ fn objects_of_both_releases_have_the_form_of_the_api() {
         assert_eq!(pass["ExpirationTime"].as_str().and_then(parse_rfc3339), parse_rfc3339(expiry));
         assert_eq!(pass["Policies"][0]["ID"], find(&objects.policies, "Name", "readers")["ID"]);
         assert!(find(&objects.tokens, "Description", "reader").get("ExpirationTime").is_none());
+        assert!(objects.policies.iter().all(|policy| policy.get("Syntax").is_none()));
         assert_eq!(objects.auth_methods[0]["MaxTokenTTL"], "15m0s");
         assert_eq!(objects.queries[0]["Token"], "cccccccc-0000-4000-8000-000000000001");
         assert_eq!(objects.autopilot.expect("settings")["LastContactThreshold"], "750ms");
