@@ -195,6 +195,7 @@ fn nothing_is_written_into_consuls_folders_or_from_unusable_settings() {
     machine.write("consul.d/watch.json", json!({"watches": [{"type": "key", "args": ["true"]}]}));
     let (code, said) = machine.try_prepare(&[]);
     assert!(code == 1 && said.contains("nothing was written"), "{said}");
+    assert!(said.contains("consul.d/watch.json"), "{said}");
     assert!(!machine.path("muster.d").exists() && !machine.path("muster").exists());
 }
 

@@ -61,12 +61,16 @@ fn describe(commands: &[Command], words: &[String]) -> Result<Vec<String>, Strin
     if words == ["all"] {
         return Ok(all(commands));
     }
+    // The name of one command can begin that of another, so the longest counts.
+    let mut names = (1..=words.len()).rev().map(|count| words[..count].join(" "));
+    let find = |name: String| commands.iter().find(|command| command.name == name);
+    if let Some(command) = names.find_map(find) {
+        return Ok(usage(command));
+    }
+
     let mut prefix = String::new();
     for word in words {
         let name = format!("{prefix}{word}");
-        if let Some(command) = commands.iter().find(|command| command.name == name) {
-            return Ok(usage(command));
-        }
         if !commands.iter().any(|command| in_group(command, &name)) {
             return Err(unknown(commands, &prefix, word));
         }
@@ -188,6 +192,7 @@ mod tests {
             ("acl token", "\n  acl token list  ", "acl policy"),
             ("kv get", "\n  -recurse\n", "kv put"),
             ("kv get web/limit", "\n  -recurse\n", "kv put"),
+            ("migrate prepare", "\n  -final-ports\n", "-follow"),
         ] {
             let text = described(line).expect("known");
             assert!(text.contains(shown) && !text.contains(hidden), "{line}: {text}");

@@ -7,19 +7,20 @@ use std::path::{Path, PathBuf};
 
 use cluster::acl::TokenKind;
 use cmdline::{flags, input};
+use model::NodeId;
 use model::text::encoding::decode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::config;
+use crate::config::{self, MachineFacts, SettingsTree};
 
 /// Maximum size of a keyring, and of the file with tokens.
 const SECRETS_BYTES_MAX: u64 = 64 << 10;
 
 /// The Consul agent of this machine.
 pub(super) struct ConsulAgent {
-    /// Those that Muster has too, as one object.
-    pub(super) settings: Value,
+    /// Those of its settings that Muster has too.
+    pub(super) settings: SettingsTree,
     pub(super) data_dir: PathBuf,
     /// The files and directories that its flags name.
     config_paths: Vec<PathBuf>,
@@ -71,7 +72,13 @@ impl ConsulAgent {
 
         let paths = given.list("config-dir").iter().chain(given.list("config-file"));
         let config_paths = paths.map(PathBuf::from).collect();
-        Ok(Self { settings: tree.to_json(), data_dir, config_paths, keyring, warnings })
+        Ok(Self { settings: tree, data_dir, config_paths, keyring, warnings })
+    }
+
+    /// Returns why Muster could not start with these settings, with the place in Consul's files.
+    pub(super) fn mistake(&self) -> Option<String> {
+        let machine = MachineFacts::here().ok()?;
+        config::build(&self.settings, false, &machine, |_| Ok(NodeId([0; 16]))).err()
     }
 
     /// Whether an absolute path is in Consul's data directory, or is a directory that it reads settings from.

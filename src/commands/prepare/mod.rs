@@ -81,7 +81,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let is_packaged = given.get("to-data-dir").is_none() && Path::new(LOG_DIR).is_dir();
     let offset = given.number("port-offset")?.unwrap_or(1_000);
     let translation = SettingsTranslation {
-        consul: &consul.settings,
+        consul: &consul.settings.to_json(),
         data_dir: &data_dir,
         log_dir: if is_packaged { Path::new(LOG_DIR) } else { &data_dir },
         offset: u16::try_from(offset).map_err(|_| "-port-offset must be below 65536")?,
@@ -90,8 +90,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
     // A mistake in the final settings must not show only when Consul's agent has stopped.
     let is_final = given.is("final-ports");
     let mut object = translation.settings(is_final)?;
-    let chosen = check(&object, &config_dir, &data_dir)?;
-    let other = check(&translation.settings(!is_final)?, &config_dir, &data_dir)?;
+    let chosen = check(&object, &consul, &config_dir, &data_dir)?;
+    let other = check(&translation.settings(!is_final)?, &consul, &config_dir, &data_dir)?;
     let notes = translation.notes();
     let warnings = consul.warnings.iter().chain(&chosen.warnings).chain(&notes);
     out::errors(warnings.map(|text| format!("warning: {text}")));
@@ -142,7 +142,12 @@ fn directory(
 
 /// Builds the settings that the agent would have with this object in [`SETTINGS_FILE`], and with the other
 /// files of its directory. Changes nothing there.
-fn check(object: &Value, config_dir: &Path, data_dir: &Path) -> Result<Settings, String> {
+fn check(
+    object: &Value,
+    consul: &ConsulAgent,
+    config_dir: &Path,
+    data_dir: &Path,
+) -> Result<Settings, String> {
     let failed = |error: std::io::Error| format!("cannot write a temporary file: {error}");
     let draft = tempfile::Builder::new().suffix(".json").tempfile().map_err(failed)?;
     fs::write(&draft, format!("{object:#}")).map_err(failed)?;
@@ -160,10 +165,8 @@ fn check(object: &Value, config_dir: &Path, data_dir: &Path) -> Result<Settings,
     let named = |text: &str| text.replace(&*draft.path().to_string_lossy(), SETTINGS_FILE);
     let mut settings =
         validate::check(&flags::parse(&[&config::flags()], &args)?).map_err(|why| {
-            format!(
-                "Muster cannot start with Consul's settings, so nothing was written: {}",
-                named(&why)
-            )
+            let why = consul.mistake().unwrap_or_else(|| named(&why));
+            format!("Muster cannot start with these settings, so nothing was written: {why}")
         })?;
     settings.warnings.iter_mut().for_each(|warning| *warning = named(warning));
 

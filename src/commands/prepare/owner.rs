@@ -97,7 +97,8 @@ impl FileOwner {
                         self.write(&target, &input::file(file, input::BYTES_MAX).map_err(failed)?)?;
                     }
                     out::line(format!(
-                        "Copied {path}, which Muster's user cannot read; from now on, renew {}",
+                        "Copied {path} to {}, because Muster's user cannot read it; repeat this \
+                         command after you have renewed it",
                         copy.display()
                     ));
                     source = copy;
