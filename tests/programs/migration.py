@@ -61,10 +61,6 @@ class Migration:
     def wait_until_equal(self, host):
         assert eventually("no differences", lambda: host.run(EXPORT, COMPARE), pause=1) == "No differences\n"
 
-    def switch(self, host, script):
-        with self.callers[host].has_agent:
-            host.run(*script)
-
     def test_report_needs_only_consul(self):
         said = self.primary.run(REPORT)
         wanted = ['create policy "app"', 'create key "app/7"', 'create node "saas"', 'not copied: key "leader"']
@@ -177,7 +173,8 @@ class Migration:
             host.run(*START_CLIENT)
             eventually("the new agent", partial(host.server.next.call, "GET", f"health/node/{host.node}"))
             self.wait_until_equal(host)
-            self.switch(host, SWITCH)
+            with self.callers[host].has_agent:
+                host.run(*SWITCH)
             self.moved[host] = time.monotonic()
             assert "MusterVersion" in host.usual.call("GET", "agent/self")["Config"]
             assert host.usual.call("GET", "agent/service/web")["Weights"]["Passing"] == 3
@@ -213,8 +210,12 @@ class Migration:
         for host, follower in zip(self.consul.servers, self.followers, strict=True):
             follower.kill()
             host.run("muster migrate -cleanup")
+        # As the manual says, the remaining servers of Consul fail once the first has stopped.
         for host in self.consul.servers:
-            self.switch(host, [line for line in SWITCH if not line.startswith("consul leave")])
+            self.callers[host].has_agent.acquire()
+        for host in self.consul.servers:
+            host.run(*(line for line in SWITCH if not line.startswith("consul leave")))
+            self.callers[host].has_agent.release()
 
         api = self.primary.usual
         assert {node["Node"] for node in api.call("GET", "catalog/nodes")} == {"app1", "app2", "s1", "saas"}

@@ -127,7 +127,8 @@ class ConsulCluster:
         second.usual.call("PUT", "agent/service/maintenance/resting?enable=true&reason=repair")
         self.register(first, Name="db", Port=5432, Check={"TTL": "1h"})
         first.usual.call("PUT", "agent/check/pass/service:db")
-        self.register(self.primary, Name="stays", Check={"TTL": "1h", "Status": "passing"})
+        self.register(self.primary, Name="stays", Check={"TTL": "1h"})
+        self.api.call("PUT", "agent/check/pass/service:stays")
         if self.site.has_mesh:
             sidecar = {"Address": second.ip, "Proxy": {"LocalServiceAddress": second.ip}}
             self.register(second, Name="cart", Port=7002, Connect={"SidecarService": sidecar})

@@ -17,8 +17,12 @@ use crate::migrate::plan::prefixes::{ChangeSearch, KeySizes};
 use crate::migrate::plan::record::{CopyRecord, RECORD_PREFIX};
 use crate::migrate::{read, write};
 
-/// Longest pause after a read.
+/// Longest pause after a large read.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// A read is large if its values have more bytes than this.
+const LARGE_BYTES: usize = 1 << 20;
+/// With more keys than this, each search is a large read: Consul visits all of them for a list.
+const LARGE_KEYS: usize = 5_000;
 /// The lag is printed if the pause is at least this long.
 const PRINTED_PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Time after which all keys are read again. Indexes can hide a change: Consul forgets that of a
@@ -64,8 +68,12 @@ impl Follower for KeyFollower {
             None => vec![KeyRange::ALL],
         };
         let source = read_ranges(&pair.source, &ranges).await?;
-        let pause = (clock.now().duration_since(start) * PAUSE_FACTOR).min(PAUSE_MAX);
+        let duration = clock.now().duration_since(start);
 
+        let bytes: usize = source.values().map(|key| key.value.len()).sum();
+        let count = source.len().max(self.known.as_ref().map_or(0, |known| known.sizes.len()));
+        let is_large = !ranges.is_empty() && (bytes > LARGE_BYTES || count > LARGE_KEYS);
+        let pause = if is_large { PAUSE_MAX.min(duration * PAUSE_FACTOR) } else { Duration::ZERO };
         let refused = self.mirror(pair, &ranges, source, index).await?;
         if pause >= PRINTED_PAUSE_MIN {
             let lag = pause + clock.now().duration_since(start);
