@@ -3,6 +3,8 @@
 //! The report copies everything to a [`TrialServer`], and reads it back. So the checks are exactly
 //! those of a real copy, also those that depend on other objects.
 
+use std::collections::BTreeSet;
+
 use client::ApiError;
 use cmdline::flags::ParsedArgs;
 use cmdline::{CommandResult, Failure, out};
@@ -81,6 +83,8 @@ async fn rehearse(
     let stored = ClusterContents::read(trial).await?;
     let objects = ObjectComparison::new(&consul.objects, &stored.objects);
     let differences = objects.differences().chain(nodes::differences(&consul.nodes, &stored.nodes));
+    let refused: BTreeSet<String> = findings.iter().map(|item| item.what.clone()).collect();
+    let differences = differences.filter(|(what, _)| !refused.contains(what));
     findings.extend(differences.filter_map(|(what, difference)| {
         let DifferenceKind::Fields(names) = difference else { return None };
         Some(SkippedItem::changed(

@@ -94,7 +94,7 @@ pub(crate) fn copies(
             NodeOwner::External => wanted.push(copy_of(node)),
             NodeOwner::Server | NodeOwner::Client if !node.services.is_empty() => {
                 let what = format!("the services of {}", describe(node.name()));
-                let why = "its agent runs their checks; use -follow, and then -from-data-dir";
+                let why = "its agent runs their checks; use -follow, and muster migrate prepare";
                 omissions.push(SkippedItem::note(what, why));
             }
             _ => {}
