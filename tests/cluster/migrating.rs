@@ -86,6 +86,7 @@ fn snapshot_of_consul_is_copied_and_compared() {
     let acl =
         format!(r#"-hcl=acl {{ enabled = true, tokens {{ initial_management = "{token}" }} }}"#);
     let agent = Muster::dev(dir.path(), &Network::new().ip(1), &[&acl]);
+    agent.wait_for_leader();
     support::eventually("the token", || {
         agent.get(&format!("/v1/acl/token/self?token={token}")).try_json()
     });
