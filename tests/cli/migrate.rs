@@ -8,7 +8,8 @@ use tempfile::TempDir;
 
 const ROOT: &str = "0a0a0a0a-0000-4000-8000-000000000001";
 const WITH_ACLS: &str = r#"-hcl=acl { enabled = true, default_policy = "deny",
-    tokens { initial_management = "0a0a0a0a-0000-4000-8000-000000000001" } }"#;
+    tokens { initial_management = "0a0a0a0a-0000-4000-8000-000000000001",
+        agent = "0a0a0a0a-0000-4000-8000-000000000001" } }"#;
 const MESH_OFF: &str = "-hcl=connect { enabled = false }";
 
 /// A cluster of one server.
@@ -109,6 +110,8 @@ fn copy_works_without_the_mesh_continues_the_index_and_leaves_out_keys_of_sessio
     }
     consul.lock("leader", "delete");
     consul.lock("kept", "release");
+    let (_, said) = muster.migrate(&consul, &["-compare"]);
+    assert!(said.contains("different: the index"), "{said}");
 
     let (code, said) = muster.migrate(&consul, &[]);
     assert!(code == 0 && said.contains("not copied: key \"leader\""), "{said}");
@@ -138,9 +141,7 @@ fn settings_and_the_metadata_of_intentions_are_compared_and_copied() {
     let root = muster.read("connect/ca/roots")["ActiveRootID"].clone();
 
     let (_, said) = muster.migrate(&consul, &["-compare"]);
-    for line in
-        ["of autopilot: MinQuorum", "of the certificate authority: LeafCertTTL", "the index"]
-    {
+    for line in ["of autopilot: MinQuorum", "of the certificate authority: LeafCertTTL"] {
         assert!(said.contains(line), "{said}");
     }
     assert_eq!(muster.migrate(&consul, &[]).0, 0);

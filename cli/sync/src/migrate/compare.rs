@@ -11,7 +11,8 @@ use super::read::{self, ClusterContents};
 pub(super) async fn run(consul: &ClusterContents, cluster: &ClusterClient) -> CommandResult {
     let muster = ClusterContents::read(cluster).await?;
     let mut lines = setting_differences(consul, &muster);
-    if read::nodes_index(cluster).await? <= consul.index {
+    let (of_keys, _) = read::key_names(cluster, "").await?;
+    if read::nodes_index(cluster).await?.min(of_keys) <= consul.index {
         lines.push("different: the index: Muster's is not above Consul's".to_owned());
     }
 

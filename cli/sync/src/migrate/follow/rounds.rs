@@ -8,6 +8,7 @@ use cmdline::out;
 use futures_util::stream::{self, LocalBoxStream, select_all};
 use futures_util::{FutureExt as _, StreamExt as _};
 use reqwest::StatusCode;
+use rt::Backoff;
 use tokio::time::{sleep, timeout};
 
 use crate::migrate::cluster::{ClusterClient, ClusterPair, lacks_feature};
@@ -15,7 +16,9 @@ use crate::migrate::inventory::SkippedItem;
 
 /// Shortest pause between two rounds, and between two requests of one watch.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
-/// Pause after which a failed round or a refused change is tried again, and a read that cannot block.
+/// Pauses after which refused changes are tried again. A lasting refusal must not keep both clusters busy.
+const REFUSALS: Backoff = Backoff::from_millis(2_000, 30_000);
+/// Pause after which a failed round is tried again, and a read that cannot block.
 const RETRY_PAUSE: Duration = Duration::from_secs(3);
 /// Longest time between two rounds.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -48,7 +51,7 @@ pub(super) async fn repeat<F: Follower>(pair: &ClusterPair, mut follower: F) -> 
     let mut changes = select_all(F::watches(pair));
     let mut problems = ProblemLog::default();
     let mut is_following = false;
-    let mut retry = RETRY_PAUSE;
+    let mut retry = Duration::ZERO;
     loop {
         let outcome = match follower.round(pair).await {
             Ok(outcome) => {
@@ -66,9 +69,8 @@ pub(super) async fn repeat<F: Follower>(pair: &ClusterPair, mut follower: F) -> 
         };
 
         sleep(outcome.pause.max(PAUSE_MIN)).await;
-        let idle = if outcome.refused.is_empty() { IDLE_MAX } else { retry };
-        // A change that is refused again and again must not keep both clusters busy.
-        retry = if outcome.refused.is_empty() { RETRY_PAUSE } else { (retry * 2).min(IDLE_MAX) };
+        retry = if outcome.refused.is_empty() { Duration::ZERO } else { REFUSALS.after(retry) };
+        let idle = if retry.is_zero() { IDLE_MAX } else { retry };
         let _ = timeout(idle.min(outcome.unfinished.unwrap_or(idle)), changes.next()).await;
         // One round covers all changes so far.
         while let Some(Some(())) = changes.next().now_or_never() {}
