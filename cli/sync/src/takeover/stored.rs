@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use cmdline::input;
 use model::text::hex;
-use serde_json::Value;
+use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::fields::{compact, text, without};
@@ -66,8 +67,13 @@ impl StoredRegistrations {
                 stored.sidecars.insert(id.to_owned());
             }
         }
+        let reported: BTreeSet<String> =
+            stored.heartbeats.iter().map(|it| text(it, "CheckID").to_owned()).collect();
         for file in checks {
             let id = text(&file["Check"], "CheckID");
+            if !reported.contains(id) {
+                stored.heartbeats.extend(initial_status(file));
+            }
             stored.checks.insert(id.to_owned(), Registration::of_check(file));
         }
 
@@ -121,8 +127,26 @@ impl Registration {
     }
 }
 
+/// Returns the healthy status with which a TTL check was registered, as a heartbeat of that moment.
+fn initial_status(file: &Value) -> Option<Value> {
+    let check = &file["Check"];
+    let ttl_seconds = file["ChkType"]["TTL"].as_u64()? / 1_000_000_000;
+    let expires = file["Written"].as_u64()?.saturating_add(ttl_seconds);
+
+    let is_healthy = matches!(text(check, "Status"), "passing" | "warning");
+    let heartbeat =
+        json!({"CheckID": check["CheckID"], "Status": check["Status"], "Expires": expires});
+    is_healthy.then_some(heartbeat)
+}
+
+/// Returns when a file was written, in seconds since 1970.
+fn written(path: &Path) -> Option<u64> {
+    let modified = path.metadata().ok()?.modified().ok()?;
+    Some(modified.duration_since(UNIX_EPOCH).ok()?.as_secs())
+}
+
 /// Parses the files of a folder, which does not exist if nothing was ever stored in it. Each must have a
-/// text at the JSON pointer `id`.
+/// text at the JSON pointer `id`, and gets its time in the field `Written`.
 fn read_folder(folder: &Path, id: &str, failures: &mut Vec<String>) -> Result<Vec<Value>, String> {
     let failed = |error: io::Error| format!("cannot read {}: {error}", folder.display());
     let entries = match std::fs::read_dir(folder) {
@@ -138,7 +162,10 @@ fn read_folder(folder: &Path, id: &str, failures: &mut Vec<String>) -> Result<Ve
         }
         let file = input::file(&path, input::BYTES_MAX);
         match file.and_then(|bytes| Ok(serde_json::from_slice::<Value>(&bytes)?)) {
-            Ok(file) if file.pointer(id).is_some_and(Value::is_string) => files.push(file),
+            Ok(mut file) if file.pointer(id).is_some_and(Value::is_string) => {
+                file["Written"] = written(&path).into();
+                files.push(file);
+            }
             Ok(_) => failures.push(format!("{}: it has no id", path.display())),
             // Consul has removed it meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}

@@ -130,3 +130,16 @@ fn registration_without_a_token_never_gets_the_operators() {
     let steps = steps(&stored, &AgentContents::default(), None, 100);
     assert_eq!(steps.iter().map(|step| step.token.as_deref()).collect::<Vec<_>>(), [Some(""); 3]);
 }
+
+#[test]
+fn status_of_a_registration_counts_for_one_ttl_or_until_a_heartbeat() {
+    let mut file = check("c", "", json!({"TTL": 10_000_000_000_u64}));
+    file["Written"] = 100.into();
+    let expired = json!({"CheckID": "c", "Status": "passing", "Expires": 101});
+
+    for (heartbeats, now, count) in [(vec![], 109, 2), (vec![], 110, 1), (vec![expired], 109, 1)] {
+        let stored = StoredRegistrations::of_files(&[], std::slice::from_ref(&file), heartbeats);
+        let steps = steps(&stored, &AgentContents::default(), None, now);
+        assert_eq!(titles(&steps), ["check c", "the status of check c"][..count]);
+    }
+}
