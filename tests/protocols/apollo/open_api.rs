@@ -134,7 +134,7 @@ fn a_batch_of_items_is_one_change_of_the_draft_or_none() {
         let method = if verb == "update" { "PUT" } else { "POST" };
         api.status(method, &format!("{MAIN}/items/batch-{verb}?operator=ann"), body)
     };
-    let draft = || admin(&agent).ok("GET", "draft/shop/application.properties", "");
+    let draft = || admin(&agent).ok("GET", "draft/shop/application.properties?meta", "");
     let item = |key: &str, value: &str| json!({"key": key, "value": value});
 
     let typed = json!({"key": "a", "value": "1", "type": 1, "comment": "why"});
