@@ -4,7 +4,7 @@ use serde_json::json;
 use support::dns::addresses;
 use support::{PATIENCE, eventually};
 
-use super::client::{HttpClient, JavaClient, PORT, hosts, instance};
+use super::client::{HttpClient, JavaClient, PORT, hosts, instance, naming};
 use crate::harness::{ServerAndClient, wait_until_ready};
 
 const GET_FILE: &str = "GET /v1/cs/configs?dataId=app.yml&group=shop";
@@ -32,6 +32,12 @@ fn clients_keep_their_data_and_their_instances_through_an_outage() {
     assert_eq!(http.json(&format!("PUT /v1/ns/instance/beat?{SECOND}"))["code"], 10_200);
     assert_eq!(http.text(GET_FILE), "a");
     let newcomer = JavaClient::of(&agents.client);
+    // Dubbo starts only if it can read the first of these services.
+    for (service, code) in [("Dubbo-Nacos-Test", 0), ("unknown", 503)] {
+        let query = naming(service, json!({}));
+        let response = newcomer.call("ServiceQueryRequest", "QueryServiceResponse", query);
+        assert_eq!(response["errorCode"], code, "{response}");
+    }
     assert_eq!(hosts(&newcomer.subscribe("web", "")["serviceInfo"]), "10.0.0.1 10.0.0.2");
     assert_eq!(reader.listen(&[("unknown.yml", "0")])["changedConfigs"], json!([]));
 

@@ -45,6 +45,10 @@ const LIST_OVERHEAD_BYTES: usize = 2 << 10;
 /// Stands for the names of all services in [`ClusterAccess::read`].
 const ALL_NAMES: &str = "";
 
+/// The service that Dubbo reads once, to test its connection. It never has instances, and empty answers
+/// are kept only for minutes. Dubbo does not start after an error, so in an outage it counts as empty.
+const DUBBO_PROBE: &str = "Dubbo-Nacos-Test";
+
 /// A list of instances that several clients share: their namespace, token and query.
 type ListKey = (Name, Name, ServiceQuery);
 
@@ -216,7 +220,12 @@ impl NamingService {
     ) -> NacosResult<Arc<HostList>> {
         let service = &query.service.catalog;
         let read = InstanceRead::Service(Name::clone(service));
-        let list = match self.access.read(sender, service, read.into()).await? {
+        let answer = match self.access.read(sender, service, read.into()).await {
+            Err(error) if error.kind().is_outage() && &**service == DUBBO_PROBE => None,
+            answer => answer?,
+        };
+
+        let list = match answer {
             Some(answer) => {
                 let mut routing = self.access.context.routing(sender, service).await;
                 let key = list_key(sender, query);
