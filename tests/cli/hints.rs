@@ -34,7 +34,7 @@ fn typing_mistakes_fail_with_what_to_write() {
         ("kv get -dc=dc2 a", "did you mean -datacenter?"),
         ("kv get -ns=dev a", "did you mean -namespace?"),
         ("tls cert create -datacenter=dc2", "did you mean -dc?"),
-        ("snapshot restore tests/cli/consul.snap", "`muster migrate`"),
+        ("snapshot restore tests/cli/consul.snap", "`muster migrate -from=FILE`"),
     ] {
         let (code, out, err) = cli_with(&[("MUSTER_HTTP_ADDR", &address)], &words(line));
         assert!(code == 1 && out.is_empty() && err.contains(hint), "{line}: {code} {out}{err}");
