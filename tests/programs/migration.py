@@ -198,13 +198,14 @@ class Migration:
         eventually("the node's name", lambda: addresses(self.primary.ip, "app1.node.consul"))
 
     def test_watcher_has_seen_each_change_within_five_seconds(self):
+        moved = self.moved[self.consul.clients[0]]
+        eventually("ten changes since the move", lambda: sum(at > moved for at in self.writer.times) >= 10)
         self.writer.stop()
         eventually("the last change", lambda: len(self.watcher.times) == len(self.writer.times))
-        moved = self.moved[self.consul.clients[0]]
         times = zip(self.writer.times, self.watcher.times, strict=True)
         delays = [seen - max(written, moved) for written, seen in times if seen > moved]
         print(f"        watcher: {len(delays)} changes since its move, the slowest after {max(delays):.1f} s")
-        assert len(delays) > 5 and max(delays) < 5
+        assert max(delays) < 5
 
     def test_servers_move_last(self):
         for host, follower in zip(self.consul.servers, self.followers, strict=True):
