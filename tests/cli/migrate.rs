@@ -191,7 +191,9 @@ fn tokens_and_keys_follow_also_after_a_restart() {
     }
     consul.lock("leader", "delete");
     let follower = muster.follow(&consul);
-    muster.wait_for("kv/muster-migrate/objects/?keys", Value::is_array);
+    for token in [&revoked, &deleted, &later] {
+        muster.wait_for(token, Value::is_object);
+    }
     muster.wait_for("kv/leader", Value::is_array);
 
     muster.write("DELETE", &deleted, Value::Null);
