@@ -41,7 +41,7 @@ fn without_a_program_the_current_data_is_printed() {
     assert_eq!(now(&dev, &["-type=checks", "-state=critical"]), json!([]));
     assert_eq!(now(&dev, &["-type=checks", "-service=web"]), json!([]));
     assert_eq!(now(&dev, &["-type=event", "-name=none"]), json!([]));
-    let types = "-type takes one of: key, keyprefix, services, nodes, service, checks, event, approvals, appconfig\n";
+    let types = "-type takes one of: key, keyprefix, services, nodes, service, checks, event, connect_roots, connect_leaf, approvals, appconfig\n";
     for (flags, said) in [
         (&[][..], &*format!("Watch type must be specified\n{types}")),
         (&["-type=key"], "Must specify a single key to watch\n"),
