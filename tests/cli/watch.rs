@@ -46,7 +46,7 @@ fn without_a_program_the_current_data_is_printed() {
         (&[][..], &*format!("Watch type must be specified\n{types}")),
         (&["-type=key"], "Must specify a single key to watch\n"),
         (&["-type=key", "-key=a", "-state=any"], "Invalid parameters: [state]\n"),
-        (&["-type=connect_roots"], &format!("Unsupported watch type: connect_roots\n{types}")),
+        (&["-type=peerings"], &format!("Unsupported watch type: peerings\n{types}")),
         (
             &["-type=service", "-service=a", "-passingonly=x"],
             "Failed to parse passingonly flag: x: use true or false\n",

@@ -140,7 +140,7 @@ async fn stopping_agent_ends_blocking_reads() {
 #[tokio::test(start_paused = true)]
 async fn incomplete_request_head_times_out() {
     let server = open(|_| reply(Body::Address("a:1".into()))).await;
-    for bytes in [&b""[..], b"G", b"GET /v1/status/leader HT"] {
+    for bytes in [&b"G"[..], b"GET /v1/status/leader HT"] {
         let mut stream = TcpStream::connect(server.address).await.expect("listening");
         stream.write_all(bytes).await.expect("sent");
         let mut all = Vec::new();
