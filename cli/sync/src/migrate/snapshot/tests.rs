@@ -71,7 +71,8 @@ fn keys_and_nodes_of_both_releases_are_read_exactly() {
 
 #[test]
 fn objects_of_both_releases_have_the_form_of_the_api() {
-    for (archive, expiry) in [(OLD, "2027-01-11T01:52:33.763Z"), (NEW, "2027-01-11T01:57:36.874Z")] {
+    for (archive, expiry) in [(OLD, "2027-01-11T01:52:33.763Z"), (NEW, "2027-01-11T01:57:36.874Z")]
+    {
         let objects = archive::read(archive).expect("valid").snapshot.objects;
 
         let pass = find(&objects.tokens, "Description", "day pass");
