@@ -79,8 +79,8 @@ mod search;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod start;
-pub mod time_gauges;
-mod tree_captures;
+mod time_gauges;
+pub mod tree_captures;
 mod undo;
 pub mod unsaved_data;
 mod watched;
