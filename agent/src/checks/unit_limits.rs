@@ -22,7 +22,7 @@ pub(super) fn explained(output: String) -> String {
     if !*IS_SERVICE {
         return output;
     }
-    let lower = output.to_lowercase().replace('"', "");
+    let lower = output.to_lowercase();
     match CAUSES.iter().find(|(error, _)| lower.contains(&error.to_lowercase())) {
         Some((_, settings)) => format!(
             "{}\nThe agent's systemd unit may forbid this. See {settings} in `muster docs systemd`.",
