@@ -63,7 +63,7 @@ pub trait BackendControl: Send + Sync + 'static {
     /// Their clients can then only come here.
     fn stopped_servers(&self) -> Vec<Name>;
 
-    /// Whether this is a server that takes no part, because the others have the data of another cluster.
+    /// Whether this server stays out of the cluster, because its Raft log differs from that of the other servers.
     fn stays_out(&self) -> bool {
         false
     }

@@ -190,7 +190,8 @@ impl ObjectListing {
     /// A query without a name is the template for all names, or belongs to a session. No cluster
     /// accepts an id for a new query.
     fn add_query(&mut self, query: &Value) {
-        let (id, name) = (text(query, "ID"), text(query, "Name"));
+        let id = text(query, "ID");
+        let name = text(query, "Name");
         let what = ObjectType::Query.describe(if name.is_empty() { id } else { name });
         if !text(query, "Session").is_empty() {
             self.omissions.push(SkippedItem::note(what, "it belongs to a session"));
