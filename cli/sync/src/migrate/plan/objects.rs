@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::AclId;
+use model::hash::short_hash;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
@@ -254,7 +255,7 @@ fn identity(kind: ObjectType, name: &str) -> u64 {
 
 /// Returns a hash that reveals nothing about its text. Results are stored, so it must never change.
 fn secret_hash(text: &str) -> u64 {
-    Sha256::digest(text).iter().take(8).fold(0, |hash, byte| hash << 8 | u64::from(*byte))
+    short_hash(Sha256::new_with_prefix(text))
 }
 
 #[cfg(test)]
