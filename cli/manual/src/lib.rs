@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `node` | the tree of a page |
 //! | `terminal` | a page as lines of text |
-//! | `search` | finds the sections that contain some words |
+//! | `search` | finds the sections that answer a question |
 
 mod node;
 mod search;
