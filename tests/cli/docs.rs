@@ -21,6 +21,9 @@ use crate::{Muster, Network, dev_with, eventually, run};
 /// Address of the agent on the pages. The test replaces it by the address of its own agent.
 const LOOPBACK: &str = "127.0.0.1";
 
+/// The command with which the quick start starts two datacenters.
+pub(crate) const CLUSTER_START: &str = "scripts/dev-cluster --datacenters 2";
+
 /// A command in a page.
 pub(crate) struct Step {
     pub(crate) command: String,
@@ -185,7 +188,9 @@ fn follow_with(args: &[&str], page: &str, least: usize) {
 pub(crate) fn follow_on(dev: &Muster, page: &str, least: usize) {
     let (path, text) = read(page);
     let lines: Vec<&str> = text.lines().collect();
-    let steps = steps(&lines);
+    // The steps after that line need the cluster, and `quick_start` runs them.
+    let for_one_agent = lines.iter().take_while(|line| line.trim() != CLUSTER_START).count();
+    let steps = steps(&lines[..for_one_agent]);
     assert!(steps.len() >= least, "{page} has {} steps", steps.len());
 
     let address = format!("{}:8500", dev.ip);
@@ -227,6 +232,16 @@ pub(crate) fn follow_on(dev: &Muster, page: &str, least: usize) {
         std::fs::write(&path, corrected.join("\n") + "\n").expect("written");
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_readme_is_true() {
+    follow("README.md", 6);
+}
+
+#[test]
+fn the_chinese_readme_has_the_same_steps() {
+    assert_eq!(first_block("README.zh-CN.md", "console"), first_block("README.md", "console"));
 }
 
 #[test]

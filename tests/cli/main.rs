@@ -35,7 +35,7 @@ mod namespace;
 mod output;
 mod process;
 mod query;
-mod readme;
+mod quick_start;
 mod rollouts;
 mod rotation;
 mod round_trips;

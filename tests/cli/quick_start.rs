@@ -1,4 +1,4 @@
-//! Runs the README's first steps on `scripts/dev-cluster`, and tests how that script fails.
+//! Runs the quick start's tour of two datacenters on `scripts/dev-cluster`, and tests how that script fails.
 //!
 //! The commands run as printed, except that each datacenter gets a loopback network of its own.
 
@@ -8,11 +8,9 @@ use std::time::Duration;
 use support::process::program;
 use support::{Network, within};
 
-use crate::docs::{Names, read, steps};
+use crate::docs::{CLUSTER_START, Names, read, steps};
 use crate::terminal::Terminal;
 
-/// The command with which the READMEs start the cluster.
-const START: &str = "scripts/dev-cluster --datacenters 2";
 /// Time limit for the start. The script has shorter limits for its steps, and reports them.
 const START_MAX: Duration = Duration::from_secs(300);
 const READY: &str = "the cluster is ready";
@@ -29,7 +27,7 @@ impl ClusterNetworks {
         Self { dc1: prefix(), dc2: prefix() }
     }
 
-    /// Replaces the README's addresses by those of these networks.
+    /// Replaces the page's addresses by those of these networks.
     fn translate(&self, text: &str) -> String {
         text.replace("127.0.0.", &format!("{}.", self.dc1))
             .replace("127.0.1.", &format!("{}.", self.dc2))
@@ -42,7 +40,7 @@ impl ClusterNetworks {
             ("MUSTER_DC1_NETWORK", self.dc1.as_str()),
             ("MUSTER_DC2_NETWORK", self.dc2.as_str()),
         ]);
-        terminal.run(&format!("{START} &"));
+        terminal.run(&format!("{CLUSTER_START} &"));
 
         within(START_MAX, "the start of the cluster", || {
             let output = terminal.output();
@@ -51,28 +49,27 @@ impl ClusterNetworks {
         terminal
     }
 
-    /// Asserts that no program listens on an address, which is written as in the README.
+    /// Asserts that no program listens on an address, which is written as on the page.
     fn assert_closed(&self, address: &str) {
         assert!(TcpStream::connect(self.translate(address)).is_err(), "{address} is still open");
     }
 }
 
-/// Returns each command of a README with its printed output.
-fn first_steps(page: &str) -> Vec<(String, String)> {
-    let (_, text) = read(page);
-    let lines: Vec<&str> = text.lines().collect();
-    assert!(lines.iter().any(|line| line.trim() == START), "{page} does not start the cluster");
+/// Returns each command after the start of the cluster, with its printed output.
+fn tour() -> Vec<(String, String)> {
+    let (_, text) = read("docs/quick-start.md");
+    let lines: Vec<&str> = text.lines().skip_while(|line| line.trim() != CLUSTER_START).collect();
 
     let found: Vec<(String, String)> = steps(&lines)
         .into_iter()
         .map(|step| (step.command, lines[step.shown].join("\n")))
         .collect();
-    assert!(found.len() >= 15, "{page} has {} steps", found.len());
+    assert!(found.len() >= 15, "the tour has {} steps", found.len());
     found
 }
 
 #[test]
-fn first_steps_work_as_printed() {
+fn tour_works_as_printed() {
     let networks = ClusterNetworks::claim();
     let cluster = networks.start_cluster(program());
     assert!(cluster.output().contains(READY), "{}", cluster.output());
@@ -85,7 +82,7 @@ fn first_steps_work_as_printed() {
     ]);
 
     let mut names = Names::default();
-    for (command, shown) in first_steps("README.md") {
+    for (command, shown) in tour() {
         let command = networks.translate(&command);
         let compared =
             terminal.run_and_check(&command, |output| names.matches(&shown, output.trim_end()));
@@ -97,11 +94,6 @@ fn first_steps_work_as_printed() {
     for address in ["127.0.0.1:8500", "127.0.0.12:8500", "127.0.1.1:8500", "127.0.1.11:8500"] {
         networks.assert_closed(address);
     }
-}
-
-#[test]
-fn chinese_readme_has_the_same_steps() {
-    assert_eq!(first_steps("README.zh-CN.md"), first_steps("README.md"));
 }
 
 #[test]
