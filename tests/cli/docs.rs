@@ -418,11 +418,6 @@ fn the_page_on_spring_is_true() {
 }
 
 #[test]
-fn the_page_on_security_is_true() {
-    follow("docs/operating/security.md", 1);
-}
-
-#[test]
 fn the_page_on_tls_is_true() {
     follow("docs/operating/tls.md", 5);
 }

@@ -111,8 +111,6 @@ fn keys_servers_and_releases_are_replaced_and_all_servers_are_lost() {
         _delete_tokens,
         _adapter,
         _restart,
-        _drain,
-        _end_drain,
         replace,
         start,
         doctor,
