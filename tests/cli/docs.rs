@@ -376,7 +376,7 @@ fn the_page_on_dns_is_true() {
 
 #[test]
 fn the_page_on_the_history_is_true() {
-    follow("docs/operating/history.md", 3);
+    follow("docs/reference/history.md", 3);
 }
 
 #[test]
