@@ -39,7 +39,7 @@ impl Query {
         let subject = text.split_whitespace().filter(|part| !is_address(part));
         let english = subject.flat_map(|part| part.split(is_punctuation));
         let expressions = listed_words().filter(|word| word.contains(' ') && text.contains(word));
-        let english = english.chain(expressions).map(str::to_owned);
+        let english = english.map(str::to_owned).chain(expressions.map(str::to_owned));
         let chinese = text.split(|letter| !is_chinese(letter)).flat_map(chinese_words);
         let mut words = distinct(english.chain(chinese).filter(|word| has_meaning(word)));
         if words.is_empty() {
