@@ -34,13 +34,10 @@ impl Query {
     pub(super) fn parse(question: &str) -> Self {
         let text = fold(&question[..question.floor_char_boundary(QUESTION_MAX)]);
         let is_chinese = |letter: char| !letter.is_ascii() && letter.is_alphabetic();
-        let is_punctuation = |letter: char| !letter.is_ascii_alphanumeric();
 
-        let subject = text.split_whitespace().filter(|part| !is_address(part));
-        let english = subject.flat_map(|part| part.split(is_punctuation));
-        let expressions = listed_words().filter(|word| word.contains(' ') && text.contains(word));
-        let english = english.map(str::to_owned).chain(expressions.map(str::to_owned));
-        let chinese = text.split(|letter| !is_chinese(letter)).flat_map(chinese_words);
+        let english = english_words(&text).into_iter();
+        let runs = text.split(|letter| !is_chinese(letter)).filter(|run| !run.is_empty());
+        let chinese = runs.flat_map(chinese_words);
         let mut words = distinct(english.chain(chinese).filter(|word| has_meaning(word)));
         if words.is_empty() {
             words = distinct(text.split_whitespace().map(str::to_owned));
@@ -82,19 +79,38 @@ fn has_meaning(word: &str) -> bool {
     word.len() > 1 && !STOP_WORDS.split(' ').any(|stop_word| stop_word == word)
 }
 
+fn is_punctuation(letter: char) -> bool {
+    !letter.is_ascii_alphanumeric()
+}
+
+/// Returns the words of a text. A listed expression, such as "roll back", is one word.
+fn english_words(text: &str) -> Vec<String> {
+    let subject = text.split_whitespace().filter(|part| !is_address(part));
+    let parts: Vec<&str> = subject.flat_map(|part| part.split(is_punctuation)).collect();
+    let spaced = format!(" {} ", parts.join(" "));
+
+    let expressions = listed_words().filter(|word| word.contains(' '));
+    let (mut words, rest) = take_out(spaced, expressions.map(|word| format!(" {word} ")));
+    words.extend(rest.split(' ').map(str::to_owned));
+    words
+}
+
+/// Returns those of these words that a text has, and the text with spaces in their places.
+fn take_out(mut text: String, words: impl Iterator<Item = String>) -> (Vec<String>, String) {
+    let mut found = Vec::new();
+    for word in words {
+        if text.contains(&word) {
+            text = text.replace(&word, " ");
+            found.push(word.trim().to_owned());
+        }
+    }
+    (found, text)
+}
+
 /// Returns the listed words in a run of Chinese characters, and the pairs of characters between them.
 fn chinese_words(run: &str) -> Vec<String> {
-    if run.is_empty() {
-        return Vec::new();
-    }
-
-    let listed = listed_words().chain(STOP_WORDS.split(' '));
-    let mut words = Vec::new();
-    let mut rest = run.to_owned();
-    for word in listed.filter(|word| !word.is_ascii() && run.contains(word)) {
-        words.push(word.to_owned());
-        rest = rest.replace(word, " ");
-    }
+    let listed = listed_words().chain(STOP_WORDS.split(' ')).filter(|word| !word.is_ascii());
+    let (mut words, rest) = take_out(run.to_owned(), listed.map(str::to_owned));
 
     let letters: Vec<char> = rest.chars().collect();
     let pairs = letters.array_windows::<2>().filter(|pair| !pair.contains(&' '));
@@ -124,7 +140,7 @@ mod tests {
             ("-Retry_Join", "retry join", "retry-join"),
             ("如何备份Raft日志文件？", "raft 备份 日志 志文 文件", ""),
             ("10.0.0.7:80 refused", "refused", "10.0.0.7:80,10.0.0.7:80 refused"),
-            ("log in", "log log in", "log in"),
+            ("log in", "log in", "log in"),
             ("锁", "锁", ""),
             ("what", "what", ""),
         ] {
