@@ -26,7 +26,7 @@ test('a visitor searches the manual, follows its links and sees its pictures', a
   await page.getByRole('heading', { name: 'The Muster manual' }).waitFor();
 
   await page.getByRole('searchbox').fill('<img src=x> qqq');
-  await page.getByText('No section has all these words').waitFor();
+  await page.getByText('No section fits these words').waitFor();
   await page.getByRole('searchbox').fill('leader election');
   await page.locator('.matches a').first().click();
   await isAtTop(page, 'Leader election');

@@ -5,6 +5,6 @@ import { texts } from '../i18n.js';
 export const say = texts({
   search: { en: 'Search the manual', zh: '搜索手册' },
   contents: { en: 'Contents', zh: '目录' },
-  nothing: { en: 'No section has all these words', zh: '没有包含所有这些词的章节' },
-  inEnglish: { en: 'Try fewer or other words.', zh: '请尝试其他关键词。手册的大部分页面为英文。' },
+  nothing: { en: 'No section fits these words', zh: '没有找到相关章节' },
+  inEnglish: { en: 'Try other words.', zh: '请尝试其他关键词。手册的大部分页面为英文。' },
 });

@@ -29,9 +29,10 @@ const USUAL_LENGTH: f32 = 1000.0;
 /// Worth of a match in these places, compared with one in the text.
 const HEADING_WEIGHT: f32 = 6.0;
 const PAGE_TITLE_WEIGHT: f32 = 2.0;
-/// Worth of these, compared with a word of the question.
+/// Worth of a synonym, a phrase and a lone name, compared with a word of the question.
 const SYNONYM_WEIGHT: f32 = 0.5;
 const PHRASE_WEIGHT: f32 = 0.4;
+const NAME_WEIGHT: f32 = 2.0;
 
 /// All sections. They take 2 MB, from the first search on.
 static SECTIONS: LazyLock<Vec<Section>> =
@@ -49,7 +50,8 @@ pub struct SearchHit {
     pub excerpt: String,
 }
 
-/// Returns the sections that fit a question best. Each has more than a third of its words.
+/// Returns the sections that fit a question best. Each has over a third of its words, or all
+/// parts of a name.
 pub fn search(question: &str) -> Vec<SearchHit> {
     let query = Query::parse(question);
     let mut scores: Vec<SectionScore> = SECTIONS.iter().map(SectionScore::new).collect();
@@ -62,11 +64,12 @@ pub fn search(question: &str) -> Vec<SearchHit> {
         }
     }
     for phrase in &query.phrases {
-        let weight = if query.is_name { 2.0 } else { PHRASE_WEIGHT };
+        let weight = if query.is_name { NAME_WEIGHT } else { PHRASE_WEIGHT };
         add_points(&mut scores, &matches_of(&mut [(Pattern::literal(phrase), 1.0)]), weight);
     }
 
-    scores.retain(|score| 3 * score.words > query.words.len());
+    let words_min = if query.is_name { query.words.len() } else { query.words.len() / 3 + 1 };
+    scores.retain(|score| score.words >= words_min);
     scores.sort_by(|a, b| b.total(&query).total_cmp(&a.total(&query)));
     scores.iter().take(HITS_MAX).map(SectionScore::hit).collect()
 }
@@ -186,7 +189,9 @@ mod tests {
 
     #[test]
     fn nothing_is_found_for_mostly_unknown_words() {
-        for words in ["", " ", "fencing qqqq zzzz", "<img src=x> qqq", &"x".repeat(60_000)] {
+        for words in
+            ["", " ", "fencing qqqq zzzz", "quick-strat", "<img src=x> qqq", &"x".repeat(60_000)]
+        {
             assert!(search(words).is_empty(), "{words}");
         }
     }
