@@ -21,7 +21,7 @@ fn ask(list: &str) -> (usize, Vec<String>) {
 #[test]
 fn most_questions_are_answered() {
     for (list, count, misses_max) in
-        [(include_str!("questions.txt"), 30, 4), (include_str!("unseen_questions.txt"), 15, 5)]
+        [(include_str!("known.txt"), 30, 4), (include_str!("unseen.txt"), 15, 5)]
     {
         let (asked, misses) = ask(list);
 
