@@ -32,8 +32,8 @@ test('a visitor searches the manual, follows its links and sees its pictures', a
   await isAtTop(page, 'Leader election');
   assert.match(page.url(), /\/manual\/using\/locks#leader-election$/);
 
-  await page.locator('article a[href$="#fencing-tokens"]').first().click();
-  await isAtTop(page, 'Fencing tokens');
+  await page.locator('article a[href$="#sessions"]').first().click();
+  await isAtTop(page, 'Sessions');
 
   await page.getByRole('link', { name: 'Contents' }).click();
   await page.getByRole('link', { name: 'Web UI', exact: true }).click();
