@@ -41,7 +41,7 @@ pub use self::doubts::doubts;
 use self::report::ProblemReport;
 pub use self::report::{PROBLEMS_MAX, Problem};
 use self::source::DecodedText;
-pub use self::source::{is_taken_for_latin1, text_of, text_unless_binary};
+pub use self::source::{is_taken_for_latin1, text_for_people, text_of, text_unless_binary};
 pub use self::yaml::yaml_events;
 
 /// Most levels of nested lists, maps or elements.

@@ -19,6 +19,18 @@ pub fn text_of(content: &[u8]) -> Cow<'_, str> {
     decode(content).0
 }
 
+/// Like [`text_of`], but recognizes GBK, as the web UI does: Chinese words are longer runs of high bytes
+/// than the accents of Latin-1 are. This is a guess, so the text is only for showing and searching.
+pub fn text_for_people(content: &[u8]) -> Cow<'_, str> {
+    let (text, encoding) = decode(content);
+    let is_word = |bytes: &[u8]| bytes.iter().all(|byte| (0xa1..=0xfe).contains(byte));
+    if encoding != LATIN_1 || !content.windows(4).any(is_word) {
+        return text;
+    }
+
+    encoding_rs::GBK.decode_without_bom_handling_and_without_replacement(content).unwrap_or(text)
+}
+
 /// Like [`text_of`], but returns `None` for something that people would not read as text.
 pub fn text_unless_binary(content: &[u8]) -> Option<Cow<'_, str>> {
     (!DecodedText::new(content).is_binary()).then(|| text_of(content))

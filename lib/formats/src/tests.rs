@@ -142,6 +142,13 @@ fn other_encodings_pass_only_where_the_format_allows_them() {
 }
 
 #[test]
+fn people_get_gbk_as_chinese_and_accents_as_latin1() {
+    assert_eq!(crate::text_for_people(b"k=\xc9\xcc\xb5\xea"), "k=商店");
+    assert_eq!(crate::text_for_people(b"k=cr\xe9\xe9e"), "k=créée");
+    assert_eq!(crate::text_for_people("k=商店".as_bytes()), "k=商店");
+}
+
+#[test]
 fn files_beyond_a_limit_are_refused() {
     let aliases = (1..30).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}, *a{0}]\n", n - 1));
     let entities = (1..80).map(|n| format!("<!ENTITY a{n} '&a{0};&a{0};&a{0};'>", n - 1));
