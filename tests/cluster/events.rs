@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use support::process::{BackgroundProcess, Cluster, cli};
-use support::{Muster, PATIENCE, eventually, now};
+use support::{Muster, Network, PATIENCE, eventually, now};
 
 /// Longest time until a crash is detected. It takes 18 s if the reports of other members are lost.
 const DETECTED_MAX: Duration = Duration::from_secs(12);
@@ -36,6 +36,22 @@ fn wait_for<'a>(agents: impl IntoIterator<Item = &'a Muster>, name: &str) {
             if list == json!([]) { Err(list.to_string()) } else { Ok(()) }
         });
     }
+}
+
+#[test]
+fn an_event_that_is_sent_twice_with_one_id_is_kept_once() {
+    const ID: &str = "0a1b2c3d-0000-4000-8000-00000000000e";
+    let dir = tempfile::tempdir().expect("a directory");
+    let agent = Muster::dev(dir.path(), &Network::new().ip(1), &[]);
+    agent.wait_for_leader();
+
+    for _ in 0..2 {
+        agent.put(&format!("/v1/event/fire/deploy?id={ID}"), "v2");
+    }
+    let last = fire(&agent, &["-name=last"]);
+    wait_for([&agent], "last");
+
+    assert_eq!(ids(&agent), [ID, last.as_str()]);
 }
 
 #[test]

@@ -102,7 +102,7 @@ uuid_type! {
 }
 
 uuid_type! {
-    /// Id of an event, created by the agent that received it from the client.
+    /// Id of an event, chosen by the client or else by the agent that received the request.
     EventId
 }
 

@@ -16,6 +16,7 @@ use crate::http::call::Call;
 use crate::http::context::RoutePermission;
 use crate::http::error::ApiError;
 use crate::http::request::options::{self, name};
+use crate::http::request::params::invalid;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -36,8 +37,12 @@ async fn fire(call: Call) -> Result<ApiResponse, ApiError> {
     // Any server can send the event, with or without a leader.
     options.consistency = Consistency::Stale;
     let filter = |param: &str| name(&call.params.text(param));
+    let id: EventId = match &*call.params.text("id") {
+        "" => EventId::from_random(call.context.rng.bytes16()),
+        text => text.parse().map_err(|_| invalid("id", text, "a UUID"))?,
+    };
     let event = UserEvent {
-        id: EventId::from_random(call.context.rng.bytes16()),
+        id,
         name: name(&call.rest_text()),
         payload: call.bytes()?,
         node_filter: filter("node"),
