@@ -48,7 +48,7 @@ impl SearchPattern {
     /// Returns the first lines of a content that have the whole text. A binary content has none.
     pub(super) fn lines(&self, content: &[u8]) -> Vec<LineMatch> {
         let Some(phrase) = &self.phrase else { return Vec::new() };
-        let mut text = formats::text_of(content);
+        let mut text = formats::text_for_people(content);
         if !phrase.is_match(&text) || text.contains('\0') {
             return Vec::new();
         }
