@@ -2,10 +2,14 @@
 
 import { ApiError } from './api.js';
 import { redraw } from './dom.js';
-import { sleep } from './watch.js';
+import { becomesVisible, sleep } from './watch.js';
 
 /** Pause after a failure of the agent or the connection, in milliseconds. */
 const RETRY = 3_000;
+/** Shortest pause before a followed question is asked again, in milliseconds. */
+const FOLLOW = 5_000;
+/** That pause is at least this many times as long as the answer took. */
+const FOLLOW_FACTOR = 10;
 
 /**
  * @template Data
@@ -26,11 +30,37 @@ const RETRY = 3_000;
  *   milliseconds
  * @returns {(...values: Arguments) => Asked<Data>}
  */
-export function asked({ signal }, ask, pause = 0) {
+export function asked(page, ask, pause = 0) {
+  return question(page, ask, pause, false);
+}
+
+/**
+ * Like `asked`, for stored data that no watch of the page has. Asks again every few seconds, and after
+ * `page.refresh()`. The answers must be plain JSON. An equal answer remains the same object.
+ *
+ * @type {typeof asked}
+ */
+export const followed = (page, ask, pause = 0) => question(page, ask, pause, true);
+
+/**
+ * @template {unknown[]} Arguments
+ * @template Data
+ * @param {import('./page.js').Page} page
+ * @param {(...values: Arguments) => Promise<Data>} ask
+ * @param {number} pause
+ * @param {boolean} isFollowed
+ * @returns {(...values: Arguments) => Asked<Data>}
+ */
+function question(page, ask, pause, isFollowed) {
+  const { signal } = page;
   /** @type {Arguments | undefined} */
   let last;
   /** @type {Asked<Data>} */
   let state = { latest: undefined };
+  let { refreshes } = page;
+  /** Whether the page has used the answer since it arrived. Otherwise it is no longer on the screen. */
+  let isShown = false;
+  let isPaused = false;
 
   /**
    * @param {Arguments} values
@@ -38,20 +68,33 @@ export function asked({ signal }, ask, pause = 0) {
    */
   async function run(values, delay) {
     if (delay > 0) await sleep(delay, signal);
+    if (isFollowed && document.hidden) await becomesVisible(signal);
     if (last !== values || signal.aborted) return;
+    isPaused = isFollowed && !isShown;
+    if (isPaused) return;
+
+    const start = performance.now();
     /** @type {Asked<Data>} */
     const next = await ask(...values).then((data) => ({ data, latest: data }), (error) => ({ error, latest: undefined }));
     if (last !== values || signal.aborted) return;
-    state = next;
+    const isSame = isFollowed && 'data' in next && 'data' in state && JSON.stringify(next.data) === JSON.stringify(state.data);
+    if (!isSame) state = next;
+    isShown = false;
     redraw();
+
     if (next.error instanceof ApiError && (next.error.status === 0 || next.error.status >= 429)) run(values, RETRY);
+    else if (isFollowed) run(values, Math.max(FOLLOW, FOLLOW_FACTOR * (performance.now() - start)));
   }
 
   return (...values) => {
-    if (!last || values.some((value, i) => value !== last?.[i])) {
-      const delay = last ? pause : 0;
+    const isNew = !last || values.some((value, i) => value !== last?.[i]);
+    isShown = true;
+    if (isNew) state = { latest: state.latest };
+    if (isNew || isPaused || (isFollowed && refreshes !== page.refreshes)) {
+      const delay = isNew && last ? pause : 0;
       last = values;
-      state = { latest: state.latest };
+      refreshes = page.refreshes;
+      isPaused = false;
       run(values, delay);
     }
     return state;

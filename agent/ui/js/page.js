@@ -32,6 +32,8 @@ export class Page {
   #stream;
   /** By namespace. @type {Map<string, Permissions>} */
   #permissions = new Map();
+  /** How often `refresh` was called. */
+  refreshes = 0;
 
   /**
    * @param {{ datacenter: string, namespace: string, parts: string[] }} place what the address names
@@ -112,8 +114,9 @@ export class Page {
     return watch;
   }
 
-  /** Reads the data of all watches again now. */
+  /** Reads the data of all watches again now, and that of `followed`. */
   refresh() {
+    this.refreshes += 1;
     for (const watch of this.#watches) watch.refresh();
     this.refreshPermissions();
   }
