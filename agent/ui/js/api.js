@@ -17,6 +17,9 @@ const ANSWER_MAX = 64 << 20;
 /** Number of parts of a long list that are read. Each has up to 1,000 entries. */
 const PARTS_MAX = 200;
 
+/** Errors of an agent that has lost the answer of the servers. */
+const BROKEN = /^rpc error (?:making call|getting client)|leadership lost/;
+
 /** Sends the event `doubt` if an answer suggests that the user's token is no longer valid. */
 export const tokenEvents = new EventTarget();
 
@@ -33,6 +36,13 @@ export class ApiError extends Error {
     const missing = /lacks permission '([^']+)'(?: on "(.*?)")?(?:[.\s]|$)/.exec(text);
     /** The permission that the token lacks, such as `service:write`, and the name it is needed for. */
     this.permission = missing && { rule: missing[1] ?? '', name: missing[2] ?? '' };
+    /** The write that may have taken effect in spite of this error; `undefined` if there is none. */
+    this.unanswered = /** @type {{ body: unknown } | undefined} */ (undefined);
+  }
+
+  /** Whether the object of the request does not exist. */
+  get isMissing() {
+    return this.status === 404 || this.text.includes('does not exist: ACL not found');
   }
 }
 
@@ -53,6 +63,7 @@ export class ApiError extends Error {
  * @property {Data} data `null` if the answer is empty
  * @property {number} index for the next blocking query; 0 if the path does not support them
  * @property {boolean} isFiltered whether results are left out that the token may not see
+ * @property {boolean} [isCut] whether a list has more parts than were read
  * @property {boolean} deniesByDefault whether a token sees only what its rules name
  * @property {boolean} isFromServers false for the data of the agent itself, such as its members
  * @property {boolean} hasLeader whether the server that answered knows a leader
@@ -81,7 +92,7 @@ export async function get(path, options) {
     whole.size += part.size;
     next = part.headers.get('x-muster-next');
   }
-  return whole;
+  return { ...whole, isCut: Boolean(next) };
 }
 
 /**
@@ -141,9 +152,13 @@ export async function request(method, path, options = {}) {
     if (!response.ok && !isEmpty) throw new ApiError(response.status, text);
     return { ...answer(response.headers, text), size: bytes.length, ...options.isRaw && { data: bytes } };
   } catch (error) {
-    // Pass on the errors of the agent and of cancelled requests. All others mean a lost connection.
-    if (error instanceof ApiError || signal?.aborted) throw error;
-    throw new ApiError(0, '');
+    if (signal?.aborted) throw error;
+
+    const failed = error instanceof ApiError ? error : new ApiError(0, '');
+    // A proxy in front of the agent reports a lost answer with 502 or 504.
+    const isLost = [0, 502, 504].includes(failed.status) || BROKEN.test(failed.text);
+    if (isLost && method !== 'GET') failed.unanswered = { body };
+    throw failed;
   }
 }
 

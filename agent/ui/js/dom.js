@@ -103,6 +103,7 @@ export function redraw() {
 export function drawNow() {
   isScheduled = false;
   const focused = document.activeElement;
+  const parts = partsAround(focused);
   const view = describe();
   if (root) {
     root = update(root, view);
@@ -110,14 +111,39 @@ export function drawNow() {
     root = create(view, false);
     document.body.replaceChildren(root.node);
   }
-  // An element loses the focus when its position among its siblings changes.
-  if (focused instanceof HTMLElement && focused.isConnected && focused !== document.activeElement
-    && document.activeElement === document.body) {
-    focused.focus({ preventScroll: true });
-  }
+  // An element loses the focus when it is moved, removed or disabled.
+  const isLost = document.activeElement === document.body || (document.activeElement === focused && focused?.matches(':disabled'));
+  if (isLost && focused !== document.body) focusNear(focused, parts);
   const callbacks = created;
   created = [];
   for (const callback of callbacks) callback();
+}
+
+/**
+ * Gives the focus to an element. If that cannot take it, the nearest part of the page around it does, so that the
+ * keyboard goes on from there.
+ *
+ * @param {Element | null} element
+ * @param {Element[]} [parts] those around it, if it may have been removed from them
+ */
+export function focusNear(element, parts = partsAround(element)) {
+  for (const next of [element, ...parts, document.querySelector('main')]) {
+    if (!(next instanceof HTMLElement) || !next.isConnected) continue;
+    if (next !== element) next.tabIndex = -1;
+    next.focus({ preventScroll: true });
+    if (document.activeElement === next && !next.matches(':disabled, body')) return;
+  }
+}
+
+/**
+ * Returns the parts of the page that contain an element, the smallest first.
+ *
+ * @param {Element | null} element
+ * @returns {Element[]}
+ */
+function partsAround(element) {
+  const part = element?.parentElement?.closest('form, section, dialog, .editor');
+  return part ? [part, ...partsAround(part)] : [];
 }
 
 /**

@@ -14,7 +14,7 @@
 
 import { ApiError } from '../api.js';
 import { h } from '../dom.js';
-import { say as sayEdit } from '../text/edits.js';
+import { once } from '../once.js';
 import { explain } from '../text/errors.js';
 import { say } from '../text/shell.js';
 import { failure } from './state.js';
@@ -40,6 +40,8 @@ export class Form {
   isBusy = false;
   /** The fields that the user has changed. @type {Set<string>} */
   touched = new Set();
+  /** Whether the user has typed or ticked anything, also in a field without a name. */
+  hasInput = false;
   /** The value that each field was last given. @type {Map<string, unknown>} */
   #given = new Map();
 
@@ -113,7 +115,7 @@ function isMissing(element) {
  * @param {string} options.title
  * @param {string | (() => string)} options.action text of the button that submits the form
  * @param {boolean} [options.isDangerous] whether the action destroys something
- * @param {(form: Form) => boolean} [options.isChanged] whether Escape asks first. By default, it does once a field was changed
+ * @param {(form: Form) => boolean} [options.isChanged] whether closing asks first. By default, it does once a field was changed
  * @param {(form: Form) => Child} options.fields
  * @param {(values: Record<string, string>) => Promise<unknown>} options.submit
  * @returns {Promise<boolean>} whether the form was submitted
@@ -121,32 +123,28 @@ function isMissing(element) {
 export async function askForm(page, { title, action, isDangerous = false, isChanged = isTouched, fields, submit }) {
   const form = new Form(submit);
   const isDone = await page.dialog(title, (/** @type {(isDone?: boolean) => void} */ close) => h('form', {
+    'data-unsaved': isChanged(form),
     onsubmit: async (event) => {
       event.preventDefault();
       if (await form.send(event.currentTarget)) close(true);
     },
     oninput: ({ target }) => {
-      const { name } = /** @type {HTMLInputElement} */ (target);
+      const { name, type } = /** @type {HTMLInputElement} */ (target);
       if (name) form.touched.add(name);
-    },
-    onkeydown: async (event) => {
-      if (event.key !== 'Escape' || event.defaultPrevented || event.isComposing || !isChanged(form)) return;
-      event.preventDefault();
-      const question = { title: sayEdit.discardTitle, text: sayEdit.discardText, action: sayEdit.discard, run: async () => undefined };
-      if (await confirm(page, question)) close();
+      form.hasInput ||= type !== 'search';
     },
   },
   h('div.fields', fields(form)),
   form.error && !(form.error instanceof FieldError) ? failure(form.error) : '',
   h('footer.dialog-foot',
     h('button', { type: 'button', onclick: () => close() }, say.cancel),
-    h(`button.${isDangerous ? 'danger' : 'primary'}`, { type: 'submit', disabled: form.isBusy }, now(action)))));
+    h(`button.${isDangerous ? 'danger' : 'primary'}`, { type: 'submit', 'aria-disabled': form.isBusy }, now(action)))));
   return isDone ?? false;
 }
 
 /** @param {Form} form */
-export function isTouched({ touched }) {
-  return touched.size > 0;
+export function isTouched({ hasInput }) {
+  return hasInput;
 }
 
 /**
@@ -247,7 +245,7 @@ function labelled(form, options, input) {
 }
 
 /**
- * Asks for the confirmation of an action.
+ * Asks for the confirmation of an action. If the user repeats it after a lost answer, and its object is gone, it has worked.
  *
  * @param {DialogHost} page
  * @param {object} options
@@ -272,7 +270,7 @@ export function confirm(page, { title, text, also, action, typed, run }) {
     ],
     submit: async (values) => {
       if (typed !== undefined && values.typed !== typed.trim()) throw new FieldError('typed', say.notTheName);
-      await run();
+      await once(title, { send: run, find: async (_, refusal) => refusal instanceof ApiError && refusal.isMissing });
     },
   });
 }

@@ -20,6 +20,11 @@ export const say = texts({
   seen: { en: 'As you have seen it', zh: '您看到的版本' },
   stored: { en: 'As it is now', zh: '当前版本' },
   busy: { en: 'This changes too often at the moment. Save again.', zh: '此对象目前变化过于频繁，请再次保存。' },
+  alreadyDone: { en: 'Your earlier attempt had worked, so it was not repeated.', zh: '您上一次的操作已经生效，因此没有重复执行。' },
+  outdated: {
+    en: 'This has changed since it was shown to you, so nothing was done. Look at it again.',
+    zh: '内容在显示之后发生了变化，因此未执行任何操作。请重新查看。',
+  },
   discardTitle: { en: 'Discard what you have typed?', zh: '放弃已输入的内容？' },
   discardText: { en: 'Nothing in this form is saved.', zh: '此表单中的内容均未保存。' },
   discard: { en: 'Discard', zh: '放弃' },
