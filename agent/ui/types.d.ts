@@ -334,10 +334,11 @@ interface FileMatch extends FileName {
   Secret: boolean;
   Labels: string[];
   Lines: { Line: number; Before: string; Match: string; After: string }[];
+  MoreLines: boolean;
 }
 
 interface SearchResults {
-  Services: { Name: string; Instances: { Node: string; ID: string; Address: string }[] }[];
+  Services: { Name: string; Instances: { Node: string; ID: string; Address: string }[]; MoreInstances: boolean }[];
   Files: FileMatch[];
   Truncated: boolean;
   TimedOut: boolean;
@@ -1013,7 +1014,7 @@ interface Writes {
   '/v1/acl/auth-method/': { body: Omit<AuthMethod, 'ModifyIndex'>; answer: AuthMethod };
   '/v1/acl/binding-rule': { body: Omit<BindingRule, 'ID' | 'ModifyIndex'>; answer: BindingRule };
   '/v1/acl/binding-rule/': { body: Omit<BindingRule, 'ID' | 'ModifyIndex'>; answer: BindingRule };
-  '/v1/acl/bootstrap': { body: undefined; answer: AclToken };
+  '/v1/acl/bootstrap': { body: { BootstrapSecret: string }; answer: AclToken };
   '/v1/acl/members/': { body: { User: string; Role: string }; answer: TeamMember[] };
   '/v1/acl/password': { body: { Name: string; Password: string; NewPassword: string }; answer: AclToken };
   '/v1/acl/policy': { body: PolicyDefinition; answer: AclPolicy };

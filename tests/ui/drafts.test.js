@@ -43,7 +43,9 @@ test('a conflict names the other editor, who learns that his draft was replaced'
   await editorOf(bob).pressSequentially('x');
   for (let step = 0; step < 3; step += 1) await bob.keyboard.press('Control+z');
   await contains(bob, 'a\nb\ncat');
-  await press(bob, 'Bring back mine');
+  await press(bob, 'Bring back mine…');
+  await showsChanges(dialogOf(bob), ['a', 'cat'], ['bob', 'c']);
+  await press(bob, 'Edit only mine');
   await contains(bob, 'bob\nb\nc');
 
   await site.remove('appconfig/draft/shop/two.txt');
@@ -57,6 +59,62 @@ test('a conflict offers the text with both changes', async (t) => {
   await site.put('appconfig/draft/shop/both.txt', 'root\nb\nc');
   await press(page, 'Save draft', 'Edit with both changes', 'Save draft');
   await eventually('both changes', async () => await site.text('appconfig/draft/shop/both.txt') === 'root\nb\ncat');
+});
+
+for (const [what, replace] of Object.entries({
+  replaced: (name) => site.put(`appconfig/draft/shop/${name}`, 'a\nb\nroot\nd\ne'),
+  dropped: (name) => site.remove(`appconfig/draft/shop/${name}`),
+})) {
+  test(`both changes include those of the user's saved draft, which was ${what}`, async (t) => {
+    await site.put(`appconfig/file/shop/${what}.txt`, 'a\nb\nc\nd\ne');
+    const page = await site.open(t, `appconfig/shop/${what}.txt`, secrets.cat);
+    await retype(editorOf(page), 'saved\nb\nc\nd\ne');
+    await press(page, 'Save draft');
+    await shows(page, 'The draft is saved');
+    await retype(editorOf(page), 'saved\nb\nc\nd\ntyped');
+    await replace(`${what}.txt`);
+    await press(page, 'Save draft', 'Edit with both changes');
+    await contains(page, `saved\nb\n${what === 'replaced' ? 'root' : 'c'}\nd\ntyped`);
+  });
+}
+
+test('an author whose change was merged is not told that it is lost', async (t) => {
+  await site.put('appconfig/file/shop/kept.txt', 'a\nb\nc');
+  const page = await site.open(t, 'appconfig/shop/kept.txt', secrets.bob);
+  await retype(editorOf(page), 'bob\nb\nc');
+  await press(page, 'Save draft');
+  await shows(page, 'The draft is saved');
+  await eventually('the focus near the disabled button', () => page.evaluate(() => document.activeElement.matches('.editor')));
+  await site.put('appconfig/draft/shop/kept.txt', 'bob\nb\nroot');
+  await contains(page, 'bob\nb\nroot');
+  assert.equal(await page.getByText('has replaced the draft').count(), 0);
+});
+
+test('after a refusal, the button keeps the focus, and every way to close the dialog asks first', async (t) => {
+  await site.put('appconfig/file/shop/refused.json', '{}');
+  const page = await site.open(t, 'appconfig/shop/refused.json?part=grey', secrets.cat);
+  await press(page, /New grey/);
+  await retype(editorOf(page, 'Content for these clients'), '{');
+  await submit(page, { 'Percent-0': '5' });
+  await shows(page, 'Nothing was changed');
+  assert.equal(await page.evaluate(() => document.activeElement.type), 'submit');
+
+  const escapeWithoutFocus = () => page.evaluate(() => document.activeElement.blur()).then(() => page.keyboard.press('Escape'));
+  for (const close of [() => page.keyboard.press('Escape'), escapeWithoutFocus, () => press(dialogOf(page), 'Close')]) {
+    await close();
+    await shows(page, 'Discard what you have typed?');
+    await page.keyboard.press('Escape');
+    await page.getByText('Discard what you have typed?').waitFor({ state: 'detached' });
+  }
+  assert.equal(await textIn(editorOf(page, 'Content for these clients')), '{');
+});
+
+test('the focus stays on the page when its button is deleted with its object', async (t) => {
+  await site.put('appconfig/tag/shop/v1');
+  const page = await site.open(t, 'appconfig/shop?part=tags', secrets.cat);
+  await press(page, 'Delete…', 'Delete');
+  await shows(page, 'No tags yet');
+  assert.ok(await page.evaluate(() => document.activeElement.closest('main') !== null));
 });
 
 test('typed text stays when the draft of a new file is dropped', async (t) => {

@@ -150,7 +150,7 @@ const EDITS = [
     read: async () => (await site.get(`acl/policy/${ids.policy}`)).Rules,
   },
   {
-    form: 'appconfig/file/editor requestApproval', path: () => 'appconfig/asked/a.txt', buttons: [], editor: 'Content', saves: ['Request approval…', 'Request approval'],
+    form: 'appconfig/file/release askApproval', path: () => 'appconfig/asked/a.txt', buttons: [], editor: 'Content', saves: ['Request approval…', 'Request approval'],
     store: async (text) => {
       await site.put('appconfig/policy/asked', { Approvals: 1 });
       await site.put('appconfig/draft/asked/a.txt', text);

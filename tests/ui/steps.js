@@ -111,3 +111,29 @@ export async function signIn(page, user) {
   await press(page, 'Sign in');
   await submit(page, { user, password: PASSWORD });
 }
+
+/**
+ * Lets the next write to a path take effect, and cuts the connection before its answer. Runs `act`, waits for the
+ * message about that, and restores the connection.
+ *
+ * @param {import('playwright-core').Page} page
+ * @param {string} path the beginning of the path, after `/v1/`
+ * @param {() => Promise<unknown>} act
+ * @returns {Promise<void>}
+ */
+export async function loseAnswer(page, path, act) {
+  let isCut = false;
+  await page.route('**/v1/**', async (route) => {
+    const request = route.request();
+    const isRead = request.method() === 'GET' || /dry-run/.test(request.url()) || request.postData()?.includes('get-or-empty');
+    if (!isCut && (isRead || !new URL(request.url()).pathname.startsWith(`/v1/${path}`))) return route.continue();
+    if (!isCut) {
+      isCut = true;
+      await route.fetch();
+    }
+    return route.abort();
+  });
+  await act();
+  await shows(page, 'It is not known whether this has worked');
+  await page.unrouteAll({ behavior: 'wait' });
+}

@@ -80,6 +80,15 @@ export function bytesOf({ bytes, text, original, encoding, hasMark }) {
 }
 
 /**
+ * Returns the bytes from which the agent reads the same text as the user does. It would take GBK for ISO-8859-1.
+ *
+ * @param {Content} content
+ */
+export function readableBytes(content) {
+  return content.encoding === 'GBK' ? new TextEncoder().encode(content.text) : bytesOf(content);
+}
+
+/**
  * Gives each line the end that it has in the original. New and changed lines get the most common end.
  *
  * @param {string} text

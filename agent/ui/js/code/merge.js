@@ -29,6 +29,33 @@ export function merged(original, ours, theirs) {
 }
 
 /**
+ * Returns the version from which a text was made, among the earlier versions of our own text. Nothing records it,
+ * so the most similar one counts. In doubt, an older one is better: a merge from a version that the other person
+ * never had would take back our changes.
+ *
+ * @param {string[]} versions the oldest first
+ * @param {string} text
+ */
+export function ancestorOf(versions, text) {
+  const distances = versions.map((version) => distance(version, text));
+  return versions[distances.indexOf(Math.min(...distances))];
+}
+
+/**
+ * Counts the lines that only one of two texts has.
+ *
+ * @param {string} a
+ * @param {string} b
+ */
+function distance(a, b) {
+  /** @type {Map<string, number>} */
+  const surplus = new Map();
+  for (const line of a.split('\n')) surplus.set(line, (surplus.get(line) ?? 0) + 1);
+  for (const line of b.split('\n')) surplus.set(line, (surplus.get(line) ?? 0) - 1);
+  return [...surplus.values()].reduce((sum, count) => sum + Math.abs(count), 0);
+}
+
+/**
  * @param {string[]} before
  * @param {string[]} after
  * @returns {Change[]}

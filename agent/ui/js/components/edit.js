@@ -15,6 +15,7 @@
 import { ApiError } from '../api.js';
 import { differenceView } from '../code/views.js';
 import { cached, h } from '../dom.js';
+import { hasValues, isChangedBy, once } from '../once.js';
 import { say } from '../text/edits.js';
 import { FieldError, askForm } from './form.js';
 import { failure, notice } from './state.js';
@@ -40,8 +41,11 @@ const SECRET = /^(?:token|secretid|serviceaccountjwt|oidcclientsecret|bindpasswo
  */
 
 /**
+ * Sends a write. `wanted` has the fields that the shown part of the object gets, if the body of the request has
+ * them in another form.
+ *
  * @template Value
- * @typedef {<Result>(send: (current: Value, condition: Condition) => Promise<Result>) => Promise<Result>} Write
+ * @typedef {<Result>(send: (current: Value, condition: Condition) => Promise<Result>, wanted?: object) => Promise<Result>} Write
  */
 
 /**
@@ -78,8 +82,7 @@ export function versionOf(page, path, options, pick = (data) => data) {
       const value = data === null ? undefined : pick(data);
       return { value, condition: { 'if-index': value === undefined ? 0 : index } };
     } catch (error) {
-      const isMissing = error instanceof ApiError && (error.status === 404 || error.text.includes('does not exist: ACL not found'));
-      if (!isMissing) throw error;
+      if (!(error instanceof ApiError && error.isMissing)) throw error;
       return { value: undefined, condition: { 'if-index': 0 } };
     }
   };
@@ -95,6 +98,8 @@ export class EditGuard {
   conflict;
   #read;
   #shownPart;
+  /** The values of the writes that have got no answer. @type {unknown[]} */
+  #unanswered = [];
   #difference = differenceView();
   #sides = cached((/** @type {Value[]} */ ...both) => both.map((value) => new TextEncoder().encode(textOf(this.#shownPart(value)))));
 
@@ -112,8 +117,7 @@ export class EditGuard {
   /** Reads the object. If it is not the known one, it becomes that, and the form stays open. */
   async check() {
     const { value, condition, author = '' } = await this.#read();
-    const content = (/** @type {Value} */ one) => JSON.stringify(contentOf(this.#shownPart(one)));
-    if (value && content(value) === content(this.known)) return { value, condition };
+    if (value && this.#isKnown(value)) return { value, condition };
 
     this.conflict = { before: this.known, after: value, author };
     this.known = value ?? this.known;
@@ -121,8 +125,22 @@ export class EditGuard {
     throw new FieldError('', '');
   }
 
+  /**
+   * Whether the object is as the form shows it, or as a write of the user has left it whose answer was lost.
+   *
+   * @param {Value} value
+   */
+  #isKnown(value) {
+    const before = Object.fromEntries(contentOf(this.#shownPart(this.known)));
+    const after = Object.fromEntries(contentOf(this.#shownPart(value)));
+    return JSON.stringify(before) === JSON.stringify(after) || this.#unanswered.some((sent) => isChangedBy(before, after, sent));
+  }
+
   /** @type {Write<Value>} */
-  write = (send) => sendChecked(() => this.check(), send);
+  write = (send, wanted) => sendChecked(() => this.check(), send).catch((error) => {
+    if (error instanceof ApiError && error.unanswered) this.#unanswered.push(wanted ?? error.unanswered.body);
+    throw error;
+  });
 
   /**
    * Describes the conflict, if there is one.
@@ -167,18 +185,32 @@ async function sendChecked(check, send) {
 /**
  * Creates an object, unless it exists.
  *
- * @template Result
  * @param {() => Promise<Version<unknown>>} read
  * @param {FieldError} taken the error if it does
- * @param {(condition: Condition) => Promise<Result>} send
+ * @param {object} wanted its name and its other fields
+ * @param {(condition: Condition) => Promise<unknown>} send
  */
-export function createNew(read, taken, send) {
+export async function createNew(read, taken, wanted, send) {
   const check = async () => {
     const version = await read();
     if (version.value !== undefined) throw taken;
     return version;
   };
-  return sendChecked(check, (_, condition) => send(condition));
+  await once(wanted, {
+    send: () => sendChecked(check, (_, condition) => send(condition)),
+    find: async () => hasValues((await read()).value, wanted),
+  });
+}
+
+/**
+ * Fails unless something is still as the user has seen it. This is for what a write depends on, but cannot name in
+ * a condition, such as the source of a copy.
+ *
+ * @param {unknown} shown
+ * @param {unknown} current
+ */
+export function requireShown(shown, current) {
+  if (JSON.stringify(shown) !== JSON.stringify(current)) throw new ApiError(409, say.outdated);
 }
 
 /**

@@ -1,7 +1,8 @@
 /** The dialog in which users change their own password, and the fields for a new password. */
 
-import { ApiError, put } from '../api.js';
+import { ApiError, post, put, unless } from '../api.js';
 import { h } from '../dom.js';
+import { once } from '../once.js';
 import { say as saySignIn } from '../text/sign-in.js';
 import { say } from '../text/users.js';
 import { withoutPage } from './dialog.js';
@@ -26,7 +27,10 @@ export async function askForNewPassword(Name) {
       const body = { Name, Password: values.password ?? '', NewPassword: readNewPassword(values) };
       if (body.NewPassword === body.Password) throw new FieldError('new-password', say.samePassword);
       try {
-        token = (await put('/v1/acl/password', { query: { 'sign-in': true }, body })).data;
+        token = await once(body, {
+          send: async () => (await put('/v1/acl/password', { query: { 'sign-in': true }, body })).data,
+          find: async () => (await unless([403], post('/v1/acl/login/password', { query: { 'sign-in': true }, body: { Name, Password: body.NewPassword } })))?.data,
+        });
       } catch (error) {
         throw passwordError(error, say.wrongOldPassword);
       }

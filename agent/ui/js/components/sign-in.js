@@ -3,8 +3,9 @@
  * auth method, at an OpenID Connect provider, or, in a new cluster, by creating the first token.
  */
 
-import { ApiError, get, post, put } from '../api.js';
+import { ApiError, get, post, put, unless } from '../api.js';
 import { drawNow, h, redraw } from '../dom.js';
+import { once, randomId } from '../once.js';
 import { explain } from '../text/errors.js';
 import { say as common } from '../text/shell.js';
 import { say } from '../text/sign-in.js';
@@ -218,7 +219,12 @@ async function logIn({ method: AuthMethod = '', bearer: BearerToken = '' }) {
 /** Creates the token with all permissions. A cluster does this only once. */
 async function createFirstToken() {
   try {
-    return (await put('/v1/acl/bootstrap')).data;
+    // With a secret that the browser has chosen, the token is not lost with the answer.
+    return await once('first token', {
+      before: randomId,
+      send: async (BootstrapSecret) => (await put('/v1/acl/bootstrap', { body: { BootstrapSecret } })).data,
+      find: async (token) => (await unless([403], get('/v1/acl/token/self', { token })))?.data,
+    });
   } catch (error) {
     const index = error instanceof ApiError && /reset index: (\d+)/.exec(error.text)?.[1];
     throw index ? new FieldError('first', say.firstExists(index)) : error;

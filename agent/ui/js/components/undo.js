@@ -2,6 +2,7 @@
 
 import * as api from '../api.js';
 import { h } from '../dom.js';
+import { once } from '../once.js';
 import { say } from '../text/undo.js';
 import { withoutPage } from './dialog.js';
 import { askForm } from './form.js';
@@ -22,6 +23,18 @@ const NAMED_MAX = 100;
  */
 export function writeIndex({ headers }) {
   return Number(headers.get('x-muster-write-index'));
+}
+
+/**
+ * Finds the index of a deletion whose answer was lost, among those that can be taken back.
+ *
+ * @param {import('../page.js').Page} page
+ * @param {number} seen an index from before the deletion
+ * @param {(event: UndoEvent) => boolean} isWanted
+ */
+export async function deletionSince(page, seen, isWanted) {
+  const overview = await api.unless([403], page.get('/v1/undo'));
+  return overview?.Events.findLast((event) => event.Index > seen && isWanted(event))?.Index;
 }
 
 /**
@@ -101,7 +114,10 @@ export async function takeBack({ title, action, about }, path, options) {
     action,
     fields: () => [about(), describe(preview)],
     submit: async () => {
-      const { Counts } = await send({});
+      const { Counts } = await once([path, options], {
+        send: () => send({}),
+        find: async () => !(await send({ 'dry-run': true, cas: undefined })).Counts.some(isChange) && preview,
+      });
       toast(say.done(total(Counts, isChange), total(Counts, (count) => count.Skipped)));
     },
   });

@@ -80,8 +80,7 @@ export default function members(page) {
       fields: (form) => [field(form, { name: 'user', label: say.user, hint: say.memberHint, required: true, isCode: true }), roles(form, 'reader')],
       submit: async ({ user = '', role = '' }) => {
         const taken = new FieldError('user', say.alreadyMember);
-        if ((await versionOfMember(user)()).value) throw taken;
-        await createNew(versionOfMember(user), taken, await prepareGrant(user, role, 'user'));
+        await createNew(versionOfMember(user), taken, { User: user, Roles: [role] }, async (condition) => (await prepareGrant(user, role, 'user'))(condition));
       },
     }));
   }
@@ -94,7 +93,7 @@ export default function members(page) {
       fields: (form, { Roles }) => roles(form, Roles.includes(Role) ? Role : Roles.find(mayChange) ?? Role, isLastOwner(User)),
       submit: async ({ role = '' }, write) => {
         const grant = await prepareGrant(User, role, 'role');
-        await write((_, condition) => grant(condition));
+        await write((_, condition) => grant(condition), { Roles: [role] });
       },
     }));
   }

@@ -10,9 +10,10 @@ import { icon } from '../components/icon.js';
 import { action, menu } from '../components/menu.js';
 import { permitted } from '../components/permitted.js';
 import { loaded, notice } from '../components/state.js';
-import { announceDeletion, outlook, writeIndex } from '../components/undo.js';
+import { announceDeletion, deletionSince, outlook, writeIndex } from '../components/undo.js';
 import { cached, h } from '../dom.js';
 import { DEFAULT_NAMESPACE, namespaceTitle, setNamespaces } from '../namespaces.js';
+import { createOnce, once } from '../once.js';
 import { isOffered } from '../rights.js';
 import { account } from '../session.js';
 import { say } from '../text/namespaces.js';
@@ -43,12 +44,15 @@ export default function namespaces(page) {
         const { name: Name = '' } = values;
         // Clients of Nacos would not find the namespace under the id that the user has typed.
         if (!/^[a-z0-9-]+$/.test(Name)) throw new FieldError('name', say.notAName);
-        if (list.answer?.data.some((other) => other.Name === Name)) throw new FieldError('name', say.exists);
+        const body = withTexts({ Name }, values);
+        await createOnce(() => page.get('/v1/namespaces'), body, async () => {
+          if (list.answer?.data.some((other) => other.Name === Name)) throw new FieldError('name', say.exists);
 
-        const roles = await rolesOf(Name);
-        const question = { title: say.oldTeamTitle, text: say.oldTeam(Name, roles.join(', ')), action: say.createForTeam, run: async () => undefined };
-        if (roles.length > 0 && !await confirm(page, question)) throw new FieldError('name', say.chooseOther);
-        await page.put('/v1/namespace', { body: withTexts({ Name }, values) });
+          const roles = await rolesOf(Name);
+          const question = { title: say.oldTeamTitle, text: say.oldTeam(Name, roles.join(', ')), action: say.createForTeam, run: async () => undefined };
+          if (roles.length > 0 && !await confirm(page, question)) throw new FieldError('name', say.chooseOther);
+          await page.put('/v1/namespace', { body });
+        });
       },
     });
     if (isDone) list.refresh();
@@ -78,7 +82,11 @@ export default function namespaces(page) {
       action: say.remove,
       typed: name,
       run: async () => {
-        index = writeIndex(await api.remove('/v1/namespace/', { name, query: page.query({}) }));
+        index = await once(name, {
+          before: () => list.answer?.index ?? 0,
+          send: async () => writeIndex(await api.remove('/v1/namespace/', { name, query: page.query({}) })),
+          find: (seen) => deletionSince(page, seen, ({ Kind, Namespace }) => Kind === 'namespace' && Namespace === name),
+        });
       },
     });
     if (!isDone) return;

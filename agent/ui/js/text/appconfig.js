@@ -66,6 +66,7 @@ export const say = texts({
     zh: '将在此应用中创建同名草稿。发布后，对于此应用的 Apollo 客户端，其中的值将覆盖公共文件的值。客户端需要有权读取这两个文件。',
   },
   linkedTo: { en: "For Apollo's clients, it overrides the public file ", zh: '对于 Apollo 客户端，此文件覆盖公共文件 ' },
+  morePublicFiles: { en: 'There are more public files than this list can show.', zh: '公共文件过多，此列表未能全部显示。' },
   noPublicFiles: { en: 'No other app has a public file', zh: '其他应用没有公共文件' },
   noPublicFilesText: { en: 'A file can be made public when it is created or published.', zh: '可在新建或发布文件时将其设为公共。' },
 
@@ -121,13 +122,17 @@ export const say = texts({
   unsaved: { en: 'Unsaved changes', zh: '有未保存的更改' },
   draftState: { en: 'Draft', zh: '草稿' },
   saveDraft: { en: 'Save draft', zh: '保存草稿' },
-  draftSaved: { en: 'The draft is saved. Clients do not get it yet.', zh: '草稿已保存，尚未发布给客户端。' },
+  draftSaved: (/** @type {string} */ name) => ({
+    en: `The draft is saved. The clients of ${name} do not get it yet.`,
+    zh: `草稿已保存，尚未发布给 ${name} 的客户端。`,
+  }),
   mayNotPublish: { en: 'Publishing needs appconfig:write', zh: '发布需要 appconfig:write 权限' },
   discard: { en: 'Discard', zh: '放弃' },
   discardChanges: { en: 'Discard', zh: '放弃更改' },
   discardTitle: { en: 'Discard your changes?', zh: '放弃更改？' },
   discardText: { en: 'What you have typed will be lost.', zh: '您输入的内容将丢失。' },
   dropDraft: { en: 'Drop draft', zh: '丢弃草稿' },
+  dropDraftTitle: (/** @type {string} */ name) => ({ en: `Drop the draft of ${name}`, zh: `丢弃 ${name} 的草稿` }),
   dropDraftText: { en: 'All editors share this draft, so it will be lost for all of them.', zh: '草稿由所有编辑者共享，丢弃后所有人都将失去它。' },
   draftChangedWhileEditing: {
     en: 'Somebody has changed the draft since you began. You will see both versions before you save.',
@@ -153,6 +158,11 @@ export const say = texts({
     zh: '您保存的草稿已不存在：有人丢弃了它，或发布了其他内容。',
   },
   restoreDraft: { en: 'Bring back mine', zh: '恢复我的版本' },
+  restoreDraftText: {
+    en: 'Your version replaces the text in the editor, without the changes that others have made. Nothing is saved until you save it.',
+    zh: '您的版本将替换编辑器中的文本，且不包含他人的更改。在您保存之前，不会写入任何内容。',
+  },
+  useMine: { en: 'Edit only mine', zh: '仅编辑我的版本' },
   dismiss: { en: 'Dismiss', zh: '忽略' },
   fileGone: {
     en: 'Somebody has dropped the draft, which was all that this file had. Save your text as a draft to keep it.',
@@ -162,6 +172,7 @@ export const say = texts({
     en: `The search has found this line in release ${release}. The file also has changes that are not published.`,
     zh: `搜索在版本 ${release} 中找到了此行。该文件另有尚未发布的更改。`,
   }),
+  hitGone: { en: 'The file no longer has the text that the search has found.', zh: '文件中已不再包含搜索到的文本。' },
   showDraft: { en: 'Show them', zh: '查看更改' },
   draftGone: {
     en: 'Somebody has published or dropped the draft since you began. Nothing of yours is saved yet.',
@@ -192,7 +203,10 @@ export const say = texts({
     en: 'Somebody has changed the file or its draft in the meantime, so nothing was done. Look at it again.',
     zh: '文件或其草稿刚刚被他人更改，因此未执行任何操作。请重新查看。',
   },
-  isCurrent: (/** @type {number} */ release) => ({ en: `Release ${release} is published`, zh: `版本 ${release} 已发布` }),
+  isCurrent: (/** @type {number} */ release, /** @type {string} */ name) => ({
+    en: `Release ${release} is published: ${name}`,
+    zh: `版本 ${release} 已发布：${name}`,
+  }),
   nothingChanged: { en: 'The content is the same, so there is no new release', zh: '内容相同，未生成新版本' },
   rollBack: { en: 'Roll back', zh: '回滚' },
   rollBackHere: { en: 'Roll back to this', zh: '回滚到此版本' },
@@ -201,6 +215,11 @@ export const say = texts({
   promote: { en: 'Promote', zh: '全量发布' },
   promoteTitle: (/** @type {string} */ rule) => ({ en: `Promote rule ${rule}`, zh: `全量发布规则 ${rule}` }),
   promoteText: { en: 'This publishes the content of the rule for all clients, and ends the rule.', zh: '将向所有客户端发布此规则的内容，并结束该规则。' },
+  draftEnds: { en: 'The draft has the same content, so it ends too.', zh: '草稿的内容与之相同，因此也将一并结束。' },
+  draftStays: {
+    en: 'The file also has a draft with another content. It stays, and publishing it would replace this release.',
+    zh: '此文件另有一份内容不同的草稿。该草稿将保留，发布它将取代此版本。',
+  },
 
   // History
   noReleases: { en: 'No releases yet', zh: '暂无版本' },
@@ -320,6 +339,14 @@ export const say = texts({
   wouldDelete: (/** @type {number} */ count) => ({
     en: plural(count, '# file did not exist then, and will be deleted.', '# files did not exist then, and will be deleted.'),
     zh: `有 ${number(count)} 个文件当时尚不存在，将被删除。`,
+  }),
+  deletesKey: (/** @type {string} */ key) => ({
+    en: `This file is also the key ${key}, which is deleted with it.`,
+    zh: `此文件同时是键 ${key}，该键也将被删除。`,
+  }),
+  deletesKeys: (/** @type {string} */ prefix) => ({
+    en: `The files of this app are also keys below ${prefix}. Each key is deleted with its file.`,
+    zh: `此应用的文件同时是 ${prefix} 下的键。删除文件时，对应的键也将被删除。`,
   }),
   willBeDeleted: { en: 'will be deleted', zh: '将被删除' },
   removalEndsRules: (/** @type {string} */ rules) => ({ en: `These grey rules end too: ${rules}`, zh: `以下灰度规则也将结束：${rules}` }),

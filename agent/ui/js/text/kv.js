@@ -108,6 +108,22 @@ export const say = texts({
   renameTitle: (/** @type {string} */ name) => ({ en: `Rename or move ${name}`, zh: `重命名或移动 ${name}` }),
   newName: { en: 'New name, with all folders', zh: '新名称（含所有文件夹）' },
   renameHint: { en: 'Programs that use the old name no longer find the key.', zh: '使用旧名称的程序将无法再找到此键。' },
+  deletesFile: (/** @type {string} */ file) => ({
+    en: `This key is also the configuration file ${file}, which is deleted with it.`,
+    zh: `此键同时是配置文件 ${file}，该文件也将被删除。`,
+  }),
+  deletesFiles: (/** @type {string} */ apps) => ({
+    en: `Keys in this folder are also configuration files of ${apps}. These files are deleted with them.`,
+    zh: `此文件夹中的键同时是 ${apps} 的配置文件，这些文件也将被删除。`,
+  }),
+  renameDeletesFile: (/** @type {string} */ file) => ({
+    en: `This key is also the configuration file ${file}. Renaming the key deletes that file for its clients.`,
+    zh: `此键同时是配置文件 ${file}。重命名将删除该文件，其客户端将无法再获取它。`,
+  }),
+  renameDeletesFiles: (/** @type {string} */ apps) => ({
+    en: `Keys in this folder are also configuration files of ${apps}. Renaming the folder deletes these files for their clients.`,
+    zh: `此文件夹中的键同时是 ${apps} 的配置文件。重命名将删除这些文件，其客户端将无法再获取它们。`,
+  }),
   renameLocked: {
     en: 'This key is locked. The lock does not move with it, so its holder loses it.',
     zh: '此键已被锁定。锁不会随之移动，持有者将失去该锁。',

@@ -16,6 +16,8 @@ export const say = texts({
   publicMark: { en: 'public', zh: '公共' },
   notSearched: { en: 'secret: content not searched', zh: '已加密，未搜索内容' },
   line: (/** @type {number} */ line) => ({ en: `Line ${line}`, zh: `第 ${line} 行` }),
+  moreLines: { en: 'More lines match. Open the file to see them.', zh: '还有更多匹配的行，请打开文件查看。' },
+  moreInstances: { en: 'More instances match. Open the service to see them.', zh: '还有更多匹配的实例，请打开服务查看。' },
   truncated: { en: 'There are more results. Type more to narrow them down.', zh: '还有更多结果，请输入更精确的内容。' },
   timedOut: { en: 'The search took too long, so results may be missing.', zh: '搜索超时，结果可能不完整。' },
 });

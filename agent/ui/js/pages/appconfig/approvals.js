@@ -1,6 +1,7 @@
 /** The drafts that need approval, each with its difference, its reason and its votes. */
 
-import { asked } from '../../asked.js';
+import { asked, followed } from '../../asked.js';
+import { findProblems } from '../../code/problems.js';
 import { differenceView } from '../../code/views.js';
 import { askForm, field } from '../../components/form.js';
 import { heading } from '../../components/heading.js';
@@ -15,7 +16,7 @@ import { say } from '../../text/approvals.js';
 import { say as common } from '../../text/shell.js';
 import { fileLink, pathOf } from './address.js';
 import { publish, removeFile } from './file/release.js';
-import { byline, secretCover, statusTag, verdict } from './labels.js';
+import { byline, problemNotices, secretCover, statusTag, verdict } from './labels.js';
 import { namespaceApprovals } from './namespace-approvals.js';
 import { about, currentOf, explained, permissionsFor, readFile, readNewest, readRelease } from './store.js';
 
@@ -62,11 +63,12 @@ export default function approvals(page) {
 function proposalView(page, name) {
   const difference = differenceView();
   let isRevealed = false;
-  const read = asked(page, async (/** @type {number} */ _revision, /** @type {boolean} */ showsSecrets) => {
-    const [file, draft] = await Promise.all([readFile(page, name), page.get('/v1/appconfig/draft/', about(name, { meta: true }))]);
+  const stored = followed(page, (/** @type {number} */ _revision, /** @type {string} */ _status) => readFile(page, name));
+  const read = asked(page, async (/** @type {AppFile | undefined} */ file, /** @type {boolean} */ showsSecrets) => {
+    const draft = await page.get('/v1/appconfig/draft/', about(name, { meta: true }));
     if (!file || (draft.Secret && !showsSecrets)) return {};
     const [current, next] = await Promise.all([readRelease(page, name, currentOf(file)), readNewest(page, file)]);
-    return { shown: { file, current, next, format: draft.Format } };
+    return { shown: { file, current, next, format: draft.Format, problems: await findProblems(next.content, draft.Format) } };
   });
 
   /**
@@ -87,7 +89,8 @@ function proposalView(page, name) {
   return (proposal) => {
     const { Revision, Delete, Comment, Editors, Status, Votes } = proposal;
     const { mayPublish, mayReveal } = permissionsFor(page, name);
-    const answer = read(Revision, isRevealed);
+    const known = stored(Revision, Status);
+    const answer = known.latest ? read(known.latest, isRevealed) : { data: undefined, error: known.error };
     // Only the revision whose difference is on the screen can be approved or published.
     const seen = answer.data?.shown?.next.revision === Revision ? answer.data.shown : undefined;
     const isOwn = Editors.map(personOf).includes(personOf(account()?.AccessorID ?? ''));
@@ -113,10 +116,11 @@ function proposalView(page, name) {
       ]),
       whenAnswered(answer, ({ shown }) => {
         if (!shown) return secretCover(mayReveal, () => (isRevealed = true));
-        const { file, current, next, format } = shown;
+        const { file, current, next, format, problems } = shown;
         return [
           currentOf(file) > next.base && notice(files.replacesNewer(file.Release)),
           currentOf(file) > 0 && format !== file.Format && notice(say.changesFormat(file.Format, format)),
+          problemNotices(problems),
           difference(
             { title: currentOf(file) > 0 ? files.currentRelease(file.Release) : files.noFile, bytes: current.bytes },
             { title: Delete ? files.noFile : files.draftState, bytes: next.content.bytes }, file.Format),

@@ -1,12 +1,12 @@
 /** Compares the files of an app in two namespaces, and copies a file or some keys from one to the other as a draft. */
 
-import { ApiError } from '../../api.js';
-import { asked } from '../../asked.js';
+import { asked, followed } from '../../asked.js';
+import { isEditable } from '../../code/content.js';
 import { differenceView } from '../../code/views.js';
 import { askForm } from '../../components/form.js';
 import { heading, subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
-import { empty, whenAnswered } from '../../components/state.js';
+import { empty, notice, whenAnswered } from '../../components/state.js';
 import { table } from '../../components/table.js';
 import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
@@ -15,9 +15,10 @@ import { isOffered } from '../../rights.js';
 import { say } from '../../text/appconfig.js';
 import { say as common } from '../../text/shell.js';
 import { say as transfer } from '../../text/transfer.js';
-import { labelOf, partsOf } from './address.js';
+import { labelOf } from './address.js';
 import { secretCover } from './labels.js';
-import { about, currentOf, explained, readFile, readRelease } from './store.js';
+import { about, currentOf, readRelease } from './store.js';
+import { saveCopy } from './transfer/drafts.js';
 import { copyKeys } from './transfer/keys.js';
 
 /**
@@ -40,14 +41,14 @@ export default function compare(page) {
   const others = () => namespaceNames().filter((name) => name !== here && isOffered(name));
   const other = () => page.state('with') || (others()[0] ?? here);
   const difference = differenceView();
-  /** @type {FilePair | undefined} */
-  let revealed;
+  /** The file whose secret contents are shown, with its app and the other namespace. */
+  let revealed = '';
 
-  const appsOf = asked(page, async (/** @type {string} */ there) => {
+  const appsOf = followed(page, async (/** @type {string} */ there) => {
     const lists = await Promise.all([here, there].map((ns) => page.get('/v1/appconfig/apps', { query: { ns, stale: true } })));
     return [...new Set(lists.flat().map(({ Name }) => Name))].sort(compareNames);
   });
-  const pairsOf = asked(page, async (/** @type {string} */ there, /** @type {string} */ name) => {
+  const pairsOf = followed(page, async (/** @type {string} */ there, /** @type {string} */ name) => {
     const [ours = [], theirs = []] = await Promise.all([here, there].map((ns) => page.get('/v1/appconfig/files/', { name, query: { ns, stale: true } })));
     return paired(ours, theirs);
   });
@@ -72,42 +73,39 @@ export default function compare(page) {
   const chosen = cached((/** @type {FilePair[]} */ all, /** @type {string} */ wanted) => all.find(({ key }) => key === wanted));
 
   /**
-   * @param {AppFile} file
+   * @param {import('./transfer/drafts.js').ShownCopy} shown
    * @param {Uint8Array<ArrayBuffer>} bytes
    */
-  function copy(file, bytes) {
-    const ns = other();
+  function copy(shown, bytes) {
+    const { file, target, ns } = shown;
     return askForm({ dialog: (title, view) => page.dialog(title, view, ns) }, {
       title: say.copyTo(namespaceTitle(ns)),
       action: say.saveDraft,
-      fields: () => h('p', say.copyText(labelOf(file), namespaceTitle(ns))),
-      submit: async () => {
-        if ((await readFile(page, file, ns))?.Draft) throw new ApiError(409, say.hasDraft(namespaceTitle(ns)));
-        const query = { ns, cas: 0, format: file.Format, secret: file.Secret || undefined };
-        await explained(page.put('/v1/appconfig/draft/', { ...about(file, query), body: new Blob([bytes]) }));
-        page.select(ns, partsOf(file));
-      },
+      fields: () => [h('p', say.copyText(labelOf(file), namespaceTitle(ns))), file.Secret && !target?.Secret && notice(say.becomesSecret)],
+      submit: () => saveCopy(page, shown, bytes),
     });
   }
 
   /** @param {FilePair} pair */
   function details(pair) {
     const { file, here: ours, there: theirs } = pair;
-    const isCovered = (ours?.Secret || theirs?.Secret) && revealed !== pair;
+    const id = JSON.stringify([other(), file.App, pair.key]);
+    const isCovered = (ours?.Secret || theirs?.Secret) && revealed !== id;
     const contents = isCovered ? undefined : contentsOf(pair);
-    const bytes = contents?.data?.[1].bytes;
+    const [old, content] = contents?.data ?? [];
+    const shown = { file, target: theirs, ns: other() };
     const mayCopy = ['appconfig', 'appconfig_draft'].some((resource) => page.may(resource, about(file).name, 'write', other()));
     const title = (/** @type {string} */ ns, /** @type {AppFile | undefined} */ one) => `${ns} · ${one ? say.release(one.Release) : say.noFile}`;
     return [
       h('a.back', { href: page.linkTo({ file: '' }) }, icon('back'), say.files),
-      subheading(labelOf(file), '', ours && bytes && pair.state !== 'equal' && mayCopy && [
-        [ours, theirs ?? ours].every(({ Format }) => Format === 'properties')
-          && h('button', { type: 'button', onclick: () => copyKeys(page, ours, bytes, other()) }, `${transfer.copyKeys}…`),
-        h('button', { type: 'button', onclick: () => copy(ours, bytes) }, `${say.copyTo(namespaceTitle(other()))}…`),
+      subheading(labelOf(file), '', ours && old && content && pair.state !== 'equal' && mayCopy && [
+        [ours, theirs ?? ours].every(({ Format }) => Format === 'properties') && isEditable(old, 'properties')
+          && h('button', { type: 'button', onclick: () => copyKeys(page, shown, content, old) }, `${transfer.copyKeys}…`),
+        h('button', { type: 'button', onclick: () => copy(shown, content.bytes) }, `${say.copyTo(namespaceTitle(other()))}…`),
       ]),
       contents
         ? whenAnswered(contents, ([a, b]) => difference({ title: title(namespaceTitle(other()), theirs), bytes: a.bytes }, { title: title(namespaceTitle(here), ours), bytes: b.bytes }, file.Format))
-        : secretCover(true, () => (revealed = pair)),
+        : secretCover(true, () => (revealed = id)),
     ];
   }
 

@@ -3,6 +3,7 @@
 import { askEdit, versionOf } from '../../components/edit.js';
 import { checkbox, field } from '../../components/form.js';
 import { h } from '../../dom.js';
+import { itemsOf } from '../../lists.js';
 import { say } from '../../text/appconfig.js';
 import { labelOf } from './address.js';
 import { about, explained, readRelease } from './store.js';
@@ -52,7 +53,7 @@ export async function describe(page, file) {
       const { bytes } = await readRelease(page, current, current.Release);
       const query = { ...descriptionQuery(current, values), ...condition, cas: current.Release };
       await explained(page.put('/v1/appconfig/file/', { ...about(file, query), body: new Blob([bytes]) }));
-    }),
+    }, { Description: values.description, Labels: itemsOf(values.labels ?? ''), Public: 'public' in values }),
   });
   page.refresh();
 }

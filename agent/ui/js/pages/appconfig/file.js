@@ -1,7 +1,7 @@
 /** One configuration file: its content, its history, its grey rules, and the clients that follow it. */
 
 import { navigate } from '../../address.js';
-import { asked } from '../../asked.js';
+import { asked, followed } from '../../asked.js';
 import { download } from '../../code/files.js';
 import { formatOfName } from '../../code/format.js';
 import { askForm, field } from '../../components/form.js';
@@ -12,6 +12,7 @@ import { action, menu } from '../../components/menu.js';
 import { loaded, notice } from '../../components/state.js';
 import { tabs } from '../../components/tabs.js';
 import { cached, h } from '../../dom.js';
+import { once } from '../../once.js';
 import { say } from '../../text/appconfig.js';
 import { say as approvals } from '../../text/approvals.js';
 import { say as common } from '../../text/shell.js';
@@ -26,7 +27,7 @@ import { linkedFile } from './file/public.js';
 import { removeFile } from './file/release.js';
 import { marksOf, secretCover } from './labels.js';
 import { createVariant } from './new-file.js';
-import { about, askMayReveal, currentOf, explained, permissionsFor, readDraftState, readRelease } from './store.js';
+import { about, askMayReveal, currentOf, explained, permissionsFor, readDraftState, readFile, readRelease } from './store.js';
 
 /**
  * What the parts of the page share.
@@ -56,7 +57,9 @@ export default function file(page) {
     if (state.draft?.Secret && state.draft.Size === 0 && known.Release === 0) isRevealed = await askMayReveal(page, name);
     return state;
   });
-  const linked = asked(page, () => linkedFile(page, name));
+  // Finding the public file takes a search, so only the one that was found is followed.
+  const link = asked(page, () => linkedFile(page, name));
+  const linked = followed(page, async (/** @type {AppFile | undefined} */ found) => found && readFile(page, found));
   let isRevealed = false;
 
   /** @type {FileContext} */
@@ -65,7 +68,7 @@ export default function file(page) {
     name,
     subscribers: cached(() => page.watch('/v1/appconfig/subscribers/', about(name))),
     needsApproval: () => Boolean(policy.answer?.data.Approvals),
-    linked: () => (watch.answer?.data.Public ? undefined : linked().data),
+    linked: () => (watch.answer?.data.Public ? undefined : linked(link().data).latest),
     draftOf: (known) => drafts(known, known.Draft > 0 && context.needsApproval() && reviews().answer?.data),
     cover: ({ Secret }, isSecret = false) => (Secret || isSecret) && !isRevealed
       && secretCover(permissionsFor(page, name).mayReveal, () => (isRevealed = true), Secret ? undefined : say.secretContentTitle),
@@ -79,7 +82,7 @@ export default function file(page) {
   const parts = new Map(Object.entries({ '': fileEditor, history: fileHistory, grey: greyRules, clients: fileClients })
     .map(([part, prepare]) => [part, cached(() => prepare(context))]));
 
-  const variants = asked(page, async () => (await page.get('/v1/appconfig/files/', { name: name.App, query: { stale: true } }))
+  const variants = followed(page, async () => (await page.get('/v1/appconfig/files/', { name: name.App, query: { stale: true } }))
     .filter(({ Name }) => Name === name.Name).map(({ Variant = '' }) => Variant));
 
   function variantChoice() {
@@ -103,7 +106,13 @@ export default function file(page) {
         h('p', approvals.requestText),
         field(form, { name: 'comment', label: approvals.reason }),
       ],
-      submit: ({ comment }) => explained(page.put('/v1/appconfig/draft/', about(name, { delete: true, cas: known.Draft, comment }))),
+      submit: ({ comment }) => once([name, known.Draft], {
+        send: () => explained(page.put('/v1/appconfig/draft/', about(name, { delete: true, cas: known.Draft, comment }))).then(() => true),
+        find: async () => {
+          const { proposal } = await readDraftState(page, await readFile(page, name) ?? known);
+          return proposal?.Delete && proposal.Revision > known.Draft;
+        },
+      }),
     });
     if (isDone) navigate(approvalsLink(page, name));
   }
@@ -146,7 +155,7 @@ export default function file(page) {
           { value: 'history', title: say.history },
           { value: 'grey', title: say.grey, count: data.Rules.length || undefined },
           { value: 'clients', title: say.clients },
-        ], { q: '', sort: '', release: '', rule: '', with: '', line: '' })),
+        ], { q: '', sort: '', release: '', rule: '', with: '', line: '', match: '' })),
         h('div', { key: part }, parts.get(part)?.()(data)),
       ]),
     ];

@@ -1,12 +1,17 @@
 /** Small parts that several pages about configuration files show. */
 
 import { icon } from '../../components/icon.js';
+import { notice } from '../../components/state.js';
 import { relativeTime } from '../../components/time.js';
 import { h } from '../../dom.js';
 import { namespaceNames } from '../../namespaces.js';
 import { isOffered } from '../../rights.js';
 import { say } from '../../text/appconfig.js';
 import { say as approvals } from '../../text/approvals.js';
+import { say as code } from '../../text/code.js';
+
+/** Number of mistakes that a review names. */
+const PROBLEMS_MAX = 3;
 
 /**
  * Says what is special about a file.
@@ -61,6 +66,16 @@ export function secretCover(isAllowed, reveal, title = say.secretTitle) {
   return h('div.state.cover', icon('lock'), h('h2', title),
     h('p', isAllowed === false ? say.secretDenied : say.secretText),
     isAllowed && h('div.actions', h('button', { type: 'button', onclick: reveal }, say.reveal)));
+}
+
+/**
+ * Names the first mistakes of a content, and counts the others.
+ *
+ * @param {Problem[]} [problems]
+ */
+export function problemNotices(problems = []) {
+  return problems.slice(0, PROBLEMS_MAX).map((problem, i) =>
+    notice(code.problem(problem), i === PROBLEMS_MAX - 1 && code.moreProblems(problems.length - PROBLEMS_MAX)));
 }
 
 /** @param {ProposedChange} proposal */

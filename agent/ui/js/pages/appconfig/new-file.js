@@ -5,13 +5,14 @@ import { FORMATS } from '../../code/format.js';
 import { FieldError, askForm, checkbox, choice, field } from '../../components/form.js';
 import { icon } from '../../components/icon.js';
 import { permitted } from '../../components/permitted.js';
-import { empty } from '../../components/state.js';
+import { empty, notice } from '../../components/state.js';
 import { h } from '../../dom.js';
+import { once } from '../../once.js';
 import { say } from '../../text/appconfig.js';
 import { say as code } from '../../text/code.js';
 import { fileLink, pathOf } from './address.js';
 import { OWN_FILE, publicFiles } from './file/public.js';
-import { about, askMayReveal, currentOf, explained, mayCreate, readFile, readRelease } from './store.js';
+import { about, askMayReveal, currentOf, explained, mayCreate, readFile, readRelease, saveDraft } from './store.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 
@@ -53,7 +54,7 @@ function createFile(page, app) {
       if (!/^[\w.:@-]+$/.test(App)) throw new FieldError('app', say.appHint);
       const [file, query] = [{ App, Name, Variant }, { format: format || undefined, secret: secret ? true : undefined }];
       if (secret && !await askMayReveal(page, file)) throw new FieldError('secret', say.cannotWriteSecret);
-      return isPublic ? beginPublic(page, file, query) : begin(page, file, 'name', query, new Blob());
+      return isPublic ? beginPublic(page, file, query) : begin(page, file, 'name', query, new Uint8Array());
     },
   });
 }
@@ -65,21 +66,21 @@ function createFile(page, app) {
  * @param {string} App
  */
 async function linkFile(page, App) {
-  const files = await publicFiles(page, App);
+  const { files, isCut } = await publicFiles(page, App);
   if (files.length === 0) return page.dialog(say.link, () => empty(say.noPublicFiles, say.noPublicFilesText));
   const choices = Object.fromEntries(files.map((file) => [pathOf(file), pathOf(file)]));
   return askForm(page, {
     title: say.link,
     action: say.create,
-    fields: (form) => [h('p', say.linkText), choice(form, { name: 'file', label: say.publicFile, value: Object.keys(choices)[0] ?? '', choices })],
+    fields: (form) => [h('p', say.linkText), isCut && notice(say.morePublicFiles), choice(form, { name: 'file', label: say.publicFile, value: Object.keys(choices)[0] ?? '', choices })],
     submit: async (values) => {
       const chosen = files.find((file) => pathOf(file) === values.file);
       const file = chosen && await readFile(page, chosen);
       if (!file) throw new FieldError('file', say.changedMeanwhile);
       // Only properties are merged key by key. A file of another format replaces the whole content.
       const isMerged = file.Format === 'properties';
-      const body = new Blob(isMerged ? [] : [(await readRelease(page, file, currentOf(file))).bytes]);
-      await begin(page, { App, Name: file.Name }, 'file', { format: file.Format, secret: file.Secret || undefined }, body, isMerged ? { view: 'table' } : undefined);
+      const { bytes } = await readRelease(page, file, isMerged ? 0 : currentOf(file));
+      await begin(page, { App, Name: file.Name }, 'file', { format: file.Format, secret: file.Secret || undefined }, bytes, isMerged ? { view: 'table' } : undefined);
     },
   });
 }
@@ -97,7 +98,7 @@ export function createVariant(page, file) {
     fields: (form) => [h('p', say.newVariantText), field(form, { name: 'variant', label: say.variant, required: true, isCode: true })],
     submit: async ({ variant: Variant }) => {
       const { bytes } = await readRelease(page, file, currentOf(file));
-      await begin(page, { ...file, Variant }, 'variant', { format: file.Format, secret: file.Secret || undefined }, new Blob([bytes]));
+      await begin(page, { ...file, Variant }, 'variant', { format: file.Format, secret: file.Secret || undefined }, bytes);
     },
   });
 }
@@ -109,12 +110,11 @@ export function createVariant(page, file) {
  * @param {FileName} file
  * @param {string} blamed the field that shows the error if the file exists
  * @param {import('../../api.js').Options['query']} query
- * @param {Blob} body
+ * @param {Uint8Array<ArrayBuffer>} bytes
  * @param {Record<string, string>} [state] of the file's page
  */
-async function begin(page, file, blamed, query, body, state) {
-  await requireNew(page, file, blamed);
-  await explained(page.put('/v1/appconfig/draft/', { ...about(file, { ...query, cas: 0 }), body }));
+async function begin(page, file, blamed, query, bytes, state) {
+  await saveDraft(page, file, { ...query, cas: 0 }, bytes, () => requireNew(page, file, blamed));
   navigate(fileLink(page, file, state));
 }
 
@@ -127,10 +127,21 @@ async function begin(page, file, blamed, query, body, state) {
  */
 async function beginPublic(page, file, query) {
   if (file.Name.toLowerCase() === OWN_FILE) throw new FieldError('name', say.neverPublic);
-  await requireNew(page, file, 'name');
-  const [other] = await publicFiles(page, file.App, file.Name);
-  if (other) throw new FieldError('name', say.publicExists(other.App));
-  await explained(page.put('/v1/appconfig/file/', { ...about(file, { ...query, cas: 0, public: true, force: true }), body: new Blob() }));
+
+  const request = about(file, { ...query, cas: 0, public: true, force: true });
+  await once(request, {
+    send: async () => {
+      await requireNew(page, file, 'name');
+      const { files: [other] } = await publicFiles(page, file.App, file.Name);
+      if (other) throw new FieldError('name', say.publicExists(other.App));
+      await explained(page.put('/v1/appconfig/file/', { ...request, body: new Blob() }));
+      return true;
+    },
+    find: async () => {
+      const found = await readFile(page, file);
+      return found?.Public && currentOf(found) > 0;
+    },
+  });
   navigate(fileLink(page, file));
 }
 

@@ -1,8 +1,10 @@
-/** Reads files, and says what the user may do with them. */
+/** Reads files, saves drafts, and says what the user may do with them. */
 
 import { agent } from '../../agent.js';
 import { ApiError, unless } from '../../api.js';
-import { EMPTY, fileContentOf } from '../../code/content.js';
+import { encode } from '../../code/bytes.js';
+import { EMPTY, fileContentOf, isEqual } from '../../code/content.js';
+import { once } from '../../once.js';
 import { outage } from '../../outage.js';
 import { say } from '../../text/appconfig.js';
 import { say as code } from '../../text/code.js';
@@ -110,6 +112,57 @@ export async function readNewest(page, file) {
   if (!draft) return { content: await readRelease(page, file, currentOf(file)), revision: 0, base: currentOf(file) };
   const { headers } = draft;
   return { content: contentIn(draft), revision: Number(headers.get('x-muster-revision')), base: Number(headers.get('x-muster-base')) };
+}
+
+/**
+ * Saves a draft.
+ *
+ * @param {Page} page
+ * @param {FileName} file
+ * @param {import('../../api.js').Options['query'] & { cas: number, ns?: string }} query
+ * @param {Uint8Array<ArrayBuffer>} bytes
+ * @param {() => Promise<unknown>} [check] fails if the draft must not be saved
+ * @returns {Promise<{ Revision: number, Base: number }>}
+ */
+export function saveDraft(page, file, query, bytes, check) {
+  const request = about(file, query);
+
+  return once([request, encode(bytes)], {
+    send: async () => {
+      await check?.();
+      return explained(page.put('/v1/appconfig/draft/', { ...request, body: new Blob([bytes]) }));
+    },
+    find: async () => {
+      const found = await unless([403, 404], page.bytes('/v1/appconfig/draft/', about(file, { ns: query.ns ?? page.namespace })));
+      const Revision = Number(found?.headers.get('x-muster-revision'));
+      return found && Revision > query.cas && isEqual(found.data, bytes) && { Revision, Base: Number(found.headers.get('x-muster-base')) };
+    },
+  });
+}
+
+/**
+ * Drops a draft, unless it has another revision.
+ *
+ * @param {Page} page
+ * @param {FileName} file
+ * @param {number} revision
+ */
+export async function dropDraft(page, file, revision) {
+  const request = about(file, { cas: revision });
+  await once(request, {
+    send: () => explained(page.remove('/v1/appconfig/draft/', request)),
+    find: async () => !(await readFile(page, file))?.Draft,
+  });
+}
+
+/**
+ * Returns the prefix of the keys that are the same as the files of an app; empty if there is none.
+ *
+ * @param {Page} page
+ * @param {string} name
+ */
+export async function boundPrefix(page, name) {
+  return (await unless([403], page.get('/v1/appconfig/policy/', { name })))?.Prefix ?? '';
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The tags of an app, and rolling back all its files to a tag or to a point in time. */
 
 import { asked } from '../../asked.js';
-import { createNew, versionOf } from '../../components/edit.js';
+import { createNew, requireShown, versionOf } from '../../components/edit.js';
 import { FieldError, askForm, confirm, field } from '../../components/form.js';
 import { icon } from '../../components/icon.js';
 import { permitted } from '../../components/permitted.js';
@@ -9,9 +9,11 @@ import { empty, loaded, notice, whenAnswered } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
 import { objectName } from '../../input.js';
+import { once } from '../../once.js';
 import { say } from '../../text/appconfig.js';
 import { fileLink, labelOf } from './address.js';
 import { byline } from './labels.js';
+import { boundPrefix } from './store.js';
 
 /**
  * @param {import('../../page.js').Page} page
@@ -32,7 +34,7 @@ export function appTags(page, app) {
       submit: (values) => {
         const name = `${app}/${objectName('name', values.name ?? '')}`;
         const read = versionOf(page, '/v1/appconfig/tag/', { name });
-        return createNew(read, new FieldError('name', say.tagExists), (query) => page.put('/v1/appconfig/tag/', { name, query }));
+        return createNew(read, new FieldError('name', say.tagExists), { Name: values.name }, (query) => page.put('/v1/appconfig/tag/', { name, query }));
       },
     });
     list.refresh();
@@ -60,7 +62,23 @@ export function appTags(page, app) {
     const send = (at, query) => /** @type {Promise<BatchOutcome>} */ (tag === undefined
       ? page.put('/v1/appconfig/rollback/', { name: app, query: { ...query, at: new Date(at).toISOString() } })
       : page.put('/v1/appconfig/tag/', { name: `${app}/${tag}`, query: { ...query, apply: true } }));
-    const preview = asked(page, (/** @type {string} */ at) => send(at, { 'dry-run': true }));
+    const preview = asked(page, (/** @type {string} */ at, /** @type {number} */ _refusals) => send(at, { 'dry-run': true }));
+    const prefix = await boundPrefix(page, app);
+    let refusals = 0;
+
+    /** @param {string | undefined} comment */
+    async function sendIfShown(comment) {
+      const shown = preview(time, refusals).data;
+      const current = await send(time, { 'dry-run': true });
+      try {
+        requireShown(shown?.Files, current.Files);
+      } catch (error) {
+        refusals += 1;
+        throw error;
+      }
+      return send(time, { comment });
+    }
+
     await askForm(page, {
       title: tag === undefined ? say.rollBackApp : say.applyTitle(tag),
       action: tag === undefined ? say.rollBack : say.apply,
@@ -68,16 +86,24 @@ export function appTags(page, app) {
       fields: (form) => [
         tag === undefined && h('div', { oninput: ({ target }) => target instanceof HTMLInputElement && (time = target.value) },
           field(form, { name: 'at', label: say.time, hint: say.timeHint, type: 'datetime-local', required: true })),
-        h('div', (tag !== undefined || time !== '') && whenAnswered(preview(time), (outcome) => [
+        h('div', (tag !== undefined || time !== '') && whenAnswered(preview(time, refusals), (outcome) => [
           h('p', say.wouldChange(changedFiles(outcome))),
           outcome.Files.some(({ Deleted }) => Deleted) && notice(say.wouldDelete(outcome.Files.filter(({ Deleted }) => Deleted).length)),
+          prefix && outcome.Files.some(({ Deleted }) => Deleted) && notice(say.deletesKeys(prefix)),
           h('ul.names', outcome.Files.map((file) => h('li', h('code', labelOf(file)),
             file.Deleted && [' ', h('span.tag.critical', say.willBeDeleted)],
             file.EndedRules && [' · ', say.rulesEnd(file.EndedRules.join(', '))]))),
         ])),
         field(form, { name: 'comment', label: say.comment }),
       ],
-      submit: async ({ comment }) => toast(say.filesChanged(changedFiles(await send(time, { comment })))),
+      submit: async ({ comment }) => {
+        const outcome = await once([tag, time], {
+          before: () => preview(time, refusals).data,
+          send: () => sendIfShown(comment),
+          find: async (shown) => changedFiles(await send(time, { 'dry-run': true })) === 0 && shown,
+        });
+        toast(say.filesChanged(changedFiles(outcome)));
+      },
     });
   }
 

@@ -3,6 +3,7 @@
 import { FieldError, askForm, field } from '../../components/form.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
+import { once, randomId } from '../../once.js';
 import { say } from '../../text/events.js';
 import { decode, textOf } from '../../code/bytes.js';
 
@@ -48,7 +49,7 @@ export async function sendEvent(page, event) {
       const query = { node: node || undefined, service: service || undefined, tag: tag || undefined };
       // An unchanged payload keeps its bytes, also those that the field cannot show.
       const body = typed === payload.trim() ? new Blob([bytes]) : typed;
-      await page.put('/v1/event/fire/', { name, query, body });
+      await once([name, query, typed], { before: randomId, send: (id) => page.put('/v1/event/fire/', { name, query: { ...query, id }, body }) });
       sent = name;
     },
   });

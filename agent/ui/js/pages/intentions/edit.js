@@ -26,9 +26,11 @@ export function createIntention(page) {
       field(form, { name: 'destination', label: say.destination, hint: say.destinationHint, required: true, isCode: true, class: 'half' }),
       intentionFields(form),
     ],
-    submit: ({ source = '', destination = '', action: Action = '', description: Description = '' }) =>
-      createNew(intentionVersion(page, source, destination), new FieldError('source', say.exists), (condition) =>
-        page.put('/v1/connect/intentions/exact', { query: { ...condition, source, destination }, body: { Action, Description } })),
+    submit: ({ source = '', destination = '', action: Action = '', description: Description = '' }) => {
+      const wanted = { SourceName: source, DestinationName: destination, Action, Description };
+      return createNew(intentionVersion(page, source, destination), new FieldError('source', say.exists), wanted, (condition) =>
+        page.put('/v1/connect/intentions/exact', { query: { ...condition, source, destination }, body: { Action, Description } }));
+    },
   });
 }
 

@@ -1,5 +1,6 @@
 /** Renames and deletes single keys. */
 
+import { unless } from '../../api.js';
 import { FieldError, askForm, confirm, field } from '../../components/form.js';
 import { notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
@@ -17,12 +18,14 @@ import { deleteKey, moveKey } from './store.js';
  * @returns {Promise<string | undefined>} the new name; `undefined` if the key keeps the old one
  */
 export async function renameKey(page, entry) {
+  const bound = await boundFile(page, entry, say.renameDeletesFile);
   let newName = '';
   const isDone = await askForm(page, {
     title: say.renameTitle(visible(entry.Key)),
     action: say.rename,
     fields: (form) => [
       entry.Session !== undefined && notice(say.renameLocked),
+      bound,
       field(form, { name: 'name', label: say.newName, value: entry.Key, hint: say.renameHint, required: true, isCode: true }),
     ],
     submit: async (values) => {
@@ -50,7 +53,7 @@ export async function removeKey(page, entry) {
   await confirm(page, {
     title: say.removeTitle(visible(entry.Key)),
     text: entry.Session ? say.removeLocked : say.removeText,
-    also: !entry.Session && await outlook(page, undefined, undo.wayBackForKey),
+    also: [await boundFile(page, entry, say.deletesFile), !entry.Session && await outlook(page, undefined, undo.wayBackForKey)],
     action: say.remove,
     run: async () => {
       index = await deleteKey(page, entry);
@@ -59,4 +62,16 @@ export async function removeKey(page, entry) {
   });
   if (index !== undefined) announceDeletion(page, say.removed(visible(entry.Key)), index);
   return index !== undefined;
+}
+
+/**
+ * Warns if a key is also a configuration file.
+ *
+ * @param {Page} page
+ * @param {KeyEntry} entry
+ * @param {(file: string) => string} text
+ */
+async function boundFile(page, { Key }, text) {
+  const file = await unless([400, 403, 404], page.get('/v1/appconfig/bound/', { name: Key }));
+  return file?.Name && notice(text(`${file.App}/${file.Name}`));
 }

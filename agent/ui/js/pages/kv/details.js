@@ -1,8 +1,8 @@
 /** One key: who holds its lock, its value, and what can be done with it. */
 
-import { asked } from '../../asked.js';
-import { decode } from '../../code/bytes.js';
-import { contentOf } from '../../code/content.js';
+import { followed } from '../../asked.js';
+import { decode, encode } from '../../code/bytes.js';
+import { bytesOf, contentOf } from '../../code/content.js';
 import { FILE_MAX, chooseFile, download } from '../../code/files.js';
 import { copyable } from '../../components/copy.js';
 import { subheading } from '../../components/heading.js';
@@ -24,7 +24,7 @@ import { draftOf, editKey, loadFile } from './draft.js';
 import { keyEditor } from './editor.js';
 import { showHistory } from './history.js';
 import { Reads } from './reads.js';
-import { readKey } from './store.js';
+import { hasContent, readKey } from './store.js';
 import { valueView } from './value-view.js';
 
 /** Number of keys that are kept, so that the user can return to them at once. */
@@ -43,7 +43,7 @@ export function keyDetails(page, list, folder) {
   const sessions = new Reads(list, async (name) => (await page.get('/v1/session/info/', { name }))[0], SESSIONS_MAX);
   const changed = changesSince();
   const value = valueView(page);
-  const fileOf = asked(page, (/** @type {string} */ name) => page.get('/v1/appconfig/bound/', { name }));
+  const fileOf = followed(page, (/** @type {string} */ name) => page.get('/v1/appconfig/bound/', { name }));
   const isText = cached((/** @type {string | null} */ base64) => contentOf(decode(base64)).text !== undefined);
 
   /**
@@ -205,7 +205,7 @@ function missing(key, history) {
  * @param {import('./draft.js').Draft} draft
  * @param {KeyEntry | undefined} entry
  */
-function draftNotice({ known }, entry) {
-  const isSame = known && entry && known.Value === entry.Value && known.Flags === entry.Flags;
+function draftNotice({ known, content, flags }, entry) {
+  const isSame = (known && hasContent(entry, known.Value, known.Flags)) || hasContent(entry, encode(bytesOf(content)), flags);
   return !isSame && notice(entry ? say.changedWhileEditing : say.deletedWhileEditing);
 }

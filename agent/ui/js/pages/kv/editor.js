@@ -112,7 +112,7 @@ export function keyEditor(page, finish, cancelled) {
     h('footer.editor-foot',
       h('div', { title: say.flagsHint }, field(form, { name: 'flags', label: say.flags, value: draft.flags, isCode: true })),
       h('button', { type: 'button', onclick: () => cancel(draft) }, common.cancel),
-      h('button.primary', { type: 'submit', disabled: form.isBusy || (!isNew && !isChanged(draft)) }, `${say.save}…`)));
+      h('button.primary', { type: 'submit', disabled: !isNew && !isChanged(draft), 'aria-disabled': form.isBusy }, `${say.save}…`)));
   };
 }
 

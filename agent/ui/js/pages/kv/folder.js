@@ -44,20 +44,22 @@ export async function removeFolder(page, folder) {
   const locks = await unless([403], page.get('/v1/internal/ui/locks'));
   const locked = locks?.Locks.filter(({ Key }) => Key.startsWith(folder)).length ?? 0;
   let index = 0;
+
+  async function requireCount() {
+    const added = (await readNames(page, folder)).length - count;
+    if (added <= 0) return;
+    count += added;
+    throw new FieldError('typed', say.moreKeys(added));
+  }
+
   const isDone = await confirm(page, {
     title: say.removeTitle(visible(folder)),
     text: () => say.removeFolderText(count),
-    also: [locked > 0 && notice(say.lockedKeys(locked)), await outlook(page, { prefix: folder })],
+    also: [locked > 0 && notice(say.lockedKeys(locked)), await boundFiles(page, folder, say.deletesFiles), await outlook(page, { prefix: folder })],
     action: () => say.removeKeys(count),
     typed: visible(folder).trim(),
     run: async () => {
-      const now = (await readNames(page, folder)).length;
-      if (now > count) {
-        const added = now - count;
-        count = now;
-        throw new FieldError('typed', say.moreKeys(added));
-      }
-      index = await deleteTree(page, folder);
+      index = await deleteTree(page, folder, requireCount);
     },
   });
   if (isDone) announceDeletion(page, say.removed(visible(folder)), index);
@@ -75,10 +77,12 @@ export async function renameFolder(page, folder) {
   let target = '';
   let moved = 0;
   let all = 0;
+  const bound = await boundFiles(page, folder, say.renameDeletesFiles);
   const isDone = await askForm(page, {
     title: say.renameTitle(visible(folder)),
     action: say.rename,
     fields: (form) => [
+      bound,
       field(form, { name: 'name', label: say.newName, value: folder, hint: say.renameFolderHint, required: true, isCode: true }),
       all > 0 && h('p', { role: 'status' },
         h('progress', { value: moved, max: all, 'aria-label': say.rename }), ' ', say.moved(moved, all)),
@@ -103,6 +107,19 @@ export async function renameFolder(page, folder) {
   if (!isDone) return undefined;
   toast(say.renamed(visible(target || '/')));
   return target;
+}
+
+/**
+ * Warns if keys of a folder are also configuration files.
+ *
+ * @param {Page} page
+ * @param {string} folder
+ * @param {(apps: string) => string} text
+ */
+async function boundFiles(page, folder, text) {
+  const apps = await unless([403], page.get('/v1/appconfig/apps')) ?? [];
+  const bound = apps.filter(({ Prefix }) => Prefix && (Prefix.startsWith(folder) || folder.startsWith(Prefix)));
+  return bound.length > 0 && notice(text(bound.map(({ Name }) => Name).join(', ')));
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The earlier values of a key, each of which can be restored. */
 
-import { asked } from '../../asked.js';
+import { followed } from '../../asked.js';
 import { decode } from '../../code/bytes.js';
 import { contentOf } from '../../code/content.js';
 import { differenceView } from '../../code/views.js';
@@ -25,7 +25,7 @@ const NOTHING = new Uint8Array();
  * @returns {Promise<boolean>} whether the user has restored a value
  */
 export async function showHistory(page, key) {
-  const history = asked(page, (/** @type {string} */ name, /** @type {number} */ _attempt) => page.get('/v1/kv-history/', { name }));
+  const history = followed(page, (/** @type {string} */ name, /** @type {number} */ _attempt) => page.get('/v1/kv-history/', { name }));
   const values = cached((/** @type {KeyVersion[]} */ versions) => versions.map(({ Value }) => contentOf(decode(Value))));
   const change = differenceView();
   const restoration = differenceView();

@@ -13,7 +13,7 @@ import { cached, h } from '../../dom.js';
 import { say as code } from '../../text/code.js';
 import { say } from '../../text/kv.js';
 import { visible } from './address.js';
-import { readKey, writeKey } from './store.js';
+import { hasContent, readKey, writeKey } from './store.js';
 
 /** Maximum number of attempts. One fails if somebody locks or unlocks the key at the same time. */
 const ATTEMPTS = 5;
@@ -29,6 +29,7 @@ const ATTEMPTS = 5;
 export async function saveDraft(page, draft, newest) {
   const key = draft.key || draft.folder + draft.name;
   const value = bytesOf(draft.content);
+  const encoded = encode(value);
   const problems = asked(page, () => findProblems(draft.content, draft.format));
   const changes = differenceView();
   const othersChanges = differenceView();
@@ -45,8 +46,7 @@ export async function saveDraft(page, draft, newest) {
       if (await writeKey(page, key, value, draft.flags, stored)) return true;
       const before = stored;
       stored = await readKey(page, key);
-      // An attempt whose answer was lost may have saved this version already.
-      if (stored && (stored.Value ?? '') === encode(value) && String(stored.Flags) === draft.flags) return true;
+      if (hasContent(stored, encoded, draft.flags)) return true;
       if (!hasSameContent(before, stored)) return false;
     }
     return false;
@@ -67,7 +67,7 @@ export async function saveDraft(page, draft, newest) {
   }
 
   const result = await page.dialog(say.saveTitle(visible(key)), (/** @type {(result?: SaveResult) => void} */ close) => {
-    const isConflict = !hasSameContent(draft.known, stored);
+    const isConflict = !hasSameContent(draft.known, stored) && !hasContent(stored, encoded, draft.flags);
     const flags = String(stored?.Flags ?? 0);
     const [problem] = problems().data ?? [];
     const now = { title: say.storedValue, bytes: decoded(stored?.Value ?? null) };
@@ -89,7 +89,7 @@ export async function saveDraft(page, draft, newest) {
     h('footer.dialog-foot',
       h('button', { type: 'button', onclick: () => close() }, say.continueEditing),
       isConflict && stored && h('button', { type: 'button', onclick: () => close('discarded') }, say.useOther),
-      h('button', { type: 'submit', class: isConflict ? 'danger' : 'primary', disabled: isBusy },
+      h('button', { type: 'submit', class: isConflict ? 'danger' : 'primary', 'aria-disabled': isBusy },
         isConflict ? say.saveMine : say.save)));
   });
   // The user has now seen the stored version, so it is no longer a conflict.

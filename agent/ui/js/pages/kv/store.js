@@ -5,9 +5,10 @@
  * removes `.` and `..` from it, and the agent refuses characters that cannot be printed.
  */
 
-import { ApiError, put } from '../../api.js';
+import { ApiError, put, unless } from '../../api.js';
 import { decode, encode } from '../../code/bytes.js';
-import { writeIndex } from '../../components/undo.js';
+import { deletionSince, writeIndex } from '../../components/undo.js';
+import { once } from '../../once.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 
@@ -85,10 +86,23 @@ export async function readKey(page, key, query) {
  */
 export async function writeKey(page, key, value, flags, known) {
   const index = known?.ModifyIndex ?? 0;
-  if (value.length > TRANSACTION_VALUE_MAX) {
-    return page.put('/v1/kv/', { name: key, query: { cas: index, flags }, body: new Blob([value]) });
-  }
-  return succeeds(transact(page, [{ Verb: 'cas', Key: key, Value: encode(value), Flags: flags, Index: index }]));
+  const Value = encode(value);
+
+  return once([key, Value, flags, index], {
+    send: () => (value.length > TRANSACTION_VALUE_MAX
+      ? page.put('/v1/kv/', { name: key, query: { cas: index, flags }, body: new Blob([value]) })
+      : succeeds(transact(page, [{ Verb: 'cas', Key: key, Value, Flags: flags, Index: index }]))),
+    find: async () => hasContent(await readKey(page, key), Value, flags),
+  });
+}
+
+/**
+ * @param {KeyEntry | undefined} entry
+ * @param {string | null} value in base64
+ * @param {string | number} flags
+ */
+export function hasContent(entry, value, flags) {
+  return entry !== undefined && (entry.Value ?? '') === (value ?? '') && String(entry.Flags) === String(flags);
 }
 
 /**
@@ -98,9 +112,26 @@ export async function writeKey(page, key, value, flags, known) {
  * @param {KeyEntry} known
  * @returns {Promise<number | undefined>} the index of the deletion; `undefined` if the key has changed
  */
-export async function deleteKey(page, { Key, ModifyIndex }) {
-  const sending = send(page, [{ Verb: 'delete-cas', Key, Index: ModifyIndex }]);
-  return await succeeds(sending) ? writeIndex(await sending) : undefined;
+export function deleteKey(page, { Key, ModifyIndex }) {
+  return once([Key, ModifyIndex], {
+    send: async () => {
+      const sending = send(page, [{ Verb: 'delete-cas', Key, Index: ModifyIndex }]);
+      return await succeeds(sending) ? writeIndex(await sending) : undefined;
+    },
+    find: () => deletionOf(page, Key, ModifyIndex),
+  });
+}
+
+/**
+ * Returns the index at which a key was deleted, if its history has that after the index `seen`.
+ *
+ * @param {Page} page
+ * @param {string} name
+ * @param {number} seen
+ */
+async function deletionOf(page, name, seen) {
+  const history = await unless([400, 403, 404], page.get('/v1/kv-history/', { name }));
+  return history?.Versions.findLast(({ Deleted, Index }) => Deleted && Index > seen)?.Index;
 }
 
 /**
@@ -109,10 +140,24 @@ export async function deleteKey(page, { Key, ModifyIndex }) {
  *
  * @param {Page} page
  * @param {string} prefix
+ * @param {() => Promise<void>} check fails if the keys must not be deleted
  * @returns {Promise<number>} the index of the deletion
  */
-export async function deleteTree(page, prefix) {
-  return writeIndex(await send(page, [{ Verb: 'delete-tree', Key: prefix }]));
+export function deleteTree(page, prefix, check) {
+  const isOfTree = (/** @type {UndoEvent} */ { Namespace, Prefix, DeletedKeys }) => Namespace === page.namespace && Prefix.startsWith(prefix) && DeletedKeys > 0;
+
+  return once(prefix, {
+    before: () => page.answer('/v1/kv/', { name: prefix, query: { keys: true } }),
+    send: async () => {
+      await check();
+      return writeIndex(await send(page, [{ Verb: 'delete-tree', Key: prefix }]));
+    },
+    find: async ({ data, index }) => {
+      const [first, second] = /** @type {string[] | null} */ (data) ?? [];
+      // The list of what can be taken back lacks the deletions of single keys.
+      return second === undefined ? deletionOf(page, first ?? prefix, index) : deletionSince(page, index, isOfTree);
+    },
+  });
 }
 
 /** @param {Promise<unknown>} transaction */
@@ -147,6 +192,20 @@ export async function readNames(page, prefix, query = { keys: true }) {
  * @returns {Promise<'exists' | 'changed' | undefined>} why it was not renamed
  */
 export async function moveKey(page, known, name) {
+  const { problem } = await once([known.Key, known.ModifyIndex, name], {
+    send: async () => ({ problem: await move(page, known, name) }),
+    find: async () => hasContent(await readKey(page, name), known.Value, known.Flags) && !await readKey(page, known.Key) && { problem: undefined },
+  });
+  return problem;
+}
+
+/**
+ * @param {Page} page
+ * @param {KeyEntry} known
+ * @param {string} name
+ * @returns {Promise<'exists' | 'changed' | undefined>}
+ */
+async function move(page, known, name) {
   const value = decode(known.Value);
   if (value.length <= TRANSACTION_VALUE_MAX) {
     try {

@@ -4,6 +4,7 @@ import { askEdit, versionOf } from '../../components/edit.js';
 import { FieldError, askForm, choice, field } from '../../components/form.js';
 import { toast } from '../../components/toast.js';
 import { h, redraw } from '../../dom.js';
+import { createOnce } from '../../once.js';
 import { say } from '../../text/queries.js';
 import { HIDDEN, metaText, newQuery, readDefinition } from './definition.js';
 import { datacentersOf, titleOf } from './explained.js';
@@ -25,7 +26,7 @@ export async function createQuery(page) {
     fields: (form) => fields(form, newQuery),
     submit: async (values) => {
       const body = await checkedDefinition(page, values, newQuery);
-      id = (await page.post('/v1/query', { body })).ID;
+      id = (await createOnce(() => page.get('/v1/query'), body, () => page.post('/v1/query', { body }))).ID;
     },
   });
   if (!isDone) return;

@@ -22,12 +22,12 @@ export async function editInstance(page, instance, watch) {
     title: say.editTitle(ID),
     shownPart: ({ Tags, Meta, Weights }) => ({ Tags, Meta, Weights }),
     fields: labelFields,
-    submit: (values, write) => write(async (current, query) => {
+    submit: (values, write, known) => write(async (current, query) => {
       const changed = { ...current, ...readLabels(values, current) };
       if (isInCatalog) return page.put('/v1/catalog/register', { query, body: { Node, SkipNodeUpdate: true, Service: changed } });
       const { Service: Name, ...settings } = changed;
       return page.put('/v1/agent/service/register', { query, body: { ...settings, Name } });
-    }),
+    }, readLabels(values, known)),
   });
   if (isDone) {
     toast(say.saved);

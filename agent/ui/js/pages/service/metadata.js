@@ -23,7 +23,9 @@ export function serviceMetadata(page, name) {
     const isDone = await askEdit(page, versionOf(page, '/v1/catalog/metadata/', { name }, (Meta) => ({ Meta })), {
       title: say.serviceMetadata,
       fields: (form, known) => field(form, { name: 'meta', label: say.metadata, type: 'textarea', value: metaText(known), hint: say.metadataHint, isCode: true }),
-      submit: ({ meta = '' }, write) => write((current, query) => page.put('/v1/catalog/metadata/', { name, query, body: readMeta(meta, current) ?? {} })),
+      submit: ({ meta = '' }, write, known) => write(
+        (current, query) => page.put('/v1/catalog/metadata/', { name, query, body: readMeta(meta, current) ?? {} }),
+        { Meta: readMeta(meta, known) }),
     });
     if (!isDone) return;
     toast(say.saved);

@@ -82,7 +82,7 @@ export async function registerService(page, service = '') {
     name = Name;
     if (place === 'agent') {
       const body = { ID, Name, Address, Port, ...labels, Check: checkOf(values) };
-      await createNew(agentVersion(page, ID), taken, (query) => page.put('/v1/agent/service/register', { query, body }));
+      await createNew(agentVersion(page, ID), taken, body, (query) => page.put('/v1/agent/service/register', { query, body }));
       return;
     }
 
@@ -94,7 +94,7 @@ export async function registerService(page, service = '') {
     if (known && known.Address !== nodeAddress) throw new FieldError('nodeAddress', say.otherAddress(known.Address));
     // With `SkipNodeUpdate`, an existing node stays as it is.
     const body = { Node, Address: nodeAddress, SkipNodeUpdate: true, Service: { ID, Service: Name, Address, Port, ...labels } };
-    await createNew(catalogVersion(page, Node, ID), taken, (query) => page.put('/v1/catalog/register', { query, body }));
+    await createNew(catalogVersion(page, Node, ID), taken, body.Service, (query) => page.put('/v1/catalog/register', { query, body }));
   };
 
   const title = service ? say.registerInstance : say.register;

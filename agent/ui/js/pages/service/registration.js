@@ -128,7 +128,7 @@ export async function changeMetadata(page, instance, watch) {
       h('p', say.overrideMetadataText),
       field(form, { name: 'meta', label: say.metadata, type: 'textarea', value: metaText(shownPart(known)), hint: say.metadataHint, isCode: true, class: 'tall' }),
     ],
-    submit: ({ meta = '' }, write) => write((current, query) => {
+    submit: ({ meta = '' }, write, known) => write((current, query) => {
       const { Meta, Override } = current;
       const isOverridden = (/** @type {string} */ key) => Object.hasOwn(Override?.Meta ?? {}, key);
       const shown = shownPart(current);
@@ -139,7 +139,7 @@ export async function changeMetadata(page, instance, watch) {
       const kept = Object.entries(Meta).filter((pair) => !fits(pair));
       const changed = [...kept, ...Object.entries(typed)].filter(([key, value]) => isOverridden(key) || Meta[key] !== value);
       return page.put('/v1/catalog/override', { query, body: { Node, ServiceID, Meta: Object.fromEntries(changed) } });
-    }),
+    }, { Meta: readMeta(meta, shownPart(known)) }),
   });
   if (isDone) {
     toast(say.saved);

@@ -8,6 +8,7 @@ import { failure, notice } from '../../../components/state.js';
 import { toast } from '../../../components/toast.js';
 import { cached, h, redraw } from '../../../dom.js';
 import { itemsOf } from '../../../lists.js';
+import { createOnce } from '../../../once.js';
 import { say as access } from '../../../text/access.js';
 import { say as code } from '../../../text/code.js';
 import { say as sayEdit } from '../../../text/edits.js';
@@ -62,7 +63,7 @@ export function policyEditor(page, id, finish) {
     const moves = id ? await confirmMoves(page, { Kind: 'policy', ID: id, Object: body }) : {};
     const saved = await (guard
       ? guard.write((_, query) => page.put('/v1/acl/policy/', { name: id, query: { ...query, ...moves }, body }))
-      : page.put('/v1/acl/policy', { body }));
+      : createOnce(() => page.get('/v1/acl/policies'), body, () => page.put('/v1/acl/policy', { body })));
     dropDraft(page, id);
     toast(access.saved);
     finish(saved.ID);
@@ -123,7 +124,7 @@ export function policyEditor(page, id, finish) {
       h('footer.editor-foot',
         h('button', { type: 'button', onclick: cancel }, common.cancel),
         other && h('button', { key: 'other', type: 'button', onclick: () => beginDraft(page, id, other) }, say.useOther),
-        h('button.primary', { key: 'save', type: 'submit', disabled: form.isBusy }, other ? sayEdit.saveMine : access.save)),
+        h('button.primary', { key: 'save', type: 'submit', 'aria-disabled': form.isBusy }, other ? sayEdit.saveMine : access.save)),
     ], preview()));
   };
 }

@@ -6,6 +6,7 @@ import { RETURN_ADDRESS } from '../../../components/provider.js';
 import { toast } from '../../../components/toast.js';
 import { h } from '../../../dom.js';
 import { duration, objectName } from '../../../input.js';
+import { createOnce } from '../../../once.js';
 import { say as access } from '../../../text/access.js';
 import { bindTypes, say } from '../../../text/methods.js';
 
@@ -39,7 +40,7 @@ export async function createMethod(page) {
       name = values.name ?? '';
       const body = { Name: objectName('name', name), Type: type, ...readMethod(values) };
       const read = versionOf(page, '/v1/acl/auth-method/', { name });
-      await createNew(read, new FieldError('name', say.methodExists), (query) => page.put('/v1/acl/auth-method', { query, body }));
+      await createNew(read, new FieldError('name', say.methodExists), body, (query) => page.put('/v1/acl/auth-method', { query, body }));
     },
   });
   if (!isDone) return;
@@ -142,13 +143,17 @@ export async function askBinding(page, AuthMethod, rule, watch) {
   const bodyOf = ({ selector: Selector = '', type, name: BindName = '', variable, description: Description = '' }) => (
     { AuthMethod, Selector, BindType: /** @type {BindingRule['BindType']} */ (type), BindName, BindVars: variable ? { name: variable } : undefined, Description });
 
+  /** @param {ReturnType<typeof bodyOf>} body */
+  const create = (body) => createOnce(
+    () => page.get('/v1/acl/binding-rules', { query: { authmethod: AuthMethod } }), body, () => page.put('/v1/acl/binding-rule', { body }));
+
   const isDone = await (rule
     ? askEdit(page, versionOf(page, '/v1/acl/binding-rule/', { name: rule.ID }), {
       title: say.editBinding,
       fields: (form, known) => fields(form, known),
       submit: (values, write) => write((_, query) => page.put('/v1/acl/binding-rule/', { name: rule.ID, query, body: bodyOf(values) })),
     })
-    : askForm(page, { title: say.createBinding, action: access.save, fields, submit: (values) => page.put('/v1/acl/binding-rule', { body: bodyOf(values) }) }));
+    : askForm(page, { title: say.createBinding, action: access.save, fields, submit: (values) => create(bodyOf(values)) }));
   if (!isDone) return;
   toast(access.saved);
   watch.refresh();

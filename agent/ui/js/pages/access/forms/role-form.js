@@ -3,6 +3,7 @@
 import { askEdit, versionOf } from '../../../components/edit.js';
 import { askForm, confirm, field } from '../../../components/form.js';
 import { toast } from '../../../components/toast.js';
+import { createOnce } from '../../../once.js';
 import { say } from '../../../text/access.js';
 import { fieldsOf } from '../grants/grants.js';
 import { confirmMoves } from '../moves.js';
@@ -21,7 +22,8 @@ export async function createRole(page) {
     action: say.createRole,
     fields: (form) => roleFields(form, grants),
     submit: async (values) => {
-      created = await page.put('/v1/acl/role', { body: readRole(values, grants) });
+      const body = readRole(values, grants);
+      created = await createOnce(() => page.get('/v1/acl/roles'), body, () => page.put('/v1/acl/role', { body }));
     },
   });
   if (!created) return;

@@ -5,6 +5,7 @@ import { askForm, choice, confirm, field } from '../../../components/form.js';
 import { toast } from '../../../components/toast.js';
 import { titleOf } from '../../../components/token-title.js';
 import { h } from '../../../dom.js';
+import { createOnce } from '../../../once.js';
 import { lifetimes, say } from '../../../text/access.js';
 import { fieldsOf } from '../grants/grants.js';
 import { isSignIn } from '../known-tokens.js';
@@ -34,7 +35,7 @@ export async function createToken(page) {
     submit: async ({ description: Description = '', lifetime, local }) => {
       const permissions = await withHomePolicy(page, fieldsOf(grants.finish()));
       const body = { Description, ...permissions, Local: local === 'local', ExpirationTTL: lifetime || undefined };
-      created = await page.put('/v1/acl/token', { body });
+      created = await createOnce(() => page.get('/v1/acl/tokens'), body, () => page.put('/v1/acl/token', { body }));
     },
   });
   if (!created) return;
@@ -82,7 +83,9 @@ export async function cloneToken(page, token) {
       field(form, { name: 'description', label: say.description, value: token.Description, hint: say.tokenDescriptionHint }),
     ],
     submit: async ({ description: Description = '' }) => {
-      created = await page.put('/v1/acl/token/', { name: `${token.AccessorID}/clone`, body: { Description } });
+      const clone = () => page.put('/v1/acl/token/', { name: `${token.AccessorID}/clone`, body: { Description } });
+      const wanted = { Description: Description || token.Description, Policies: token.Policies, Roles: token.Roles };
+      created = await createOnce(() => page.get('/v1/acl/tokens'), wanted, clone);
     },
   });
   if (!created) return;

@@ -6,6 +6,7 @@ import { askForm, confirm, field } from '../../../components/form.js';
 import { newPasswordFields, readNewPassword } from '../../../components/password.js';
 import { notice } from '../../../components/state.js';
 import { toast } from '../../../components/toast.js';
+import { createOnce } from '../../../once.js';
 import { account } from '../../../session.js';
 import { say as access } from '../../../text/access.js';
 import { say } from '../../../text/users.js';
@@ -29,7 +30,8 @@ export async function createUser(page) {
     ],
     submit: async (values) => {
       const texts = { Name: values.name ?? '', Description: values.description ?? '', Password: readNewPassword(values) };
-      await page.put('/v1/acl/user', { body: { ...texts, ...await withHomePolicy(page, fieldsOf(grants.finish())) } });
+      const body = { ...texts, ...await withHomePolicy(page, fieldsOf(grants.finish())) };
+      await createOnce(() => page.get('/v1/acl/users'), body, () => page.put('/v1/acl/user', { body }));
     },
   });
   if (!isDone) return;

@@ -3,21 +3,22 @@
 import { asked } from '../../../asked.js';
 import { EMPTY, fileContentOf, isEqual } from '../../../code/content.js';
 import { contentField } from '../../../code/field.js';
-import { askForm, confirm, field as formField } from '../../../components/form.js';
+import { confirm } from '../../../components/form.js';
+import { lineOfHit } from '../../../components/matches.js';
 import { permitted } from '../../../components/permitted.js';
 import { empty, failure, notice, whenAnswered } from '../../../components/state.js';
 import { tabs } from '../../../components/tabs.js';
 import { toast } from '../../../components/toast.js';
-import { h } from '../../../dom.js';
+import { cached, h } from '../../../dom.js';
 import { say } from '../../../text/appconfig.js';
 import { say as approvals } from '../../../text/approvals.js';
 import { say as code } from '../../../text/code.js';
-import { approvalsLink } from '../address.js';
+import { approvalsLink, labelOf } from '../address.js';
 import { authorName, byline, statusTag } from '../labels.js';
-import { about, currentOf, explained, permissionsFor, readNewest, readRelease } from '../store.js';
+import { currentOf, dropDraft, permissionsFor, readNewest, readRelease } from '../store.js';
 import { Edit } from './edits.js';
 import { propertiesTable } from './properties.js';
-import { publish, removeFile } from './release.js';
+import { askApproval, publish, removeFile } from './release.js';
 
 /** @typedef {import('../store.js').DraftState} DraftState */
 /** @typedef {import('../store.js').Version} Version */
@@ -40,11 +41,18 @@ export function fileEditor(context) {
   const released = asked(page, (/** @type {number} */ release) => readRelease(page, name, release));
   /** What the user has just saved. It is shown until the file has been read again. @type {Version | undefined} */
   let saved;
+  const findLine = cached(lineOfHit);
   let isBusy = false;
   /** Why the last change has failed. @type {unknown} */
   let failed;
   /** The text in the editor, and how often it was replaced by a text that the user has not typed. */
   const inEditor = { text: /** @type {string | undefined} */ (undefined), origin: 0 };
+
+  /** Returns the line that the search has found, in a content that may be newer than its result. @param {Version['content']} content */
+  const lineIn = ({ text = '' }) => (page.state('line') ? findLine(text, Number(page.state('line')), page.state('match')) : 0);
+
+  /** @param {Version['content']} content */
+  const hitNotice = (content) => page.state('line') !== '' && lineIn(content) === 0 && notice(say.hitGone);
 
   /** @param {() => Promise<unknown>} change */
   async function busy(change) {
@@ -87,14 +95,9 @@ export function fileEditor(context) {
    * @param {Version} shown
    */
   async function requestApproval(file, shown) {
-    let reason = '';
-    const isWanted = await askForm(page, {
-      title: approvals.request,
-      action: approvals.request,
-      fields: (form) => [h('p', approvals.requestText), formField(form, { name: 'comment', label: approvals.reason })],
-      submit: async ({ comment = '' }) => (reason = comment),
-    });
-    const draft = isWanted && await edit.save(shown, file.Format, reason);
+    /** @type {Version | undefined} */
+    let draft;
+    await askApproval(page, file, shown, async (reason) => (draft = await edit.save(shown, file.Format, reason)));
     if (!draft) return;
     saved = draft;
     toast(approvals.requested);
@@ -103,12 +106,12 @@ export function fileEditor(context) {
   /** @param {number} revision of the draft */
   function discardButton(revision) {
     const drop = async () => {
-      await explained(page.remove('/v1/appconfig/draft/', about(name, { cas: revision })));
+      await dropDraft(page, name, revision);
       edit.forgetDraft();
     };
     const question = edit.version
       ? { title: say.discardTitle, text: say.discardText, action: say.discard, run: async () => (edit.version = undefined) }
-      : { title: say.dropDraft, text: say.dropDraftText, action: say.dropDraft, run: drop };
+      : { title: say.dropDraftTitle(labelOf(name)), text: say.dropDraftText, action: say.dropDraft, run: drop };
     return (edit.version || revision > 0) && h('button.quiet.danger-text', { key: 'discard', type: 'button', onclick: () => busy(() => confirm(page, question)) },
       `${edit.version ? say.discardChanges : say.dropDraft}…`);
   }
@@ -123,7 +126,7 @@ export function fileEditor(context) {
     const isAsStored = content.text === stored.content.text && isEqual(content.bytes, stored.content.bytes);
     edit.version = isAsStored ? undefined : { ...before, content: { ...content, isSecret: Boolean(content.isSecret || before.content.isSecret) } };
     inEditor.text = content.text;
-    if (page.state('line')) page.setState({ line: '' });
+    if (page.state('line')) page.setState({ line: '', match: '' });
   };
 
   /**
@@ -133,10 +136,17 @@ export function fileEditor(context) {
   function notices({ file, draft, proposal }, stored) {
     const shown = edit.version ?? stored;
     const lost = !saved && !isBusy && !edit.version && edit.lostDraft(stored);
+    const bringBack = async () => {
+      const content = await edit.askForLostDraft(stored, file.Format);
+      if (!content) return;
+      changer(stored)(content);
+      // The editor takes it as a text that the user has not typed.
+      inEditor.text = undefined;
+    };
     return [
       file.Deleted && notice(say.isDeleted),
       lost && notice(draft ? say.draftReplaced(authorName(draft.Author)) : say.draftEnded, ' ',
-        h('button.quiet.link', { type: 'button', onclick: () => changer(stored)(lost.content) }, say.restoreDraft), ' ',
+        h('button.quiet.link', { type: 'button', onclick: bringBack }, `${say.restoreDraft}…`), ' ',
         h('button.quiet.link', { type: 'button', onclick: () => edit.forgetDraft() }, say.dismiss)),
       edit.version && shown.revision !== stored.revision && !isBusy && notice(say.draftChangedWhileEditing),
       !saved && currentOf(file) > 0 && shown.base < file.Release && (edit.version || shown.revision > 0) && notice(say.newerRelease(file.Release)),
@@ -179,11 +189,12 @@ export function fileEditor(context) {
     const { file } = state;
     const { mayEdit, mayPublish } = permissionsFor(page, name);
     const needsApproval = context.needsApproval();
+    if (!isBusy && edit.adopt(stored)) failed = undefined;
     const shown = edit.version ?? stored;
     if (shown.content.text !== inEditor.text) Object.assign(inEditor, { text: shown.content.text, origin: inEditor.origin + 1 });
 
     const change = changer(stored);
-    const saveDraft = () => busy(async () => await save(file) && toast(say.draftSaved));
+    const saveDraft = () => busy(async () => await save(file) && toast(say.draftSaved(labelOf(name))));
     const source = edit.version ? h('strong', say.unsaved)
       : shown.revision > 0 ? draftLine(state)
         : currentOf(file) > 0 && [h('strong', say.release(shown.base)), ' · ', byline(file)];
@@ -200,12 +211,13 @@ export function fileEditor(context) {
       },
     },
     notices(state, stored),
+    hitNotice(shown.content),
     hasTable && page.state('view') === 'table' ? table({ file, content: shown.content, start, onchange: mayEdit ? change : undefined }) : field({
       content: shown.content,
       format: file.Format,
       label: say.content,
       start,
-      line: Number(page.state('line')),
+      line: lineIn(shown.content),
       origin: inEditor.origin,
       onchange: mayEdit ? {
         text: (text) => change({ ...(edit.version ?? stored).content, text }),
@@ -243,8 +255,9 @@ export function fileEditor(context) {
    */
   function searchHit(file) {
     return whenAnswered(released(file.Release), (content) => h('div.editor', { key: 'hit' },
-      notice(say.hitInRelease(file.Release), ' ', h('a', { href: page.linkTo({ line: '' }) }, say.showDraft)),
-      field({ content, format: file.Format, label: say.content, start: h('span.muted', byline(file)), line: Number(page.state('line')), origin: -file.Release, onchange: undefined })));
+      notice(say.hitInRelease(file.Release), ' ', h('a', { href: page.linkTo({ line: '', match: '' }) }, say.showDraft)),
+      hitNotice(content),
+      field({ content, format: file.Format, label: say.content, start: h('span.muted', byline(file)), line: lineIn(content), origin: -file.Release, onchange: undefined })));
   }
 
   /** @param {DraftState} state */

@@ -3,16 +3,14 @@
  * pages, but only in the memory of the tab: the browser's storage never gets the content of a file.
  */
 
-import { unless } from '../../../api.js';
-import { bytesOf, fileContentOf, isEditable, isEqual } from '../../../code/content.js';
-import { merged } from '../../../code/merge.js';
-import { differenceView } from '../../../code/views.js';
-import { notice } from '../../../components/state.js';
-import { h } from '../../../dom.js';
+import { ApiError, unless } from '../../../api.js';
+import { bytesOf, fileContentOf, isEqual } from '../../../code/content.js';
+import { cached } from '../../../dom.js';
 import { say } from '../../../text/appconfig.js';
 import { unsavedMap } from '../../../unsaved.js';
 import { authorName } from '../labels.js';
-import { about, readDraft, readFile, readNewest } from '../store.js';
+import { readDraft, readFile, readNewest, readRelease, saveDraft } from '../store.js';
+import { askAboutConflict, joined } from './conflict.js';
 
 /** @typedef {import('../store.js').Version} Version */
 
@@ -21,14 +19,26 @@ import { about, readDraft, readFile, readNewest } from '../store.js';
 /** @type {Map<string, EditedVersion>} */
 const edits = unsavedMap(() => true);
 
-/** The draft that the user has saved last. Drafts have no history, so only this tab can bring it back. @type {Map<string, Version>} */
+/** Number of earlier versions of a draft that the tab keeps for merging. */
+const EARLIER_MAX = 20;
+
+/**
+ * The draft that the user has saved last, with the texts that have led to it, from its release to its own. Drafts
+ * have no history, so only this tab can bring it back.
+ *
+ * @type {Map<string, Version & { earlier: string[] }>}
+ */
 const ownDrafts = new Map();
+
+/** What the user has tried to save without getting an answer. @type {Map<string, Uint8Array[]>} */
+const unanswered = new Map();
 
 /** The unsaved changes of one file. */
 export class Edit {
   #page;
   #name;
   #id;
+  #joined = cached(joined);
 
   /** @param {import('../file.js').FileContext} context */
   constructor({ page, name }) {
@@ -53,16 +63,71 @@ export class Edit {
   }
 
   /**
-   * Returns the user's last draft if somebody else has replaced or dropped it.
+   * Returns the user's last draft if somebody else has replaced or dropped it, and has not taken over its changes.
    *
    * @param {Version} stored
    */
   lostDraft(stored) {
     const own = ownDrafts.get(this.#id);
-    if (!own || !isEqual(own.content.bytes, stored.content.bytes)) return own;
+    if (!own) return undefined;
+
+    const both = this.#joined(own.earlier, own.content, stored.content);
+    const isDropped = stored.revision === 0 && stored.base === own.base;
+    const isKept = isEqual(own.content.bytes, stored.content.bytes) || (!isDropped && both !== undefined && both.text === stored.content.text);
+    if (!isKept) return own;
+
     // It is published, so the history has it.
     if (stored.revision === 0) this.forgetDraft();
     return undefined;
+  }
+
+  /**
+   * Shows how the user's lost draft differs from what is stored, and asks which to go on with.
+   *
+   * @param {Version} stored
+   * @param {AppFile['Format']} format
+   * @returns {Promise<Version['content'] | undefined>} the content for the editor
+   */
+  async askForLostDraft(stored, format) {
+    const own = ownDrafts.get(this.#id);
+    if (!own) return undefined;
+
+    const question = { title: say.restoreDraft, text: say.restoreDraftText, action: say.useMine };
+    const decision = await askAboutConflict(this.#page, { ...question, earlier: own.earlier, mine: own.content, theirs: stored, format });
+    return typeof decision === 'string' ? own.content : decision;
+  }
+
+  /**
+   * Goes on from a stored version if it is the user's own text, such as one whose answer was lost.
+   *
+   * @param {Version} stored
+   * @returns {boolean} whether it did
+   */
+  adopt(stored) {
+    const { version } = this;
+    if (!version || (version.revision === stored.revision && version.base === stored.base)) return false;
+
+    const isSaved = isEqual(bytesOf(version.content), stored.content.bytes);
+    if (!isSaved && !this.#isUnanswered(stored)) return false;
+
+    this.version = isSaved ? undefined : { ...stored, content: version.content, original: stored.content.text };
+    return true;
+  }
+
+  /** @param {Version} stored */
+  #isUnanswered({ content }) {
+    return unanswered.get(this.#id)?.some((bytes) => isEqual(bytes, content.bytes)) ?? false;
+  }
+
+  /**
+   * Returns the texts that have led to a version, the oldest first.
+   *
+   * @param {Version & Partial<EditedVersion>} mine
+   */
+  async #earlierTexts({ base, original }) {
+    const own = ownDrafts.get(this.#id);
+    const known = own?.base === base ? own.earlier : [(await unless([403, 404], readRelease(this.#page, this.#name, base)))?.text];
+    return [...new Set([...known, original])].filter((text) => text !== undefined);
   }
 
   forgetDraft() {
@@ -82,14 +147,18 @@ export class Edit {
     const page = this.#page;
     const bytes = bytesOf(mine.content);
     const secret = mine.content.isSecret || undefined;
+    const earlier = await this.#earlierTexts(mine);
+
     const write = (/** @type {Version} */ { revision, base }) =>
-      unless([409], page.put('/v1/appconfig/draft/', { ...about(this.#name, { cas: revision, base, format, comment, secret }), body: new Blob([bytes]) }));
+      unless([409], saveDraft(page, this.#name, { cas: revision, base, format, comment, secret }, bytes)).catch((error) => {
+        if (error instanceof ApiError && error.unanswered) unanswered.set(this.#id, [...unanswered.get(this.#id) ?? [], bytes]);
+        throw error;
+      });
     let saved = await write(mine);
     while (!saved) {
       const file = await readFile(page, this.#name);
       const theirs = file && await readNewest(page, file);
-      const author = file && theirs?.revision ? (await readDraft(page, file))?.Author : undefined;
-      const decision = theirs ? await askAbout(page, { mine, theirs, author, format }) : 'mine';
+      const decision = theirs && !this.#isUnanswered(theirs) ? await this.#ask(file, { earlier, mine: mine.content, theirs, format }) : 'mine';
       if (decision === 'theirs') this.version = undefined;
       if (theirs && typeof decision === 'object') this.version = { ...theirs, content: decision, original: theirs.content.text };
       if (decision !== 'mine') return undefined;
@@ -98,40 +167,27 @@ export class Edit {
     }
 
     const draft = { content: mine.content, revision: saved.Revision, base: saved.Base };
-    ownDrafts.set(this.#id, { ...draft, content: { ...fileContentOf(bytes), isSecret: Boolean(secret) } });
+    const texts = [...earlier, mine.content.text ?? ''];
+    unanswered.delete(this.#id);
+    ownDrafts.set(this.#id, {
+      ...draft,
+      content: { ...fileContentOf(bytes), isSecret: Boolean(secret) },
+      earlier: texts.toSpliced(1, texts.length - EARLIER_MAX),
+    });
     // The user may have typed more in the meantime.
     const { content = mine.content } = this.version ?? {};
     this.version = content === mine.content ? undefined : { ...draft, content, original: mine.content.text };
     return draft;
   }
-}
 
-/**
- * @param {import('../../../page.js').Page} page
- * @param {object} conflict
- * @param {Version & Partial<EditedVersion>} conflict.mine
- * @param {Version} conflict.theirs
- * @param {string | undefined} conflict.author of their draft
- * @param {AppFile['Format']} conflict.format
- * @returns {Promise<'mine' | 'theirs' | Version['content'] | undefined>} a content has the changes of both
- */
-function askAbout(page, { mine, theirs, author = '', format }) {
-  const difference = differenceView();
-  const bytes = bytesOf(mine.content);
-  const title = theirs.revision > 0 ? say.theirDraft : say.release(theirs.base);
-  const { original } = mine;
-  const ours = mine.content.text;
-  const other = theirs.content.text;
-  const text = original === undefined || ours === undefined || other === undefined ? undefined : merged(original, ours, other);
-  const both = { ...theirs.content, text, isSecret: Boolean(mine.content.isSecret || theirs.content.isSecret) };
-
-  return page.dialog(say.conflictTitle, (close) => [
-    notice(theirs.revision > 0 ? [say.draftChanged(authorName(author)), ' ', say.saveMineText] : say.draftGone),
-    difference({ title, bytes: theirs.content.bytes }, { title: say.yourVersion, bytes }, format),
-    h('footer.dialog-foot',
-      h('button', { type: 'button', onclick: () => close() }, say.continueEditing),
-      h('button', { type: 'button', onclick: () => close('theirs') }, say.discardMine),
-      h('button.danger', { type: 'button', onclick: () => close('mine') }, say.saveMine),
-      text !== undefined && isEditable(both, format) && h('button.primary', { type: 'button', onclick: () => close(both) }, say.keepBoth)),
-  ]);
+  /**
+   * @param {AppFile} file
+   * @param {Omit<Parameters<typeof askAboutConflict>[1], 'title' | 'text' | 'action'>} versions
+   */
+  async #ask(file, versions) {
+    const hasDraft = versions.theirs.revision > 0;
+    const author = hasDraft ? (await readDraft(this.#page, file))?.Author : '';
+    const text = hasDraft ? [say.draftChanged(authorName(author)), ' ', say.saveMineText] : say.draftGone;
+    return askAboutConflict(this.#page, { ...versions, title: say.conflictTitle, text, action: say.saveMine, mayDiscard: true });
+  }
 }

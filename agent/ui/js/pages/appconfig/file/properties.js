@@ -2,15 +2,16 @@
 
 import { asked } from '../../../asked.js';
 import { decode, encode } from '../../../code/bytes.js';
-import { bytesOf, fileContentOf } from '../../../code/content.js';
+import { fileContentOf, formOf, isEditable, readableBytes } from '../../../code/content.js';
 import { FieldError, askForm, checkbox, field } from '../../../components/form.js';
 import { icon } from '../../../components/icon.js';
 import { matcher, search } from '../../../components/search.js';
-import { empty, whenAnswered } from '../../../components/state.js';
+import { empty, notice, whenAnswered } from '../../../components/state.js';
 import { table } from '../../../components/table.js';
 import { cached, h } from '../../../dom.js';
 import { compareNames } from '../../../i18n.js';
 import { say } from '../../../text/appconfig.js';
+import { say as code } from '../../../text/code.js';
 import { currentOf, explained, readRelease } from '../store.js';
 
 /** @typedef {import('../../../code/content.js').Content} Content */
@@ -40,7 +41,7 @@ export function propertiesTable({ page, name, linked }) {
   let all = [];
 
   const send = (/** @type {Content} */ content, /** @type {PropertyChange[]} */ Changes = []) =>
-    explained(page.post('/v1/appconfig/properties', { body: { ContentBase64: encode(bytesOf(content)), Changes } }));
+    explained(page.post('/v1/appconfig/properties', { body: { ContentBase64: encode(readableBytes(content)), Changes } }));
   const own = asked(page, async (/** @type {Content} */ content) => (await send(content)).Properties);
   const released = asked(page, async (/** @type {number} */ release) => (await send(await readRelease(page, name, release))).Properties);
   const inherited = asked(page, async (/** @type {AppFile | undefined} */ file) => {
@@ -122,10 +123,12 @@ export function propertiesTable({ page, name, linked }) {
   });
 
   return (options) => {
-    shown = options;
+    const isTypable = isEditable(options.content, 'properties');
+    shown = isTypable ? options : { ...options, onchange: undefined };
     const { latest, error } = own(options.content);
     return [
       h('div.value-line', options.start, options.content.isSecret && h('span.tag', say.secretMark)),
+      !isTypable && notice(formOf(options.content), ' · ', code.onlyShown),
       whenAnswered({ data: latest, error }, (properties) => {
         const before = released(currentOf(options.file)).data;
         all = joined(properties, before, inherited(linked()).data);
@@ -133,7 +136,7 @@ export function propertiesTable({ page, name, linked }) {
         const matching = found(all, page.state('q'));
         return h('div.properties',
           h('div.filters', search(page, say.searchKeys),
-            options.onchange && h('div.actions', h('button', { type: 'button', onclick: () => edit() }, icon('plus'), say.addKey))),
+            shown.onchange && h('div.actions', h('button', { type: 'button', onclick: () => edit() }, icon('plus'), say.addKey))),
           removed.length > 0 && h('p.removed-keys', h('span.tag.critical', say.keyRemoved), ' ', h('code', removed.join(', '))),
           matching.length > 0 ? rows(matching) : empty(all.length > 0 ? say.noMatches : say.noKeys));
       }),

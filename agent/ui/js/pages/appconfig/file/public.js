@@ -19,9 +19,10 @@ export const OWN_FILE = 'application.properties';
  */
 export async function publicFiles(page, app, name = '') {
   // The search takes only short texts.
-  const { Files } = await page.get('/v1/search', { query: { public: true, q: [...name].slice(0, 64).join(''), limit: 1000, stale: true } });
+  const { Files, Truncated, TimedOut } = await page.get('/v1/search', { query: { public: true, q: [...name].slice(0, 64).join(''), limit: 1000, stale: true } });
   const isWanted = (/** @type {string} */ other) => other !== OWN_FILE && (name === '' || other === name.toLowerCase());
-  return Files.filter(({ App, Name, Variant }) => App !== app && !Variant && isWanted(Name.toLowerCase()));
+  const files = Files.filter(({ App, Name, Variant }) => App !== app && !Variant && isWanted(Name.toLowerCase()));
+  return { files, isCut: Truncated || TimedOut };
 }
 
 /**
@@ -31,6 +32,6 @@ export async function publicFiles(page, app, name = '') {
  * @param {FileName} file
  */
 export async function linkedFile(page, { App, Name }) {
-  const files = await Promise.all((await publicFiles(page, App, Name)).map((other) => readFile(page, other)));
+  const files = await Promise.all((await publicFiles(page, App, Name)).files.map((other) => readFile(page, other)));
   return files.flatMap((file) => file ?? []).toSorted((a, b) => a.CreateIndex - b.CreateIndex)[0];
 }

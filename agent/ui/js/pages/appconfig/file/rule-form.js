@@ -2,7 +2,7 @@
 
 import { ApiError } from '../../../api.js';
 import { encode } from '../../../code/bytes.js';
-import { bytesOf, fileContentOf } from '../../../code/content.js';
+import { bytesOf, fileContentOf, isEqual } from '../../../code/content.js';
 import { contentField } from '../../../code/field.js';
 import { askEdit, versionOf } from '../../../components/edit.js';
 import { FieldError, askForm, checkbox, field, isTouched } from '../../../components/form.js';
@@ -10,6 +10,7 @@ import { icon } from '../../../components/icon.js';
 import { notice } from '../../../components/state.js';
 import { h } from '../../../dom.js';
 import { addressesOf, itemsOf } from '../../../lists.js';
+import { once } from '../../../once.js';
 import { say } from '../../../text/appconfig.js';
 import { say as grey } from '../../../text/grey.js';
 import { authorName } from '../labels.js';
@@ -73,8 +74,35 @@ async function createRule(context, file) {
     action: grey.start,
     isChanged: parts.isChanged,
     fields: (form) => [draft?.Secret && !file.Secret && notice(grey.secretLikeDraft), parts.fields(form, known)],
-    submit: (values) => parts.send(values, known, {}),
+    submit: (values) => {
+      const wanted = parts.read(values, known);
+      return once(wanted, {
+        before: async () => await readFile(page, file) ?? file,
+        // While the first attempt may still be on its way, the condition lets only one of the two succeed.
+        send: async (before) => {
+          const now = await readFile(page, file) ?? before;
+          return await hasNewRule(page, before, now, wanted.Priority, parts.content(known))
+            || parts.send(values, known, { 'if-index': now.ModifyIndex }).then(() => true);
+        },
+        find: async (before) => hasNewRule(page, before, await readFile(page, file) ?? before, wanted.Priority, parts.content(known)),
+      });
+    },
   });
+}
+
+/**
+ * Whether a file has got a rule with this priority and content.
+ *
+ * @param {import('../../../page.js').Page} page
+ * @param {AppFile} before
+ * @param {AppFile} now
+ * @param {number} priority
+ * @param {Content | undefined} content
+ */
+async function hasNewRule(page, before, { Rules }, priority, content) {
+  const added = Rules.filter(({ ID, Priority }) => Priority === priority && !before.Rules.some((rule) => rule.ID === ID));
+  const contents = await Promise.all(added.map(({ Release }) => readRelease(page, before, Release)));
+  return contents.some(({ bytes }) => content && isEqual(bytes, bytesOf(content)));
 }
 
 /**
@@ -108,7 +136,9 @@ async function changeRule(context, file, id) {
     shownPart: ({ content, release, ...rest }) => ({ ...rest, Content: content?.text ?? release }),
     isChanged: (form) => parts?.isChanged(form) ?? false,
     fields: (form, known) => partsFor(known).fields(form, known),
-    submit: (values, write) => write((current, condition) => partsFor(current).send(values, current, { ...condition, rule: id })),
+    submit: (values, write, known) => write(
+      (current, condition) => partsFor(current).send(values, current, { ...condition, rule: id }),
+      partsFor(known).read(values, known)),
   });
 }
 
@@ -159,7 +189,22 @@ function ruleParts(context, file, first) {
       type: 'button', 'aria-label': grey.removeCondition, title: grey.removeCondition, onclick: () => setConditions(conditions.filter((one) => one.id !== id)),
     }, icon('close')));
 
+  /**
+   * Returns the rule as the form has it.
+   *
+   * @param {Record<string, string>} values
+   * @param {EditedRule} known
+   */
+  function read(values, known) {
+    const Priority = Number(values.priority);
+    if (!Number.isInteger(Priority) || Math.abs(Priority) >= 2 ** 31) throw new FieldError('priority', say.notANumber);
+    const Match = conditions.map((one) => conditionOf(values, one.id, one.known));
+    return { Match, Priority, Comment: values.comment, Content: (typed ?? known.content)?.text };
+  }
+
   return {
+    read,
+    content: (/** @type {EditedRule} */ known) => typed ?? known.content,
     isChanged: (/** @type {import('../../../components/form.js').Form} */ form) => typed !== undefined || hasOwnConditions || isTouched(form),
 
     /**
@@ -200,9 +245,7 @@ function ruleParts(context, file, first) {
      * @param {import('../../../api.js').Options['query']} query
      */
     async send(values, known, query) {
-      const Priority = Number(values.priority);
-      if (!Number.isInteger(Priority) || Math.abs(Priority) >= 2 ** 31) throw new FieldError('priority', say.notANumber);
-      const Match = conditions.map((one) => conditionOf(values, one.id, one.known));
+      const { Match, Priority } = read(values, known);
       const content = typed ?? (known.release === 0 ? known.content : undefined);
       if (content?.isSecret && known.release === 0) await requireSecret(page, file);
 

@@ -6,16 +6,18 @@ import { download } from '../../../code/files.js';
 import { FieldError, askForm, choice, field } from '../../../components/form.js';
 import { icon } from '../../../components/icon.js';
 import { action, menu } from '../../../components/menu.js';
+import { notice } from '../../../components/state.js';
 import { toast } from '../../../components/toast.js';
 import { h } from '../../../dom.js';
 import { namespaceNames, namespaceTitle } from '../../../namespaces.js';
+import { once } from '../../../once.js';
 import { isOffered } from '../../../rights.js';
 import { say as files } from '../../../text/appconfig.js';
 import { say as approvals } from '../../../text/approvals.js';
 import { say } from '../../../text/transfer.js';
 import { labelOf, pathOf } from '../address.js';
 import { marksOf } from '../labels.js';
-import { about, currentOf, explained, mayCreate, needsApproval, readRelease } from '../store.js';
+import { about, boundPrefix, currentOf, explained, mayCreate, needsApproval, readRelease } from '../store.js';
 import { checklist } from './checklist.js';
 import { offerDrafts, planDrafts } from './drafts.js';
 import { importFiles } from './import.js';
@@ -145,16 +147,23 @@ async function deleteFiles(page, app) {
   const [all, isReviewed] = await Promise.all([publishedFiles(page, app), needsApproval(page, app)]);
   if (isReviewed) return proposeDeletions(page, all);
 
+  const prefix = await boundPrefix(page, app);
   const list = checklist(all, { label: labelOf, note: marksOf });
   await askForm(page, {
     title: say.deleteFiles,
     action: files.remove,
     isDangerous: true,
-    fields: (form) => [h('p', say.deleteText), list.view(form), field(form, { name: 'comment', label: files.comment })],
+    fields: (form) => [h('p', say.deleteText), prefix && notice(files.deletesKeys(prefix)), list.view(form), field(form, { name: 'comment', label: files.comment })],
     submit: async ({ comment }) => {
       const Files = list.chosen().map((file) => ({ ...nameOf(file), Delete: true, CAS: file.Release }));
       if (Files.length > BATCH_FILES_MAX) throw new ApiError(422, say.tooMany(BATCH_FILES_MAX));
-      await explained(page.put('/v1/appconfig/batch', { query: { comment }, body: { Files } }));
+      await once(Files, {
+        send: () => explained(page.put('/v1/appconfig/batch', { query: { comment }, body: { Files } })).then(() => true),
+        find: async () => {
+          const remaining = new Set((await publishedFiles(page, app)).map(labelOf));
+          return !Files.some((file) => remaining.has(labelOf(file)));
+        },
+      });
       toast(say.deleted(Files.length));
     },
   });

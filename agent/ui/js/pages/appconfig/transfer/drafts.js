@@ -1,12 +1,14 @@
-/** Compares imported or cloned files with those that exist, and saves the chosen ones as drafts. */
+/** Saves copies of files as drafts. Imported or cloned files are first compared with those that exist. */
 
 import { ApiError, unless } from '../../../api.js';
+import { requireShown } from '../../../components/edit.js';
 import { askForm, checkbox, field } from '../../../components/form.js';
 import { h, redraw } from '../../../dom.js';
+import { namespaceTitle } from '../../../namespaces.js';
 import { say as files } from '../../../text/appconfig.js';
 import { say } from '../../../text/transfer.js';
-import { pathOf } from '../address.js';
-import { about, currentOf, needsApproval, readRelease } from '../store.js';
+import { partsOf, pathOf } from '../address.js';
+import { currentOf, needsApproval, readFile, readRelease, saveDraft } from '../store.js';
 import { checklist } from './checklist.js';
 import { changeEach, report } from './outcome.js';
 
@@ -113,7 +115,7 @@ export async function offerDrafts(page, ns, title, planned, notes) {
  */
 async function save(page, ns, file, { comment, publish }, result) {
   const query = { ns, comment, cas: 0, base: file.base, format: file.Format, secret: file.Secret || undefined };
-  const { Revision } = await page.put('/v1/appconfig/draft/', { ...about(file, query), body: new Blob([file.bytes]) });
+  const { Revision } = await saveDraft(page, file, query, file.bytes);
   result.state = file.isReviewed ? 'proposed' : 'drafted';
   if (!publish || file.isReviewed) return;
 
@@ -121,4 +123,40 @@ async function save(page, ns, file, { comment, publish }, result) {
   const entry = { App, Name, Variant, Draft: Revision, Description: Description || undefined, Public: Public || undefined, Labels, Attributes };
   await page.put('/v1/appconfig/batch', { query: { ns, comment }, body: { Files: [entry] } });
   result.state = 'published';
+}
+
+/**
+ * A file and the one in another namespace that gets its content, as the user has seen them.
+ *
+ * @typedef {{ file: AppFile, target: AppFile | undefined, ns: string }} ShownCopy
+ */
+
+/**
+ * Fails if one of the files has got another release, or if the target has a draft.
+ *
+ * @param {Page} page
+ * @param {ShownCopy} shown
+ */
+export async function requireCopyable(page, { file, target, ns }) {
+  const now = await Promise.all([readFile(page, file), readFile(page, file, ns)]);
+  const releaseOf = (/** @type {AppFile | undefined} */ one) => (one ? currentOf(one) : 0);
+  page.refresh();
+
+  if (now[1]?.Draft) throw new ApiError(409, files.hasDraft(namespaceTitle(ns)));
+  requireShown([file, target].map(releaseOf), now.map(releaseOf));
+}
+
+/**
+ * Saves the draft of the target, and opens it.
+ *
+ * @param {Page} page
+ * @param {ShownCopy} shown
+ * @param {Uint8Array<ArrayBuffer>} bytes
+ * @param {string} [comment]
+ */
+export async function saveCopy(page, shown, bytes, comment) {
+  const { file, target, ns } = shown;
+  const query = { ns, comment, cas: 0, base: target?.Release ?? 0, format: file.Format, secret: file.Secret || undefined };
+  await saveDraft(page, file, query, bytes, () => requireCopyable(page, shown));
+  page.select(ns, partsOf(file));
 }
