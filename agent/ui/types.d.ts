@@ -1046,7 +1046,7 @@ interface Writes {
   '/v1/catalog/drain': { body: { Node: string; ServiceID?: string; Enable: boolean; Reason?: string; OverruleClient?: boolean }; answer: { AwaitsAgent: boolean } };
   '/v1/catalog/metadata/': { body: Record<string, string>; answer: boolean };
   '/v1/catalog/threshold/': { body: { Threshold: number | null }; answer: boolean };
-  '/v1/catalog/override': { body: { Node: string; ServiceID: string; Weight?: number | null; Meta?: Record<string, string> }; answer: true };
+  '/v1/catalog/override': { body: { Node: string; ServiceID: string; Weight?: number | null; Meta?: Record<string, string>; TakenOut?: boolean | null }; answer: true };
   '/v1/catalog/register': { body: CatalogRegistration; answer: true };
   '/v1/event/fire/': { body: string | Blob; answer: UserEvent };
   '/v1/kv-history/': { body: undefined; answer: UndoReport };

@@ -38,7 +38,6 @@ export const say = texts({
   voteText: { en: 'This counts until the draft is edited again.', zh: '草稿再次修改后，此意见即失效。' },
   ownDraft: { en: 'You have edited this draft, so another person must review it.', zh: '您编辑过此草稿，须由其他人审批。' },
   request: { en: 'Request approval', zh: '申请审批' },
-  requestTitle: (/** @type {string} */ name) => ({ en: `Request approval for ${name}`, zh: `为 ${name} 申请审批` }),
   requestText: {
     en: 'Clients get this change after another person has approved it and it is published. Earlier approvals of the draft end.',
     zh: '经他人批准并发布后，客户端才会获得此变更。草稿此前的批准将失效。',

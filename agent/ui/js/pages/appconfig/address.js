@@ -26,6 +26,16 @@ export function labelOf({ Name, Variant }) {
   return Variant ? `${Name} (${Variant})` : Name;
 }
 
+/**
+ * Adds the name of a file to a title or a message that is about it.
+ *
+ * @param {string} text
+ * @param {FileName} file
+ */
+export function withFile(text, file) {
+  return `${text} · ${labelOf(file)}`;
+}
+
 /** @param {FileName} file */
 export function pathOf(file) {
   return `${file.App}/${labelOf(file)}`;

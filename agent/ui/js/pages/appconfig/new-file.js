@@ -10,7 +10,7 @@ import { h } from '../../dom.js';
 import { once } from '../../once.js';
 import { say } from '../../text/appconfig.js';
 import { say as code } from '../../text/code.js';
-import { fileLink, pathOf } from './address.js';
+import { fileLink, pathOf, withFile } from './address.js';
 import { OWN_FILE, publicFiles } from './file/public.js';
 import { about, askMayReveal, currentOf, explained, mayCreate, readFile, readRelease, saveDraft } from './store.js';
 
@@ -93,7 +93,7 @@ async function linkFile(page, App) {
  */
 export function createVariant(page, file) {
   return askForm(page, {
-    title: say.newVariant,
+    title: withFile(say.newVariant, file),
     action: say.create,
     fields: (form) => [h('p', say.newVariantText), field(form, { name: 'variant', label: say.variant, required: true, isCode: true })],
     submit: async ({ variant: Variant }) => {

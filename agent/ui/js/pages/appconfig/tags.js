@@ -80,7 +80,7 @@ export function appTags(page, app) {
     }
 
     await askForm(page, {
-      title: tag === undefined ? say.rollBackApp : say.applyTitle(tag),
+      title: `${tag === undefined ? say.rollBackApp : say.applyTitle(tag)} · ${app}`,
       action: tag === undefined ? say.rollBack : say.apply,
       isDangerous: true,
       fields: (form) => [

@@ -13,7 +13,7 @@ import { cached, h } from '../../../dom.js';
 import { say } from '../../../text/appconfig.js';
 import { say as approvals } from '../../../text/approvals.js';
 import { say as code } from '../../../text/code.js';
-import { approvalsLink, labelOf } from '../address.js';
+import { approvalsLink, withFile } from '../address.js';
 import { authorName, byline, statusTag } from '../labels.js';
 import { currentOf, dropDraft, permissionsFor, readNewest, readRelease } from '../store.js';
 import { Edit } from './edits.js';
@@ -100,7 +100,7 @@ export function fileEditor(context) {
     await askApproval(page, file, shown, async (reason) => (draft = await edit.save(shown, file.Format, reason)));
     if (!draft) return;
     saved = draft;
-    toast(approvals.requested);
+    toast(withFile(approvals.requested, name));
   }
 
   /** @param {number} revision of the draft */
@@ -111,7 +111,7 @@ export function fileEditor(context) {
     };
     const question = edit.version
       ? { title: say.discardTitle, text: say.discardText, action: say.discard, run: async () => (edit.version = undefined) }
-      : { title: say.dropDraftTitle(labelOf(name)), text: say.dropDraftText, action: say.dropDraft, run: drop };
+      : { title: withFile(say.dropDraft, name), text: say.dropDraftText, action: say.dropDraft, run: drop };
     return (edit.version || revision > 0) && h('button.quiet.danger-text', { key: 'discard', type: 'button', onclick: () => busy(() => confirm(page, question)) },
       `${edit.version ? say.discardChanges : say.dropDraft}…`);
   }
@@ -194,7 +194,7 @@ export function fileEditor(context) {
     if (shown.content.text !== inEditor.text) Object.assign(inEditor, { text: shown.content.text, origin: inEditor.origin + 1 });
 
     const change = changer(stored);
-    const saveDraft = () => busy(async () => await save(file) && toast(say.draftSaved(labelOf(name))));
+    const saveDraft = () => busy(async () => await save(file) && toast(withFile(say.draftSaved, name)));
     const source = edit.version ? h('strong', say.unsaved)
       : shown.revision > 0 ? draftLine(state)
         : currentOf(file) > 0 && [h('strong', say.release(shown.base)), ' · ', byline(file)];

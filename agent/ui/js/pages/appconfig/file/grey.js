@@ -11,6 +11,7 @@ import { tags } from '../../../components/tags.js';
 import { h } from '../../../dom.js';
 import { say } from '../../../text/appconfig.js';
 import { say as grey } from '../../../text/grey.js';
+import { withFile } from '../address.js';
 import { about, currentOf, permissionsFor, readRelease } from '../store.js';
 import { clientName } from './clients.js';
 import { promote } from './release.js';
@@ -33,7 +34,7 @@ export function greyRules(context) {
   /** @param {string} rule */
   async function end(rule) {
     await confirm(page, {
-      title: grey.endTitle(rule),
+      title: withFile(grey.endTitle(rule), name),
       text: grey.endText,
       action: grey.end,
       run: () => page.remove('/v1/appconfig/grey/', about(name, { rule })),

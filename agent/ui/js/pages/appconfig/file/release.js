@@ -15,7 +15,7 @@ import { once } from '../../../once.js';
 import { say } from '../../../text/appconfig.js';
 import { say as approvals } from '../../../text/approvals.js';
 import { explain } from '../../../text/errors.js';
-import { labelOf } from '../address.js';
+import { labelOf, withFile } from '../address.js';
 import { descriptionFields, descriptionQuery } from '../describe.js';
 import { problemNotices } from '../labels.js';
 import { about, boundPrefix, currentOf, dropDraft, explained, readFile, readNewest, readRelease } from '../store.js';
@@ -99,7 +99,7 @@ async function askRelease(page, known, { title, action, next, rule, notes, field
       }
     },
   });
-  if (outcome) toast(outcome.Changed ? say.isCurrent(outcome.Release, labelOf(known)) : say.nothingChanged);
+  if (outcome) toast(withFile(outcome.Changed ? say.isCurrent(outcome.Release) : say.nothingChanged, known));
   for (const warning of outcome?.Warnings ?? []) toast(explain(warning).text, { isError: true });
   page.refresh();
   return outcome;
@@ -156,7 +156,7 @@ export async function askApproval(page, known, { content, revision, base }, save
   let current = await readCurrent(page, known);
 
   await askForm(page, {
-    title: approvals.requestTitle(labelOf(known)),
+    title: withFile(approvals.request, known),
     action: approvals.request,
     fields: (form) => [
       h('div.review',
@@ -183,7 +183,7 @@ export async function askApproval(page, known, { content, revision, base }, save
 export async function rollBack(page, file, to) {
   const { bytes, isSecret } = await readRelease(page, file, to);
   return askRelease(page, file, {
-    title: say.rollBackTitle(to),
+    title: withFile(say.rollBackTitle(to), file),
     action: say.rollBack,
     next: { title: say.release(to), bytes, isSecret },
     notes: () => h('p', say.rollBackText),
@@ -203,7 +203,7 @@ export async function promote(page, file, { ID: rule, Release }) {
   const endingDraft = draft && isEqual(draft.content.bytes, bytes) ? draft.revision : 0;
 
   const outcome = await askRelease(page, file, {
-    title: say.promoteTitle(rule),
+    title: withFile(say.promoteTitle(rule), file),
     action: say.promote,
     next: { title: say.release(Release), bytes, isSecret },
     rule,

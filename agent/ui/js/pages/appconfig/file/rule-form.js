@@ -13,6 +13,7 @@ import { addressesOf, itemsOf } from '../../../lists.js';
 import { once } from '../../../once.js';
 import { say } from '../../../text/appconfig.js';
 import { say as grey } from '../../../text/grey.js';
+import { withFile } from '../address.js';
 import { authorName } from '../labels.js';
 import { about, explained, readDraft, readDraftState, readFile, readNewest, readRelease } from '../store.js';
 import { pickClients } from './client-picker.js';
@@ -70,7 +71,7 @@ async function createRule(context, file) {
   const parts = ruleParts(context, file, known);
 
   await askForm(page, {
-    title: grey.create,
+    title: withFile(grey.create, file),
     action: grey.start,
     isChanged: parts.isChanged,
     fields: (form) => [draft?.Secret && !file.Secret && notice(grey.secretLikeDraft), parts.fields(form, known)],
@@ -132,7 +133,7 @@ async function changeRule(context, file, id) {
   }
 
   await askEdit(page, read, {
-    title: grey.changeTitle(id),
+    title: withFile(grey.changeTitle(id), file),
     shownPart: ({ content, release, ...rest }) => ({ ...rest, Content: content?.text ?? release }),
     isChanged: (form) => parts?.isChanged(form) ?? false,
     fields: (form, known) => partsFor(known).fields(form, known),

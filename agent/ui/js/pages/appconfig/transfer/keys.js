@@ -8,6 +8,7 @@ import { h } from '../../../dom.js';
 import { namespaceTitle } from '../../../namespaces.js';
 import { say as files } from '../../../text/appconfig.js';
 import { say } from '../../../text/transfer.js';
+import { withFile } from '../address.js';
 import { explained } from '../store.js';
 import { checklist } from './checklist.js';
 import { requireCopyable, saveCopy } from './drafts.js';
@@ -25,7 +26,7 @@ export async function copyKeys(page, shown, content, old) {
   await requireCopyable(page, shown);
   const [ours, theirs] = await Promise.all([propertiesOf(page, readableBytes(content)), propertiesOf(page, old.bytes)]);
   const keys = [...new Set([...ours.keys(), ...theirs.keys()])].filter((key) => ours.get(key)?.Value !== theirs.get(key)?.Value);
-  const title = say.copyKeysTo(namespaceTitle(ns));
+  const title = withFile(say.copyKeysTo(namespaceTitle(ns)), file);
   if (keys.length === 0) return page.dialog(title, () => empty(say.sameKeys), ns);
 
   const list = checklist(keys, {
