@@ -150,6 +150,11 @@ impl LocalRegistry {
         self.state().services.get(id).map(|entry| Arc::clone(&entry.row))
     }
 
+    /// Returns one service, and the origin of its definition.
+    pub(crate) fn service_with_source(&self, id: &str) -> Option<(Arc<ServiceV1>, DefinitionSource)> {
+        self.state().services.get(id).map(|entry| (Arc::clone(&entry.row), entry.source))
+    }
+
     /// Returns the checks of this node and its services, sorted by id.
     pub fn checks(&self) -> Vec<Arc<CheckV1>> {
         self.state().checks.values().map(|entry| Arc::clone(&entry.row)).collect()

@@ -20,6 +20,7 @@ use crate::local::{DefinitionSource, Requester};
 use crate::registries::LocalRegistries;
 
 const CONTENT_HASH: HeaderName = HeaderName::from_static("x-consul-contenthash");
+const DEFINED_BY: HeaderName = HeaderName::from_static("x-muster-defined-by");
 
 pub(super) fn routes(local: &Arc<LocalRegistries>) -> Vec<Route> {
     [
@@ -72,17 +73,26 @@ async fn service(all: Arc<LocalRegistries>, call: Call) -> Result<ApiResponse, A
         local.resumed().await;
         // Check the permission in each round, because the token can lose it during a long wait.
         let caller = call.caller().await?;
-        let row = local
-            .service(&id)
+        let (row, source) = local
+            .service_with_source(&id)
             .ok_or_else(|| ApiError::NotFound(format!("unknown service ID: {id}")))?;
         caller.require(Resource::Service, Access::Read, Some(&row.name))?;
         let hash = hash::content_hash(&row);
         if hash != known || !changes_before(&mut changed, deadline).await {
             let body = Json::build(|out| json::service(out, &row, &config.datacenter, Some(&hash)));
             let value = HeaderValue::from_str(&hash).expect("hexadecimal digits");
-            return Ok(ApiResponse::json(body).header(CONTENT_HASH, value));
+            let response = ApiResponse::json(body).header(CONTENT_HASH, value);
+            return Ok(response.header(DEFINED_BY, source_name(source)));
         }
     }
+}
+
+fn source_name(source: DefinitionSource) -> HeaderValue {
+    HeaderValue::from_static(match source {
+        DefinitionSource::File => "file",
+        DefinitionSource::Api => "api",
+        DefinitionSource::Container(_) => "container",
+    })
 }
 
 async fn changes_before(changed: &mut tokio::sync::watch::Receiver<u64>, at: Instant) -> bool {

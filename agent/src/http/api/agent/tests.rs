@@ -320,6 +320,19 @@ async fn status_code_tells_the_health() {
 }
 
 #[tokio::test]
+async fn service_names_the_origin_of_its_definition() {
+    let agent = TestAgent::new().await;
+    agent.put("service/register", json!({"Name": "web"})).await.is(200, "");
+    let definition = crate::definition::parse_api_service(br#"{"Name": "db"}"#).expect("valid");
+    let source = crate::local::DefinitionSource::File;
+    agent.local.add_service(definition, source, false).await.expect("registered");
+
+    assert_eq!(agent.get("service/web").await.header("x-muster-defined-by"), "api");
+    assert_eq!(agent.get("service/db").await.header("x-muster-defined-by"), "file");
+    agent.stop().await;
+}
+
+#[tokio::test]
 async fn request_with_hash_waits_for_a_change_of_the_service() {
     let agent = TestAgent::new().await;
     agent.put("service/register", json!({"Name": "web"})).await.is(200, "");
