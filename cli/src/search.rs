@@ -47,6 +47,10 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if results["Truncated"] == true {
         out::error("warning: there are more results; narrow the search, or raise -limit");
     }
+    let has_more = |kind, field: &str| list(&results, kind).iter().any(|it| it[field] == true);
+    if has_more("Services", "MoreInstances") || has_more("Files", "MoreLines") {
+        out::error("warning: only the first matches of each service and file are shown");
+    }
     if results["TimedOut"] == true {
         out::error("warning: the search took too long, so results may be missing; use -kind");
     }

@@ -151,7 +151,10 @@ impl LocalRegistry {
     }
 
     /// Returns one service, and the origin of its definition.
-    pub(crate) fn service_with_source(&self, id: &str) -> Option<(Arc<ServiceV1>, DefinitionSource)> {
+    pub(crate) fn service_with_source(
+        &self,
+        id: &str,
+    ) -> Option<(Arc<ServiceV1>, DefinitionSource)> {
         self.state().services.get(id).map(|entry| (Arc::clone(&entry.row), entry.source))
     }
 

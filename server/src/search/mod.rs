@@ -25,8 +25,9 @@ use self::pattern::SearchPattern;
 pub(crate) use self::queue::SearchQueue;
 use crate::acl::{self, AclSubject, AppPermissions, rejected};
 
-/// Maximum number of instances that the results name for a service.
-const INSTANCES_MAX: usize = 5;
+/// Maximum number of instances that the results name for a service. The last one only shows that
+/// there are more.
+const INSTANCES_MAX: usize = ServiceMatch::INSTANCES_SHOWN + 1;
 
 /// One search of a token.
 pub(crate) struct Search {

@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
-use model::appconfig::LineMatch;
+use model::appconfig::{FileMatch, LineMatch};
 use regex::{Regex, RegexBuilder};
 
-/// Maximum number of lines that the results have for a file.
-const LINES_MAX: usize = 3;
+/// Maximum number of lines that the results have for a file. The last one only shows that there are
+/// more.
+const LINES_MAX: usize = FileMatch::LINES_SHOWN + 1;
 /// Maximum number of characters that the results have on each side of a match.
 const CONTEXT_MAX: usize = 80;
 /// Begins a value that is encrypted for Spring's clients.

@@ -79,6 +79,33 @@ fn names_addresses_and_lines_are_found() {
 }
 
 #[test]
+fn results_say_whether_more_lines_or_instances_match() {
+    let (_centre, api) = start();
+    api.put("file/shop/complete", "needle\n".repeat(3));
+    api.put("file/shop/cut", "needle\n".repeat(4));
+    for (service, count) in [("complete", 5), ("cut", 6)] {
+        for port in 1..=count {
+            let id = format!("{service}-{port}");
+            let instance = json!({"ID": id, "Service": service, "Port": port});
+            let body = json!({"Node": "far", "Address": "10.9.9.9", "Service": instance});
+            api.put("/v1/catalog/register", body.to_string());
+        }
+    }
+
+    let files = api.ok("GET", "/v1/search?q=needle", "");
+    let services = api.ok("GET", "/v1/search?q=10.9.9.9", "");
+    for (at, has_more) in [(0_usize, false), (1, true)] {
+        let file = &files["Files"][at];
+        assert_eq!(file["Lines"].as_array().map(Vec::len), Some(3));
+        assert_eq!(file["MoreLines"], has_more);
+
+        let service = &services["Services"][at];
+        assert_eq!(service["Instances"].as_array().map(Vec::len), Some(5));
+        assert_eq!(service["MoreInstances"], has_more);
+    }
+}
+
+#[test]
 fn secrets_and_what_the_token_may_not_read_are_not_found() {
     let key = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&key, "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=").expect("written");

@@ -58,7 +58,10 @@ fn as_json(results: &SearchResults) -> Vec<u8> {
 
 fn service(fields: &mut ObjectWriter<'_>, service: &ServiceMatch) {
     fields.text("Name", &service.name);
-    encode::objects(fields.name("Instances"), &service.instances, |fields, instance| {
+
+    let (instances, has_more) = first(&service.instances, ServiceMatch::INSTANCES_SHOWN);
+    fields.bool("MoreInstances", has_more);
+    encode::objects(fields.name("Instances"), instances, |fields, instance| {
         fields.text("Node", &instance.node);
         fields.text("ID", &instance.id);
         fields.text("Address", &instance.address);
@@ -70,10 +73,18 @@ fn file(fields: &mut ObjectWriter<'_>, file: &FileMatch) {
     fields.bool("Public", file.public);
     fields.bool("Secret", file.secret);
     fields.name("Labels").texts(&file.labels);
-    encode::objects(fields.name("Lines"), &file.lines, |fields, line| {
+
+    let (lines, has_more) = first(&file.lines, FileMatch::LINES_SHOWN);
+    fields.bool("MoreLines", has_more);
+    encode::objects(fields.name("Lines"), lines, |fields, line| {
         fields.number("Line", line.number);
         fields.text("Before", &line.before);
         fields.text("Match", &line.matched);
         fields.text("After", &line.after);
     });
+}
+
+/// Returns the first `count` items, and whether there are more.
+fn first<T>(items: &[T], count: usize) -> (&[T], bool) {
+    (items.get(..count).unwrap_or(items), items.len() > count)
 }

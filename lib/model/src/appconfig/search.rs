@@ -61,8 +61,14 @@ pub struct SearchResults {
 pub struct ServiceMatch {
     /// Name of the service.
     pub name: Name,
-    /// The first instances whose addresses match.
+    /// The first instances whose addresses match. One more than [`Self::INSTANCES_SHOWN`] means that
+    /// the list is incomplete.
     pub instances: Vec<InstanceMatch>,
+}
+
+impl ServiceMatch {
+    /// Maximum number of instances that a client gets for a service.
+    pub const INSTANCES_SHOWN: usize = 5;
 }
 
 /// An instance whose address matches.
@@ -87,8 +93,14 @@ pub struct FileMatch {
     pub secret: bool,
     /// The labels of the file.
     pub labels: Vec<String>,
-    /// The first lines of the current release that match.
+    /// The first lines of the current release that match. One more than [`Self::LINES_SHOWN`] means
+    /// that the list is incomplete.
     pub lines: Vec<LineMatch>,
+}
+
+impl FileMatch {
+    /// Maximum number of lines that a client gets for a file.
+    pub const LINES_SHOWN: usize = 3;
 }
 
 /// A line that matches. The parts around the match are shortened.
