@@ -188,7 +188,8 @@ const OTHERS = Object.values({
     'appconfig/transfer/drafts offerDrafts', 'appconfig/transfer/import importFiles', 'kv/folder createFolder', 'kv/folder renameFolder', 'kv/actions renameKey',
   ],
   'confirm an action': [
-    'components/undo takeBack', 'components/password askForNewPassword', 'locks/end endSession', 'node/actions startMaintenance', 'service/actions startMaintenance',
+    'components/undo takeBack', 'components/password askForNewPassword', 'locks/end endSession', 'service/override askOverride',
+    'components/maintenance askStart', 'components/maintenance askEnd',
     'appconfig/approvals vote', 'appconfig/file proposeRemoval', 'appconfig/file/release removeFile', 'appconfig/tags restore',
     'appconfig/transfer/actions deleteFiles', 'appconfig/transfer/actions proposeDeletions',
   ],

@@ -198,5 +198,6 @@ test('a waiting command is shown whatever its session is named', async (t) => {
   run('-name=competing');
   run('-name=queued', '-queue');
   await row.getByRole('img', { name: '1 session waits' }).waitFor();
+  await page.getByText('1 more session may be waiting').waitFor();
   await eventually('both are named', async () => /Waiting.*queued.*Possibly waiting.*competing/.test(await details(page).textContent()));
 });

@@ -57,6 +57,7 @@ test('maintenance starts and ends on each kind of node', async (t) => {
     await page.locator('.notice', { hasText: 'new disk' }).waitFor();
     assert.equal((await check()).Status, 'critical');
     await page.getByRole('button', { name: 'End maintenance' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'End maintenance' }).click();
     await page.locator('.notice', { hasText: 'new disk' }).waitFor({ state: 'detached' });
     assert.notEqual((await check())?.Status, 'critical');
   }

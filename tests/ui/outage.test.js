@@ -18,7 +18,7 @@ before(async () => {
   server = await Agent.start('s1');
   client = await Agent.start('c1', UI);
   forgetful = await Agent.start('c2', { ...UI, last_known_good_max_age: '0s' });
-  await client.put('/v1/agent/service/register', { Name: 'web' });
+  await client.put('/v1/agent/service/register', { Name: 'web', Check: { TTL: '1h', Status: 'passing' } });
   await eventually('web is in the catalog', async () => 'web' in await server.get('/v1/catalog/services'));
 });
 
@@ -41,6 +41,13 @@ test('an open start page shows the outage, and the last known data after a reloa
     await page.locator('.servers li', { hasText: 's1' }).getByText('Does not respond').waitFor();
     assert.equal(await page.getByText('All healthy').count(), 0);
   }
+});
+
+test('the start page shows a failure that happens during the outage', async (t) => {
+  const page = await open(t, client, '/ui/');
+  await client.put('/v1/agent/check/update/service:web', { Status: 'critical', Output: 'pool is empty' });
+  await page.locator('.problems li', { hasText: 'web' }).getByText('pool is empty').waitFor();
+  await client.put('/v1/agent/check/pass/service:web');
 });
 
 test('every page has the banner, and shows what the agent knows', async (t) => {

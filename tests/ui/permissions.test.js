@@ -60,9 +60,9 @@ test('a reader is offered no change, and learns which permission is missing', as
 test('a token with permissions for some objects is offered the changes of these', async (t) => {
   const expect = await pagesWith(t, 'writer', `${READ}\n${WRITE}`);
   await expect('services', ['Register service']);
-  await expect('services/web', ['Register instance', 'Start maintenance', 'Edit…', 'Deregister…']);
+  await expect('services/web', ['Register instance', 'Start maintenance…', 'Edit…', 'Deregister…']);
   await expect('services/db', [], 'service:write');
-  await expect('nodes/s1', ['Start maintenance']);
+  await expect('nodes/s1', ['Start maintenance…']);
   await expect('kv/shop/port/edit', ['New key', 'New folder…', 'Edit', 'Download', 'Replace with a file…', 'History…', 'Rename…', 'Delete…']);
   await expect('kv/shop/host/edit', ['New key', 'New folder…', 'Download'], 'key:write');
   await expect(`queries/${query}`, ['Edit', 'Delete…', 'Run again']);

@@ -56,20 +56,36 @@ test('a query is created with the form, shows its result, and is deleted', async
   await form.getByText('Use a number with a unit').waitFor();
   await form.getByLabel('DNS TTL').fill('10s');
   await submit.click();
+  await form.getByText('dc1 is the query’s own datacenter').waitFor();
+  await form.getByLabel('Then these datacenters').fill('');
+  await submit.click();
 
   await page.getByRole('heading', { name: 'db-read', level: 1 }).waitFor();
   await result(page).getByText('2 instances in dc1').waitFor();
   await result(page).getByText('db-read.query.consul').waitFor();
-  await page.getByText('Try the 2 nearest datacenters, then dc1').waitFor();
+  await page.getByText('Try the 2 nearest datacenters').waitFor();
   const { Service, DNS } = await stored('db-read');
   assert.deepEqual([Service.Tags, Service.Near, DNS.TTL], [['replica', '!old'], 's1', '10s']);
-  assert.deepEqual(Service.Failover, { NearestN: 2, Datacenters: ['dc1'], Targets: null });
+  assert.deepEqual(Service.Failover, { NearestN: 2, Datacenters: [], Targets: null });
 
   await page.getByRole('button', { name: 'More actions' }).click();
   await page.getByRole('button', { name: 'Delete' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
   await page.getByText('No prepared queries yet').waitFor();
   assert.equal(await stored('db-read'), undefined);
+});
+
+test('the result is renewed within seconds', async (t) => {
+  const page = await open(t, agent, '/unused');
+  await page.clock.install();
+  await page.goto(agent.url + await create({ Name: 'fresh', Service: { Service: 'fresh' } }));
+  await result(page).locator('.finding.critical').waitFor();
+  await page.clock.pauseAt(await page.evaluate(() => Date.now() + 1_000));
+  await agent.put('/v1/catalog/register', { Node: 'ext', Address: '127.0.0.9', Service: { Service: 'fresh' } });
+
+  const execution = page.waitForResponse(/execute/);
+  await page.clock.runFor(3_500);
+  assert.equal((await (await execution).json()).Nodes.length, 1);
 });
 
 test('the list shows which queries find nothing', async (t) => {

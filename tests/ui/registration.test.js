@@ -31,6 +31,7 @@ test('an operator changes the weight of an instance and takes it out, whatever i
   await dialog.getByRole('button', { name: 'Save' }).click();
   await details.getByText('2.5', { exact: true }).waitFor();
   await page.getByRole('button', { name: 'Start maintenance' }).click();
+  await dialog.getByRole('button', { name: 'Start maintenance' }).click();
   await details.getByText('Taken out by an operator').waitFor();
 
   assert.ok(await register('second'));
@@ -38,5 +39,6 @@ test('an operator changes the weight of an instance and takes it out, whatever i
   const [{ Weight, TakenOut }] = await agent.get('/v1/catalog/instances/orders');
   assert.deepEqual([Weight, TakenOut], [2.5, true]);
   await page.getByRole('button', { name: 'End maintenance' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'End maintenance' }).click();
   await eventually('the instance is back', async () => (await agent.get('/v1/health/service/orders?passing')).length === 1);
 });

@@ -55,6 +55,7 @@ test('maintenance of an instance of this agent starts and ends', async (t) => {
   const notes = async () => (await agent.get('/v1/agent/checks'))['_service_maintenance:web-1']?.Notes;
   assert.equal(await notes(), 'new disk');
   await page.getByRole('button', { name: 'End maintenance' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'End maintenance' }).click();
   await page.getByText('new disk').waitFor({ state: 'detached' });
   assert.equal(await notes(), undefined);
 });
@@ -72,6 +73,7 @@ test('maintenance of another agent’s instance starts and ends, and its agent f
   await page.getByText('new fan').waitFor();
   await eventually('the agent knows the reason', async () => await notes() === 'new fan');
   await page.getByRole('button', { name: 'End maintenance' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'End maintenance' }).click();
   await page.getByText('new fan').waitFor({ state: 'detached' });
   await eventually('the agent has ended the maintenance', async () => await notes() === undefined);
 });
@@ -84,6 +86,7 @@ test('maintenance of an instance without an agent is a check in the catalog', as
   await page.getByText('no paper').waitFor();
   assert.deepEqual(await agent.get('/v1/health/service/printer?passing'), []);
   await page.getByRole('button', { name: 'End maintenance' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'End maintenance' }).click();
   await page.getByText('no paper').waitFor({ state: 'detached' });
   assert.equal((await agent.get('/v1/health/service/printer?passing')).length, 1);
 });

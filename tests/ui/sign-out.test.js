@@ -101,7 +101,7 @@ test('an administrator who changes her own password stays signed in', async (t) 
   await press(page, 'Actions for ida', 'Edit…');
   const before = await storedSecret(page);
   await submit(page, { 'new-password': 'second', 'repeated-password': 'second' });
-  await shows(page, /^Saved$/);
+  await shows(page, 'Saved: ida');
   await page.getByRole('button', { name: 'Actions for ida' }).waitFor();
   assert.deepEqual([await isValid(before), await isValid(await storedSecret(page))], [false, true]);
 });

@@ -26,7 +26,8 @@ test('the page explains each instance, for typed labels and after changes', asyn
   await shows('new', `in the group version=${MARKUP}`);
   assert.equal(await page.locator('main img').count(), 0);
 
-  await page.getByLabel('Labels of the caller').fill('team=shop user=ann');
+  await page.getByLabel('Labels of the caller').fill('team=shop user = ann vip');
+  await page.locator('.notice', { hasText: 'name=value: vip' }).waitFor();
   await shows('old', 'Not routed');
   await page.locator('.pairs').getByText('testers').waitFor();
 

@@ -9,11 +9,12 @@ import { loadRights } from './rights.js';
 import { routes, sections } from './routes.js';
 
 /**
- * The page that is shown. `error` says why it could not be opened.
+ * The page that is shown. `error` says why it could not be opened. `visit` is a new object after each link and each
+ * step in the browser's history, with the scroll position at which the user has left that entry.
  *
- * @type {{ path: string, page: Page | undefined, view: () => Child, error: unknown }}
+ * @type {{ path: string, page: Page | undefined, view: () => Child, error: unknown, visit: { position?: number | undefined } }}
  */
-export const current = { path: '', page: undefined, view: () => '', error: undefined };
+export const current = { path: '', page: undefined, view: () => '', error: undefined, visit: {} };
 
 /** The error for an address without a page. */
 export const UNKNOWN = Symbol('unknown page');
@@ -74,17 +75,18 @@ async function open() {
     if (opened.page?.signal.aborted) return;
     Object.assign(current, opened, { path });
   }
+  current.visit = { position: positions.get(history.state) };
   drawNow();
   // The user may have moved on with the keyboard while the page was loading.
   const hasMovedOn = ![focused, document.body].includes(document.activeElement);
   if (isNew && !hasMovedOn) document.querySelector('main')?.focus({ preventScroll: true });
-  scrollTo(0, positions.get(history.state) ?? (isNew ? 0 : scrollY));
+  scrollTo(0, current.visit.position ?? (isNew ? 0 : scrollY));
   isOpening = false;
 }
 
 /**
  * @param {string} path
- * @returns {Promise<Omit<typeof current, 'path'>>}
+ * @returns {Promise<Omit<typeof current, 'path' | 'visit'>>}
  */
 async function load(path) {
   const place = placeOf(path);

@@ -1,10 +1,14 @@
 /**
  * A table for any number of rows. All rows have the same height, because only the visible rows are
  * drawn. A click on a heading sorts the table by this column. The arrow keys move from row to row.
+ * Tab stops in one row only, so that it reaches what follows the table.
  */
 
-import { cached, drawNow, h, redraw } from '../dom.js';
+import { VNode, cached, drawNow, h, redraw } from '../dom.js';
 import { icon } from './icon.js';
+
+/** Least width of a column whose cells have the class `address`. IPv4 fits on one line, and IPv6 on two. */
+export const ADDRESS_WIDTH = '11.5rem';
 
 /** Height of a row until one is drawn, in pixels. */
 const ROW_HEIGHT = 40;
@@ -49,6 +53,8 @@ const STEPS = new Map([
 export function table(page, { label, columns, key, href, onopen, sort, actions }) {
   /** @type {HTMLElement | undefined} */
   let body;
+  /** Key of the row that had the focus last. */
+  let focused = '';
   const options = { passive: true, signal: page.signal };
   addEventListener('scroll', redraw, options);
   addEventListener('resize', redraw, options);
@@ -86,6 +92,8 @@ export function table(page, { label, columns, key, href, onopen, sort, actions }
     drawNow();
     const link = body?.querySelector(`[data-index="${index}"] a`);
     if (link instanceof HTMLElement) link.focus({ preventScroll: true });
+    // The next key may be Tab.
+    drawNow();
   }
 
   /**
@@ -107,12 +115,22 @@ export function table(page, { label, columns, key, href, onopen, sort, actions }
       : title());
   }
 
+  /** @param {Row} row */
+  function cells(row) {
+    const data = columns.map(({ cell, narrow }, column) => h('div', { role: 'cell', class: narrow }, column === 0
+      ? h('a.row-link', { href: href(row), onclick: onopen && ((event) => open(event, row)) }, cell(row))
+      : cell(row)));
+    return actions ? [...data, h('div.row-actions', { role: 'cell' }, actions(row))] : data;
+  }
+
   return (unsorted, selected) => {
     const order = page.state('sort') || sort;
     const rows = sorted(unsorted, order);
     const { height, top } = measure();
     const first = Math.max(0, Math.min(rows.length, Math.floor(-top / height)) - MARGIN);
     const visible = rows.slice(first, first + Math.ceil(innerHeight / height) + 2 * MARGIN);
+    const keys = visible.map(key);
+    const tabStop = [focused, selected].find((wanted) => wanted && keys.includes(wanted)) ?? keys[0];
     const widths = columns.map(({ width }) => width).join(' ') + (actions ? ' 2.5rem' : '');
     return h('div.table', {
       role: 'table',
@@ -136,10 +154,17 @@ export function table(page, { label, columns, key, href, onopen, sort, actions }
       'aria-rowindex': first + i + 2,
       'data-index': first + i,
       'aria-current': selected === key(row) ? 'true' : undefined,
-    },
-    columns.map(({ cell, narrow }, column) => h('div', { role: 'cell', class: narrow }, column === 0
-      ? h('a.row-link', { href: href(row), onclick: onopen && ((event) => open(event, row)) }, cell(row))
-      : cell(row))),
-    actions && h('div.row-actions', { role: 'cell' }, actions(row))))));
+      onfocusin: () => (focused = key(row)),
+    }, key(row) === tabStop ? cells(row) : cells(row).map(withoutTabStops)))));
   };
+}
+
+/**
+ * @param {VNode | string} node
+ * @returns {VNode | string}
+ */
+function withoutTabStops(node) {
+  if (typeof node === 'string') return node;
+  const props = ['a', 'button', 'input'].includes(node.tag) ? { ...node.props, tabindex: -1 } : node.props;
+  return new VNode(node.tag, props, node.children.map(withoutTabStops));
 }

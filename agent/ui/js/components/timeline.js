@@ -4,10 +4,11 @@ import { h } from '../dom.js';
 import { dateTime } from '../i18n.js';
 import { say } from '../text/timeline.js';
 import { badge } from './health.js';
-import { loaded } from './state.js';
+import { growingList } from './partial.js';
+import { INSTANCE_RULES, loaded, missingRules, skeleton } from './state.js';
 
-/** Number of events that are shown at first, and that each click adds. */
-const STEP = 10;
+/** Number of events that are shown at first. */
+const SHOWN = 10;
 /** Size of the chart's own coordinates. */
 const WIDTH = 1_000;
 const HEIGHT = 100;
@@ -20,21 +21,22 @@ const HEIGHT = 100;
 export function timeline(page, subject) {
   const watch = page.watch('/v1/catalog/history', { query: subject });
   const isOfService = 'service' in subject;
-  let count = STEP;
-
-  function showOlder() {
-    count += STEP;
-  }
+  const newest = growingList(SHOWN);
 
   /** @param {Timeline} found */
   function view(found) {
     const { Events, More, KeptSince } = found;
+    const missing = Events.length === 0 ? missingRules(watch, INSTANCE_RULES, subject) : [];
+    if (!missing) return skeleton();
+    if (missing.length > 0) return h('p', say.hidden, ' ', missing);
+
+    const { shown, more } = newest(Events.toReversed());
     const begin = new Date((More && Events[0]?.Time) || KeptSince);
     return [
       isOfService && chart(found, begin),
       Events.length === 0 && h('p', say.none),
-      h('ol', Events.slice(-count).reverse().map((event) => row(event, isOfService))),
-      Events.length > count && h('button.small', { type: 'button', onclick: showOlder }, say.older),
+      h('ol', shown.map((event) => row(event, isOfService))),
+      more,
       h('p.muted', (More ? say.cut : say.reach)(dateTime(begin))),
     ];
   }

@@ -5,7 +5,7 @@ import { agent } from '../agent.js';
 import { heading } from '../components/heading.js';
 import { healthOf } from '../components/health.js';
 import { icon } from '../components/icon.js';
-import { emptyList, loaded } from '../components/state.js';
+import { INSTANCE_RULES, emptyList, loaded } from '../components/state.js';
 import { relativeTime } from '../components/time.js';
 import { milliseconds, roundTripBetween } from '../coordinates.js';
 import { cached, h } from '../dom.js';
@@ -84,7 +84,7 @@ function datacenter(name, watch, state, time, releases) {
         : state === 'unreachable' || state === 'noLeader' ? h('span.badge.critical', icon('critical'), say[state]) : h('span.muted', say[state])),
     h('p.muted', isOwn ? say.own : !isSilent && time !== undefined && say.away(milliseconds(time))),
     isSilent && state !== 'asking' && answer && h('p', say.lastAnswer, ' ', relativeTime(answer.confirmed)),
-    answer?.data.length === 0 && emptyList(watch, 'service:read', h('p.muted', say.noServers)),
+    answer?.data.length === 0 && emptyList(watch, INSTANCE_RULES, h('p.muted', say.noServers), { service: 'consul' }),
     h('ul.servers', answer?.data.toSorted(byName).map(({ Node, Checks }) => {
       const health = state !== 'reachable' || watch.isOutdated ? undefined : healthOf(Checks);
       return h('li', { key: Node.Node },

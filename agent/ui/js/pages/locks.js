@@ -1,16 +1,11 @@
-/**
- * Locks and sessions: who holds what, and who waits.
- *
- * Wide screens show the list and the details of one entry next to each other, and begin with the most
- * urgent one. Narrow screens show the details instead of the list once an entry is selected.
- */
+/** Locks and sessions: who holds what, and who waits. */
 
 import { ApiError } from '../api.js';
 import { heading } from '../components/heading.js';
 import { healthOf } from '../components/health.js';
-import { icon } from '../components/icon.js';
 import { matcher, search } from '../components/search.js';
 import { FirstSeen } from '../components/since.js';
+import { splitView } from '../components/split.js';
 import { empty, emptyList, failure, loaded, notice, skeleton } from '../components/state.js';
 import { tabs } from '../components/tabs.js';
 import { cached, h } from '../dom.js';
@@ -81,12 +76,25 @@ export default function locks(page) {
       error !== undefined && !isOffline && failure(error),
       answer?.isFiltered && notice(say.someKeys),
       answer?.data.Truncated && notice(say.tooMany(answer.data.Locks.length)),
+      isLocks && uncounted(page, state.overview),
       // If the locks cannot be read, the sessions are still shown.
       error !== undefined && !answer && isLocks ? filters : list(state.overview, nodeProblems(), isKnown, filters),
     ];
   }
 
   return () => [heading(page, { title: say.title }), loaded(sessions, view)];
+}
+
+/**
+ * Counts the sessions that may wait for a lock. The servers know the lock only of those in a queue.
+ *
+ * @param {import('../page.js').Page} page
+ * @param {import('./locks/overview.js').Overview} overview
+ */
+function uncounted(page, { locks, idle }) {
+  const hasPlainLock = locks.some(({ limit }) => limit === undefined);
+  return hasPlainLock && idle.length > 0
+    && h('p.about', say.uncounted(idle.length), ' ', h('a', { href: page.linkTo({ view: 'sessions', q: '' }) }, say.showSessions));
 }
 
 /**
@@ -97,10 +105,7 @@ export default function locks(page) {
  * @param {import('./locks/parts.js').List<Row>} list
  */
 function splitList(page, { name, title, rowsOf, keyOf, textsOf, compare, table, details, none, gone }) {
-  /** Key of the row that is shown while the user has not selected any. */
-  let first = '';
-  let wasKnown = false;
-
+  const split = splitView(keyOf, compare);
   const rowsIn = cached(rowsOf);
   // The order of the rows depends on the state of the nodes. So this function returns a new array
   // when the state changes, which makes the table sort the rows again.
@@ -120,18 +125,17 @@ function splitList(page, { name, title, rowsOf, keyOf, textsOf, compare, table, 
     const chosen = page.state(name);
     if (rows.length === 0 && chosen === '') return [filters, isKnown ? none() : skeleton()];
     const shown = found(rows, page.state('q'), nodes);
-    if (!wasKnown || !rows.some((row) => keyOf(row) === first)) {
-      first = rows.length > 0 ? keyOf(rows.reduce((top, row) => (compare(row, top) < 0 ? row : top))) : '';
-    }
-    wasKnown = isKnown;
-    const key = chosen || first;
-    const selected = rows.find((row) => keyOf(row) === key);
     const reset = h('a.button', { href: page.linkTo({ q: '' }) }, say.showAll);
-    return h('div.split.lock-page', { key: name, class: chosen && 'has-choice' },
-      h('section.split-list', { 'aria-label': title() }, filters,
-        shown.length > 0 ? table(shown, key) : rows.length > 0 && empty(say.noMatches, '', reset)),
-      h('section.split-details', { 'aria-label': say.details, key },
-        h('a.back', { href: page.linkTo({ [name]: '' }) }, icon('back'), say.back),
-        selected ? details(selected) : isKnown ? gone(key) : skeleton()));
+    return h('div.lock-page', { key: name }, split({
+      all: rows,
+      shown,
+      chosen,
+      isSettled: isKnown,
+      label: title(),
+      list: (selected) => [filters, shown.length > 0 ? table(shown, selected) : rows.length > 0 && empty(say.noMatches, '', reset)],
+      details,
+      gone: (key) => (isKnown ? gone(key) : skeleton()),
+      back: { href: page.linkTo({ [name]: '' }), title: say.back },
+    }));
   };
 }

@@ -7,6 +7,7 @@ import { manualPath } from '../components/manual-link.js';
 import { search } from '../components/search.js';
 import { empty, whenAnswered } from '../components/state.js';
 import { cached, h } from '../dom.js';
+import { current } from '../router.js';
 import { say } from '../text/manual.js';
 import { say as common } from '../text/shell.js';
 
@@ -27,22 +28,25 @@ export default function manual(page) {
   const found = asked(page, async (/** @type {string} */ q) => /** @type {ManualHit[]} */ ((await request('GET', `${FILES}search`, { query: { q }, signal })).data), PAUSE);
 
   const article = cached((/** @type {ManualNode[]} */ nodes) => h('article.panel', { key: 'article', lang: name.startsWith('zh-CN/') ? 'zh-CN' : 'en' }, nodes.map(element)));
-  // The router sets the position of the page after it is drawn.
-  const showSection = cached((/** @type {string} */ hash) => requestAnimationFrame(() =>
-    [...document.querySelectorAll('article :is(h2, h3, h4) > a')].find((link) => /** @type {HTMLAnchorElement} */ (link).hash === hash)?.parentElement?.scrollIntoView()));
+  // The router sets the position of the page before the content has arrived, or just after this call.
+  const showPlace = cached((/** @type {typeof current.visit} */ { position }, /** @type {boolean} */ isArticle) => requestAnimationFrame(() => {
+    const heading = isArticle && position === undefined && headingAt(location.hash);
+    if (heading) heading.scrollIntoView();
+    else scrollTo(0, position ?? 0);
+  }));
 
   /** @param {ManualNode[]} nodes */
   function view(nodes) {
     page.title = textOf(nodes[0] ?? common.manual);
-    showSection(location.hash);
+    showPlace(current.visit, true);
     return article(nodes);
   }
 
   /** @param {string} words */
   function results(words) {
     page.title = say.search;
-    showSection('');
     const { latest, error } = found(words);
+    if (latest) showPlace(current.visit, false);
     return whenAnswered({ data: latest, error }, (hits) => (hits.length === 0 ? empty(say.nothing, say.inEnglish) : h('ul.panel.matches', { key: 'hits' },
       hits.map(({ Topic, Title, Excerpt }) => h('li', { key: Topic }, h('a', { href: manualPath(Topic) }, Title), h('p.muted', Excerpt))))));
   }
@@ -54,6 +58,12 @@ export default function manual(page) {
       words ? results(words) : whenAnswered(content(), view),
     ];
   };
+}
+
+/** @param {string} hash */
+function headingAt(hash) {
+  const links = /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll('article :is(h2, h3, h4) > a'));
+  return [...links].find((link) => link.hash === hash)?.parentElement;
 }
 
 /**

@@ -66,23 +66,29 @@ export default function members(page) {
     });
   }
 
-  /** @param {boolean} isDone */
-  function announce(isDone) {
-    if (isDone) toast(access.saved);
+  /**
+   * @param {boolean} isDone
+   * @param {string} user
+   */
+  function announce(isDone, user) {
+    if (isDone) toast(common.saved(user));
     list.refresh();
   }
 
   async function add() {
     const roles = roleChoice();
-    announce(await askForm(page, {
-      title: say.addMember,
+    let added = '';
+    const isDone = await askForm(page, {
+      title: common.actionOn(say.addMember, namespaceTitle(name)),
       action: say.addMember,
       fields: (form) => [field(form, { name: 'user', label: say.user, hint: say.memberHint, required: true, isCode: true }), roles(form, 'reader')],
       submit: async ({ user = '', role = '' }) => {
+        added = user;
         const taken = new FieldError('user', say.alreadyMember);
         await createNew(versionOfMember(user), taken, { User: user, Roles: [role] }, async (condition) => (await prepareGrant(user, role, 'user'))(condition));
       },
-    }));
+    });
+    announce(isDone, added);
   }
 
   /** @param {TeamMember} member */
@@ -95,7 +101,7 @@ export default function members(page) {
         const grant = await prepareGrant(User, role, 'role');
         await write((_, condition) => grant(condition), { Roles: [role] });
       },
-    }));
+    }), User);
   }
 
   /** @param {string} user */

@@ -12,7 +12,8 @@ import { badge, healthOf, isMaintenance } from '../components/health.js';
 import { heading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
 import { pairs } from '../components/pairs.js';
-import { empty, loaded, notice } from '../components/state.js';
+import { shortcuts } from '../components/shortcuts.js';
+import { absent, empty, loaded, notice } from '../components/state.js';
 import { tabs } from '../components/tabs.js';
 import { relativeTime } from '../components/time.js';
 import { timeline } from '../components/timeline.js';
@@ -21,6 +22,7 @@ import { DEFAULT_NAMESPACE } from '../namespaces.js';
 import { mayUse } from '../rights.js';
 import { say } from '../text/nodes.js';
 import { say as common } from '../text/shell.js';
+import { say as sayTimeline } from '../text/timeline.js';
 import { nodeActions } from './node/actions.js';
 import { nodeChecks } from './node/checks.js';
 import { distances } from './node/distances.js';
@@ -43,7 +45,7 @@ export default function node(page) {
   const events = timeline(page, { node: name });
   const checks = nodeChecks();
   const parts = {
-    services: nodeServices(page),
+    services: nodeServices(page, watch),
     sessions: nodeSessions(page, name, sessions),
     // Only the nodes of `default` have coordinates.
     distances: page.namespace === DEFAULT_NAMESPACE ? distances(page, name) : undefined,
@@ -67,6 +69,8 @@ export default function node(page) {
       isDead(full) && failureNotice(page, full, history),
       maintenanceNotice(own),
       namespacesNotice(page, full),
+      shortcuts(part === 'distances' ? Infinity : Math.max(full.Services.length, sessions.answer?.data.length ?? 0),
+        [{ title: say.checks }, { title: say.details }, { title: sayTimeline.title }]),
       h('div.node',
         h('section.node-parts', { 'aria-label': say.onNode },
           hasTabs && tabs(page, 'part', say.onNode, [
@@ -78,10 +82,12 @@ export default function node(page) {
           ], { q: '', health: '', sort: '' }),
           part === 'sessions' ? parts.sessions() : part === 'distances' ? parts.distances?.() : parts.services(full)),
         h('aside.node-side',
-          h('section.panel.node-checks', h('h2', say.checks), checks(full.Checks)),
-          h('section.panel', h('h2', say.details), details(full, releaseOf(memberOf(full)))))),
+          h('section.panel.node-checks', { 'aria-label': say.checks }, h('h2', say.checks), checks(full.Checks)),
+          h('section.panel', { 'aria-label': say.details }, h('h2', say.details), details(full, releaseOf(memberOf(full)))))),
     ];
   }
+
+  const missing = () => empty(say.noNode, say.noNodeText(name), h('a.button', { href: page.link('nodes') }, say.allNodes));
 
   return () => {
     const full = watch.answer?.data;
@@ -96,7 +102,7 @@ export default function node(page) {
         parents: [{ title: say.title, href: page.link('nodes') }],
         actions: full && nodeActions(page, full, watch),
       }),
-      loaded(watch, (data) => (data ? view(data) : empty(say.noNode, say.noNodeText(name), h('a.button', { href: page.link('nodes') }, say.allNodes)))),
+      loaded(watch, (data) => (data ? view(data) : absent(page, 'node', name, missing()))),
       watch.answer && events(),
     ];
   };

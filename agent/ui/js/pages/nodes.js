@@ -4,7 +4,7 @@ import { URGENCY, badge, healthFilter, healthOf } from '../components/health.js'
 import { heading } from '../components/heading.js';
 import { matcher, search } from '../components/search.js';
 import { empty, emptyList, notice } from '../components/state.js';
-import { table } from '../components/table.js';
+import { ADDRESS_WIDTH, table } from '../components/table.js';
 import { tabs } from '../components/tabs.js';
 import { loadedTogether } from '../components/together.js';
 import { cached, h } from '../dom.js';
@@ -48,7 +48,7 @@ export default function nodes(page) {
     href: ({ name }) => page.link('nodes', name),
     sort: 'health',
     columns: [
-      { name: 'name', title: () => say.node, width: 'minmax(0, 3fr)', cell: nodeCell, compare: byName },
+      { name: 'name', title: () => say.node, width: `minmax(${ADDRESS_WIDTH}, 4fr)`, cell: nodeCell, compare: byName },
       { name: 'health', title: () => say.health, width: '7rem', cell: ({ health }) => badge(health), compare: byHealth, narrow: 'side' },
       { name: 'reason', title: () => say.reason, width: 'minmax(0, 4fr)', cell: reasonCell, narrow: 'below' },
       { name: 'services', title: () => say.services, width: '6rem', cell: (row) => summary.answer && number(row.services), compare: byServices, narrow: 'hidden' },
@@ -86,7 +86,7 @@ export default function nodes(page) {
       releaseNotice(page, members?.answer?.data ?? []),
       summary.answer?.isFiltered && !list.answer?.isFiltered && notice(say.someServices),
       h('div.filters', search(page, say.search), filter, roleFilter(page, all)),
-      shown.length > 0 ? rows(shown) : empty(say.noMatches, '', reset),
+      shown.length > 0 ? h('div.node-list', rows(shown)) : empty(say.noMatches, '', reset),
     ];
   }
 
@@ -163,7 +163,7 @@ function roleFilter(page, rows) {
 
 /** @param {NodeRow} row */
 function nodeCell({ name, node }) {
-  return [h('span', { title: name }, name), h('small', node.Address)];
+  return [h('span', { title: name }, name), h('small.address', node.Address)];
 }
 
 /**

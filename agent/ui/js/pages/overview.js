@@ -1,7 +1,7 @@
 /** The start page: what is wrong in the namespace and in the datacenter, its servers, and what has changed lately. */
 
 import { heading } from '../components/heading.js';
-import { emptyList, loaded, skeleton } from '../components/state.js';
+import { INSTANCE_RULES, emptyList, loaded, skeleton } from '../components/state.js';
 import { cached, h } from '../dom.js';
 import { DEFAULT_NAMESPACE } from '../namespaces.js';
 import { outage } from '../outage.js';
@@ -10,6 +10,7 @@ import { say } from '../text/overview.js';
 import { FAILED, MemberHistory, OTHER_RELEASE, releaseNotice, withFailedMembers } from './node/members.js';
 import { AGENT_CHECK } from './node/reason.js';
 import { recentChanges } from './overview/changes.js';
+import { currentHealth } from './overview/current-health.js';
 import { findingPanel } from './overview/findings.js';
 import { problemList, problemsOf } from './overview/problems.js';
 import { serverList } from './overview/servers.js';
@@ -38,6 +39,7 @@ function clusterOverview(page) {
   const syncs = syncPanel(page);
   const history = new MemberHistory(page);
   const changes = recentChanges(page);
+  const current = currentHealth(page);
 
   const completed = cached(withFailedMembers);
   const problems = cached(problemsOf);
@@ -47,7 +49,7 @@ function clusterOverview(page) {
   /** @param {HealthSummary} data */
   function view({ Services: all, Nodes: list, Checks: reported }) {
     if (all.length === 0 && list.length === 0) {
-      return emptyList(summary, 'service:read', [h('p.muted', say.emptyNamespace(page.namespace)), findings.failures(), findings.view()]);
+      return emptyList(summary, INSTANCE_RULES, [h('p.muted', say.emptyNamespace(page.namespace)), findings.failures(), findings.view()]);
     }
     const isOutdated = outage() !== undefined || summary.isOutdated;
     const bad = isOutdated && page.hasOwnAgent ? completed(reported, members?.answer?.data) : reported;
@@ -58,6 +60,7 @@ function clusterOverview(page) {
     // Say that all is healthy only if this holds for the other namespaces too.
     const only = findings.areOthersHealthy() ? '' : page.namespace;
     return [
+      current.gaps(),
       releaseNotice(page, members?.answer?.data ?? []),
       totals(page, counts(all, byNode, bad), checks, isOutdated, only),
       h('div.overview',
@@ -75,7 +78,7 @@ function clusterOverview(page) {
   return () => [
     heading(page, { title: say.title }),
     findings.drain(),
-    loaded(summary, view),
+    loaded(summary, (known) => view(current.summary(known))),
     // Gossip knows the servers even if the agent has no data of the catalog.
     outage() && members && !summary.answer && [serverPanel(), findings.failures(), findings.view()],
   ];

@@ -13,7 +13,7 @@ import { isTemplate, titleOf } from './queries/explained.js';
 import { Runs, findingOf } from './queries/runs.js';
 
 /** Time after which a query runs again while it is visible, in milliseconds. */
-const PAUSE = 60_000;
+const PAUSE = 15_000;
 
 /** @param {import('../page.js').Page} page */
 export default function queries(page) {

@@ -1,25 +1,26 @@
-/**
- * One service: its instances, and the details of the selected one.
- *
- * Wide screens show both next to each other, and begin with the most urgent instance. Narrow
- * ones show the details instead of the list once an instance is selected.
- */
+/** One service: its instances, the details of the selected one, and its history. */
 
 import { heading } from '../components/heading.js';
 import { URGENCY, healthFilter, healthOf } from '../components/health.js';
 import { icon } from '../components/icon.js';
 import { permitted } from '../components/permitted.js';
 import { matcher, search } from '../components/search.js';
-import { empty, emptyList, loaded, notice } from '../components/state.js';
-import { table } from '../components/table.js';
+import { shortcuts } from '../components/shortcuts.js';
+import { splitView } from '../components/split.js';
+import { INSTANCE_RULES, empty, emptyList, loaded, notice } from '../components/state.js';
+import { ADDRESS_WIDTH, table } from '../components/table.js';
 import { tags } from '../components/tags.js';
 import { timeline } from '../components/timeline.js';
 import { cached, h } from '../dom.js';
 import { compareNames } from '../i18n.js';
+import { say as sayDatacenters } from '../text/datacenters.js';
 import { say } from '../text/services.js';
+import { say as sayTimeline } from '../text/timeline.js';
 import { healthByDatacenter } from './service/datacenters.js';
-import { addressOf, instanceDetails } from './service/instance.js';
+import { instanceDetails } from './service/instance.js';
 import { serviceMetadata } from './service/metadata.js';
+import { addressOf } from './service/names.js';
+import { origins } from './service/origin.js';
 import { registerService } from './service/register.js';
 import { instanceBadge, registrations, weightOf } from './service/registration.js';
 import { serviceThreshold } from './service/threshold.js';
@@ -35,6 +36,7 @@ export default function service(page) {
   const { name = '' } = page.params;
   const instances = page.watch('/v1/health/service/', { name });
   const registrationOf = registrations(page, name, instances);
+  const originOf = origins(page);
   const metadata = serviceMetadata(page, name);
   const threshold = serviceThreshold(page, name);
   const events = timeline(page, { service: name });
@@ -52,8 +54,7 @@ export default function service(page) {
   // Consul's addresses of an instance continue with `instances/<node>/<id>`.
   const [part, node, id] = page.rest;
   const linked = part === 'instances' && node && id ? `${node}/${id}` : '';
-  /** Key of the instance that is shown while the user has not selected any. */
-  let first = '';
+  const split = splitView(keyOf, byHealth);
 
   const rows = table(page, {
     label: () => say.instances,
@@ -61,10 +62,10 @@ export default function service(page) {
     href: (instance) => page.linkTo({ instance: keyOf(instance) }),
     sort: 'health',
     columns: [
-      { name: 'instance', title: () => say.instance, width: 'minmax(8rem, 3fr)', cell: (instance) => (isOfNacos(instance) ? nacosCell : instanceCell)(instance), compare: byId },
+      { name: 'instance', title: () => say.instance, width: `minmax(${ADDRESS_WIDTH}, 3fr)`, cell: (instance) => (isOfNacos(instance) ? nacosCell : instanceCell)(instance), compare: byId },
       { name: 'node', title: placeTitle, width: 'minmax(0, 3fr)', cell: (instance) => [h('span', { title: placeOf(instance) }, placeOf(instance)), tagsOf(instance, isOfNacos(instance))], compare: (a, b) => compareNames(placeOf(a), placeOf(b)) || byId(a, b), narrow: 'below' },
       { name: 'weight', title: () => say.weight, width: '3.5rem', cell: (instance) => String(weightOf(instance, registrationOf(instance)) ?? ''), narrow: 'hidden' },
-      { name: 'health', title: () => say.health, width: '8rem', cell: (instance) => instanceBadge(instance, registrationOf(instance)), compare: byHealth, narrow: 'side' },
+      { name: 'health', title: () => say.health, width: '7rem', cell: (instance) => instanceBadge(instance, registrationOf(instance)), compare: byHealth, narrow: 'side' },
     ],
   });
 
@@ -80,17 +81,29 @@ export default function service(page) {
   function view(all) {
     const { filter, shown } = filtered(found(all, page.state('q')));
     const chosen = page.state('instance') || linked;
-    if (!all.some((instance) => keyOf(instance) === first)) first = keyOf(all.toSorted(byHealth)[0]);
-    const selected = all.find((instance) => keyOf(instance) === (chosen || first));
-    return h('div.split', { class: chosen && selected && 'has-choice' },
-      h('section.split-list', { 'aria-label': say.instances },
-        chosen && !selected && notice(say.instanceGone(chosen)),
-        all.length >= MANY && h('div.filters', search(page, say.searchInstances), filter),
-        shown.length > 0 ? rows(shown, selected && keyOf(selected)) : empty(say.noMatches),
-        all.some(isOfNacos) && [metadata(), threshold()]),
-      selected && h('section.split-details', { 'aria-label': say.details, key: keyOf(selected) },
-        h('a.back', { href: linked ? page.link('services', name) : page.linkTo({ instance: '' }) }, icon('back'), say.allInstances),
-        instanceDetails(page, selected, instances, registrationOf(selected))));
+    const hasNacos = all.some(isOfNacos);
+    const isFiltered = page.state('q') !== '' || page.state('health') !== '';
+    const parts = [
+      { title: say.details, isWide: true },
+      hasNacos && { title: say.serviceMetadata },
+      datacenters.hasSeveral() && { title: sayDatacenters.everywhere },
+      { title: sayTimeline.title },
+    ];
+    return split({
+      all,
+      shown,
+      chosen,
+      label: say.instances,
+      list: (selected) => [
+        chosen && !all.some((instance) => keyOf(instance) === chosen) && notice(say.instanceGone(chosen)),
+        shortcuts(all.length, parts),
+        (all.length >= MANY || isFiltered) && h('div.filters', search(page, say.searchInstances), filter),
+        shown.length > 0 ? rows(shown, selected) : empty(say.noMatches),
+        hasNacos && [metadata(), threshold()],
+      ],
+      details: (instance) => instanceDetails(page, instance, instances, registrationOf(instance), originOf),
+      back: { href: linked ? page.link('services', name) : page.linkTo({ instance: '' }), title: say.allInstances },
+    });
   }
 
   return () => [
@@ -105,8 +118,8 @@ export default function service(page) {
     }),
     loaded(instances, (all) => (all.length > 0
       ? view(all)
-      : emptyList(instances, 'service:read', empty(say.noInstances, say.noInstancesText(name))))),
-    datacenters(),
+      : emptyList(instances, INSTANCE_RULES, empty(say.noInstances, say.noInstancesText(name)), { service: name }))),
+    datacenters.view(),
     instances.answer && events(),
   ];
 }
@@ -114,16 +127,16 @@ export default function service(page) {
 /**
  * Ids are unique only on their node.
  *
- * @param {ServiceInstance} [instance]
+ * @param {ServiceInstance} instance
  */
 function keyOf(instance) {
-  return instance ? `${instance.Node.Node}/${instance.Service.ID}` : '';
+  return `${instance.Node.Node}/${instance.Service.ID}`;
 }
 
 /** @param {ServiceInstance} instance */
 function nacosCell(instance) {
   const version = instance.Service.Meta?.version;
-  return [h('span', { title: addressOf(instance) }, addressOf(instance)), version && h('small', say.version(version))];
+  return [h('span.address', addressOf(instance)), version && h('small', say.version(version))];
 }
 
 /** @param {ServiceInstance} instance of Nacos */
@@ -144,7 +157,7 @@ function tagsOf({ Service }, isOfNacos) {
 
 /** @param {ServiceInstance} instance */
 function instanceCell(instance) {
-  return [h('span', { title: instance.Service.ID }, instance.Service.ID), h('small', addressOf(instance))];
+  return [h('span', { title: instance.Service.ID }, instance.Service.ID), h('small.address', addressOf(instance))];
 }
 
 /**

@@ -6,7 +6,7 @@ import { icon } from '../components/icon.js';
 import { searcher } from '../components/matches.js';
 import { permitted } from '../components/permitted.js';
 import { matcher, search } from '../components/search.js';
-import { empty, emptyList, loaded } from '../components/state.js';
+import { INSTANCE_RULES, empty, emptyList, loaded, notice } from '../components/state.js';
 import { table } from '../components/table.js';
 import { tags } from '../components/tags.js';
 import { cached, h } from '../dom.js';
@@ -28,7 +28,7 @@ export default function services(page) {
   const rows = table(page, {
     label: () => say.title,
     key: ({ Name }) => Name,
-    href: ({ Name }) => page.link('services', Name),
+    href: ({ Name }) => linkOf(Name),
     sort: 'name',
     columns: [
       { name: 'name', title: () => say.service, width: 'minmax(0, 1fr)', cell: nameOf, compare: byName },
@@ -40,9 +40,30 @@ export default function services(page) {
   // The list has no addresses, so the servers search them.
   const ask = searcher(page, { kind: 'services', limit: 1000 });
   const found = cached((/** @type {ServiceSummary[]} */ all, /** @type {string} */ searched, /** @type {SearchResults | undefined} */ results) => {
-    const [matches, names] = [matcher(searched), new Set(results?.Services.map(({ Name }) => Name))];
+    const matches = matcher(searched);
+    const names = new Set(results?.Services.map(({ Name }) => Name));
     return all.filter(({ Name, Kind, Tags, Nodes }) => names.has(Name) || matches(Name, Kind, ...(Tags ?? []), ...new Set(Nodes)));
   });
+  const searchResults = () => ask(page.state('q'), '', false);
+  const foundByAddress = cached((/** @type {SearchResults | undefined} */ results) =>
+    new Set(results?.Services.filter(({ Instances }) => Instances.length > 0).map(({ Name }) => Name)));
+
+  /** Passes a search by address on to the instances of a service. @param {string} name */
+  function linkOf(name) {
+    const q = page.state('q');
+    const isByAddress = foundByAddress(searchResults().latest).has(name) && !matcher(q)(name);
+    return page.link('services', name) + (isByAddress ? `?${new URLSearchParams({ q })}` : '');
+  }
+
+  /** Says whether services may be missing that match by address. */
+  function searchGaps() {
+    const { latest, error } = searchResults();
+    if (error || latest?.TimedOut) return notice(say.addressesNotSearched);
+    // The servers also count the names that match, and the page finds all of these itself.
+    const isCut = latest?.Truncated && foundByAddress(latest).size > 0;
+    return isCut && notice(say.moreByAddress(latest.Services.length));
+  }
+
   const filtered = healthFilter(page, (/** @type {ServiceSummary} */ service) => healthOf(service));
   const byGroup = cached((/** @type {ServiceSummary[]} */ all) => Map.groupBy(all, ({ Name }) => splitName(Name).group || 'DEFAULT_GROUP'));
 
@@ -57,12 +78,13 @@ export default function services(page) {
 
   /** @param {ServiceSummary[]} all */
   function view(all) {
-    if (all.length === 0) return emptyList(list, 'service:read', empty(say.noServices, say.noServicesText));
+    if (all.length === 0) return emptyList(list, INSTANCE_RULES, empty(say.noServices, say.noServicesText));
     const inGroup = page.state('group') ? byGroup(all).get(page.state('group')) ?? [] : all;
-    const { filter, shown } = filtered(found(inGroup, page.state('q'), ask(page.state('q'), '', false).latest));
+    const { filter, shown } = filtered(found(inGroup, page.state('q'), searchResults().latest));
     const reset = () => h('a.button', { href: page.linkTo({ q: '', health: '', group: '' }) }, say.showAll);
     return [
       h('div.filters', search(page, say.search), filter, groupChoice(all)),
+      searchGaps(),
       shown.length > 0 ? h('div.service-list', { class: shown.some(hasLongName) && 'has-long-names' }, rows(shown)) : empty(say.noMatches, '', reset()),
     ];
   }

@@ -5,7 +5,7 @@ import { decode, textOf } from '../code/bytes.js';
 import { byteView, textView } from '../code/viewer.js';
 import { heading, subheading } from '../components/heading.js';
 import { pairs } from '../components/pairs.js';
-import { empty, loaded } from '../components/state.js';
+import { denied, empty, loaded, notice, skeleton } from '../components/state.js';
 import { table } from '../components/table.js';
 import { tags } from '../components/tags.js';
 import { relativeTime } from '../components/time.js';
@@ -44,7 +44,7 @@ export default function znodes(page) {
 
   /** @param {Znode} found */
   function data({ Data, Path }) {
-    if (Data === undefined) return h('p.muted', page.may('znode', Path, 'read') ? say.private : say.hidden);
+    if (Data === undefined) return h('p.muted', say.hidden);
     const bytes = decoded(Data);
     const text = textOf(bytes);
     return bytes.length > 0 && [subheading(say.data), text === undefined ? showBytes(bytes, say.data) : showText(text, say.data)];
@@ -72,8 +72,18 @@ export default function znodes(page) {
       after !== '' && pageButton(say.first, ''),
       found.MoreChildren && pageButton(say.next, found.Children.at(-1)?.Name ?? ''),
     ]),
-    found.Children.length > 0 ? children(found.Children) : empty(say.noChildren),
+    after === '' && !found.MoreChildren && found.ChildCount > found.Children.length && notice(say.hiddenChildren(found.ChildCount - found.Children.length)),
+    found.Children.length > 0 ? children(found.Children) : (found.ChildCount === 0 || after !== '') && empty(say.noChildren),
   ];
+
+  function content() {
+    const status = znode.error?.status;
+    if (status === 404) return empty(say.missing, say.missingText);
+    // The agent's error does not say whether the token's rules or the znode's own ACL have refused.
+    const mayRead = status === 403 && page.may('znode', `/${parts.join('/')}`, 'read');
+    if (mayRead === undefined) return skeleton();
+    return mayRead ? denied(common.denied, say.private) : loaded(znode, view);
+  }
 
   return () => [
     heading(page, {
@@ -81,7 +91,7 @@ export default function znodes(page) {
       parents: parts.map((_, i) => ({ title: parts[i - 1] ?? common.znodes, href: link(parts.slice(0, i)) })),
     }),
     parts.length === 0 && h('p.about', say.about),
-    znode.error?.status === 404 ? empty(say.missing, say.missingText) : loaded(znode, view),
+    content(),
   ];
 }
 

@@ -106,7 +106,6 @@ export const say = texts({
   },
   resultingRules: { en: 'Resulting rules', zh: '生效的规则' },
   noRules: { en: 'None', zh: '无' },
-  moreRules: (/** @type {number} */ count) => ({ en: plural(count, 'Show # more rule', 'Show # more rules'), zh: `显示其余 ${number(count)} 条规则` }),
   through: { en: 'through role', zh: '来自角色' },
   details: { en: 'Details', zh: '详细信息' },
   secret: { en: 'Secret ID', zh: 'Secret ID' },
@@ -126,7 +125,6 @@ export const say = texts({
   edit: { en: 'Edit', zh: '编辑' },
   editTitle: (/** @type {string} */ name) => ({ en: `Edit ${name}`, zh: `编辑 ${name}` }),
   save: { en: 'Save', zh: '保存' },
-  saved: { en: 'Saved', zh: '已保存' },
   moveTitle: { en: 'Move tokens to another namespace?', zh: '将令牌移到另一个命名空间？' },
   moveText: (/** @type {string} */ from, /** @type {string} */ to, /** @type {string} */ tokens) => ({
     en: `Requests that name no namespace move from ${from} to ${to} for: ${tokens}.`,
@@ -139,7 +137,6 @@ export const say = texts({
   move: { en: 'Move tokens', zh: '移动令牌' },
   notMoved: { en: 'The tokens stay in their namespace.', zh: '令牌仍留在原来的命名空间。' },
   createToken: { en: 'Create token', zh: '创建令牌' },
-  tokenCreated: { en: 'Token created. Copy its secret from this page.', zh: '令牌已创建，可在此页面复制其 Secret ID。' },
   tokenDescriptionHint: { en: 'The program or person that uses this token', zh: '使用此令牌的程序或人员' },
   lifetime: { en: 'Valid for', zh: '有效期' },
   permissions: { en: 'Permissions', zh: '权限' },
@@ -152,6 +149,10 @@ export const say = texts({
   cloneText: { en: 'Creates a token with the same permissions and another secret.', zh: '创建一个权限相同、密钥不同的令牌。' },
   remove: { en: 'Delete', zh: '删除' },
   removeTitle: (/** @type {string} */ name) => ({ en: `Delete ${name}`, zh: `删除 ${name}` }),
+  tokenCreated: (/** @type {string} */ name) => ({
+    en: `Token created: ${name}. Copy its secret from this page.`,
+    zh: `令牌 ${name} 已创建，可在此页面复制其 Secret ID。`,
+  }),
   removed: (/** @type {string} */ name) => ({ en: `${name} is deleted`, zh: `${name} 已删除` }),
   removeTokenText: {
     en: 'Programs that use this token lose their access at once. The token cannot be restored.',

@@ -88,6 +88,21 @@ const KNOWN = [
   [/the token does not own the namespace/, 'Only the owners of this namespace may do this.', '只有该命名空间的负责人才能执行此操作。'],
   [/^Permission denied$/, 'Your token may not do this.', '您的令牌无权执行此操作。'],
 
+  // Auth methods and their binding rules
+  [/MaxTokenTTL \S+ cannot be less than (\S+)/, 'Tokens must be valid for at least $1.', '令牌有效期至少为 $1。', 'lifetime'],
+  [/Invalid Auth Method: .*has invalid keys: (.*)/s, 'This type has no setting $1.', '此类型没有 $1 配置项。', 'config'],
+  [/Invalid Auth Method: .*it is not a JSON object/, 'This is not a JSON object.', '不是有效的 JSON 对象。', 'config'],
+  [/Invalid Auth Method: exactly one of/, 'Set exactly one of JWKSURL, OIDCDiscoveryURL and JWTValidationPubKeys.', '必须且只能设置 JWKSURL、OIDCDiscoveryURL 和 JWTValidationPubKeys 中的一项。', 'config'],
+  [/Invalid Auth Method: (?:Config\.(\w+) is required|'(\w+)' must be set)/, '$1$2 needs a value.', '$1$2 不能为空。', 'config'],
+  [/Invalid Auth Method: Config\.(\w+) and Config\.(\w+) need each other/, 'Set both $1 and $2, or neither.', '$1 和 $2 必须同时设置或同时留空。', 'config'],
+  [/Invalid Auth Method: '(\w+)' must not be set/, 'This type has no setting $1.', '此类型没有 $1 配置项。', 'config'],
+  [/Invalid Auth Method: (?:error checking (\w+): |error decoding config: '(\w+)' |Config\.(\w+) )(.*)/s, '$1$2$3 is wrong: $4', '$1$2$3 的值有误：$4', 'config'],
+  [/Invalid Auth Method: (?:error decoding config: )?(.*)/s, 'This configuration is not accepted: $1', '配置有误：$1', 'config'],
+  [/Binding Rule: Selector is invalid: Selector "(.*)" is not valid/, 'Logins with this method have no value $1.', '此认证方法的登录信息中没有 $1。', 'selector'],
+  [/Binding Rule: Selector is invalid/, 'This is not a condition. Write it like value.project == "shop".', '这不是有效的条件。示例：value.project == "shop"。', 'selector'],
+  [/Binding Rule: .*error interpreting template/, 'This uses a value that logins with this method do not have, or lacks a closing }.', '使用了此认证方法的登录信息中不存在的值，或缺少 }。', 'name'],
+  [/Binding Rule: invalid BindName or BindVars/, 'This is not a valid name for the chosen kind, or its variable is wrong.', '该名称对所选类型无效，或其变量有误。', 'name'],
+
   [/time: (?:missing unit|invalid duration|unknown unit)/, 'A duration needs a number and a unit, such as 10s.', '时长必须包含数字和单位，例如 10s。'],
   [/^Request decode failed/, 'A field has a value that the agent does not accept.', '某个字段的值不被 Agent 接受。'],
 ];

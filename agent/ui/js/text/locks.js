@@ -55,7 +55,6 @@ export const say = texts({
   showAll: { en: 'Show all', zh: '显示全部' },
 
   // One lock
-  details: { en: 'Details', zh: '详细信息' },
   back: { en: 'Back to the list', zh: '返回列表' },
   key: { en: 'Key', zh: '键' },
   free: {
@@ -65,10 +64,15 @@ export const say = texts({
   released: { en: 'Nobody holds this lock any more', zh: '此锁已无人持有' },
   releasedText: { en: 'When it is acquired again, it appears here.', zh: '再次被获取后，将显示在此处。' },
   noneWaiting: { en: 'No session is known to wait.', zh: '未发现等待中的会话。' },
+  uncounted: (/** @type {number} */ count) => ({
+    en: plural(count, '# more session may be waiting: it holds no lock, and names none.', '# more sessions may be waiting: they hold no lock, and name none.'),
+    zh: `另有 ${number(count)} 个会话可能在等待：它们未持有锁，也未指明等待哪个锁。`,
+  }),
+  showSessions: { en: 'Show all sessions', zh: '查看全部会话' },
   mayWait: { en: 'Possibly waiting', zh: '可能在等待' },
   mayWaitText: {
-    en: 'These sessions hold no lock. They have joined no queue, so the servers do not know for which lock they wait.',
-    zh: '以下会话未持有任何锁。它们没有加入队列，因此 Server 不知道它们在等待哪个锁。',
+    en: 'These sessions hold no lock. They were found in no queue, so it is not known for which lock they wait.',
+    zh: '以下会话未持有任何锁。未在任何队列中找到它们，因此无法得知它们在等待哪个锁。',
   },
   more: (/** @type {number} */ count) => ({ en: `and ${number(count)} more`, zh: `还有 ${number(count)} 个` }),
 

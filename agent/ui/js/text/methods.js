@@ -56,6 +56,7 @@ export const say = texts({
   variable: { en: 'Value of the variable “name”', zh: '变量 name 的值' },
   removeBinding: { en: 'Delete binding rule', zh: '删除绑定规则' },
   removeBindingText: { en: 'New logins no longer get these permissions. Tokens of current logins keep them.', zh: '新的登录将不再获得此权限。当前登录的令牌保持不变。' },
-  bindingRemoved: { en: 'The binding rule is deleted', zh: '绑定规则已删除' },
+  bindingSaved: (/** @type {string} */ method) => ({ en: `The binding rule of ${method} is saved`, zh: `${method} 的绑定规则已保存` }),
+  bindingRemoved: (/** @type {string} */ name) => ({ en: `The binding rule for ${name} is deleted`, zh: `授予 ${name} 的绑定规则已删除` }),
   methodExists: { en: 'An auth method with this name exists', zh: '已存在同名的认证方法' },
 });

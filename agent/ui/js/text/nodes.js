@@ -52,8 +52,8 @@ export const say = texts({
   allNodes: { en: 'All nodes', zh: '全部节点' },
   noNode: { en: 'There is no such node', zh: '节点不存在' },
   noNodeText: (/** @type {string} */ name) => ({
-    en: ['The catalog has no node ', h('code', name), ', or you lack ', h('code', 'node:read'), ' for it. If it joins, it appears here.'],
-    zh: ['目录中没有节点 ', h('code', name), '，或者您缺少其 ', h('code', 'node:read'), ' 权限。节点加入后将显示在此处。'],
+    en: ['The catalog has no node ', h('code', name), '. If it joins, it appears here.'],
+    zh: ['目录中没有节点 ', h('code', name), '。节点加入后将显示在此处。'],
   }),
   noResponse: { en: 'The agent does not respond', zh: 'Agent 无响应' },
   stopped: (/** @type {Child} */ time) => ({ en: ['The agent stopped responding ', time], zh: ['Agent 于 ', time, '停止响应'] }),
@@ -89,7 +89,6 @@ export const say = texts({
     en: plural(count, '# check of its services is passing.', '# checks of its services are passing.'),
     zh: `该节点上服务的其余 ${number(count)} 项检查正常。`,
   }),
-  moreChecks: (/** @type {number} */ count) => ({ en: `Show ${number(count)} more`, zh: `再显示 ${number(count)} 项` }),
 
   // Its services
   service: { en: 'Service', zh: '服务' },
@@ -114,7 +113,6 @@ export const say = texts({
       delay > 0 && `${number(delay)} 秒后其他会话才能获取这些锁。`,
     ].filter(Boolean).join(''),
   }),
-  moreSessions: (/** @type {number} */ count) => ({ en: `Show ${number(count)} more`, zh: `再显示 ${number(count)} 个` }),
 
   // Round-trip times
   distances: { en: 'Round-trip times', zh: '往返时延' },
@@ -132,15 +130,11 @@ export const say = texts({
   },
 
   // Maintenance
-  startMaintenance: { en: 'Start maintenance', zh: '进入维护' },
-  endMaintenance: { en: 'End maintenance', zh: '结束维护' },
+  endMaintenanceText: { en: 'Clients find the healthy services on this node again.', zh: '客户端将重新发现该节点上健康的服务。' },
   maintenanceText: {
     en: 'Clients stop finding the services on this node until you end the maintenance. All programs continue to run.',
     zh: '在结束维护之前，客户端将无法发现该节点上的服务。所有程序会继续运行。',
   },
-  reasonHint: { en: 'Shown to everyone who looks at the node', zh: '对所有查看该节点的人可见' },
-  maintenanceStarted: { en: 'Maintenance started', zh: '已进入维护' },
-  maintenanceEnded: { en: 'Maintenance ended', zh: '维护已结束' },
 
   // Removal
   remove: { en: 'Remove node', zh: '移除节点' },

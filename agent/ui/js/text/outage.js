@@ -1,6 +1,6 @@
 /** Texts for the time in which the servers do not work. */
 
-import { texts } from '../i18n.js';
+import { number, texts } from '../i18n.js';
 
 export const say = texts({
   unreachable: (/** @type {string} */ datacenter) => ({
@@ -31,6 +31,10 @@ export const say = texts({
   dataAge: (/** @type {Child} */ time) => ({
     en: ['The data on this page was last confirmed ', time, '.'],
     zh: ['此页面数据的最后确认时间：', time, '。'],
+  }),
+  onlySomeCurrent: (/** @type {number} */ count, /** @type {number} */ all) => ({
+    en: `Only the first ${number(count)} of ${number(all)} services have their current health here. For any other, open its page.`,
+    zh: `此处仅前 ${number(count)} 个服务（共 ${number(all)} 个）显示当前健康状态。其他服务请打开其页面查看。`,
   }),
   unavailable: { en: 'This needs a server', zh: '此内容需要 Server' },
   unavailableText: {

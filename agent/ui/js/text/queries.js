@@ -185,6 +185,10 @@ export const say = texts({
     zh: '通过 HTTP 或 DNS 使用此查询的客户端将找不到任何实例。此操作无法撤销。',
   },
   removed: (/** @type {string} */ name) => ({ en: `${name} is deleted`, zh: `${name} 已删除` }),
+  ownDatacenter: (/** @type {string} */ name) => ({
+    en: `${name} is the query’s own datacenter, which it always tries first. Name only others.`,
+    zh: `${name} 是此查询所在的数据中心，总是最先被查找。请只填写其他数据中心。`,
+  }),
   unknownDatacenter: (/** @type {string} */ name, /** @type {string} */ known) => ({
     en: `There is no datacenter ${name}. These are known: ${known}`,
     zh: `数据中心 ${name} 不存在。已知的数据中心：${known}`,

@@ -15,6 +15,11 @@ export const say = texts({
     en: 'Register a service here, or let its program or agent do it.',
     zh: '可在此处注册服务，也可由程序或其 Agent 注册。',
   },
+  moreByAddress: (/** @type {number} */ count) => ({
+    en: `The search by address stops after ${number(count)} services, and more match. Type more of the address.`,
+    zh: `按地址搜索最多返回 ${number(count)} 个服务，还有更多匹配项。请输入更完整的地址。`,
+  }),
+  addressesNotSearched: { en: 'The servers have not searched all addresses, so services may be missing.', zh: 'Server 未能搜索全部地址，结果可能不完整。' },
   noMatches: { en: 'Nothing found', zh: '没有匹配的结果' },
   showAll: { en: 'Show all', zh: '显示全部' },
   counts: (/** @type {number} */ count, /** @type {string} */ health) => ({
@@ -27,6 +32,8 @@ export const say = texts({
   searchInstances: { en: 'Search by id, address, node or tag', zh: '按 ID、地址、节点或标签搜索' },
   allInstances: { en: 'All instances', zh: '全部实例' },
   instance: { en: 'Instance', zh: '实例' },
+  instanceOn: (/** @type {string} */ id, /** @type {string} */ node) => ({ en: `${id} on ${node}`, zh: `${node} 上的 ${id}` }),
+  instanceAt: (/** @type {string} */ id, /** @type {string} */ address) => ({ en: `${id} at ${address}`, zh: `${id}（${address}）` }),
   node: { en: 'Node', zh: '节点' },
   health: { en: 'Health', zh: '健康状态' },
   noInstances: { en: 'This service has no instances', zh: '该服务没有实例' },
@@ -96,16 +103,35 @@ export const say = texts({
   },
 
   // Maintenance
-  startMaintenance: { en: 'Start maintenance', zh: '进入维护' },
-  endMaintenance: { en: 'End maintenance', zh: '结束维护' },
   maintenanceText: {
     en: 'Clients stop finding this instance until you end the maintenance. The program continues to run.',
     zh: '在结束维护之前，客户端将无法发现此实例。程序会继续运行。',
   },
-  reason: { en: 'Reason', zh: '原因' },
-  reasonHint: { en: 'Shown to everyone who looks at the instance', zh: '对所有查看此实例的人可见' },
-  maintenanceStarted: { en: 'Maintenance started', zh: '已进入维护' },
-  maintenanceEnded: { en: 'Maintenance ended', zh: '维护已结束' },
+  endMaintenanceText: { en: 'Clients find this instance again while it is healthy.', zh: '只要实例健康，客户端就能重新发现它。' },
+  staysOut: {
+    en: 'Its own client has also taken this instance out. It stays out until that client enables it.',
+    zh: '该实例的客户端也已将其下线。在客户端将其上线之前，实例仍保持下线。',
+  },
+  outByClient: {
+    en: 'Its own client has taken this instance out. It returns when that client enables it.',
+    zh: '该实例已被其客户端下线。客户端将其上线后即可恢复。',
+  },
+  overrule: { en: 'Overrule the client', zh: '强制上线' },
+  overruleText: {
+    en: 'Callers find this instance again. Its client can no longer take it out, also after a restart, until you choose “Let the client decide”.',
+    zh: '调用方将重新发现此实例。在您选择“交由客户端决定”之前，其客户端即使重启也无法再将其下线。',
+  },
+  overruled: (/** @type {string} */ name) => ({ en: `${name} is in use, whatever its client reports`, zh: `${name} 已强制上线` }),
+  forced: (/** @type {string} */ status) => ({
+    en: `An operator has set the status ${status}. The status from the client has no effect.`,
+    zh: `运维人员已将状态设为 ${status}，客户端上报的状态不起作用。`,
+  }),
+  followClient: { en: 'Let the client decide', zh: '交由客户端决定' },
+  followClientText: {
+    en: 'The status from the client counts again. Changes of the weight and the metadata stay.',
+    zh: '客户端上报的状态将重新生效。对权重和元数据的修改保持不变。',
+  },
+  followsClient: (/** @type {string} */ name) => ({ en: `${name} has the status from its client again`, zh: `${name} 已恢复为客户端上报的状态` }),
   nodeMaintenance: (/** @type {string} */ node) => ({
     en: `The whole node ${node} is in maintenance.`,
     zh: `整个节点 ${node} 处于维护中。`,
@@ -118,7 +144,6 @@ export const say = texts({
   edit: { en: 'Edit', zh: '编辑' },
   editTitle: (/** @type {string} */ id) => ({ en: `Edit ${id}`, zh: `编辑 ${id}` }),
   save: { en: 'Save', zh: '保存' },
-  saved: { en: 'Saved', zh: '已保存' },
   place: { en: 'Runs on', zh: '运行位置' },
   thisNode: (/** @type {string} */ node) => ({ en: `${node}, the node of this agent`, zh: `${node}（此 Agent 所在节点）` }),
   otherMachine: { en: 'a machine without an agent', zh: '没有 Agent 的机器' },
@@ -151,19 +176,43 @@ export const say = texts({
   interval: { en: 'Interval', zh: '间隔' },
   ttl: { en: 'TTL', zh: 'TTL' },
   ttlHint: { en: 'The program must report its status within this time.', zh: '程序必须在此时间内上报状态。' },
+  aboveZero: { en: 'A duration above 0, such as 10s', zh: '大于 0 的时长，例如 10s' },
   ttlKind: { en: 'TTL: the program reports its status', zh: 'TTL：由程序上报状态' },
   tokenHint: {
     en: 'The agent keeps using your token for this instance. When the token is deleted or expires, the agent can report only the health of the instance.',
     zh: 'Agent 会继续使用您的令牌来更新此实例。令牌失效后，Agent 只能继续上报其健康状态。',
   },
 
+  // Where an instance is edited
+  whereToEdit: { en: 'Where to edit', zh: '修改位置' },
+  editInFile: (/** @type {string} */ node) => ({
+    en: [`In the configuration files of the agent ${node}. Then run `, h('code', 'muster reload'), ' there.'],
+    zh: [`在 Agent ${node} 的配置文件中修改，然后在该节点上运行 `, h('code', 'muster reload'), '。'],
+  }),
+  editInContainer: {
+    en: 'In the labels or environment of its container. The agent registers it from there.',
+    zh: '在其容器的标签或环境变量中修改，Agent 据此注册该实例。',
+  },
+  editAtAgent: (/** @type {string} */ node, /** @type {string} */ address) => ({
+    en: `At the agent ${node} (${address}): in its configuration files, its web UI, or the program that registers there.`,
+    zh: `在 Agent ${node}（${address}）上修改：通过其配置文件、Web 界面，或在该处注册的程序。`,
+  }),
+  editAtSource: (/** @type {string} */ tool) => ({
+    en: ['At its source. ', h('code', tool), ' keeps this copy equal to that.'],
+    zh: ['在其来源处修改。', h('code', tool), ' 会使此副本与来源保持一致。'],
+  }),
+  editLasts: {
+    en: 'If a program registers this instance again, its values replace yours.',
+    zh: '如果程序重新注册此实例，其提交的值将覆盖您的修改。',
+  },
+
   // Deregistration
   deregister: { en: 'Deregister', zh: '注销' },
   deregisterTitle: (/** @type {string} */ id) => ({ en: `Deregister ${id}`, zh: `注销 ${id}` }),
-  deregisterText: (/** @type {string} */ node) => ({
-    en: `Clients stop finding this instance on node ${node}. The program continues to run, and can register again. If a configuration file defines the instance, remove it there, too.`,
-    zh: `客户端将无法再发现节点 ${node} 上的此实例。程序会继续运行，并且可以重新注册。如果该实例在配置文件中定义，请同时将其从文件中删除。`,
-  }),
+  deregisterText: {
+    en: 'Clients stop finding this instance. The program continues to run, and can register again. If a configuration file defines the instance, remove it there, too.',
+    zh: '客户端将无法再发现此实例。程序会继续运行，并且可以重新注册。如果该实例在配置文件中定义，请同时将其从文件中删除。',
+  },
   deregistered: (/** @type {string} */ id) => ({ en: `${id} is deregistered`, zh: `${id} 已注销` }),
   more: { en: 'More actions', zh: '更多操作' },
   idInUse: (/** @type {string} */ id) => ({

@@ -1,7 +1,7 @@
 /** Texts of the frame around all pages, and of the components. */
 
 import { h } from '../dom.js';
-import { texts } from '../i18n.js';
+import { number, texts } from '../i18n.js';
 
 export const say = texts({
   // Navigation
@@ -94,7 +94,24 @@ export const say = texts({
   maintenance: { en: 'Maintenance', zh: '维护中' },
   filterByHealth: { en: 'Filter by health', zh: '按健康状态筛选' },
 
+  // Maintenance
+  startMaintenance: { en: 'Start maintenance', zh: '进入维护' },
+  endMaintenance: { en: 'End maintenance', zh: '结束维护' },
+  reason: { en: 'Reason', zh: '原因' },
+  reasonHint: { en: 'Shown to everyone who opens this page', zh: '对所有打开此页面的人可见' },
+  maintenanceStarted: (/** @type {string} */ name) => ({ en: `${name} is in maintenance`, zh: `${name} 已进入维护` }),
+  maintenanceEnded: (/** @type {string} */ name) => ({ en: `The maintenance of ${name} has ended`, zh: `${name} 已结束维护` }),
+
   // Components
+  actionOn: (/** @type {string} */ action, /** @type {string} */ name) => ({ en: `${action}: ${name}`, zh: `${action}：${name}` }),
+  saved: (/** @type {string} */ name) => ({ en: `Saved: ${name}`, zh: `已保存：${name}` }),
+  details: { en: 'Details', zh: '详细信息' },
+  goTo: { en: 'Go to', zh: '跳转到' },
+  showMore: (/** @type {number} */ count) => ({ en: `Show more (${number(count)} left)`, zh: `显示更多（还有 ${number(count)} 项）` }),
+  cutOff: (/** @type {number} */ count) => ({
+    en: `This list stops after ${number(count)} entries. There are more.`,
+    zh: `此列表只包含前 ${number(count)} 项，还有更多未显示。`,
+  }),
   search: { en: 'Search', zh: '搜索' },
   copy: { en: 'Copy', zh: '复制' },
   copied: { en: 'Copied', zh: '已复制' },
@@ -127,6 +144,10 @@ export const say = texts({
     en: ['This needs ', h('code', rule), name && [' for ', h('code', name)], '.'],
     zh: ['需要权限 ', h('code', rule), name && ['，对象为 ', h('code', name)], '。'],
   }),
+  askForAccess: {
+    en: 'Ask an administrator of this cluster, or the owner of your team’s namespace.',
+    zh: '请向此集群的管理员或您所在团队的命名空间负责人申请。',
+  },
   readOnly: (/** @type {string} */ rule) => ({
     en: ['Read only: changes need ', h('code', rule)],
     zh: ['只读：更改需要 ', h('code', rule)],

@@ -54,10 +54,10 @@ export const say = texts({
   event: (/** @type {TimelineEvent} */ event) => ({ en: event.Text, zh: inChinese(event) ?? event.Text }),
   by: (/** @type {string} */ name) => ({ en: `by ${name}`, zh: `操作者：${name}` }),
   noneHealthy: { en: 'No healthy instance', zh: '没有健康的实例' },
+  hidden: { en: 'You may not see these events.', zh: '您无权查看这些事件。' },
   none: { en: 'Nothing has happened.', zh: '没有事件。' },
   reach: (/** @type {string} */ time) => ({ en: `The history reaches back to ${time}.`, zh: `历史记录始于 ${time}。` }),
   cut: (/** @type {string} */ time) => ({ en: `These are the newest events, since ${time}.`, zh: `这里只显示 ${time} 以来的最新事件。` }),
-  older: { en: 'Show older events', zh: '显示更早的事件' },
   chart: (/** @type {number} */ least, /** @type {number} */ most) => ({
     en: `Healthy instances over time: between ${number(least)} and ${number(most)}`,
     zh: `健康实例数的变化：最少 ${number(least)} 个，最多 ${number(most)} 个`,

@@ -17,6 +17,10 @@ export const say = texts({
     en: 'The caller is on the node of this agent, and also has its metadata as labels. Each agent has its own circuit breakers.',
     zh: '调用方位于此 Agent 的节点上，节点的元数据也作为其标签。每个 Agent 有各自的熔断器。',
   },
+  ignoredLabels: (/** @type {string} */ words) => ({
+    en: ['Left out, because labels have the form name=value: ', h('code', words)],
+    zh: ['标签的格式应为 name=value，已忽略：', h('code', words)],
+  }),
   usedLabels: { en: 'Labels that count', zh: '生效的标签' },
   route: { en: 'Route', zh: '路由' },
   limits: { en: 'Rate limits', zh: '限流规则' },

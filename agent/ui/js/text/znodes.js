@@ -1,6 +1,6 @@
 /** Texts of the page about znodes. */
 
-import { texts } from '../i18n.js';
+import { number, plural, texts } from '../i18n.js';
 
 export const say = texts({
   about: {
@@ -23,6 +23,10 @@ export const say = texts({
   hidden: { en: 'Seeing the data needs znode:read for this path.', zh: '查看数据需要该路径的 znode:read 权限。' },
   children: { en: 'Children', zh: '子节点' },
   noChildren: { en: 'No children', zh: '没有子节点' },
+  hiddenChildren: (/** @type {number} */ count) => ({
+    en: plural(count, '# child is not shown. It needs znode:read.', '# children are not shown. They need znode:read.'),
+    zh: `有 ${number(count)} 个子节点未显示，需要 znode:read 权限。`,
+  }),
   first: { en: 'First page', zh: '第一页' },
   next: { en: 'Next page', zh: '下一页' },
   missing: { en: 'This znode does not exist', zh: '该 Znode 不存在' },

@@ -13,9 +13,9 @@ export function isAnonymous({ AccessorID }) {
 }
 
 /**
- * Whether our requests use this token.
+ * Whether our requests use this token, or are those of this user.
  *
- * @param {AclToken} token
+ * @param {{ AccessorID: string }} token
  */
 export function isOwn({ AccessorID }) {
   return AccessorID === account()?.AccessorID;

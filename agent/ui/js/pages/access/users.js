@@ -14,6 +14,7 @@ import { accessList, accessPage } from './frame.js';
 import { accessCell } from './grants/grant-list.js';
 import { grantsOf } from './grants/grants.js';
 import { policyWords } from './grants/policy-words.js';
+import { isOwn } from './known-tokens.js';
 
 export default accessPage((page) => {
   const list = page.watch('/v1/acl/users');
@@ -31,7 +32,8 @@ export default accessPage((page) => {
     ],
     actions: (user) => page.may('acl') && menu({ name: user.AccessorID, label: say.actionsFor(user.Name), class: 'quiet square', button: icon('more') }, [
       action(`${access.edit}…`, () => editUser(page, user)),
-      action(`${access.remove}…`, () => deleteUser(page, user), { isDangerous: true }),
+      // The servers refuse to delete the user who sends the request.
+      !isOwn(user) && action(`${access.remove}…`, () => deleteUser(page, user), { isDangerous: true }),
     ]),
   });
 

@@ -8,8 +8,9 @@
  */
 
 import { agent } from '../../agent.js';
-import { askForm, confirm, field } from '../../components/form.js';
+import { confirm } from '../../components/form.js';
 import { isMaintenance } from '../../components/health.js';
+import { maintenanceButton } from '../../components/maintenance.js';
 import { permitted } from '../../components/permitted.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
@@ -47,45 +48,17 @@ export function nodeActions(page, full, watch) {
   if (page.namespace !== DEFAULT_NAMESPACE && manager !== 'catalog') return '';
   const inMaintenance = full.Checks.some((check) => isMaintenance(check) && check.ServiceID === '' && check.Status !== 'passing');
   const mayWrite = page.may('node', full.Node);
-  const maintenance = h('button', {
-    type: 'button',
-    onclick: () => (inMaintenance ? endMaintenance : startMaintenance)(page, full, watch),
-  }, inMaintenance ? say.endMaintenance : say.startMaintenance);
+  const maintenance = maintenanceButton(page, {
+    name: full.Node,
+    inMaintenance,
+    startText: say.maintenanceText,
+    endText: say.endMaintenanceText,
+    set: (enable, reason) => setMaintenance(page, full, enable, reason),
+    watch,
+  });
   const removal = h('button.danger', { type: 'button', onclick: () => remove(page, full) }, `${say.remove}…`);
   if (manager !== 'dead') return permitted(mayWrite, 'node:write', [maintenance, manager === 'catalog' && removal]);
   return [inMaintenance && mayWrite && maintenance, permitted(page.may('operator'), 'operator:write', removal)];
-}
-
-/**
- * @param {Page} page
- * @param {FullNode} full
- * @param {NodeWatch} watch
- */
-async function startMaintenance(page, full, watch) {
-  const isDone = await askForm(page, {
-    title: `${say.startMaintenance}: ${full.Node}`,
-    action: say.startMaintenance,
-    fields: (form) => [
-      h('p', say.maintenanceText),
-      field(form, { name: 'reason', label: say.reason, hint: say.reasonHint }),
-    ],
-    submit: ({ reason = '' }) => setMaintenance(page, full, true, reason),
-  });
-  if (isDone) {
-    toast(say.maintenanceStarted);
-    watch.refresh();
-  }
-}
-
-/**
- * @param {Page} page
- * @param {FullNode} full
- * @param {NodeWatch} watch
- */
-async function endMaintenance(page, full, watch) {
-  await setMaintenance(page, full, false, '');
-  toast(say.maintenanceEnded);
-  watch.refresh();
 }
 
 /**

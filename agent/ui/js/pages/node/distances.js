@@ -1,7 +1,7 @@
 /** Round-trip times from a node to all others. */
 
 import { matcher, search } from '../../components/search.js';
-import { empty, loaded } from '../../components/state.js';
+import { empty, emptyList, loaded } from '../../components/state.js';
 import { table } from '../../components/table.js';
 import { milliseconds, roundTrip } from '../../coordinates.js';
 import { cached, h } from '../../dom.js';
@@ -44,7 +44,7 @@ export function distances(page, name) {
     if (coordinates.error?.status === TURNED_OFF) return empty(say.turnedOff, say.turnedOffText);
     return loaded(coordinates, (nodes) => {
       const all = measured(nodes);
-      if (all.length === 0) return empty(say.noDistances, say.noDistancesText);
+      if (all.length === 0) return emptyList(coordinates, 'node:read', empty(say.noDistances, say.noDistancesText));
       const shown = found(all, page.state('q'));
       return [
         all.length >= MANY && h('div.filters', search(page, say.searchNodes)),

@@ -2,12 +2,12 @@
 
 import { URGENCY, badge, healthFilter, healthOf } from '../../components/health.js';
 import { matcher, search } from '../../components/search.js';
-import { empty } from '../../components/state.js';
-import { table } from '../../components/table.js';
+import { empty, emptyList } from '../../components/state.js';
+import { ADDRESS_WIDTH, table } from '../../components/table.js';
 import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
 import { say } from '../../text/nodes.js';
-import { addressOf } from '../service/instance.js';
+import { addressOf } from '../service/names.js';
 
 /** Minimum number of services for which the search field and the filter are shown. */
 const MANY = 6;
@@ -16,8 +16,9 @@ const MANY = 6;
  * Returns a function that describes the services of a node.
  *
  * @param {import('../../page.js').Page} page
+ * @param {import('../../watch.js').Watch<unknown>} watch reads the node
  */
-export function nodeServices(page) {
+export function nodeServices(page, watch) {
   const rows = table(page, {
     label: () => say.services,
     key: ({ Service }) => Service.ID,
@@ -25,7 +26,7 @@ export function nodeServices(page) {
     sort: 'health',
     columns: [
       { name: 'service', title: () => say.service, width: 'minmax(0, 3fr)', cell: nameCell, compare: byName },
-      { name: 'address', title: () => say.address, width: 'minmax(0, 2fr)', cell: addressCell, narrow: 'below' },
+      { name: 'address', title: () => say.address, width: `minmax(${ADDRESS_WIDTH}, 2fr)`, cell: addressCell, narrow: 'below' },
       { name: 'health', title: () => say.health, width: '7rem', cell: ({ Checks }) => badge(healthOf(Checks)), compare: byHealth, narrow: 'side' },
     ],
   });
@@ -38,10 +39,10 @@ export function nodeServices(page) {
 
   return (/** @type {FullNode} */ full) => {
     const all = instances(full);
-    if (all.length === 0) return empty(say.noServices, say.noServicesText);
+    if (all.length === 0) return emptyList(watch, 'service:read', empty(say.noServices, say.noServicesText));
     const { filter, shown } = filtered(found(all, page.state('q')));
     return [
-      all.length >= MANY && h('div.filters', search(page, say.searchServices), filter),
+      (all.length >= MANY || page.state('q') !== '' || page.state('health') !== '') && h('div.filters', search(page, say.searchServices), filter),
       shown.length > 0 ? rows(shown) : empty(say.noMatches),
     ];
   };
@@ -68,7 +69,7 @@ function nameCell({ Service: { Service, ID } }) {
 
 /** @param {ServiceInstance} instance */
 function addressCell(instance) {
-  return h('code', addressOf(instance));
+  return h('code.address', addressOf(instance));
 }
 
 /**

@@ -2,8 +2,10 @@
 
 import { copyable } from '../../components/copy.js';
 import { icon } from '../../components/icon.js';
-import { empty, emptyList, failure, loaded } from '../../components/state.js';
+import { growingList } from '../../components/partial.js';
+import { empty, emptyList, failure, loaded, notice } from '../../components/state.js';
 import { cached, h } from '../../dom.js';
+import { say as sayLocks } from '../../text/locks.js';
 import { say } from '../../text/nodes.js';
 
 /** Number of sessions that are shown at first. */
@@ -17,22 +19,25 @@ const SHOWN = 50;
  * @param {import('../../watch.js').Watch<Session[]>} watch
  */
 export function nodeSessions(page, node, watch) {
-  let isLong = false;
+  const first = growingList(SHOWN);
   /** @type {import('../../watch.js').Watch<LockedKeys> | undefined} */
   let locks;
   const bySession = cached((/** @type {LockedKey[]} */ keys) => Map.groupBy(keys, ({ Session }) => Session));
 
   /** @param {Session[]} all */
   function view(all) {
-    if (all.length === 0) return emptyList(watch, 'session:read', empty(say.noSessions, say.noSessionsText));
+    if (all.length === 0) return emptyList(watch, 'session:read', empty(say.noSessions, say.noSessionsText), { session: node });
     // Only now, because most visitors of a node do not open its sessions.
     locks ??= page.watch('/v1/internal/ui/locks', { query: { node } });
     const locked = bySession(locks.answer?.data.Locks ?? []);
+    const { shown, more } = first(all);
     return [
       // `loaded` says that the connection is lost.
       locks.error && locks.error.status !== 0 && failure(locks.error),
-      h('ul.sessions', (isLong ? all : all.slice(0, SHOWN)).map((session) => describe(page, session, locked.get(session.ID)))),
-      all.length > SHOWN && !isLong && h('button', { type: 'button', onclick: () => (isLong = true) }, say.moreSessions(all.length - SHOWN)),
+      locks.answer?.data.Truncated && notice(sayLocks.tooMany(locks.answer.data.Locks.length)),
+      locks.answer?.isFiltered && notice(sayLocks.someKeys),
+      h('ul.sessions', shown.map((session) => describe(page, session, locked.get(session.ID)))),
+      more,
     ];
   }
 

@@ -9,6 +9,7 @@
 
 import { ApiError } from '../../api.js';
 import { relativeTime } from '../../components/time.js';
+import { growingList } from '../../components/partial.js';
 import { cached, h, redraw } from '../../dom.js';
 import { say } from '../../text/overview.js';
 import { say as common } from '../../text/shell.js';
@@ -80,6 +81,7 @@ function logOf(scope) {
 export function recentChanges(page) {
   /** @type {Entry[]} */
   let entries = [];
+  const newest = growingList(SHOWN);
 
   const compare = cached((/** @type {ServiceHealth[]} */ services, /** @type {Map<string, Health>} */ nodes) => {
     const log = logOf(page.scope);
@@ -127,14 +129,15 @@ export function recentChanges(page) {
      */
     view(members, missing) {
       const { changes } = logOf(page.scope);
-      const timed = [...changes.filter((change) => !isOfMember(change, members)), ...statusChanges(members)]
-        .sort((a, b) => b.time.getTime() - a.time.getTime())
-        .slice(0, SHOWN);
+      const known = [...changes.filter((change) => !isOfMember(change, members)), ...statusChanges(members)]
+        .sort((a, b) => b.time.getTime() - a.time.getTime());
+      const { shown: timed, more } = newest(known);
       const others = entries.slice(0, Math.max(SHOWN_ENTRIES, SHOWN - timed.length));
       return [
         timed.length > 0
           ? h('ul.change-list', timed.map((change) => describe(page, change)))
           : h('p.muted', say.noChanges),
+        more,
         others.length > 0 && [
           h('h3', say.newestEntries),
           h('ul.change-list', others.map((entry) => h('li', { key: entry.index },

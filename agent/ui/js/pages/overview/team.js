@@ -15,6 +15,7 @@ import { say as common } from '../../text/shell.js';
 import { approvalsLink, fileLink, pathOf } from '../appconfig/address.js';
 import { byline, statusTag } from '../appconfig/labels.js';
 import { about, mayReadDrafts } from '../appconfig/store.js';
+import { currentHealth } from './current-health.js';
 import { problemList, problemsOf } from './problems.js';
 
 /** Number of drafts of each kind that are shown. The pages of the approvals and of the apps have all. */
@@ -29,6 +30,7 @@ export function teamOverview(page) {
   const proposals = cached(() => page.watch('/v1/appconfig/approvals'));
   const releases = cached(() => page.watch('/v1/appconfig/releases'));
   const apps = cached(() => page.watch('/v1/appconfig/apps'));
+  const current = currentHealth(page);
   const problems = cached(problemsOf);
   const unreviewed = asked(page, (/** @type {AppSummary[]} */ all, /** @type {ProposedChange[]} */ proposed) => readDrafts(page, all, proposed));
 
@@ -85,7 +87,7 @@ export function teamOverview(page) {
     heading(page, { title: say.title, note: h('span.tag', namespaceTitle(page.namespace)) }),
     h('div.team',
       (mayUse('services') || mayReadDrafts(page)) && h('div.team-tasks',
-        mayUse('services') && panel(say.attention, loaded(summary(), serviceList)),
+        mayUse('services') && panel(say.attention, loaded(summary(), (known) => [serviceList(current.summary(known)), current.gaps()])),
         mayReadDrafts(page) && panel(say.drafts, drafts())),
       mayUse('appconfig') && panel(say.latestReleases, loaded(releases(), releaseList)),
       !mayUse('services') && !mayUse('appconfig') && h('p.muted', say.chooseSection)),

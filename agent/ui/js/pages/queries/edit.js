@@ -54,7 +54,7 @@ export async function editQuery(page, opened) {
 }
 
 /**
- * Reads the form. The servers would accept a datacenter that does not exist, and never try it.
+ * Reads the form. The servers would accept the query's own datacenter, or one that does not exist, and never try it.
  *
  * @param {Page} page
  * @param {Record<string, string>} values
@@ -63,6 +63,8 @@ export async function editQuery(page, opened) {
 async function checkedDefinition(page, values, before) {
   const definition = readDefinition(values, before);
   const added = datacentersOf(definition.Service.Failover).filter((name) => !datacentersOf(before.Service.Failover).includes(name));
+  if (added.some((name) => name.toLowerCase() === page.datacenter)) throw new FieldError('datacenters', say.ownDatacenter(page.datacenter));
+
   const known = added.length > 0 ? await page.get('/v1/catalog/datacenters') : [];
   // A template can fill in the name.
   const unknown = added.find((name) => !known.includes(name.toLowerCase()) && !name.includes('$'));

@@ -5,6 +5,7 @@
 
 import { ApiError } from '../../api.js';
 import { redraw } from '../../dom.js';
+import { sleep } from '../../watch.js';
 
 /** Number of queries that run at the same time. Browsers have few connections, and some queries are slow. */
 const RUNNING_MAX = 2;
@@ -15,12 +16,11 @@ const KNOWN_MAX = 500;
  * @typedef {object} Run
  * @property {QueryOutcome | undefined} outcome of the last run that succeeded
  * @property {unknown} error why the last run failed
- * @property {Date | undefined} time of the last run
  * @property {Date | undefined} answered when the result arrived
  * @property {PreparedQuery | undefined} rendered the query to which a name has led, with its template filled in
  */
 
-/** @typedef {Run & { version: number | undefined, isBusy: boolean }} Known */
+/** @typedef {Run & { version: number | undefined, isBusy: boolean, round: number }} Known */
 
 /** What a query finds: instances in its own datacenter, in another one, none, or none that the token may see. */
 /** @typedef {'here' | 'elsewhere' | 'none' | 'hidden'} Finding */
@@ -61,9 +61,8 @@ export class Runs {
    */
   get(query, version, isTemplate = false) {
     const known = this.#known.get(query)
-      ?? { outcome: undefined, error: undefined, time: undefined, answered: undefined, rendered: undefined, version: undefined, isBusy: false };
-    const isOld = !known.time || known.version !== version || Date.now() - known.time.getTime() > this.pause;
-    if (isOld && !known.isBusy && this.#running < RUNNING_MAX) {
+      ?? { outcome: undefined, error: undefined, answered: undefined, rendered: undefined, version: undefined, isBusy: false, round: 0 };
+    if (known.version !== version && !known.isBusy && this.#running < RUNNING_MAX) {
       const [oldest] = this.#known.keys();
       if (this.#known.size >= KNOWN_MAX && oldest !== undefined) this.#known.delete(oldest);
       this.#known.set(query, known);
@@ -98,7 +97,13 @@ export class Runs {
       if (!isOffline || !known.outcome) known.error = error;
     }
     this.#running -= 1;
-    Object.assign(known, { version, time: new Date(), isBusy: false });
+    const round = known.round + 1;
+    Object.assign(known, { version, round, isBusy: false });
+    redraw();
+
+    // Drawing the page runs the query again, if its result is still shown.
+    await sleep(this.pause, this.page.signal);
+    if (known.round === round) known.version = undefined;
     redraw();
   }
 

@@ -14,14 +14,14 @@ import { h, redraw } from '../../dom.js';
 import { DEFAULT_NAMESPACE } from '../../namespaces.js';
 import { outage } from '../../outage.js';
 import { say } from '../../text/queries.js';
-import { addressOf } from '../service/instance.js';
+import { addressOf } from '../service/names.js';
 import { isTemplate } from './explained.js';
 import { Runs, findingOf } from './runs.js';
 
 /** Largest number of instances that are shown. */
 const INSTANCES_MAX = 100;
 /** Time after which the query runs again, in milliseconds. */
-const PAUSE = 10_000;
+const PAUSE = 3_000;
 /** Names that can stand in front of the domain. */
 const DNS_NAME = /^(?=.{1,200}$)[\w-]{1,63}(\.[\w-]{1,63})*$/;
 

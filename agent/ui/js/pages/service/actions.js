@@ -7,11 +7,13 @@
  */
 
 import { agent } from '../../agent.js';
-import { askForm, confirm, field } from '../../components/form.js';
+import { confirm } from '../../components/form.js';
 import { healthOf } from '../../components/health.js';
+import { maintenanceButton } from '../../components/maintenance.js';
 import { toast } from '../../components/toast.js';
-import { h } from '../../dom.js';
 import { say } from '../../text/services.js';
+import { nameOf, shortNameOf } from './names.js';
+import { isClientOut } from './override.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 /** @typedef {import('../../watch.js').Watch<ServiceInstance[]>} InstanceWatch */
@@ -32,45 +34,18 @@ export function managerOf(page, { Node, Checks }) {
  * @param {Page} page
  * @param {ServiceInstance} instance
  * @param {InstanceWatch} watch
+ * @param {boolean} inMaintenance
+ * @param {RegisteredInstance | null} registered
  */
-export async function startMaintenance(page, instance, watch) {
-  const isDone = await askForm(page, {
-    title: `${say.startMaintenance}: ${instance.Service.ID}`,
-    action: say.startMaintenance,
-    fields: (form) => [
-      h('p', say.maintenanceText),
-      field(form, { name: 'reason', label: say.reason, hint: say.reasonHint }),
-    ],
-    submit: ({ reason = '' }) => setMaintenance(page, instance, true, reason),
+export function instanceMaintenance(page, instance, watch, inMaintenance, registered) {
+  return maintenanceButton(page, {
+    name: nameOf(instance),
+    inMaintenance,
+    startText: say.maintenanceText,
+    endText: isClientOut(registered) ? say.staysOut : say.endMaintenanceText,
+    set: (enable, reason) => setMaintenance(page, instance, enable, reason),
+    watch,
   });
-  if (isDone) {
-    toast(say.maintenanceStarted);
-    watch.refresh();
-  }
-}
-
-/**
- * Starts the maintenance without asking for a reason.
- *
- * @param {Page} page
- * @param {ServiceInstance} instance
- * @param {InstanceWatch} watch
- */
-export async function takeOut(page, instance, watch) {
-  await setMaintenance(page, instance, true, '');
-  toast(say.maintenanceStarted);
-  watch.refresh();
-}
-
-/**
- * @param {Page} page
- * @param {ServiceInstance} instance
- * @param {InstanceWatch} watch
- */
-export async function endMaintenance(page, instance, watch) {
-  await setMaintenance(page, instance, false, '');
-  toast(say.maintenanceEnded);
-  watch.refresh();
 }
 
 /**
@@ -84,8 +59,7 @@ function setMaintenance(page, instance, enable, reason) {
   if (managerOf(page, instance) === 'our agent') {
     return page.put('/v1/agent/service/maintenance/', { name: ID, query: { enable, reason: reason || undefined } });
   }
-  // The page also shows an instance as in maintenance if its own client has taken it out.
-  return page.put('/v1/catalog/drain', { body: { Node, ServiceID: ID, Enable: enable, Reason: reason, OverruleClient: !enable } });
+  return page.put('/v1/catalog/drain', { body: { Node, ServiceID: ID, Enable: enable, Reason: reason } });
 }
 
 /**
@@ -96,15 +70,15 @@ function setMaintenance(page, instance, enable, reason) {
 export async function deregister(page, instance, watch) {
   const { Node: { Node }, Service: { ID }, Checks } = instance;
   const isDone = await confirm(page, {
-    title: say.deregisterTitle(ID),
-    text: say.deregisterText(Node),
+    title: say.deregisterTitle(nameOf(instance)),
+    text: say.deregisterText,
     action: say.deregister,
     // Ask for the name of a healthy instance, because clients may be using it right now.
-    typed: healthOf(Checks) === 'passing' ? ID : undefined,
+    typed: healthOf(Checks) === 'passing' ? shortNameOf(instance) : undefined,
     run: () => page.put('/v1/catalog/deregister', { query: { everywhere: true }, body: { Node, ServiceID: ID } }),
   });
   if (isDone) {
-    toast(say.deregistered(ID));
+    toast(say.deregistered(nameOf(instance)));
     watch.refresh();
   }
 }

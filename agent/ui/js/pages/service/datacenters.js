@@ -37,7 +37,7 @@ const READS_MAX = 3;
  * @param {Page} page
  * @param {string} name of the service
  * @param {InstanceWatch} own the instances in the datacenter of the page
- * @returns {() => Child} describes nothing if there is only one datacenter
+ * @returns {{ hasSeveral: () => boolean, view: () => Child }} `view` describes nothing if there is only one datacenter
  */
 export function healthByDatacenter(page, name, own) {
   const names = page.watch('/v1/catalog/datacenters');
@@ -63,7 +63,7 @@ export function healthByDatacenter(page, name, own) {
     return watch;
   }
 
-  return () => {
+  function view() {
     const all = names.answer?.data ?? [];
     for (const [dc, { end }] of others) {
       if (all.includes(dc)) continue;
@@ -76,7 +76,9 @@ export function healthByDatacenter(page, name, own) {
       h('ul', all.toSorted(compareNames).map((dc) => h('li', { key: dc },
         h('span', h('a', { href: pathOf(dc, ['services', name], page.namespace) }, dc), dc === page.datacenter && h('small', say.thisPage)),
         h('span', healthIn(page, dc, watchOf(dc)))))));
-  };
+  }
+
+  return { hasSeveral: () => (names.answer?.data.length ?? 0) > 1, view };
 }
 
 /**

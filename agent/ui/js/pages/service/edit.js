@@ -3,9 +3,12 @@
 import { unless } from '../../api.js';
 import { askEdit, versionOf } from '../../components/edit.js';
 import { toast } from '../../components/toast.js';
+import { h } from '../../dom.js';
 import { say } from '../../text/services.js';
+import { say as common } from '../../text/shell.js';
 import { managerOf } from './actions.js';
 import { labelFields, readLabels } from './fields.js';
+import { nameOf } from './names.js';
 
 /**
  * Registers the instance again, without changes to its other settings. The checks stay, because the
@@ -19,9 +22,9 @@ export async function editInstance(page, instance, watch) {
   const { Node: { Node }, Service: { ID } } = instance;
   const isInCatalog = managerOf(page, instance) === 'catalog';
   const isDone = await askEdit(page, isInCatalog ? catalogVersion(page, Node, ID) : agentVersion(page, ID), {
-    title: say.editTitle(ID),
+    title: say.editTitle(nameOf(instance)),
     shownPart: ({ Tags, Meta, Weights }) => ({ Tags, Meta, Weights }),
-    fields: labelFields,
+    fields: (form, known) => [labelFields(form, known), h('p.hint', say.editLasts)],
     submit: (values, write, known) => write(async (current, query) => {
       const changed = { ...current, ...readLabels(values, current) };
       if (isInCatalog) return page.put('/v1/catalog/register', { query, body: { Node, SkipNodeUpdate: true, Service: changed } });
@@ -30,7 +33,7 @@ export async function editInstance(page, instance, watch) {
     }, readLabels(values, known)),
   });
   if (isDone) {
-    toast(say.saved);
+    toast(common.saved(nameOf(instance)));
     watch.refresh();
   }
 }

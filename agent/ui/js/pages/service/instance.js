@@ -11,8 +11,10 @@ import { tags } from '../../components/tags.js';
 import { h } from '../../dom.js';
 import { translated } from '../../text/reported.js';
 import { say } from '../../text/services.js';
-import { deregister, endMaintenance, managerOf, startMaintenance, takeOut } from './actions.js';
+import { deregister, instanceMaintenance } from './actions.js';
 import { editInstance } from './edit.js';
+import { addressOf, nameOf, shortNameOf } from './names.js';
+import { askOverride, forcedStatus, isOnlyClientOut } from './override.js';
 import { changeMetadata, changeWeight, instanceBadge, registrationDetails } from './registration.js';
 
 /** The service that the leader registers for each server. It comes back if somebody removes it. */
@@ -23,19 +25,25 @@ export const SERVERS = 'consul';
  * @param {ServiceInstance} instance
  * @param {import('../../watch.js').Watch<ServiceInstance[]>} watch
  * @param {RegisteredInstance | null | undefined} registered for an instance of Nacos or Eureka; `undefined` while that is unknown
+ * @param {(instance: ServiceInstance) => import('./origin.js').InstanceOrigin} originOf
  */
-export function instanceDetails(page, instance, watch, registered) {
+export function instanceDetails(page, instance, watch, registered, originOf) {
   const { Node, Service, Checks } = instance;
   const metadata = Object.entries(registered?.Meta ?? Service.Meta ?? {});
   const maintenance = Checks.find((check) => isMaintenance(check) && check.Status !== 'passing');
   const ofNode = maintenance?.ServiceID === '';
   const checks = Checks.filter((check) => !isMaintenance(check));
   const isOfNacos = registered?.Protocol === 'nacos';
+  const isChangeable = Service.Service !== SERVERS && registered !== undefined;
+  const origin = isChangeable && !registered ? originOf(instance) : { isEditable: false };
+  const inMaintenance = maintenance !== undefined && !ofNode;
+  const forced = forcedStatus(registered);
   return [
-    subheading(isOfNacos ? addressOf(instance) : Service.ID, instanceBadge(instance, registered),
-      Service.Service !== SERVERS && registered !== undefined
-        && actions(page, instance, watch, maintenance !== undefined && !ofNode, registered)),
-    maintenance && notice(ofNode && [say.nodeMaintenance(Node.Node), ' '], translated(maintenance.Notes)),
+    subheading(shortNameOf(instance), instanceBadge(instance, registered),
+      isChangeable && actions(page, instance, watch, { inMaintenance, registered, isEditable: origin.isEditable })),
+    maintenance && notice(ofNode && [say.nodeMaintenance(Node.Node), ' '],
+      inMaintenance && isOnlyClientOut(registered) ? say.outByClient : translated(maintenance.Notes)),
+    forced && notice(say.forced(forced)),
     h('h3', say.checks),
     checks.length > 0 ? h('div.checks', checks.map(checkDetails)) : h('p.muted', say.noChecks),
     h('h3', say.details),
@@ -46,6 +54,7 @@ export function instanceDetails(page, instance, watch, registered) {
       [say.tags, Service.Tags.length > 0 && tags(Service.Tags)],
       [say.weight, registered ? String(registered.Weight) : say.weights(Service.Weights)],
       [say.kind, Service.Kind],
+      [say.whereToEdit, page.may('service', Service.Service) && origin.elsewhere],
     ]),
     registered && registrationDetails(registered),
     metadata.length > 0 && [h('h3', say.metadata), pairs(metadata)],
@@ -53,38 +62,26 @@ export function instanceDetails(page, instance, watch, registered) {
 }
 
 /**
- * Returns where clients reach an instance: its own address, or that of its node.
- *
- * @param {ServiceInstance} instance
- */
-export function addressOf({ Node, Service }) {
-  if (Service.SocketPath) return Service.SocketPath;
-  const address = Service.Address || Node.Address;
-  if (!Service.Port) return address;
-  return `${address.includes(':') ? `[${address}]` : address}:${Service.Port}`;
-}
-
-/**
  * @param {import('../../page.js').Page} page
  * @param {ServiceInstance} instance
  * @param {import('../../watch.js').Watch<ServiceInstance[]>} watch
- * @param {boolean} inMaintenance
- * @param {RegisteredInstance | null} registered
+ * @param {{ inMaintenance: boolean, registered: RegisteredInstance | null, isEditable: boolean }} state
  */
-function actions(page, instance, watch, inMaintenance, registered) {
-  const start = registered ? takeOut : startMaintenance;
-  const change = () => (inMaintenance ? endMaintenance : start)(page, instance, watch);
-  const mayChange = inMaintenance || registered?.Protocol !== 'zookeeper';
+function actions(page, instance, watch, { inMaintenance, registered, isEditable }) {
+  const name = nameOf(instance);
+  const isZnode = registered?.Protocol === 'zookeeper';
+  const isOutByClient = isOnlyClientOut(registered);
   const mayWrite = page.may('service', instance.Service.Service);
   // The permission for a node is sufficient to remove anything on it.
   const mayRemove = page.may('node', instance.Node.Node) || mayWrite;
   return [
-    mayWrite && mayChange && h('button', { type: 'button', onclick: change },
-      inMaintenance ? say.endMaintenance : say.startMaintenance),
+    mayWrite && (inMaintenance || !isZnode) && !isOutByClient && instanceMaintenance(page, instance, watch, inMaintenance, registered),
     mayRemove && menu({ name: 'instance', label: say.more, class: 'square', button: icon('more') }, [
-      mayWrite && registered && action(`${say.changeWeight}…`, () => changeWeight(page, registered, watch)),
-      mayWrite && registered && registered.Protocol !== 'zookeeper' && action(`${say.editMetadata}…`, () => changeMetadata(page, registered, watch)),
-      mayWrite && !registered && managerOf(page, instance) !== 'other agent' && action(`${say.edit}…`, () => editInstance(page, instance, watch)),
+      mayWrite && isOutByClient && !isZnode && action(`${say.overrule}…`, () => askOverride(page, instance, watch, true)),
+      mayWrite && forcedStatus(registered) && action(`${say.followClient}…`, () => askOverride(page, instance, watch, false)),
+      mayWrite && registered && action(`${say.changeWeight}…`, () => changeWeight(page, registered, name, watch)),
+      mayWrite && registered && !isZnode && action(`${say.editMetadata}…`, () => changeMetadata(page, registered, name, watch)),
+      mayWrite && isEditable && action(`${say.edit}…`, () => editInstance(page, instance, watch)),
       action(`${say.deregister}…`, () => deregister(page, instance, watch), { isDangerous: true }),
     ]),
   ];

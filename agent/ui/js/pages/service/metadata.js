@@ -7,6 +7,7 @@ import { pairs } from '../../components/pairs.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
 import { say } from '../../text/services.js';
+import { say as common } from '../../text/shell.js';
 import { metaText, readMeta } from './fields.js';
 
 /**
@@ -21,14 +22,14 @@ export function serviceMetadata(page, name) {
 
   async function edit() {
     const isDone = await askEdit(page, versionOf(page, '/v1/catalog/metadata/', { name }, (Meta) => ({ Meta })), {
-      title: say.serviceMetadata,
+      title: common.actionOn(say.serviceMetadata, name),
       fields: (form, known) => field(form, { name: 'meta', label: say.metadata, type: 'textarea', value: metaText(known), hint: say.metadataHint, isCode: true }),
       submit: ({ meta = '' }, write, known) => write(
         (current, query) => page.put('/v1/catalog/metadata/', { name, query, body: readMeta(meta, current) ?? {} }),
         { Meta: readMeta(meta, known) }),
     });
     if (!isDone) return;
-    toast(say.saved);
+    toast(common.saved(name));
     watch?.refresh();
   }
 

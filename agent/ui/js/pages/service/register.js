@@ -111,10 +111,21 @@ export async function registerService(page, service = '') {
  */
 function checkOf({ check = '', target = '', interval, ttl }) {
   if (check === '') return undefined;
-  if (check === 'TTL') return { TTL: duration('ttl', ttl) };
+  if (check === 'TTL') return { TTL: positiveDuration('ttl', ttl) };
 
   // The target of a gRPC check can end with the name of a service.
   if (check === 'HTTP') httpUrl('target', target);
   else hostAndPort('target', check === 'GRPC' ? target.replace(/(:\d+)\/.*/, '$1') : target);
-  return { [check]: target, Interval: duration('interval', interval) };
+  return { [check]: target, Interval: positiveDuration('interval', interval) };
+}
+
+/**
+ * The agent takes a duration of 0 for a missing one, and would register no check.
+ *
+ * @param {string} name of the field
+ * @param {string} [text]
+ */
+function positiveDuration(name, text) {
+  if (!/[1-9]/.test(duration(name, text))) throw new FieldError(name, say.aboveZero);
+  return text;
 }

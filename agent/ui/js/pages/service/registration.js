@@ -10,7 +10,9 @@ import { relativeTime } from '../../components/time.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
 import { say } from '../../text/services.js';
+import { say as common } from '../../text/shell.js';
 import { metaText, readMeta } from './fields.js';
+import { hasGeneratedNode } from './names.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 /** @typedef {import('../../watch.js').Watch<ServiceInstance[]>} InstanceWatch */
@@ -33,11 +35,11 @@ export function registrations(page, name, watch) {
     const all = await page.get('/v1/catalog/instances/', { name, query: { stale: true } });
     return new Map(all.map((instance) => [`${instance.Node}/${instance.ServiceID}`, instance]));
   });
-  return (/** @type {ServiceInstance} */ { Node: { Node }, Service }) => {
-    if (!Node.startsWith('external-')) return null;
+  return (/** @type {ServiceInstance} */ instance) => {
+    if (!hasGeneratedNode(instance)) return null;
     // Each change of a registration or an override raises the index of the service.
     const { data, latest, error } = ask(watch.answer?.index);
-    const found = latest?.get(`${Node}/${Service.ID}`);
+    const found = latest?.get(`${instance.Node.Node}/${instance.Service.ID}`);
     if (found?.Registration) return found;
     return data || error ? null : undefined;
   };
@@ -87,13 +89,14 @@ export function registrationDetails({ Protocol, Registration, Override }) {
 /**
  * @param {Page} page
  * @param {RegisteredInstance} instance
+ * @param {string} name of the instance
  * @param {InstanceWatch} watch
  */
-export async function changeWeight(page, instance, watch) {
+export async function changeWeight(page, instance, name, watch) {
   const { Node, ServiceID, Protocol } = instance;
   const hint = Protocol === 'eureka' ? `${say.overrideHint} ${say.eurekaIgnoresWeights}` : say.overrideHint;
   const isDone = await askEdit(page, registeredVersion(page, instance), {
-    title: `${say.changeWeight}: ${ServiceID}`,
+    title: common.actionOn(say.changeWeight, name),
     shownPart: ({ Override }) => ({ Weight: Override?.Weight }),
     fields: (form, { Override }) => field(form, { name: 'weight', label: say.weight, value: String(Override?.Weight ?? ''), hint }),
     submit: ({ weight = '' }, write) => {
@@ -103,7 +106,7 @@ export async function changeWeight(page, instance, watch) {
     },
   });
   if (isDone) {
-    toast(say.saved);
+    toast(common.saved(name));
     watch.refresh();
   }
 }
@@ -114,15 +117,16 @@ export async function changeWeight(page, instance, watch) {
  *
  * @param {Page} page
  * @param {RegisteredInstance} instance
+ * @param {string} name of the instance
  * @param {InstanceWatch} watch
  */
-export async function changeMetadata(page, instance, watch) {
+export async function changeMetadata(page, instance, name, watch) {
   const { Node, ServiceID } = instance;
   // Pairs that one line cannot show exactly stay as they are.
   const fits = (/** @type {[string, string]} */ [key, value]) => /^[^\s=]+$/.test(key) && value === value.trim() && !/[\r\n]/.test(value);
   const shownPart = (/** @type {RegisteredInstance} */ { Meta }) => ({ Meta: Object.fromEntries(Object.entries(Meta).filter(fits)) });
   const isDone = await askEdit(page, registeredVersion(page, instance), {
-    title: say.editMetadata,
+    title: common.actionOn(say.editMetadata, name),
     shownPart,
     fields: (form, known) => [
       h('p', say.overrideMetadataText),
@@ -142,7 +146,7 @@ export async function changeMetadata(page, instance, watch) {
     }, { Meta: readMeta(meta, shownPart(known)) }),
   });
   if (isDone) {
-    toast(say.saved);
+    toast(common.saved(name));
     watch.refresh();
   }
 }

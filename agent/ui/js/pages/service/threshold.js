@@ -6,6 +6,7 @@ import { subheading } from '../../components/heading.js';
 import { toast } from '../../components/toast.js';
 import { cached, h } from '../../dom.js';
 import { say } from '../../text/services.js';
+import { say as common } from '../../text/shell.js';
 
 /**
  * Returns the function that describes the threshold. It is read when that is first called.
@@ -18,7 +19,7 @@ export function serviceThreshold(page, name) {
 
   async function edit() {
     const isDone = await askEdit(page, versionOf(page, '/v1/catalog/threshold/', { name }), {
-      title: say.threshold,
+      title: common.actionOn(say.threshold, name),
       fields: (form, known) => [h('p', say.thresholdText), field(form, { name: 'threshold', label: say.threshold, value: known.Threshold ?? '', hint: say.thresholdHint })],
       submit: ({ threshold = '' }, write) => {
         const Threshold = threshold === '' ? null : Number(threshold);
@@ -27,7 +28,7 @@ export function serviceThreshold(page, name) {
       },
     });
     if (!isDone) return;
-    toast(say.saved);
+    toast(common.saved(name));
     watch().refresh();
   }
 

@@ -5,12 +5,13 @@ import { asked } from '../../asked.js';
 import { heading, subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
-import { empty, loaded, notice, whenAnswered } from '../../components/state.js';
-import { table } from '../../components/table.js';
+import { shortcuts } from '../../components/shortcuts.js';
+import { INSTANCE_RULES, empty, emptyList, loaded, notice, whenAnswered } from '../../components/state.js';
+import { ADDRESS_WIDTH, table } from '../../components/table.js';
 import { tags } from '../../components/tags.js';
 import { h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
-import { itemsOf } from '../../lists.js';
+import { itemsOf, withPlainSeparators } from '../../lists.js';
 import { translated } from '../../text/reported.js';
 import { say as sayServices } from '../../text/services.js';
 import { say } from '../../text/traffic.js';
@@ -40,7 +41,7 @@ export default function traffic(page) {
 
   // The last argument makes the page ask again after each change.
   const explained = asked(page, (/** @type {string} */ typed, /** @type {string} */ _version) => {
-    const label = itemsOf(typed, /[\s,]/).filter((pair) => /^[^=:]+[=:]/.test(pair)).map((pair) => pair.replace(/[=:]/, ':'));
+    const { label } = readLabels(typed);
     return page.get('/v1/traffic/explain/', { name, query: { stale: true, label } });
   }, TYPING_PAUSE);
 
@@ -51,7 +52,7 @@ export default function traffic(page) {
     href: ({ Datacenter, Node, ID }) => pathOf(Datacenter, ['services', name, 'instances', Node, ID], page.namespace),
     sort: 'share',
     columns: [
-      { name: 'instance', title: () => sayServices.instance, width: 'minmax(0, 2fr)', cell: instanceCell, compare: (a, b) => compareNames(a.ID, b.ID) },
+      { name: 'instance', title: () => sayServices.instance, width: `minmax(${ADDRESS_WIDTH}, 2fr)`, cell: instanceCell, compare: (a, b) => compareNames(a.ID, b.ID) },
       ...(hasTargets ? [DATACENTER_COLUMN] : []),
       { name: 'share', title: () => say.share, width: '11rem', cell: shareCell, compare: (a, b) => b.Share - a.Share || compareNames(a.ID, b.ID), narrow: 'side' },
       { name: 'reason', title: () => say.reason, width: 'minmax(0, 4fr)', cell: reasonCell, narrow: 'below' },
@@ -77,7 +78,7 @@ export default function traffic(page) {
         [say.failover, failoverSummary(Failover, rulesOf(Failover === 'namespace' ? NAMESPACE_DEFAULT : name)?.Failover)],
         [say.targets, targetList(Targets)],
       ]),
-      Instances.length > 0 ? rows(Instances) : empty(sayServices.noInstances),
+      Instances.length > 0 ? rows(Instances) : emptyList(unlabelled, INSTANCE_RULES, empty(sayServices.noInstances), { service: name }),
     ];
   }
 
@@ -89,8 +90,10 @@ export default function traffic(page) {
     }
     const typed = page.state('labels');
     const rules = rulesOf(name);
+    const { ignored } = readLabels(typed);
     const { latest, error } = typed ? explained(typed, `${unlabelled.answer?.index}/${rules?.ModifyIndex}`) : { latest: plain, error: undefined };
     return h('div.traffic',
+      rules && shortcuts(plain.Instances.length, [{ title: say.rules }]),
       h('label.caller', say.labels, h('input.code', {
         value: typed,
         placeholder: 'user=ann zone=a',
@@ -99,8 +102,9 @@ export default function traffic(page) {
         oninput: (event) => page.setState({ labels: event.currentTarget.value }),
       })),
       h('p.muted', say.callerText),
+      ignored.length > 0 && notice(say.ignoredLabels(ignored.join(' '))),
       whenAnswered({ data: latest, error }, result),
-      rules && [subheading(say.rules), h('pre', { tabindex: 0 }, JSON.stringify(rules, null, 2))]);
+      rules && h('section.part', { 'aria-label': say.rules }, subheading(say.rules), h('pre', { tabindex: 0 }, JSON.stringify(rules, null, 2))));
   }
 
   return () => [
@@ -112,10 +116,21 @@ export default function traffic(page) {
   ];
 }
 
+/**
+ * Returns the typed labels in the form of the API, and the words that are no labels.
+ *
+ * @param {string} typed
+ */
+function readLabels(typed) {
+  const items = itemsOf(withPlainSeparators(typed).replace(/\s*([=:])\s*/g, '$1'), /[\s,]/);
+  const isPair = (/** @type {string} */ item) => /^[^=:]+[=:]/.test(item);
+  return { label: items.filter(isPair).map((pair) => pair.replace(/[=:]/, ':')), ignored: items.filter((item) => !isPair(item)) };
+}
+
 /** @param {ExplainedInstance} instance */
 function instanceCell({ ID, Node, Address, Port }) {
   // The id and the node of an instance of Nacos only repeat its address.
-  return ID.startsWith('nacos:') ? h('span', { title: ID }, `${Address}:${Port}`) : [h('span', { title: ID }, ID), h('small', Node)];
+  return ID.startsWith('nacos:') ? h('span.address', { title: ID }, `${Address}:${Port}`) : [h('span', { title: ID }, ID), h('small', Node)];
 }
 
 /** @param {ExplainedInstance} instance */

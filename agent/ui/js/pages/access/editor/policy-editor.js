@@ -65,7 +65,7 @@ export function policyEditor(page, id, finish) {
       ? guard.write((_, query) => page.put('/v1/acl/policy/', { name: id, query: { ...query, ...moves }, body }))
       : createOnce(() => page.get('/v1/acl/policies'), body, () => page.put('/v1/acl/policy', { body })));
     dropDraft(page, id);
-    toast(access.saved);
+    toast(common.saved(saved.Name));
     finish(saved.ID);
   });
 

@@ -9,6 +9,7 @@ import { duration, objectName } from '../../../input.js';
 import { createOnce } from '../../../once.js';
 import { say as access } from '../../../text/access.js';
 import { bindTypes, say } from '../../../text/methods.js';
+import { say as common } from '../../../text/shell.js';
 
 /** @typedef {import('../../../page.js').Page} Page */
 
@@ -44,7 +45,7 @@ export async function createMethod(page) {
     },
   });
   if (!isDone) return;
-  toast(access.saved);
+  toast(common.saved(name));
   await page.open('acls', 'auth-methods', name);
 }
 
@@ -62,7 +63,7 @@ export async function editMethod(page, method, watch) {
       page.put('/v1/acl/auth-method/', { name, query, body: { Name, Type, DisplayName, TokenLocality, ...readMethod(values) } })),
   });
   if (!isDone) return;
-  toast(access.saved);
+  toast(common.saved(name));
   watch.refresh();
 }
 
@@ -149,13 +150,13 @@ export async function askBinding(page, AuthMethod, rule, watch) {
 
   const isDone = await (rule
     ? askEdit(page, versionOf(page, '/v1/acl/binding-rule/', { name: rule.ID }), {
-      title: say.editBinding,
+      title: common.actionOn(say.editBinding, rule.BindName),
       fields: (form, known) => fields(form, known),
       submit: (values, write) => write((_, query) => page.put('/v1/acl/binding-rule/', { name: rule.ID, query, body: bodyOf(values) })),
     })
-    : askForm(page, { title: say.createBinding, action: access.save, fields, submit: (values) => create(bodyOf(values)) }));
+    : askForm(page, { title: common.actionOn(say.createBinding, AuthMethod), action: access.save, fields, submit: (values) => create(bodyOf(values)) }));
   if (!isDone) return;
-  toast(access.saved);
+  toast(say.bindingSaved(AuthMethod));
   watch.refresh();
 }
 
@@ -166,12 +167,12 @@ export async function askBinding(page, AuthMethod, rule, watch) {
  */
 export async function deleteBinding(page, rule, watch) {
   const isDone = await confirm(page, {
-    title: say.removeBinding,
+    title: common.actionOn(say.removeBinding, rule.BindName),
     text: [say.removeBindingText, ' ', h('code', rule.Selector)],
     action: access.remove,
     run: () => page.remove('/v1/acl/binding-rule/', { name: rule.ID }),
   });
   if (!isDone) return;
-  toast(say.bindingRemoved);
+  toast(say.bindingRemoved(rule.BindName));
   watch.refresh();
 }

@@ -5,6 +5,7 @@ import { askForm, confirm, field } from '../../../components/form.js';
 import { toast } from '../../../components/toast.js';
 import { createOnce } from '../../../once.js';
 import { say } from '../../../text/access.js';
+import { say as common } from '../../../text/shell.js';
 import { fieldsOf } from '../grants/grants.js';
 import { confirmMoves } from '../moves.js';
 import { teamNotice } from '../teams.js';
@@ -27,7 +28,7 @@ export async function createRole(page) {
     },
   });
   if (!created) return;
-  toast(say.saved);
+  toast(common.saved(created.Name));
   await page.open('acls', 'roles', created.ID);
 }
 
@@ -38,17 +39,19 @@ export async function createRole(page) {
  */
 export async function editRole(page, { ID: name, Name }, watch) {
   const grants = new GrantFields(page, [], true);
+  let savedName = Name;
   const isDone = await askEdit(page, versionOf(page, '/v1/acl/role/', { name }), {
     title: say.editTitle(Name),
     fields: (form, known) => [teamNotice(known.Name), roleFields(form, grants, known)],
     submit: async (values, write) => {
       const body = readRole(values, grants);
+      savedName = body.Name;
       const moves = await confirmMoves(page, { Kind: 'role', ID: name, Object: body });
       await write((_, query) => page.put('/v1/acl/role/', { name, query: { ...query, ...moves }, body }));
     },
   });
   if (!isDone) return;
-  toast(say.saved);
+  toast(common.saved(savedName));
   watch.refresh();
 }
 

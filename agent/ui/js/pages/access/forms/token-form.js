@@ -7,6 +7,7 @@ import { titleOf } from '../../../components/token-title.js';
 import { h } from '../../../dom.js';
 import { createOnce } from '../../../once.js';
 import { lifetimes, say } from '../../../text/access.js';
+import { say as common } from '../../../text/shell.js';
 import { fieldsOf } from '../grants/grants.js';
 import { isSignIn } from '../known-tokens.js';
 import { confirmMoves, withHomePolicy } from '../moves.js';
@@ -39,7 +40,7 @@ export async function createToken(page) {
     },
   });
   if (!created) return;
-  toast(say.tokenCreated);
+  toast(say.tokenCreated(titleOf(created)));
   await page.open('acls', 'tokens', created.AccessorID);
 }
 
@@ -64,7 +65,7 @@ export async function editToken(page, token, watch) {
     },
   });
   if (!isDone) return;
-  toast(say.saved);
+  toast(common.saved(titleOf(token)));
   watch.refresh();
 }
 
@@ -89,7 +90,7 @@ export async function cloneToken(page, token) {
     },
   });
   if (!created) return;
-  toast(say.tokenCreated);
+  toast(say.tokenCreated(titleOf(created)));
   await page.open('acls', 'tokens', created.AccessorID);
 }
 

@@ -9,6 +9,7 @@ import { toast } from '../../../components/toast.js';
 import { createOnce } from '../../../once.js';
 import { account } from '../../../session.js';
 import { say as access } from '../../../text/access.js';
+import { say as common } from '../../../text/shell.js';
 import { say } from '../../../text/users.js';
 import { fieldsOf } from '../grants/grants.js';
 import { confirmMoves, withHomePolicy } from '../moves.js';
@@ -19,6 +20,7 @@ import { GrantFields } from './grant-fields.js';
 /** @param {Page} page */
 export async function createUser(page) {
   const grants = new GrantFields(page, [], false);
+  let name = '';
   const isDone = await askForm(page, {
     title: say.create,
     action: say.create,
@@ -29,13 +31,14 @@ export async function createUser(page) {
       grants.view(),
     ],
     submit: async (values) => {
-      const texts = { Name: values.name ?? '', Description: values.description ?? '', Password: readNewPassword(values) };
+      name = values.name ?? '';
+      const texts = { Name: name, Description: values.description ?? '', Password: readNewPassword(values) };
       const body = { ...texts, ...await withHomePolicy(page, fieldsOf(grants.finish())) };
       await createOnce(() => page.get('/v1/acl/users'), body, () => page.put('/v1/acl/user', { body }));
     },
   });
   if (!isDone) return;
-  toast(access.saved);
+  toast(common.saved(name));
   page.refresh();
 }
 
@@ -65,7 +68,7 @@ export async function editUser(page, { Name, AccessorID }) {
   });
   if (!isDone) return;
   if (isOwn && Password !== '') await signInAgain(Name, Password);
-  toast(access.saved);
+  toast(common.saved(Name));
   page.refresh();
 }
 

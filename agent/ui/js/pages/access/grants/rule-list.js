@@ -1,5 +1,6 @@
 /** The effective rules of a token, each with the policy that contains the rule. */
 
+import { growingList } from '../../../components/partial.js';
 import { h } from '../../../dom.js';
 import { say } from '../../../text/access.js';
 import { colored } from '../rules/colors.js';
@@ -10,13 +11,14 @@ const SHOWN = 50;
 
 /** @returns {(rules: { policy: AclPolicy, rule: PolicyRule }[], source: (policy: AclPolicy) => Child) => Child} */
 export function ruleList() {
-  let shown = SHOWN;
+  const first = growingList(SHOWN);
   return (rules, source) => {
     if (rules.length === 0) return h('p.muted', say.noRules);
+    const { shown, more } = first(rules);
     return [
-      h('ul.rules', rules.slice(0, shown).map(({ rule, policy }) =>
+      h('ul.rules', shown.map(({ rule, policy }) =>
         h('li', h('code', colored(ruleText(rule))), h('span', source(policy))))),
-      rules.length > shown && h('button', { type: 'button', onclick: () => (shown *= 10) }, say.moreRules(rules.length - shown)),
+      more,
     ];
   };
 }
