@@ -6,7 +6,7 @@
  */
 
 import { post } from '../../api.js';
-import { asked } from '../../asked.js';
+import { asked, followed } from '../../asked.js';
 import { copyable } from '../../components/copy.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
@@ -50,7 +50,7 @@ export function permissionCheck(page) {
   let namespace = page.selectedNamespace;
   const home = asked(page, async (/** @type {string | undefined} */ secret) => (secret === undefined ? DEFAULT_NAMESPACE : homeOf(page.query({}).dc, secret || undefined)));
 
-  const answerTo = asked(page, async (/** @type {string} */ json) => {
+  const answerTo = followed(page, async (/** @type {string} */ json) => {
     /** @type {{ question: PermissionQuestion, ns: string | undefined, secret?: string, Policies?: string[], DefaultAllow: boolean }} */
     const { question, ns, secret, Policies, DefaultAllow } = JSON.parse(json);
     const [explained, checked] = await Promise.all([

@@ -1,7 +1,7 @@
 /** Why each instance of a service does or does not get the calls of a caller on the agent's node. */
 
 import { pathOf } from '../../address.js';
-import { asked } from '../../asked.js';
+import { followed } from '../../asked.js';
 import { heading, subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
@@ -39,8 +39,8 @@ export default function traffic(page) {
   const unlabelled = page.watch('/v1/traffic/explain/', { name });
   const allRules = page.watch('/v1/traffic/rules');
 
-  // The last argument makes the page ask again after each change.
-  const explained = asked(page, (/** @type {string} */ typed, /** @type {string} */ _version) => {
+  // The last argument makes the page ask again at once after a change of the catalog or the rules.
+  const explained = followed(page, (/** @type {string} */ typed, /** @type {string} */ _version) => {
     const { label } = readLabels(typed);
     return page.get('/v1/traffic/explain/', { name, query: { stale: true, label } });
   }, TYPING_PAUSE);
