@@ -104,7 +104,7 @@ impl Processes {
         (0..self.0.len()).filter(|n| status(&self.0[*n]).is_none_or(|text| text.starts_with('Z')))
     }
 
-    /// Returns the processor time that all processes have used so far.
+    /// Returns the processor time that all processes have used so far, with their children that have ended.
     pub fn cpu(&self) -> Duration {
         self.0.iter().filter_map(cpu).sum()
     }
@@ -134,12 +134,24 @@ impl Processes {
     }
 }
 
+/// Returns the processor time of a process, and of its children that have ended.
+#[expect(unsafe_code, reason = "no library reads the clock of another process")]
 fn cpu(child: &ChildProcess) -> Option<Duration> {
     let text = status(child)?;
-    let mut times = text.split_whitespace().skip(11).map(str::parse::<u32>);
-    let user = times.next()?.ok()?;
-    let system = times.next()?.ok()?;
-    Some(TICK * (user + system))
+    let ticks = text.split_whitespace().skip(13).take(2).map(|ticks| ticks.parse::<u32>().ok());
+    let of_children = TICK * ticks.sum::<Option<u32>>()?;
+
+    // This clock has nanoseconds, which the time of an idle agent needs.
+    let id = child.0.id().try_into().ok()?;
+    let mut clock = 0;
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: both calls only write to these variables.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(id, &raw mut clock) == 0
+            && libc::clock_gettime(clock, &raw mut time) == 0
+    };
+    let own = Duration::new(time.tv_sec.try_into().ok()?, time.tv_nsec.try_into().ok()?);
+    is_read.then(|| own + of_children)
 }
 
 /// Returns the number after `label` in a file of /proc/PID.

@@ -94,7 +94,8 @@ pub(crate) async fn fill(target: &Target, size: Size) -> Result<(), String> {
     Ok(())
 }
 
-fn node_name(number: u64) -> String {
+/// Returns the name of a node that [`fill`] creates.
+pub(crate) fn node_name(number: u64) -> String {
     format!("node-{number}")
 }
 

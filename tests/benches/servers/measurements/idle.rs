@@ -26,7 +26,9 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     let mut clients = agents::start(bench.program, &servers, count, &dir).await?;
     sleep(SETTLE).await;
     let before = [servers.cpu(), clients.cpu(), single.cpu()];
+    let usage = servers.begin_usage();
     sleep(MEASURE).await;
+    let usage = servers.usage_since(&usage);
     let each = |processes: &Processes, before: Duration, count: u32| {
         let share = processes.cpu().saturating_sub(before).div_duration_f64(MEASURE);
         Figures {
@@ -40,6 +42,13 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     table.add(format!("idle agent, {count} agents"), kind, each(&clients, before[1], count));
     table.add("idle server, 1 server".to_owned(), kind, each(single.processes(), before[2], 1));
     single.stop();
+
+    let leader = servers.leader_number().await?;
+    let of_followers = usage.iter().enumerate().filter(|(n, _)| *n != leader);
+    let cpu: Duration = of_followers.filter_map(|(_, usage)| Some((*usage)?.cpu)).sum();
+    let cpu_percent = Some(cpu.div_duration_f64(MEASURE) * 100.0 / f64::from(SERVERS - 1));
+    let follower = Figures { cpu_percent, ..Figures::default() };
+    table.add(format!("idle follower, {count} agents"), kind, follower);
 
     agents::until_healthy(&servers, count).await?;
     let killed = Instant::now();

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use support::Muster;
 use support::child::{ChildProcess, Processes};
 use tokio::time::{Instant, sleep};
 
@@ -76,7 +75,8 @@ pub(crate) fn spawn(
         settings[name] = value.clone();
     }
 
-    Muster::with_settings(&program.path, &dir, &ip.to_string(), settings)
+    program
+        .agent(&dir, &ip.to_string(), settings)
         .and_then(|agent| agent.spawn())
         .map_err(|cause| format!("cannot start agent {number}: {cause}"))
 }

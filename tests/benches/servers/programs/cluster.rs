@@ -129,7 +129,7 @@ impl Cluster {
         if let Some(name) = self.extra.protocol {
             settings["ports"][name] = protocol.into();
         }
-        Muster::with_settings(&self.program.path, dir, "127.0.0.1", settings)
+        self.program.agent(dir, "127.0.0.1", settings)
     }
 
     fn etcd(&self, command: &mut Command, n: usize, dir: &Path) {

@@ -3,5 +3,6 @@
 pub(crate) mod agents;
 pub(crate) mod bare;
 pub(crate) mod cluster;
+mod consul;
 pub(crate) mod java;
 pub(crate) mod program;

@@ -1,11 +1,16 @@
 //! The kinds of servers that are measured, and where to find their programs.
 
 use std::fs;
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
+
+use serde_json::Value;
+use support::Muster;
 
 use crate::options::Options;
+use crate::programs::consul::ConsulRelease;
 
 /// Maximum depth of the folders that are searched.
 const DEPTH: usize = 5;
@@ -94,6 +99,16 @@ impl Program {
         };
         let all = Kind::ALL.into_iter();
         all.filter_map(|kind| Some(Self { kind, path: path(kind)? })).collect()
+    }
+
+    /// Prepares an agent of Muster or Consul. Consul also gets the settings that its release needs.
+    pub(crate) fn agent(&self, dir: &Path, ip: &str, mut settings: Value) -> io::Result<Muster> {
+        static CONSUL: OnceLock<Option<ConsulRelease>> = OnceLock::new();
+        if self.kind == Kind::Consul {
+            let release = CONSUL.get_or_init(|| ConsulRelease::of(&self.path));
+            release.ok_or_else(|| io::Error::other("it names no version"))?.tune(&mut settings);
+        }
+        Muster::with_settings(&self.path, dir, ip, settings)
     }
 }
 

@@ -10,14 +10,18 @@
 //! | `keys`, `catalog`, `tokens` | operations on large tables |
 //! | `queries` | prepared queries and DNS |
 //! | `checks` | an agent with many checks |
+//! | `following` | changes of a service that an agent follows, and names that do not exist |
+//! | `regions` | failover rules and promotions |
 //! | `waiting` | the times for which people and programs wait |
-//! | `recovery` | undo, the timeline and drains, which only Muster has |
+//! | `recovery` | undo, erasing, the timeline, drains and the reading of Consul's snapshots, which only Muster has |
 
 mod catalog;
 mod checks;
+mod following;
 mod keys;
 mod queries;
 mod recovery;
+mod regions;
 mod requests;
 mod site;
 mod tokens;
@@ -41,6 +45,14 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     if has("agent-waiting") {
         waiting::run(bench, table).await?;
     }
+    if has("agent-following") {
+        following::missing_names(bench, table).await?;
+        following::changes(bench, 50, table).await?;
+        following::changes(bench, 5_000, table).await?;
+    }
+    if has("agent-checks") {
+        checks::in_large_agent(bench, table).await?;
+    }
 
     for scale in SCALES {
         if has("agent-keys") {
@@ -60,6 +72,18 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
         }
         if has("undo") && is_muster {
             recovery::undo(bench, 3_000 * scale, table).await?;
+        }
+        if has("erasing") && is_muster {
+            recovery::erasing(bench, 7_000 * scale, table).await?;
+        }
+        if has("consul-snapshot") && is_muster {
+            recovery::consul_snapshot(bench, 7_000 * scale, table).await?;
+        }
+        if has("failover") && is_muster {
+            regions::failover(bench, 70 * scale, table).await?;
+        }
+        if has("promotion") && is_muster {
+            regions::promotion(bench, 300 * scale, table).await?;
         }
         if has("timeline") && is_muster {
             recovery::timeline(bench, 3_000 * scale, table).await?;

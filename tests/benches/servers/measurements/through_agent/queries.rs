@@ -62,13 +62,9 @@ async fn dns(site: &mut Site<'_>) -> Result<(), String> {
         site.measure(&format!("DNS {what}"), ask).await?;
     }
 
-    for (what, [middle, top]) in
-        [("DNS, another missing name", ["service", "consul"]), ("DNS recursor", ["bench", "test"])]
-    {
-        let ask =
-            async |number: u64| resolver.ask(&[&format!("n{number}"), middle, top], TYPE_A).await;
-        site.measure(what, ask).await?;
-    }
+    let ask =
+        async |number: u64| resolver.ask(&[&format!("n{number}"), "bench", "test"], TYPE_A).await;
+    site.measure("DNS recursor", ask).await?;
 
     // Servers end a connection after some queries, so each query gets its own.
     let over_tcp = async |_| {

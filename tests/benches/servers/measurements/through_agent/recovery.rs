@@ -1,9 +1,12 @@
-//! Undo, the timeline and drains, over HTTP and with the command line.
+//! Undo, erasing, the timeline, drains and the reading of Consul's snapshots, over HTTP and with the command line.
 
-use super::site::Site;
+use super::site::{Site, text};
 use super::{catalog, keys};
 use crate::Bench;
 use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::programs::cluster::Cluster;
+use crate::programs::program::{Kind, Program};
 use crate::table::Table;
 
 pub(super) async fn undo(bench: &Bench<'_>, count: u64, table: &mut Table) -> Result<(), String> {
@@ -25,6 +28,60 @@ pub(super) async fn undo(bench: &Bench<'_>, count: u64, table: &mut Table) -> Re
     site.measure_prepared("the same with the command", &delete, command).await?;
 
     site.reads(&["undo", "kv-history/tree/0/0"]).await?;
+    site.stop();
+    Ok(())
+}
+
+pub(super) async fn erasing(
+    bench: &Bench<'_>,
+    count: u64,
+    table: &mut Table,
+) -> Result<(), String> {
+    let mut site = Site::start(bench, format!("agent, {count} keys"), table).await?;
+    let mut http = site.connect().await?;
+    let commands = site.command_line();
+    let delete_tree = async |http: &mut Http| {
+        keys::fill(http, count).await?;
+        asked(http, "DELETE", "/v1/kv/tree/?recurse", b"").await
+    };
+
+    delete_tree(&mut http).await?;
+    let one = asked(&mut http, "DELETE", "/v1/kv-history/tree/0/0", b"");
+    site.measure_once("erasing a key", one).await?;
+    let all = asked(&mut http, "DELETE", "/v1/kv-history/tree/?recurse", b"");
+    site.measure_once("erasing a deleted tree", all).await?;
+
+    delete_tree(&mut http).await?;
+    site.measure_once("undo -erase of a deleted tree", commands.run("undo -erase -yes tree/"))
+        .await?;
+    site.stop();
+    Ok(())
+}
+
+/// Copies a snapshot of Consul with this many keys, and a tenth as many instances. It needs a Consul.
+pub(super) async fn consul_snapshot(
+    bench: &Bench<'_>,
+    count: u64,
+    table: &mut Table,
+) -> Result<(), String> {
+    let programs = Program::all(bench.options);
+    let Some(consul) = programs.iter().find(|it| it.kind == Kind::Consul) else { return Ok(()) };
+    let source = Cluster::start(consul, 1, &bench.dir.join("source")).await?;
+    let target = source.target().await?;
+    let size = crate::catalog::Size { services: count / 100, instances: 10, nodes: count / 100 };
+    crate::catalog::fill(&target, size).await?;
+
+    let mut http = Http::open(&target).await.map_err(text)?;
+    keys::fill(&mut http, count).await?;
+    let snapshot = asked(&mut http, "GET", "/v1/snapshot", b"").await?;
+    source.stop();
+
+    let mut site = Site::start(bench, format!("agent, {count} keys"), table).await?;
+    std::fs::write(site.dir.join("consul.snap"), snapshot).map_err(text)?;
+    let commands = site.command_line();
+    for line in ["migrate -from=consul.snap -dry-run", "migrate -from=consul.snap"] {
+        site.measure_once(line, commands.run(line)).await?;
+    }
     site.stop();
     Ok(())
 }

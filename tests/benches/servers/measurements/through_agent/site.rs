@@ -33,7 +33,7 @@ pub(super) struct Site<'a> {
     pub(super) label: String,
     pub(super) dir: PathBuf,
     pub(super) servers: Cluster,
-    agent: Processes,
+    pub(super) agent: Processes,
     /// How clients reach the agent.
     pub(super) target: Target,
 }
@@ -119,6 +119,25 @@ impl<'a> Site<'a> {
         Ok(())
     }
 
+    /// Measures an operation that cannot be repeated.
+    pub(super) async fn measure_once<T>(
+        &mut self,
+        what: &str,
+        operation: impl Future<Output = Result<T, String>>,
+    ) -> Result<(), String> {
+        let cpu = self.cpu();
+        let began = Instant::now();
+        operation.await?;
+
+        let took = began.elapsed();
+        self.add(
+            what,
+            Run { took, latencies: vec![took], cpu: self.cpu().saturating_sub(cpu) },
+            0.0,
+        );
+        Ok(())
+    }
+
     /// Measures reads of each of these paths below `/v1/`.
     pub(super) async fn reads(&mut self, paths: &[&str]) -> Result<(), String> {
         let mut http = self.connect().await?;
@@ -152,8 +171,12 @@ impl<'a> Site<'a> {
             to_agents_mb: (bytes > 0.0).then_some(bytes / 1e6),
             ..Figures::default()
         };
-        self.table.add(format!("{what}, {}", self.label), self.target.kind, figures);
+        self.add_figures(what, figures);
         Ok(())
+    }
+
+    pub(super) fn add_figures(&mut self, what: &str, figures: Figures) {
+        self.table.add(format!("{what}, {}", self.label), self.target.kind, figures);
     }
 
     pub(super) fn command_line(&self) -> Commands {
@@ -170,7 +193,7 @@ impl<'a> Site<'a> {
         Duration::from_secs(self.bench.options.secs)
     }
 
-    fn cpu(&self) -> Duration {
+    pub(super) fn cpu(&self) -> Duration {
         self.servers.cpu() + self.agent.cpu() + cpu_of_ended_children()
     }
 
@@ -178,7 +201,7 @@ impl<'a> Site<'a> {
         run.latencies.sort_unstable();
         let to_agents_mb = (bytes > 0.0).then(|| bytes / 1e6 / run.latencies.len() as f64);
         let figures = Figures { to_agents_mb, ..Figures::of(&run, None) };
-        self.table.add(format!("{what}, {}", self.label), self.target.kind, figures);
+        self.add_figures(what, figures);
     }
 }
 

@@ -49,20 +49,29 @@ pub(super) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     Ok(())
 }
 
-/// Returns the time from the end of one holder's program to the start of the next one's.
+/// Returns the median time from the end of one holder's program to the start of the next one's.
 async fn handover(commands: &Commands) -> Result<Duration, String> {
-    const HOLDER: &str = "date +%s%N >> times; sleep 1; date +%s%N >> times";
-    let hold = || commands.run_with(vec!["lock", "handover", HOLDER]);
-    tokio::try_join!(hold(), hold())?;
+    const HOLDER: &str = "date +%s%N >> times; sleep 0.3; date +%s%N >> times";
+    const ROUNDS: usize = 5;
+    let hold = || commands.run_with(vec!["lock", "-shell=false", "handover", "sh", "-c", HOLDER]);
+    let file = commands.dir.join("times");
 
-    let times = std::fs::read_to_string(commands.dir.join("times")).map_err(text)?;
-    match times.lines().filter_map(|line| line.parse().ok()).collect::<Vec<u64>>()[..] {
-        [_, ended, began, _] => Ok(Duration::from_nanos(began.saturating_sub(ended))),
-        _ => Err(format!("the holders of the lock have written {times:?}")),
+    let mut gaps = Vec::new();
+    for _ in 0..ROUNDS {
+        std::fs::write(&file, "").map_err(text)?;
+        tokio::try_join!(hold(), hold(), hold(), hold())?;
+
+        let times = std::fs::read_to_string(&file).map_err(text)?;
+        let times: Vec<u64> = times.lines().skip(1).filter_map(|line| line.parse().ok()).collect();
+        gaps.extend(times.as_chunks().0.iter().map(|[ended, began]| began.saturating_sub(*ended)));
     }
+
+    gaps.sort_unstable();
+    let median = gaps.get(gaps.len() / 2).ok_or("the holders of the lock have written no times")?;
+    Ok(Duration::from_nanos(*median))
 }
 
-async fn until(mut holds: impl AsyncFnMut() -> bool) -> Result<(), String> {
+pub(super) async fn until(mut holds: impl AsyncFnMut() -> bool) -> Result<(), String> {
     let end = Instant::now() + PATIENCE;
     while !holds().await {
         if Instant::now() > end {
