@@ -14,7 +14,7 @@ use client::watch::{
     WatchSpec, WatchState, encode, next_change,
 };
 use client::{ApiClient, ApiResponse, Credential};
-use cmdline::child::{self, Child, ChildInput, ChildOutput};
+use cmdline::child::{Child, ChildOutput};
 use listener::HttpsTls;
 use model::Name;
 use model::acl::AgentTokens;
@@ -326,11 +326,10 @@ async fn program(
     data: &Value,
     stop: &Tasks,
 ) -> Result<(), String> {
-    let mut command = child::command(words, shell)?;
-    command.env("CONSUL_INDEX", index.to_string());
-    let input = ChildInput::Bytes(Bytes::from([&encode(data)[..], b"\n"].concat()));
-    let mut output = ChildOutput::of(&mut command, OUTPUT_BYTES_MAX)?;
-    let mut child = Child::start(command, input)?;
+    let variables = vec![("CONSUL_INDEX".to_owned(), Some(index.to_string()))];
+    let input = Bytes::from([&encode(data)[..], b"\n"].concat());
+    let (mut child, pipe) = Child::start(words, shell, variables, input).await?;
+    let mut output = ChildOutput::new(pipe, OUTPUT_BYTES_MAX);
     let ended = tokio::select! {
         biased;
         () = stop.stopping() => {

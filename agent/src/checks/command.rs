@@ -1,13 +1,12 @@
 //! Runs a program as a check: without a shell, and in its own process group.
 
 use std::io;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use model::row::Status;
 use model::text::duration::GoDuration;
-use rt::ProcessGroup;
-use rt::os::{self, OutputPipe};
+use rt::os::{CapturedGroup, OutputPipe, ProgramLaunch};
 use tokio::io::AsyncReadExt as _;
 
 use super::{ProbeResult, unit_limits};
@@ -27,7 +26,7 @@ const SIGNALLED_WAIT: Duration = Duration::from_secs(1);
 const FAILED_WAIT: Duration = Duration::from_millis(100);
 
 /// The processes of one run. Dropping this kills all that are left, so that they cannot pile up.
-struct CheckProcesses(ProcessGroup);
+struct CheckProcesses(CapturedGroup);
 
 impl CheckProcesses {
     /// Gives the children of the program the time [`DRAIN`] to end, or to leave the group as a daemon does.
@@ -54,7 +53,7 @@ impl Drop for CheckProcesses {
 /// limit is reached, the check turns critical immediately, whatever its thresholds are. No process
 /// of the program's group outlives the run.
 pub(super) async fn probe(argv: &[String], timeout: Duration, limit: usize) -> ProbeResult {
-    let (group, mut output) = match start_aside(argv, Vec::new()).await {
+    let (group, mut output) = match ProgramLaunch::new(argv.to_vec()).start().await {
         Ok(started) => started,
         Err(cause) => {
             let program = argv.first().map_or("", String::as_str);
@@ -113,7 +112,7 @@ pub(super) fn timed_out(timeout: Duration, output: OutputTail) -> ProbeResult {
 /// Reads output until the program has ended and the output pipe is closed. If the pipe stays open,
 /// stops when [`DRAIN`] has passed since the end of the program.
 pub(crate) async fn wait_for_exit(
-    group: &mut ProcessGroup,
+    group: &mut CapturedGroup,
     output: &mut OutputPipe,
     tail: &mut OutputTail,
 ) -> io::Result<ExitStatus> {
@@ -152,46 +151,6 @@ pub(crate) async fn read_until_exit(
         let _ = tokio::time::timeout(DRAIN, rest).await;
     }
     Ok(exit)
-}
-
-/// Starts a program with its arguments, and returns it with its output. Starts it on a separate
-/// thread, because the start blocks as long as the program's disk does not respond.
-/// `variables` are set in its environment, or removed if they have no value.
-pub(crate) async fn start_aside(
-    argv: &[String],
-    variables: Vec<(String, Option<String>)>,
-) -> io::Result<(ProcessGroup, OutputPipe)> {
-    let (argv, runtime) = (argv.to_vec(), tokio::runtime::Handle::current());
-    let started = rt::on_thread("check", move || {
-        let _runtime = runtime.enter();
-        start(&argv, variables)
-    });
-    started.await?
-}
-
-fn start(
-    argv: &[String],
-    variables: Vec<(String, Option<String>)>,
-) -> io::Result<(ProcessGroup, OutputPipe)> {
-    let (command, output) = prepare(os::command(argv), variables)?;
-    Ok((ProcessGroup::start(command)?, output))
-}
-
-/// Gives a command its variables, no input, and a pipe for its output. Fails if there is no command.
-pub(crate) fn prepare(
-    command: Option<tokio::process::Command>,
-    variables: Vec<(String, Option<String>)>,
-) -> io::Result<(tokio::process::Command, OutputPipe)> {
-    let mut command = command
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no program is given"))?;
-    for (name, value) in variables {
-        match value {
-            Some(value) => command.env(name, value),
-            None => command.env_remove(name),
-        };
-    }
-    let output = OutputPipe::attach(command.stdin(Stdio::null()))?;
-    Ok((command, output))
 }
 
 #[cfg(test)]

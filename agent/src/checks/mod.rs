@@ -38,7 +38,7 @@ mod threshold;
 mod udp;
 mod unit_limits;
 
-pub(crate) use command::{prepare, read_until_exit, start_aside, wait_for_exit};
+pub(crate) use command::{read_until_exit, wait_for_exit};
 pub(crate) use docker::{DockerClient, DockerError, DockerStream};
 pub use instances::InstanceProbes;
 pub(crate) use queues::ProbeFiles;

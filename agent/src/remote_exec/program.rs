@@ -6,15 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use model::EventId;
-use rt::ProcessGroup;
-use rt::os::{self, OutputPipe};
+use rt::os::{self, CapturedGroup, OutputPipe, ProgramLaunch};
 use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::NOT_RUN;
 use super::job::ExecProgram;
 use super::keys::JobKeys;
-use crate::checks::start_aside;
 
 /// Maximum size of a part of the output, in bytes, as in Consul.
 const PART_BYTES: usize = 4 << 10;
@@ -33,7 +31,7 @@ const PARTS_MAX: u32 = 1 << 14;
 const DRAIN: Duration = Duration::from_millis(200);
 
 pub(super) struct RunningProgram {
-    group: ProcessGroup,
+    group: CapturedGroup,
     output: OutputPipe,
     /// File that the program was started from.
     _script: Option<Script>,
@@ -81,7 +79,7 @@ pub(super) async fn start(program: &ExecProgram, id: EventId) -> Result<RunningP
         }
     };
     let (group, output) =
-        start_aside(&arguments, Vec::new()).await.map_err(|error| error.to_string())?;
+        ProgramLaunch::new(arguments).start().await.map_err(|error| error.to_string())?;
     Ok(RunningProgram { group, output, _script: script })
 }
 

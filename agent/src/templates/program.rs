@@ -3,8 +3,10 @@
 use std::io;
 use std::process::ExitStatus;
 
-use rt::ProcessGroup;
-use rt::os::{self, JobEvent, JobHandle, OutputPipe, Signal, SignalListener, SuspendCause};
+use rt::os::{
+    self, CapturedGroup, JobEvent, JobHandle, OutputPipe, PreparedJob, ProgramLaunch, Signal,
+    SignalListener, SuspendCause,
+};
 
 use crate::checks;
 use crate::local::status::output::OutputTail;
@@ -20,7 +22,7 @@ pub enum CommandParent {
 
 /// A running program. Dropping it kills the program with the processes that it has started.
 pub(super) enum RunningProgram {
-    OfAgent(Box<ProcessGroup>),
+    OfAgent(Box<CapturedGroup>),
     Foreground(Box<JobHandle>),
 }
 
@@ -31,13 +33,15 @@ impl RunningProgram {
         words: &[String],
         variables: Vec<(String, Option<String>)>,
     ) -> io::Result<(Self, OutputPipe)> {
+        let launch = ProgramLaunch { words: words.to_vec(), variables, has_input: false };
         if parent == CommandParent::Agent {
-            let (group, output) = checks::start_aside(words, variables).await?;
+            let (group, output) = launch.start().await?;
             return Ok((Self::OfAgent(Box::new(group)), output));
         }
 
-        let (command, output) = checks::prepare(os::job_command(words), variables)?;
-        Ok((Self::Foreground(Box::new(JobHandle::spawn(command).await?)), output))
+        let (command, output) = launch.command(os::job_command)?;
+        let job = PreparedJob::new(command)?.start(&[], None).await?;
+        Ok((Self::Foreground(Box::new(job)), output))
     }
 
     /// Reads the output until the program has ended.

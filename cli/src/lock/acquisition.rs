@@ -18,6 +18,9 @@ pub(super) const NOT_TAKEN: &str = "Shutdown triggered or timeout during lock ac
 const UNMARKED: &str = "Warning: the agent or the servers cannot mark sessions. If the lock's key is deleted, the \
     next holder can start before this program has ended";
 
+/// Age up to which the confirmation of an acquisition also allows the job to start.
+const FRESH: Duration = Duration::from_millis(100);
+
 /// The end of the wait for a lock.
 pub(super) enum Turn {
     /// The program may run. The time is that at which the confirmation was requested.
@@ -163,6 +166,9 @@ impl<'a> Acquisition<'a> {
 
         // The command may have been paused at any point so far.
         let timing = self.options.timing();
+        if let Some(sent) = held.confirmed.filter(|sent| boot_time() - *sent < FRESH) {
+            return Ok(Turn::Run(held, sent));
+        }
         let sent = boot_time();
         if !self.lock.is_held(session, timing.request_max()).await? {
             return Err(super::lost_immediately());

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use client::kv::KvEntry;
 use client::{ApiError, ApiResult};
+use rt::os::boot_time;
 use tokio::time::{Instant, sleep};
 
 use super::kv_client::{KvClient, ReadOptions};
@@ -91,6 +92,7 @@ impl ExclusiveLock<'_> {
     /// Returns the index from which to watch the lock, and the environment variables for the
     /// program. One of them is a number that is higher for each new holder of the lock.
     async fn held(&self, session: &str) -> ApiResult<HeldLock> {
+        let confirmed = Some(boot_time());
         let (entry, index) = self.read(ReadOptions::CONFIRMED).await?;
         let Some(entry) = entry.filter(|entry| entry.session.as_deref() == Some(session)) else {
             return Err(lost_immediately());
@@ -103,7 +105,7 @@ impl ExclusiveLock<'_> {
             // if the key was deleted in between and its LockIndex started again.
             ("MUSTER_LOCK_FENCE", entry.modify_index.to_string()),
         ];
-        Ok(HeldLock { index, facts })
+        Ok(HeldLock { index, facts, confirmed })
     }
 
     /// Returns whether this session holds the lock now.

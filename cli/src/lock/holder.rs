@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use client::{ApiError, Session};
-use cmdline::child::{ChildExit, JobOutcome};
+use cmdline::child::{ChildExit, Job, JobOutcome, WaitingJob};
 use cmdline::out;
 use cmdline::signals::Signals;
 use rt::os::{JobDeadline, boot_time, sleep_until_boot_time};
@@ -30,6 +30,14 @@ pub(super) struct Holder<'a> {
     last_error: RefCell<Option<ApiError>>,
 }
 
+/// The result of a job.
+pub(super) struct JobEnd {
+    /// Whether the program has failed or had to be ended.
+    pub(super) has_failed: bool,
+    /// The job if it has ended by itself. The caller must release it.
+    pub(super) finished: Option<Job>,
+}
+
 impl<'a> Holder<'a> {
     pub(super) fn new(
         options: &'a LockOptions,
@@ -42,16 +50,20 @@ impl<'a> Holder<'a> {
         Self { options, lock, session, timing, confirmed, deadline, last_error: RefCell::new(None) }
     }
 
-    /// Runs the job until it ends. Ends it on a signal, or when the lock is lost. Returns whether the program
-    /// failed or had to be ended.
-    pub(super) async fn run(&self, held: &HeldLock, signals: &mut Signals) -> bool {
+    /// Runs the job until it ends. Ends it on a signal, or when the lock is lost.
+    pub(super) async fn run(
+        &self,
+        prepared: Option<WaitingJob>,
+        held: &HeldLock,
+        signals: &mut Signals,
+    ) -> JobEnd {
         let options = self.options;
         options.say("Starting handler");
-        let mut job = match options.start_job(held, self.deadline.subscribe()).await {
+        let mut job = match self.start(prepared, held).await {
             Ok(job) => job,
             Err(error) => {
                 out::error(format!("Error starting handler: {error}"));
-                return true;
+                return JobEnd { has_failed: true, finished: None };
             }
         };
 
@@ -60,10 +72,9 @@ impl<'a> Holder<'a> {
         let outcome = job.supervise(Some(signals), &mut lost, confirm).await;
         let has_failed = match &outcome {
             JobOutcome::Finished(exit) => {
-                job.release().await;
                 let has_failed = report(exit);
                 options.say("Child terminated, releasing lock");
-                return has_failed;
+                return JobEnd { has_failed, finished: Some(job) };
             }
             JobOutcome::Interrupted(exit) => report(exit),
             JobOutcome::Stopped => {
@@ -94,7 +105,17 @@ impl<'a> Holder<'a> {
                 }
             }
         }
-        has_failed
+        JobEnd { has_failed, finished: None }
+    }
+
+    async fn start(&self, prepared: Option<WaitingJob>, held: &HeldLock) -> Result<Job, String> {
+        let job = match prepared.and_then(WaitingJob::if_usable) {
+            Some(job) => job,
+            None => self.options.prepare_job()?,
+        };
+
+        let facts = held.facts.iter().map(|(name, value)| ((*name).to_owned(), value.clone()));
+        job.start(&facts.collect::<Vec<_>>(), Some(self.deadline.subscribe())).await
     }
 
     /// Keeps the lock and extends the deadline, until the servers say that the lock is lost. Returns the reason.

@@ -28,9 +28,11 @@ use std::future::pending;
 use std::time::Duration;
 
 use client::{ApiClient, ApiError, ApiResult, BlockingClient, Session};
+use cmdline::child::Job;
 use cmdline::flags::ParsedArgs;
 use cmdline::signals::Signals;
 use cmdline::{Command, CommandResult, Failure};
+use futures_util::future::OptionFuture;
 use reqwest::StatusCode;
 use rt::os::boot_time;
 use tokio::time::{Instant, sleep};
@@ -81,6 +83,8 @@ struct HeldLock {
     index: u64,
     /// Environment variables for the program.
     facts: Vec<(&'static str, String)>,
+    /// If the leader has confirmed the lock: the [`boot_time`] before that request.
+    confirmed: Option<Duration>,
 }
 
 enum Lock<'a> {
@@ -186,15 +190,18 @@ fn run(given: &ParsedArgs) -> CommandResult {
 async fn hold(agent: &ApiClient, options: &LockOptions) -> CommandResult {
     let mut signals = Signals::listen()?;
     let lock = options.lock(agent);
+    // After a failure, the start tries again and reports the error.
+    let prepared = options.prepare_job().ok();
     let mut acquisition = Acquisition::new(agent, options, &lock);
     let turn = acquisition.wait(&mut signals).await;
     let Some(session) = &acquisition.session else {
         return Err(turn.err().unwrap_or_else(|| verbatim(NOT_TAKEN)));
     };
 
-    let has_failed = match turn {
+    let job_end = match turn {
         Ok(Turn::Run(held, confirmed)) => {
-            Some(Holder::new(options, &lock, session, confirmed).run(&held, &mut signals).await)
+            let holder = Holder::new(options, &lock, session, confirmed);
+            Some(holder.run(prepared, &held, &mut signals).await)
         }
         Ok(Turn::Done) => {
             options.say("The program has already succeeded in this period");
@@ -207,6 +214,9 @@ async fn hold(agent: &ApiClient, options: &LockOptions) -> CommandResult {
         Err(failure) => return give_up(&lock, session, &mut signals, failure).await,
     };
 
+    let has_failed = job_end.as_ref().map(|end| end.has_failed);
+    // The next holder need not wait until the job's guard has ended.
+    let releasing = OptionFuture::from(job_end.and_then(|end| end.finished).map(Job::release));
     let ending = async {
         let recorded = match has_failed {
             Some(false) => record_success(agent, options, session).await,
@@ -214,16 +224,18 @@ async fn hold(agent: &ApiClient, options: &LockOptions) -> CommandResult {
         };
         recorded.and(end(options, &lock, session).await)
     };
-    tokio::select! {
-        biased;
-        // Wait for a signal too, in case the agent does not respond.
-        () = signals.interrupt() => {
-            let id = &session.id;
-            let text = format!("Lock release failed: interrupted; session {id} will expire");
-            return Err(verbatim(text));
+    let ending_unless_interrupted = async {
+        tokio::select! {
+            biased;
+            // Wait for a signal too, in case the agent does not respond.
+            () = signals.interrupt() => {
+                let id = &session.id;
+                Err(verbatim(format!("Lock release failed: interrupted; session {id} will expire")))
+            }
+            ended = ending => ended,
         }
-        ended = ending => ended?,
-    }
+    };
+    tokio::join!(releasing, ending_unless_interrupted).1?;
     if has_failed == Some(true) && options.child_exit_code { Err(Failure::Code(2)) } else { Ok(()) }
 }
 

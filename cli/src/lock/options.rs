@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use client::{ApiClient, SessionEndBehavior, SessionSettings};
-use cmdline::child::{ChildInput, Job};
+use cmdline::child::{ChildInput, WaitingJob};
 use cmdline::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use cmdline::{Failure, out};
 use model::text::duration::GoDuration;
-use rt::os::{JobDeadline, boot_time};
-use tokio::sync::watch;
+use rt::os::boot_time;
 
 use super::exclusive::ExclusiveLock;
 use super::kv_client::{KvClient, join};
@@ -16,7 +15,7 @@ use super::once::{Period, RunMarker};
 use super::semaphore::Semaphore;
 use super::timing::{HoldTiming, LOCK_DELAY_DEFAULT, LOCK_DELAY_MAX, LOCK_DELAY_MIN};
 use super::waiter::RETRY;
-use super::{HeldLock, Lock, verbatim};
+use super::{Lock, verbatim};
 
 /// Time for which the release of a lock is retried. It outlasts each outage that a job with the default
 /// lock-delay survives.
@@ -182,19 +181,13 @@ impl LockOptions {
         Some(RunMarker { client, key: join(&self.prefix, ".last-run"), period: self.period? })
     }
 
-    pub(super) async fn start_job(
-        &self,
-        held: &HeldLock,
-        deadline: watch::Receiver<JobDeadline>,
-    ) -> Result<Job, String> {
+    pub(super) fn prepare_job(&self) -> Result<WaitingJob, String> {
         let input = if self.pass_stdin { ChildInput::Ours } else { ChildInput::Empty };
-        let starting =
-            Job::start_until(Some(deadline), &self.program, self.shell, input, |command| {
-                command.env("CONSUL_LOCK_HELD", "true").env("MUSTER_LOCK_HELD", "true");
-                command.envs(held.facts.iter().map(|(name, value)| (name, value)));
-                Ok(())
-            });
-        starting.await.map(|(job, ())| job)
+        let prepared = WaitingJob::new(&self.program, self.shell, input, |command| {
+            command.env("CONSUL_LOCK_HELD", "true").env("MUSTER_LOCK_HELD", "true");
+            Ok(())
+        });
+        prepared.map(|(job, ())| job)
     }
 }
 

@@ -129,7 +129,7 @@ impl<'a> Semaphore<'a> {
     fn held(&self, session: &str) -> HeldLock {
         let facts =
             vec![("MUSTER_LOCK_KEY", self.key()), ("MUSTER_LOCK_SESSION", session.to_owned())];
-        HeldLock { index: 0, facts }
+        HeldLock { index: 0, facts, confirmed: None }
     }
 
     /// Returns whether this session holds a slot now, and will last for another TTL.

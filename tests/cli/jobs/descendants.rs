@@ -128,6 +128,41 @@ fn signal_that_was_ignored_at_the_start_stays_ignored() {
     }
 }
 
+/// Waits until a command has started its guard, and returns the guard's id.
+fn guard_of(command: &BackgroundProcess) -> u32 {
+    let is_guard = |process: &u32| {
+        let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
+        stat.contains(&format!("(job-guard) S {} ", command.pid()))
+    };
+    eventually("the command has a guard", || {
+        let files = fs::read_dir("/proc").expect("Linux").flatten();
+        let mut processes = files.filter_map(|file| file.file_name().to_str()?.parse().ok());
+        processes.find(is_guard).ok_or_else(|| "it has none".to_owned())
+    })
+}
+
+#[test]
+fn guard_of_a_waiting_command_ends_with_it_and_is_replaced_if_it_dies() {
+    let (dir, dev) = dev();
+    let running = dir.path().join("running");
+    let first = dev.start_command(&["lock"], &["p", &sleeper(&running)]);
+    let job = process_in(&running);
+
+    let killed = dev.start_command(&["lock"], &["p", "true"]);
+    let guard = guard_of(&killed);
+    killed.signal(libc::SIGKILL);
+    until_state(guard, None);
+
+    let waiting = dev.start_command(&["lock"], &["p", "echo $MUSTER_LOCK_KEY"]);
+    let guard = guard_of(&waiting);
+    assert!(signal(guard, libc::SIGTERM));
+    until_state(guard, None);
+
+    assert!(signal(job, libc::SIGKILL));
+    first.end(PATIENCE);
+    assert_eq!(waiting.end(PATIENCE), (0, "p/.lock\n".to_owned(), String::new()));
+}
+
 #[test]
 fn programs_get_huge_pages_as_muster_got_them() {
     let line = "grep THP_enabled /proc/self/status";

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
-use rt::os::{self, JobDeadline, JobEvent, JobHandle, Signal, SuspendCause};
+use rt::os::{self, JobDeadline, JobEvent, JobHandle, PreparedJob, Signal, SuspendCause};
 use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -45,6 +45,55 @@ pub enum JobOutcome {
     Overdue,
 }
 
+/// A job that is ready to start. A command makes it while it waits, so that the start takes less time.
+pub struct WaitingJob {
+    prepared: PreparedJob,
+    program: String,
+    input: ChildInput,
+}
+
+impl WaitingJob {
+    /// Takes the arguments of [`Job::start`].
+    pub fn new<T>(
+        words: &[String],
+        shell: bool,
+        input: ChildInput,
+        prepare: impl FnOnce(&mut Command) -> Result<T, String>,
+    ) -> Result<(Self, T), String> {
+        let words = program_words(words, shell);
+        let program = words.first().ok_or(NO_PROGRAM)?.clone();
+        let mut command = os::job_command(&words).ok_or(NO_PROGRAM)?;
+        let result = prepare(command.stdin(input.stdio()))?;
+
+        let prepared = PreparedJob::new(command).map_err(|error| format!("{program}: {error}"))?;
+        Ok((Self { prepared, program, input }, result))
+    }
+
+    /// Returns `None` if the job must be prepared again.
+    pub fn if_usable(mut self) -> Option<Self> {
+        self.prepared.can_start().then_some(self)
+    }
+
+    /// Starts the program with further variables. With `extensions`, the job must end at the deadline in that
+    /// channel. [`Job::supervise`] passes later deadlines on to the guard.
+    pub async fn start(
+        self,
+        variables: &[(String, String)],
+        mut extensions: Option<watch::Receiver<JobDeadline>>,
+    ) -> Result<Job, String> {
+        let Self { prepared, program, input } = self;
+        let deadline = extensions.as_mut().map(|it| *it.borrow_and_update());
+        let handle = prepared.start(variables, deadline).await;
+        let mut handle = handle.map_err(|error| format!("{program}: {error}"))?;
+        if matches!(input, ChildInput::Ours) && io::stdin().is_terminal() {
+            handle.lend_terminal();
+        }
+
+        let input = PendingInput::new(input, handle.take_stdin());
+        Ok(Job { handle, input, deadline, extensions })
+    }
+}
+
 impl Job {
     /// Starts a program with its arguments. With `shell`, joins the words to one line that the shell runs.
     /// `prepare` can set the environment and the output.
@@ -54,32 +103,8 @@ impl Job {
         input: ChildInput,
         prepare: impl FnOnce(&mut Command) -> Result<T, String>,
     ) -> Result<(Self, T), String> {
-        Self::start_until(None, words, shell, input, prepare).await
-    }
-
-    /// Like [`Job::start`], for a job that must end at the deadline in this channel. [`Job::supervise`] passes
-    /// later deadlines on to the guard.
-    pub async fn start_until<T>(
-        mut extensions: Option<watch::Receiver<JobDeadline>>,
-        words: &[String],
-        shell: bool,
-        input: ChildInput,
-        prepare: impl FnOnce(&mut Command) -> Result<T, String>,
-    ) -> Result<(Self, T), String> {
-        let words = program_words(words, shell);
-        let program = words.first().ok_or(NO_PROGRAM)?;
-        let mut command = os::job_command(&words).ok_or(NO_PROGRAM)?;
-        let prepared = prepare(command.stdin(input.stdio()))?;
-
-        let deadline = extensions.as_mut().map(|it| *it.borrow_and_update());
-        let handle = JobHandle::spawn_until(command, deadline).await;
-        let mut handle = handle.map_err(|error| format!("{program}: {error}"))?;
-        if matches!(input, ChildInput::Ours) && io::stdin().is_terminal() {
-            handle.lend_terminal();
-        }
-
-        let input = PendingInput::new(input, handle.take_stdin());
-        Ok((Self { handle, input, deadline, extensions }, prepared))
+        let (waiting, prepared) = WaitingJob::new(words, shell, input, prepare)?;
+        Ok((waiting.start(&[], None).await?, prepared))
     }
 
     /// Returns the process id of the program.

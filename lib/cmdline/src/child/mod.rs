@@ -4,7 +4,7 @@
 mod job;
 mod output;
 
-pub use job::{GRACE, Job, JobOutcome};
+pub use job::{GRACE, Job, JobOutcome, WaitingJob};
 pub use output::ChildOutput;
 
 use std::pin::pin;
@@ -12,9 +12,9 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rt::os::{self, GroupHandle};
+use rt::os::{self, CapturedGroup, OutputPipe, ProgramLaunch};
 use tokio::io::AsyncWriteExt as _;
-use tokio::process::{ChildStdin, Command};
+use tokio::process::ChildStdin;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Pause between two checks of whether a process group has ended.
@@ -71,53 +71,59 @@ impl PendingInput {
 
 /// A running program.
 pub struct Child {
-    process: tokio::process::Child,
-    group: GroupHandle,
+    group: CapturedGroup,
     input: PendingInput,
 }
 
 /// How a program ended. `Err` describes a failure in the wording of Go's standard library.
 pub type ChildExit = Result<(), String>;
 
-/// Builds a command from a program and its arguments. With `shell`, joins the words to one line
-/// that the shell runs.
-pub fn command(words: &[String], shell: bool) -> Result<Command, String> {
-    os::command(&program_words(words, shell)).ok_or_else(|| NO_PROGRAM.to_owned())
-}
-
+/// Returns a program with its arguments. With `shell`, joins the words to one line that the shell runs.
 fn program_words(words: &[String], shell: bool) -> Vec<String> {
     if shell { os::user_shell_words(&words.join(" ")) } else { words.to_vec() }
 }
 
 impl Child {
-    /// Starts the program.
-    pub fn start(mut command: Command, input: ChildInput) -> Result<Self, String> {
-        let (mut process, group) = GroupHandle::spawn(command.stdin(input.stdio()))
-            .map_err(|error| format!("{}: {error}", command.as_std().get_program().display()))?;
-        let input = PendingInput::new(input, process.stdin.take());
-        Ok(Self { process, group, input })
+    /// Starts a program with further variables, and with this input. With `shell`, joins the words to one line
+    /// that the shell runs.
+    pub async fn start(
+        words: &[String],
+        shell: bool,
+        variables: Vec<(String, Option<String>)>,
+        input: Bytes,
+    ) -> Result<(Self, OutputPipe), String> {
+        let words = program_words(words, shell);
+        let program = words.first().ok_or(NO_PROGRAM)?.clone();
+        let started = ProgramLaunch { words, variables, has_input: true }.start().await;
+        let (mut group, output) = started.map_err(|error| format!("{program}: {error}"))?;
+
+        let input = PendingInput::new(ChildInput::Bytes(input), group.0.stdin.take());
+        Ok((Self { group, input }, output))
     }
 
     /// Returns the program's process id, which is also the id of its process group.
     pub fn id(&self) -> u32 {
-        self.group.id()
+        self.group.handle().id()
     }
 
     /// Waits until the program has ended. The caller may drop the returned future and call this
     /// function again.
     pub async fn wait(&mut self) -> ChildExit {
-        let ended = self.input.write_during(self.process.wait()).await;
+        let ended = self.input.write_during(self.group.0.wait()).await;
         outcome(ended.map_err(|error| error.to_string())?)
     }
 
     /// Asks the process group to end, on Unix with SIGTERM, and waits until all its processes have
     /// ended.
     pub async fn terminate(&mut self) -> Result<(), String> {
-        self.group.terminate().map_err(|error| format!("cannot end {}: {error}", self.id()))?;
+        self.group
+            .handle()
+            .terminate()
+            .map_err(|error| format!("cannot end {}: {error}", self.id()))?;
         let _ = self.wait().await;
         // A shell ends immediately, but processes that it has started may still run. Wait for them
         // too.
-        while self.group.is_alive() {
+        while self.group.handle().is_alive() {
             sleep(LOOK).await;
         }
         Ok(())
@@ -125,7 +131,10 @@ impl Child {
 
     /// Kills the process group, and waits until the program has ended.
     async fn kill(&mut self) -> Result<(), String> {
-        self.group.kill().map_err(|error| format!("cannot kill {}: {error}", self.id()))?;
+        self.group
+            .handle()
+            .kill()
+            .map_err(|error| format!("cannot kill {}: {error}", self.id()))?;
         let _ = self.wait().await;
         Ok(())
     }

@@ -24,7 +24,12 @@ impl ChildOutput {
     pub fn of(command: &mut Command, bytes_max: usize) -> Result<Self, String> {
         let pipe =
             OutputPipe::attach(command).map_err(|error| format!("cannot make a pipe: {error}"))?;
-        Ok(Self { pipe, end: VecDeque::new(), bytes_max })
+        Ok(Self::new(pipe, bytes_max))
+    }
+
+    /// Keeps the last `bytes_max` bytes from this pipe.
+    pub fn new(pipe: OutputPipe, bytes_max: usize) -> Self {
+        Self { pipe, end: VecDeque::new(), bytes_max }
     }
 
     /// Reads output until `wait` has completed, and for up to `DRAIN` longer.

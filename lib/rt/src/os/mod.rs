@@ -16,8 +16,10 @@
 //! | `machine` | facts about the machine and about this process |
 //! | `terminal` | passwords and single keys |
 //!
-//! The modules `deadline`, `group`, `names` and `types` are the same for all systems.
+//! The modules `captured`, `deadline`, `group`, `names` and `types` are for all systems. Linux alone has `vfork`,
+//! which starts the programs of `captured` at a lower cost.
 
+mod captured;
 mod deadline;
 mod group;
 mod names;
@@ -30,8 +32,9 @@ mod windows;
 use std::io;
 use std::path::Path;
 
+pub use self::captured::{CapturedGroup, CapturedLeader, ProgramLaunch};
 pub use self::deadline::{DeadlineAction, DeadlineTimer, JobDeadline, sleep_until_boot_time};
-pub use self::group::ProcessGroup;
+pub use self::group::{GroupLeader, ProcessGroup};
 pub use self::names::{is_literal_name, is_literal_path};
 pub use self::system::datagram::{DatagramAddresses, DatagramBuffers, DatagramSocket};
 pub use self::system::files::{
@@ -41,7 +44,7 @@ pub use self::system::files::{
     open_or_create, position, private_folder_permissions, rename, reserve_space, set_mode,
     set_owner, stdin_file, sync_file, sync_folder, write_all_at,
 };
-pub use self::system::job::{JobHandle, job_command, suspend_process};
+pub use self::system::job::{JobHandle, PreparedJob, job_command, suspend_process};
 pub use self::system::local_sockets::{
     DOCKER_SCHEME, DOCKER_SOCKET, SYSLOG_SOCKETS, SyslogSocket, UnixDatagram, UnixListener,
     UnixStream, check_unix_sockets, connect_docker, connect_unix_datagram, listen_unix,

@@ -12,10 +12,8 @@ use super::*;
 
 const ANY_PORT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-fn start(line: &str) -> (ProcessGroup, OutputPipe) {
-    let mut command = command(&shell_words(line)).expect("a program");
-    let output = OutputPipe::attach(&mut command).expect("a pipe");
-    (ProcessGroup::start(command).expect("started"), output)
+async fn start(line: &str) -> (CapturedGroup, OutputPipe) {
+    ProgramLaunch::new(shell_words(line)).start().await.expect("started")
 }
 
 #[test]
@@ -66,7 +64,7 @@ fn machine_has_a_name_and_a_disk() {
 
 #[tokio::test]
 async fn shell_gets_quotes_unchanged_and_both_outputs_arrive() {
-    let (mut group, mut output) = start(r#"echo "a  b"&& echo c>&2&& exit 3"#);
+    let (mut group, mut output) = start(r#"echo "a  b"&& echo c>&2&& exit 3"#).await;
     let mut text = String::new();
     output.read_to_string(&mut text).await.expect("readable");
     assert_eq!(text, if cfg!(windows) { "\"a  b\"\r\nc\r\n" } else { "a  b\nc\n" });
@@ -78,7 +76,8 @@ async fn dropping_a_group_kills_the_children_of_its_leader() {
     let (group, output) = start(match cfg!(windows) {
         true => r#"cmd /C "echo started&& ping -n 1000 127.0.0.1""#,
         false => "sleep 1000 & echo started; wait",
-    });
+    })
+    .await;
     let mut lines = BufReader::new(output).lines();
     assert_eq!(lines.next_line().await.expect("readable").as_deref(), Some("started"));
     drop(group);

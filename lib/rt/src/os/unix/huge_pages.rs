@@ -8,11 +8,15 @@ use std::process::Command;
 mod linux {
     use std::os::unix::process::CommandExt as _;
     use std::process::Command;
+    use std::sync::Mutex;
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
 
     static WERE_ALLOWED: AtomicBool = AtomicBool::new(false);
+
+    /// The number of [`GivenHugePages`] for which the setting of this process is changed.
+    static LENT: Mutex<usize> = Mutex::new(0);
 
     // The loader calls these functions in the order of their numbers, and those of libraries have one
     // above 100.
@@ -39,7 +43,40 @@ mod linux {
             });
         }
     }
+
+    /// Gives this process the original setting while a child shares its memory, to which the setting belongs.
+    /// That lasts for a fraction of a millisecond, in which our own threads rarely need a new page.
+    pub(in crate::os) struct GivenHugePages(());
+
+    impl GivenHugePages {
+        /// Returns `None` if this process still has the original setting.
+        pub(in crate::os) fn lend() -> Option<Self> {
+            let mut lent = crate::lock(&LENT);
+            if *lent == 0 {
+                let is_changed = WERE_ALLOWED.load(Ordering::Relaxed)
+                    && transparent_huge_pages_are_disabled() == Ok(true);
+                is_changed.then(|| disable_transparent_huge_pages(false))?.ok()?;
+            }
+
+            *lent += 1;
+            Some(Self(()))
+        }
+    }
+
+    impl Drop for GivenHugePages {
+        fn drop(&mut self) {
+            let mut lent = crate::lock(&LENT);
+            *lent -= 1;
+            if *lent == 0 {
+                // This process also works with huge pages.
+                let _ = disable_transparent_huge_pages(true);
+            }
+        }
+    }
 }
+
+#[cfg(target_os = "linux")]
+pub(super) use linux::GivenHugePages;
 
 #[cfg(target_os = "linux")]
 pub(super) fn with_given_huge_pages(command: &mut Command) {

@@ -14,3 +14,5 @@ pub(super) mod service;
 pub(super) mod signals;
 pub(super) mod sockets;
 pub(super) mod terminal;
+#[cfg(target_os = "linux")]
+pub(super) mod vfork;

@@ -55,27 +55,33 @@ pub fn open_file_usage() -> Option<(u64, u64)> {
     Some((used, getrlimit(Resource::Nofile).current?))
 }
 
+/// Returns the limit with which this process started, if it has raised that.
+pub(super) fn given_open_files() -> Option<Rlimit> {
+    GIVEN.get().copied()
+}
+
 /// Sets the limit of open files for a program that will be started. The program gets the limit with
 /// which this process started.
 ///
 /// A higher limit harms some programs. Programs that use select(2) break with file numbers above
 /// 1,023. Other programs close every file number up to the limit before they begin.
 pub(super) fn with_given_open_files(command: &mut Command) {
-    let Some(given) = GIVEN.get() else { return };
+    let Some(given) = given_open_files() else { return };
     // SAFETY: the hook runs between fork and exec. It makes one system call, allocates no memory
     // and takes no lock.
     #[expect(unsafe_code, reason = "the standard library cannot set a limit for a child")]
     unsafe {
-        command.pre_exec(move || Ok(setrlimit(Resource::Nofile, *given)?));
+        command.pre_exec(move || Ok(setrlimit(Resource::Nofile, given)?));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::os::{ProgramLaunch, shell_words};
 
-    #[test]
-    fn started_program_gets_the_original_limit() {
+    #[tokio::test]
+    async fn started_program_gets_the_original_limit() {
         let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
         let low = Rlimit { current: Some(64), maximum };
         setrlimit(Resource::Nofile, low).expect("lowered");
@@ -87,5 +93,9 @@ mod tests {
         with_given_open_files(&mut command);
         let said = command.output().expect("it runs");
         assert_eq!(String::from_utf8_lossy(&said.stdout).trim(), "64");
+
+        let launch = ProgramLaunch::new(shell_words("exit $(ulimit -n)"));
+        let (mut group, _output) = launch.start().await.expect("started");
+        assert_eq!(group.0.wait().await.expect("ended").code(), Some(64));
     }
 }

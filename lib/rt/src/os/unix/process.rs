@@ -120,7 +120,7 @@ pub fn ending_signal(status: ExitStatus) -> Option<String> {
 /// A process group: a program, and all processes that it starts. It has no terminal, so Ctrl-C does not
 /// reach it, and a question for a password fails at once.
 #[derive(Debug)]
-pub struct GroupHandle(Pid);
+pub struct GroupHandle(pub(super) Pid);
 
 impl GroupHandle {
     /// Starts a program as the leader of a new group. Dropping the returned child kills the leader.
@@ -174,9 +174,15 @@ impl OutputPipe {
     /// Redirects both outputs of a command. The command holds write ends of the pipe, so the output
     /// cannot end before the command is dropped. Must be called inside the runtime.
     pub fn attach(command: &mut Command) -> io::Result<Self> {
-        let (reader, writer) = io::pipe()?;
+        let (pipe, writer) = Self::open()?;
         command.stdout(writer.try_clone()?).stderr(writer);
-        pipe::Receiver::from_owned_fd(reader.into()).map(Self)
+        Ok(pipe)
+    }
+
+    /// Returns a new pipe with its write end.
+    pub(super) fn open() -> io::Result<(Self, io::PipeWriter)> {
+        let (reader, writer) = io::pipe()?;
+        Ok((Self(pipe::Receiver::from_owned_fd(reader.into())?), writer))
     }
 
     /// Keeps the pipe open for processes that the program has left running, which SIGPIPE would

@@ -26,18 +26,32 @@ pub struct JobHandle {
     is_released: bool,
 }
 
-impl JobHandle {
-    /// Starts a command from [`job_command`].
-    pub async fn spawn(mut command: Command) -> io::Result<Self> {
-        let (program, group) = GroupHandle::spawn_tied(&mut command)?;
-        Ok(Self { program, group, is_released: false })
+/// A job that has not started. There is nothing to prepare.
+pub struct PreparedJob(Command);
+
+impl PreparedJob {
+    /// Keeps a command from [`job_command`].
+    pub fn new(command: Command) -> io::Result<Self> {
+        Ok(Self(command))
+    }
+
+    /// Returns true.
+    pub fn can_start(&mut self) -> bool {
+        true
     }
 
     /// Ignores the deadline, because there is no guard. The command alone enforces it.
-    pub async fn spawn_until(command: Command, _deadline: Option<JobDeadline>) -> io::Result<Self> {
-        Self::spawn(command).await
+    pub async fn start(
+        mut self,
+        variables: &[(String, String)],
+        _deadline: Option<JobDeadline>,
+    ) -> io::Result<JobHandle> {
+        let (program, group) = GroupHandle::spawn_tied(self.0.envs(variables.iter().cloned()))?;
+        Ok(JobHandle { program, group, is_released: false })
     }
+}
 
+impl JobHandle {
     /// Does nothing.
     pub fn extend(&mut self, _deadline: JobDeadline) {}
 

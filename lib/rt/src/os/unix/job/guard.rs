@@ -1,5 +1,7 @@
 //! The guard of a job: a second process of this program, between the command and the job's program.
 //!
+//! It can be started ahead of the job, and then waits for a [`StartOrder`].
+//!
 //! It adopts the job's orphans, so that they can be found. It kills the job when the command's end of their
 //! socket closes, and ends it at its deadline, also if the command is paused. It is a member of the job's
 //! process group, and so learns of each signal that the terminal sends there.
@@ -20,7 +22,7 @@ use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{
     Pid, Signal, WaitOptions, getpid, getppid, kill_process_group, setpgid, wait,
 };
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
 use tokio::net::unix::{ReadHalf, WriteHalf};
 use tokio::signal::unix::{self, SignalKind};
@@ -36,9 +38,6 @@ const NAME: &str = "job-guard";
 /// The variable that makes a process a guard. It has the number of the socket to the command.
 const SOCKET_VARIABLE: &str = "MUSTER_JOB_GUARD";
 
-/// The variable with the first deadline of a job that has one, as a [`GuardOrder`].
-const DEADLINE_VARIABLE: &str = "MUSTER_JOB_DEADLINE";
-
 /// The signals that the guard survives and reports.
 const REPORTED: [Signal; 10] = [
     Signal::HUP,
@@ -53,7 +52,48 @@ const REPORTED: [Signal; 10] = [
     Signal::TTOU,
 ];
 
-/// A line that the command sends to the guard.
+/// The first message of the command to the guard. Its fields end with a zero byte, which no variable can contain:
+/// the deadline as a [`GuardOrder`], each variable as `NAME=value`, and an empty field.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct StartOrder {
+    pub(super) deadline: Option<JobDeadline>,
+    /// Further variables for the program.
+    pub(super) variables: Vec<(String, String)>,
+}
+
+impl StartOrder {
+    pub(super) fn encode(&self) -> io::Result<String> {
+        let deadline = self.deadline.map(|it| GuardOrder::Deadline(it).line());
+        let variables = self.variables.iter().map(|(name, value)| format!("{name}={value}"));
+        let fields: Vec<String> =
+            [deadline.unwrap_or_default()].into_iter().chain(variables).collect();
+
+        if fields.iter().any(|field| field.contains('\0')) {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "a variable has a zero byte"));
+        }
+        Ok(fields.join("\0") + "\0\0")
+    }
+
+    /// Fails if the command has ended without starting the job.
+    async fn read(orders: impl AsyncBufRead + Unpin) -> io::Result<Self> {
+        let mut fields = orders.split(0);
+        let mut next_field = async || {
+            let field = fields.next_segment().await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+            String::from_utf8(field).map_err(io::Error::other)
+        };
+
+        let mut order = Self::default();
+        if let Some(GuardOrder::Deadline(deadline)) = GuardOrder::parse(&next_field().await?) {
+            order.deadline = Some(deadline);
+        }
+        while let Some((name, value)) = next_field().await?.split_once('=') {
+            order.variables.push((name.to_owned(), value.to_owned()));
+        }
+        Ok(order)
+    }
+}
+
+/// A line that the command sends to the guard while the job runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum GuardOrder {
     /// The job may run until this deadline.
@@ -128,7 +168,7 @@ impl GuardReport {
 }
 
 /// Builds the command that runs a program with its arguments below a guard. Pass it to
-/// [`JobHandle::spawn`](super::JobHandle::spawn). Returns `None` if there are no words.
+/// [`PreparedJob::new`](super::PreparedJob::new). Returns `None` if there are no words.
 pub fn job_command(words: &[String]) -> Option<tokio::process::Command> {
     words.first()?;
     let mut command = tokio::process::Command::new(own_program());
@@ -149,14 +189,9 @@ fn own_program() -> PathBuf {
 /// Starts the guard. Returns it, and a socket to it that never blocks.
 pub(super) fn spawn(
     mut command: tokio::process::Command,
-    deadline: Option<JobDeadline>,
 ) -> io::Result<(tokio::process::Child, BlockingStream)> {
     let (ours, theirs) = BlockingStream::pair()?;
     command.env(SOCKET_VARIABLE, theirs.as_raw_fd().to_string()).process_group(0);
-    match deadline {
-        Some(deadline) => command.env(DEADLINE_VARIABLE, GuardOrder::Deadline(deadline).line()),
-        None => command.env_remove(DEADLINE_VARIABLE),
-    };
     with_given_settings(command.as_std_mut());
     // SAFETY: the hook runs between fork and exec. It makes one system call, allocates no memory and takes
     // no lock.
@@ -191,17 +226,21 @@ async fn guard(socket: BlockingStream) -> io::Result<()> {
     socket.set_nonblocking(true)?;
     let mut socket = UnixStream::from_std(socket)?;
     let (orders, mut socket) = socket.split();
+    #[cfg(target_os = "linux")]
+    rustix::thread::set_name(&std::ffi::CString::new(NAME)?)?;
+
+    // Signals before the start are not meant for the job, so they are not reported.
+    let mut orders = BufReader::new(orders);
+    let start = StartOrder::read(&mut orders).await?;
+
     let mut ends = unix::signal(SignalKind::child())?;
     let mut listeners = Vec::new();
     for signal in REPORTED {
         listeners.extend(listen_unless_ignored(signal)?.map(|listener| (signal, listener)));
     }
-    #[cfg(target_os = "linux")]
-    rustix::thread::set_name(&std::ffi::CString::new(NAME)?)?;
     adopt_orphans(true);
 
-    let deadline = first_deadline();
-    let program = match start_program(deadline) {
+    let program = match start_program(&start) {
         Ok(program) => program,
         Err(error) => {
             GuardReport::Failed(error.raw_os_error().unwrap_or(libc::EINVAL))
@@ -231,7 +270,7 @@ async fn guard(socket: BlockingStream) -> io::Result<()> {
     };
     tokio::select! {
         biased;
-        () = follow_orders(orders, deadline, program, &is_expired) => {}
+        () = follow_orders(orders, start.deadline, program, &is_expired) => {}
         () = reporting => return Ok(()),
     }
 
@@ -240,23 +279,14 @@ async fn guard(socket: BlockingStream) -> io::Result<()> {
     Ok(kill_process_group(program, Signal::KILL)?)
 }
 
-fn first_deadline() -> Option<JobDeadline> {
-    #[expect(clippy::disallowed_methods, reason = "the command passes the deadline in this way")]
-    let line = std::env::var(DEADLINE_VARIABLE).ok()?;
-    match GuardOrder::parse(&line)? {
-        GuardOrder::Deadline(deadline) => Some(deadline),
-        GuardOrder::Terminated => None,
-    }
-}
-
 /// Enforces the deadline, and takes new ones. Returns when the command has died.
 async fn follow_orders(
-    orders: ReadHalf<'_>,
+    orders: BufReader<ReadHalf<'_>>,
     deadline: Option<JobDeadline>,
     program: Pid,
     is_expired: &Cell<bool>,
 ) {
-    let mut lines = BufReader::new(orders).lines();
+    let mut lines = orders.lines();
     let mut timer = deadline.map(DeadlineTimer::new);
 
     loop {
@@ -316,14 +346,15 @@ async fn reap_children(program: Pid, is_expired: &Cell<bool>, socket: &mut Write
 }
 
 /// Starts the program as the leader of a new process group, which this process joins.
-fn start_program(deadline: Option<JobDeadline>) -> io::Result<Pid> {
-    if deadline.is_some_and(|deadline| boot_time() >= deadline.terminate_at) {
+fn start_program(start: &StartOrder) -> io::Result<Pid> {
+    if start.deadline.is_some_and(|deadline| boot_time() >= deadline.terminate_at) {
         return Err(Errno::TIMEDOUT.into());
     }
 
     let mut words = std::env::args_os().skip(1);
     let mut command = Command::new(words.next().unwrap_or_default());
-    command.args(words).env_remove(SOCKET_VARIABLE).env_remove(DEADLINE_VARIABLE).process_group(0);
+    command.args(words).env_remove(SOCKET_VARIABLE).process_group(0);
+    command.envs(start.variables.iter().cloned());
     with_given_settings(&mut command);
 
     // The program must not run before the guard is in its group, or a signal could be missed. `spawn`
@@ -357,4 +388,27 @@ fn join_group(mut program: BlockingStream) -> io::Result<()> {
     let joined = setpgid(None, Pid::from_raw(i32::from_ne_bytes(id)));
     program.write_all(&[0])?;
     Ok(joined?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn start_order_keeps_any_text_and_leaves_the_next_order() {
+        let time = Duration::from_millis(7);
+        for deadline in [None, Some(JobDeadline { terminate_at: time, kill_at: time * 2 })] {
+            let variables = vec![("KEY".into(), "a=b\n中".into()), ("EMPTY".into(), String::new())];
+            let order = StartOrder { deadline, variables };
+            let sent = order.encode().expect("no zero byte") + "terminated\n";
+
+            let mut rest = sent.as_bytes();
+            assert_eq!(StartOrder::read(&mut rest).await.expect("whole"), order);
+            assert_eq!(rest, b"terminated\n");
+        }
+
+        StartOrder::read(&b""[..]).await.expect_err("the command has ended");
+        let variables = vec![("KEY".into(), "a\0".into())];
+        StartOrder { deadline: None, variables }.encode().expect_err("a zero byte");
+    }
 }

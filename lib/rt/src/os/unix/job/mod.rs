@@ -25,7 +25,7 @@ use rustix::process::{
     Pid, Signal as RawSignal, getpid, kill_current_process_group, kill_process, kill_process_group,
     test_kill_process_group,
 };
-use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::signal::unix::{self, SignalKind};
@@ -33,7 +33,7 @@ use tokio::time::{sleep, timeout};
 
 pub use self::guard::job_command;
 pub(super) use self::guard::run_if_guard;
-use self::guard::{GuardOrder, GuardReport};
+use self::guard::{GuardOrder, GuardReport, StartOrder};
 use self::processes::{Descendants, ProcessEntry, adopt_orphans};
 use self::terminal::SharedTerminal;
 use super::process::pid_of;
@@ -76,16 +76,36 @@ pub struct JobHandle {
     is_released: bool,
 }
 
-impl JobHandle {
-    /// Starts a command from [`job_command`].
-    pub async fn spawn(command: Command) -> io::Result<Self> {
-        Self::spawn_until(command, None).await
+/// A job whose guard runs already, so that the program can start sooner. Dropping this value ends the guard.
+pub struct PreparedJob {
+    guard: Child,
+    orders: BlockingStream,
+}
+
+impl PreparedJob {
+    /// Prepares a command from [`job_command`].
+    pub fn new(command: Command) -> io::Result<Self> {
+        let (guard, orders) = guard::spawn(command)?;
+        Ok(Self { guard, orders })
     }
 
-    /// Like [`JobHandle::spawn`]. The guard ends the job at the deadline, and does not start it after that.
-    pub async fn spawn_until(command: Command, deadline: Option<JobDeadline>) -> io::Result<Self> {
-        let (guard, orders) = guard::spawn(command, deadline)?;
-        let socket = UnixStream::from_std(orders.try_clone()?)?;
+    /// Returns false if a signal has ended the guard meanwhile.
+    pub fn can_start(&mut self) -> bool {
+        matches!(self.guard.try_wait(), Ok(None))
+    }
+
+    /// Starts the program with further variables. The guard ends the job at the deadline, and does not start it
+    /// after that.
+    pub async fn start(
+        self,
+        variables: &[(String, String)],
+        deadline: Option<JobDeadline>,
+    ) -> io::Result<JobHandle> {
+        let Self { guard, orders } = self;
+        let mut socket = UnixStream::from_std(orders.try_clone()?)?;
+        let order = StartOrder { deadline, variables: variables.to_vec() };
+        socket.write_all(order.encode()?.as_bytes()).await?;
+
         let guard_id = pid_of(&guard);
         let since = guard_id.and_then(ProcessEntry::read).map_or(u64::MAX, |guard| guard.started);
         let processes = Descendants { since, except: guard_id };
@@ -101,7 +121,7 @@ impl JobHandle {
 
         // SIGKILL for the job's process group also kills the guard. The other groups must still be found.
         adopt_orphans(true);
-        Ok(Self {
+        Ok(JobHandle {
             guard,
             reports,
             orders,
@@ -116,7 +136,9 @@ impl JobHandle {
             is_released: false,
         })
     }
+}
 
+impl JobHandle {
     /// Gives the guard a later deadline. This has no effect once the job has been asked to end.
     pub fn extend(&mut self, deadline: JobDeadline) {
         self.deadline = Some(deadline);
