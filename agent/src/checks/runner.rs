@@ -20,7 +20,7 @@ use super::docker::DockerProber;
 use super::first_runs::FirstRunPauses;
 use super::interruptions::{InterruptibleProbes, ProbeKey};
 use super::queues::{ProbeFiles, ProbeQueues, ProbeResource, QueueClass, ReadyCheck};
-use super::schedule::CheckSchedule;
+use super::schedule::{CheckSchedule, RunGrid};
 use super::stream::TlsVerification;
 use super::threshold::CheckThreshold;
 use super::{ProbeResult, command, grpc, http, http2, os_service, tcp, udp};
@@ -73,6 +73,7 @@ struct Runner {
     clients: ProbeClients,
     aliases: AliasChecks,
     schedule: CheckSchedule,
+    grid: RunGrid,
     queues: ProbeQueues,
     files: ProbeFiles,
     interruptions: InterruptibleProbes,
@@ -134,6 +135,7 @@ pub(crate) fn run(
         local: Arc::clone(&local),
         aliases: AliasChecks::new(&local, backend, clock.clone(), rng.clone()),
         clients,
+        grid: RunGrid { origin: clock.now() },
         clock,
         rng,
         schedule: CheckSchedule::default(),
@@ -366,7 +368,11 @@ impl Runner {
         job.took = *took;
         let interval = job.definition.interval;
         let pause = job.first_runs.pause(job.status, interval, self.rng.unit());
-        self.schedule.plan(id, *generation, self.clock.now() + pause);
+        let due = self.clock.now() + pause;
+        // Programs that start together would only compete for the processor.
+        let is_grouped = pause == interval && class.uses == ProbeResource::Network;
+        let at = if is_grouped { self.grid.nearest(due, interval) } else { due };
+        self.schedule.plan(id, *generation, at);
         self.stop_awaiting(id);
     }
 

@@ -2,12 +2,37 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::time::Duration;
 
 use model::Name;
 use tokio::time::Instant;
 
 /// Outdated entries are removed when the heap has more than `2 * checks + VOID_MAX` entries.
 const VOID_MAX: usize = 1_024;
+
+/// A check's [`RunGrid`] has at least this many points in each interval.
+const POINTS_MIN: u32 = 20;
+
+/// Longest time between two points of a [`RunGrid`].
+const STEP_MAX: Duration = Duration::from_millis(250);
+
+/// Points in time at which checks run together. A probe in a group of twenty costs a third as much as one that
+/// wakes the agent by itself.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RunGrid {
+    pub(crate) origin: Instant,
+}
+
+impl RunGrid {
+    /// Returns the point that is nearest to `at`, so that intervals keep their length on average.
+    pub(crate) fn nearest(self, at: Instant, interval: Duration) -> Instant {
+        let step = (interval / POINTS_MIN).min(STEP_MAX);
+        let latest = at + step / 2;
+        let since = latest.saturating_duration_since(self.origin);
+        latest
+            - Duration::from_nanos_u128(since.as_nanos().checked_rem(step.as_nanos()).unwrap_or(0))
+    }
+}
 
 /// The next runs of all checks. Each registration of a check has its own generation number, and an
 /// entry with an old number is outdated. An outdated entry stays in the heap until its time comes,
@@ -61,9 +86,22 @@ impl CheckSchedule {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn checks_share_their_times_and_move_by_a_small_part_of_the_interval() {
+        let grid = RunGrid { origin: Instant::now() };
+        for (interval_ms, points) in [(1_000, 21), (5_000, 21), (60_000, 241), (0, 1)] {
+            let interval = Duration::from_millis(interval_ms);
+            let mut times = std::collections::BTreeSet::new();
+            for due in (0..=interval_ms).map(|ms| grid.origin + Duration::from_millis(ms)) {
+                let at = grid.nearest(due, interval);
+                assert!(at.max(due) - at.min(due) <= interval / 40, "{interval:?}");
+                times.insert(at);
+            }
+            assert_eq!(times.len(), points, "{interval:?}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn runs_are_returned_in_order_of_time_without_outdated_ones() {
