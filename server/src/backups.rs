@@ -212,6 +212,6 @@ pub(crate) async fn measure(
         let found = rt::spawn_blocking(move || facts(&schedule, &state, now_ms)).await;
         let due = found.ok().filter(|facts| facts.pause != Some(BackupPause::Empty));
         age.set(seconds(due.and_then(|facts| facts.age_ms)));
-        tokio::time::sleep(MEASURE_EVERY).await;
+        rt::sleep_until_tick(MEASURE_EVERY).await;
     }
 }

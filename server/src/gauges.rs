@@ -7,7 +7,6 @@ use metrics::{Gauge, Histogram};
 use model::NodeId;
 use model::gossip::members::Membership;
 use rt::{Clock, MemoryGauge};
-use tokio::time::sleep;
 
 use crate::appconfig::FileMonitor;
 use crate::consensus::Consensus;
@@ -80,7 +79,7 @@ pub(crate) async fn run(
             gauge.set(bytes);
         }
         files.look(&consensus.state(), &master_keys);
-        sleep(MEASURE_EVERY).await;
+        rt::sleep_until_tick(MEASURE_EVERY).await;
     }
 }
 

@@ -10,7 +10,6 @@ use agent::problems::process as problems;
 use node::Node;
 use template::InterfaceAddress;
 use tokio::task::block_in_place;
-use tokio::time::sleep;
 
 use super::RunningProcess;
 use super::address_watch::{AddressUse, AddressWatch, LostAddress, UsedAddresses};
@@ -58,7 +57,7 @@ impl RunningProcess {
 
         let mut report = LossReport::new();
         while watch.is_needed() || report.must_look_at_services {
-            sleep(LOOK_EVERY).await;
+            rt::sleep_until_tick(LOOK_EVERY).await;
             // If the addresses cannot be listed, they are unknown and not lost.
             let Ok(present) = block_in_place(config::interfaces) else { continue };
             watch.on_look(&present, self.clock.now());

@@ -12,6 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 const SHARED_QUEUE_INTERVAL: u32 = 2;
 
 pub(super) fn build() -> io::Result<Runtime> {
+    rt::start_ticks();
     Builder::new_multi_thread()
         .global_queue_interval(SHARED_QUEUE_INTERVAL)
         .on_thread_start(rt::allocations::begin_batches)

@@ -121,7 +121,7 @@ impl Telemetry {
                 self.observe_machine().await;
             }
             self.collect();
-            tokio::time::sleep(COLLECT_EVERY).await;
+            rt::sleep_until_tick(COLLECT_EVERY).await;
         }
     }
 

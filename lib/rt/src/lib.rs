@@ -4,7 +4,7 @@
 //!   may hang ([`on_thread`]),
 //! - work that blocks ([`spawn_blocking`]) and sockets ([`net`]), both of which a simulation replaces,
 //! - work on many rows ([`large_work()`]),
-//! - time ([`Clock`]) and seeded random numbers ([`Rng`]),
+//! - time ([`Clock`]), periodic work ([`sleep_until_tick`]) and seeded random numbers ([`Rng`]),
 //! - everything that differs between operating systems ([`os`]),
 //! - external programs with all their children ([`ProcessGroup`]),
 //! - disks that are full ([`disk`]), and outputs that lose data ([`OutputLossCounter`]),
@@ -54,6 +54,7 @@ mod tasks;
 mod thread;
 #[cfg(feature = "sim")]
 mod thread_bound;
+mod ticks;
 mod tunable;
 pub mod wrong_port;
 
@@ -81,4 +82,5 @@ pub use tasks::{StopReport, Tasks};
 pub use thread::on_thread;
 #[cfg(feature = "sim")]
 pub use thread_bound::ThreadBoundFuture;
+pub use ticks::{sleep_until_tick, start_ticks, tick_within};
 pub use tunable::Tunable;

@@ -193,7 +193,7 @@ pub(crate) async fn run(context: LeaderContext, tasks: Tasks) {
             () = stop.cancelled() => break,
             changed = leadership.changed() => if changed.is_err() { break },
             changed = epoch.changed() => if changed.is_err() { break },
-            () = sleep(LEADER_LOOK) => {}
+            () = rt::sleep_until_tick(LEADER_LOOK) => {}
         }
     }
     if let Some(running) = current {

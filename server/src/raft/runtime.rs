@@ -13,7 +13,7 @@ use std::time::Duration;
 use rt::Tasks;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// Time that one sample of the thread's saturation covers.
 const SATURATION_PERIOD: Duration = Duration::from_secs(5);
@@ -77,7 +77,7 @@ async fn measure_saturation() {
     loop {
         let began = Instant::now();
         let busy_before = runtime.worker_total_busy_duration(0);
-        sleep(SATURATION_PERIOD).await;
+        rt::sleep_until_tick(SATURATION_PERIOD).await;
 
         let busy = runtime.worker_total_busy_duration(0).saturating_sub(busy_before);
         saturation.record(busy.div_duration_f64(began.elapsed()).min(1.0));

@@ -8,7 +8,7 @@ use model::undo::{DAY_MS, UndoEventV1};
 use rt::Clock;
 use rt::problems::ProblemHandle;
 use state::State;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::copier::{CopyRound, FileCopier};
 use super::folder::UndoFolder;
@@ -64,7 +64,7 @@ pub(crate) async fn run(
         tokio::select! {
             biased;
             () = unsaved.added() => {}
-            () = sleep(LOOK_EVERY) => {}
+            () = rt::sleep_until_tick(LOOK_EVERY) => {}
         }
     }
 }

@@ -475,7 +475,7 @@ impl CatalogSyncer {
 
     fn next_look(&self) -> Instant {
         let now = self.clock.now();
-        let look = now + if self.compared { LOOK } else { LOOK_AT_START };
+        let look = rt::tick_within(now, if self.compared { LOOK } else { LOOK_AT_START });
         if !self.link_up {
             return look;
         }

@@ -40,7 +40,7 @@ impl ReplicaCheck {
         loop {
             let published = &self.inbound.published;
             let applied = published.applied();
-            tokio::time::sleep(LOOK_EVERY).await;
+            rt::sleep_until_tick(LOOK_EVERY).await;
             // The next regular checkpoint of an idle cluster may be days away. All servers rest at the
             // same entry, so they can compare their states there.
             if published.applied() == applied {

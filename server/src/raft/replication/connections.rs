@@ -33,6 +33,6 @@ pub(in crate::raft) async fn keep(core: Core, transport: Arc<dyn RaftTransport>)
         for failed in join_all(making).await.into_iter().filter_map(Result::err) {
             tracing::debug!(error = %failed, "cannot connect to a server of the cluster; retrying");
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        rt::sleep_until_tick(LOOK_EVERY).await;
     }
 }

@@ -92,7 +92,8 @@ impl DiskSpace {
                 ),
                 Err(_) => return,
             }
-            _ = tokio::time::timeout(LOOK_EVERY, self.0.look_wanted.notified()).await;
+            let next_look = rt::tick_within(tokio::time::Instant::now(), LOOK_EVERY);
+            _ = tokio::time::timeout_at(next_look, self.0.look_wanted.notified()).await;
         }
     }
 
