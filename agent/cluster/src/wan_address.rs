@@ -15,7 +15,7 @@ pub fn translate(body: &mut Body) {
     match body {
         Body::Nodes(nodes) => nodes.iter_mut().for_each(translate_node),
         Body::Instances(instances) => {
-            Arc::make_mut(instances).iter_mut().for_each(translate_instance);
+            instances.make_mut().iter_mut().for_each(translate_instance);
         }
         Body::PreparedQueryOutcome(found) => {
             found.instances.iter_mut().for_each(translate_instance);

@@ -414,7 +414,7 @@ impl DnsResponder {
             }
             return self.ask_leader(question, max_stale, deadline).await;
         }
-        let (handle, answer) = self.view.hold(question.clone(), deadline).await?;
+        let (handle, answer) = self.view.look_up(question.clone(), deadline).await?;
         let age = handle.age();
         if age > STALE_COUNTED {
             self.stale.increment(1);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::acl::{Access, Resource};
 use model::catalog::delta::ListRows;
+use model::catalog::instance_list::InstanceList;
 use model::config_entry::ConfigEntryRead;
 use model::etcd_auth::EtcdAuthReply;
 use model::history::HistoryOp;
@@ -292,14 +293,14 @@ fn filter_keys(subject: &AclSubject, op: &Op, keys: &mut Vec<Bytes>) -> bool {
     removed
 }
 
-fn filter_instances(subject: &AclSubject, op: &Op, rows: &mut Arc<[Instance]>) -> bool {
+fn filter_instances(subject: &AclSubject, op: &Op, rows: &mut InstanceList) -> bool {
     // The proxies of a service have other names than the service. A token that may not read the
     // service must not find its proxies either. As in Consul, the response does not say that
     // something was removed.
     if let Op::ServiceNodes { service, connect: true, .. } = op
         && !subject.reads(Resource::Service, service)
     {
-        *rows = Arc::default();
+        *rows = InstanceList::default();
         return false;
     }
     let is_readable = |row: &Instance| {

@@ -173,7 +173,7 @@ fn instances(state: &State, namespace: &str, service: &Name) -> Option<Arc<[Inst
     let (service, tags, meta) = (Name::clone(service), Vec::new(), NameMap::new());
     let read = Op::HealthService { service, tags, meta, connect: false };
     match state::query(state, namespace, &read)?.body {
-        Body::Instances(all) => Some(all),
+        Body::Instances(all) => Some(all.into()),
         _ => None,
     }
 }

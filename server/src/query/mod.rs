@@ -227,7 +227,8 @@ impl QueryRunner<'_> {
     ) -> Result<(QueryOutcome, bool), RpcError> {
         let threshold = self.protection_threshold;
         let found = select::instances(&self.state, &request.namespace, service, threshold);
-        let (readable, filtered) = filter(&self.subject, &request.op, Body::Instances(found))?;
+        let (readable, filtered) =
+            filter(&self.subject, &request.op, Body::Instances(found.into()))?;
         let mut instances = match readable {
             Body::Instances(instances) => instances.to_vec(),
             _ => Vec::new(),

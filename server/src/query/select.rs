@@ -87,7 +87,7 @@ fn on_nodes(
     let service = Name::clone(&wanted.service);
     let op = Op::HealthService { service, tags: Vec::new(), meta, connect: wanted.connect };
     match state::query(state, namespace, &op).map(|found| found.body) {
-        Some(Body::Instances(found)) => found,
+        Some(Body::Instances(found)) => found.into(),
         _ => Arc::default(),
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn names_hash(body: &Body) -> u64 {
             }
         },
         Body::Checks(rows) => sum(rows.iter().map(|check| (&check.node, &check.id))),
-        Body::Instances(rows) => sum(rows.iter().map(|row| (&row.node.name, &row.service.id))),
+        Body::Instances(rows) => rows.names_hash(),
         Body::ClientInstances(reply) => {
             let rows = reply.instances.iter().map(|it| (&it.rows.node.name, &it.rows.service.id));
             sum(rows).wrapping_add(sum(&reply.names))

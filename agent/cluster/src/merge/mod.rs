@@ -172,7 +172,7 @@ impl PeerSource {
             rows.node.name == self.node && node_status(rows) == Some(Status::Critical)
         };
         match body {
-            Body::Instances(all) => all.iter().any(is_failed),
+            Body::Instances(all) => all.any_on_node(&self.node, is_failed),
             Body::ClientInstances(reply) => reply.instances.iter().any(|it| is_failed(&it.rows)),
             _ => false,
         }

@@ -128,7 +128,7 @@ impl PeerReader {
         if let (Op::Nearest { .. }, Body::Instances(rows), Some(Body::Instances(known))) =
             (op, &mut body, known)
         {
-            sort_like(Arc::make_mut(rows), known);
+            sort_like(rows.make_mut(), known);
         }
         merger.finish(body)
     }

@@ -100,7 +100,7 @@ impl ServerState {
             Op::HealthService { connect: false, .. } => {
                 Body::Instances(self.instances.clone().into())
             }
-            _ => Body::Instances(Arc::default()),
+            _ => Body::Instances([].into()),
         };
         let meta = Meta::new(LogIndex(self.index + 1), Consistency::Stale);
         Ok(Reply { meta, body })

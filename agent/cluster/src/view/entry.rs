@@ -144,7 +144,7 @@ impl CacheEntry {
         self.is_watched() || matches!(*self.state.borrow(), EntryState::Asking)
     }
 
-    fn is_watched(&self) -> bool {
+    pub(super) fn is_watched(&self) -> bool {
         self.watchers.load(Ordering::Relaxed) > 0 || self.subscriptions.load(Ordering::Relaxed) > 0
     }
 
@@ -290,6 +290,12 @@ impl CacheEntry {
             }
         });
         self.end.cancel();
+    }
+
+    /// Ends the entry with its only answer. No caller sees a version of it, so none stores anything derived.
+    pub(super) fn end_with(&self, answer: Arc<ViewAnswer>) {
+        self.version.store(ENDED, Ordering::Release);
+        self.replace(answer);
     }
 
     /// Whether the entry gets no more answers.

@@ -13,7 +13,7 @@ use super::overlay::follow_peers;
 use super::permissions::RecheckSchedule;
 use super::size::measured;
 use super::table::{EntryGuard, EntryTable};
-use super::{AnswerSource, IDLE_MAX, SourcedAnswer, ViewAnswer, ViewError};
+use super::{AnswerSource, IDLE_MAX, MissingName, SourcedAnswer, ViewAnswer, ViewError};
 use crate::Deadline;
 use crate::contact::ContactPhase;
 use crate::last_known::is_configuration;
@@ -33,6 +33,9 @@ const RENEW_HOLD: Duration = Duration::from_secs(7);
 /// Minimum pause between two updates. If the rows of a question change all the time, this pause
 /// limits the number of reads to a hundred per second.
 const RENEW_PAUSE: Duration = Duration::from_millis(10);
+
+/// Time without a change after which the next one is not followed by a [`RENEW_PAUSE`].
+const QUIET: Duration = Duration::from_millis(100);
 
 /// Maximum network traffic in bytes per second for one question whose rows change all the time.
 /// The pause after an update grows with the bytes that it has taken. Changes during a pause are sent
@@ -66,16 +69,16 @@ const RETRY: Backoff = Backoff::from_millis(100, 5_000);
 
 /// Updates the entry. Returns when the entry has ended, when it has been idle for too long, or when
 /// the servers refuse to answer.
-pub(super) async fn follow(guard: &EntryGuard, deadline: Deadline) {
+pub(super) async fn follow(guard: &EntryGuard, deadline: Deadline, missing: MissingName) {
     tokio::select! {
         // In an outage, the overlay must exist before the first rows arrive.
         biased;
         error = follow_peers(guard, deadline) => guard.entry.fail(error),
-        () = follow_servers(guard, deadline) => {}
+        () = follow_servers(guard, deadline, missing) => {}
     }
 }
 
-async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
+async fn follow_servers(guard: &EntryGuard, deadline: Deadline, missing: MissingName) {
     let EntryGuard { table, entry } = guard;
     // Box this large future, so that its memory is freed when it ends. The task runs much longer.
     let asking = Box::pin(table.ask(&entry.question, deadline));
@@ -99,6 +102,11 @@ async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
             guard.resize(memory);
             // The next read does not wait for a change, because the answer may be outdated.
             LogIndex::ZERO
+        }
+        Ok(SourcedAnswer { answer, source: AnswerSource::Servers })
+            if missing == MissingName::FollowIfRepeated && is_passing(guard, &answer) =>
+        {
+            return entry.end_with(Arc::new(answer));
         }
         Ok(SourcedAnswer { answer, .. }) => keep(guard, LogIndex::ZERO, answer.reply).0,
         Err(error) if error.kind().is_unanswered() && entry.has_overlay() => {
@@ -144,13 +152,19 @@ async fn follow_servers(guard: &EntryGuard, deadline: Deadline) {
                     entry.touch(table.now_ms());
                 }
                 let changed = reply.meta.index != index;
-                let early = table.now_ms().saturating_sub(confirmed_ms) < 1_000;
+                let since_last = Duration::from_millis(table.now_ms().saturating_sub(confirmed_ms));
+                let early = since_last < Duration::from_secs(1);
+                let waited = since_last.saturating_sub(pause);
                 confirmed_ms = table.now_ms();
                 recheck.on_answer(confirmed_ms, &reply.body);
                 let size;
                 (index, size) = keep(guard, index, reply);
                 pause = match (changed, early) {
-                    (true, _) => budget.on_change(confirmed_ms, size, &entry.question.op),
+                    (true, _) => match budget.on_change(confirmed_ms, size, &entry.question.op) {
+                        // A single change needs no pause, which would wake the agent once more.
+                        RENEW_PAUSE if waited >= QUIET => Duration::ZERO,
+                        pause => pause,
+                    },
                     (false, true) => RETRY.after(pause),
                     (false, false) => Duration::ZERO,
                 };
@@ -191,6 +205,15 @@ async fn idle(table: &EntryTable, entry: &CacheEntry) {
             return;
         }
     }
+}
+
+/// Whether a first answer is about a name that does not exist, and that is unlikely to be asked for again.
+fn is_passing(EntryGuard { table, entry }: &EntryGuard, answer: &ViewAnswer) -> bool {
+    is_missing(&answer.reply.body)
+        && answer.reply.meta.known_leader
+        && !entry.is_watched()
+        && !entry.has_overlay()
+        && !rt::lock(&table.missing_names).on_read(&entry.question)
 }
 
 /// Whether an answer says that a service or node does not exist.

@@ -27,7 +27,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `client_read`, `read_plan`, `read_driver` | a read with its policy; chooses its sources and time limits (no I/O); asks them |
-//! | `table`, `entry`, `size` | the entries and their limits |
+//! | `table`, `entry`, `size`, `missing_names` | the entries and their limits |
 //! | `follow`, `permissions`, `subscription` | keep an entry current, and deliver its changes |
 //! | `overlay`, `publication` | merge the answer of an entry; decide whether clients get the result (no I/O) |
 //! | `merge_budget` | limits the processor time of these merges (no I/O) |
@@ -42,6 +42,7 @@ mod failover;
 mod follow;
 mod merge_budget;
 mod merged_reads;
+mod missing_names;
 mod overlay;
 mod permissions;
 mod publication;
@@ -195,6 +196,13 @@ impl From<ViewError> for RpcError {
     }
 }
 
+/// What a new entry does if its service or node does not exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum MissingName {
+    Follow,
+    FollowIfRepeated,
+}
+
 /// How an agent's settings affect its view.
 pub struct ViewSettings {
     /// What the view answers while no server can be reached.
@@ -324,6 +332,18 @@ impl View {
         Ok((self.table.held(entry), answer))
     }
 
+    /// Like [`View::hold`], for names of which many do not exist. The answer for such a name is cached only
+    /// if it is asked for repeatedly.
+    pub async fn look_up(
+        &self,
+        question: ViewQuery,
+        deadline: Deadline,
+    ) -> Result<(EntryHandle, Arc<ViewAnswer>), ViewError> {
+        let entry = self.entry_with(question, deadline, MissingName::FollowIfRepeated)?;
+        let answer = entry.first_answer().await?;
+        Ok((self.table.held(entry), answer))
+    }
+
     /// Like [`View::hold`], but waits for an answer with an index above `after`, as a blocking read
     /// does. Returns the cached answer when `wait` is over. All requests that wait share one
     /// blocking read to the servers.
@@ -433,6 +453,15 @@ impl View {
 
     /// Returns the question's entry. If there is none, creates it and starts its task.
     fn entry(&self, question: ViewQuery, deadline: Deadline) -> Result<Arc<CacheEntry>, ViewError> {
+        self.entry_with(question, deadline, MissingName::Follow)
+    }
+
+    fn entry_with(
+        &self,
+        question: ViewQuery,
+        deadline: Deadline,
+        missing: MissingName,
+    ) -> Result<Arc<CacheEntry>, ViewError> {
         // Check this while the table is not locked, because the check calls the backend.
         if self.table.is_withheld() {
             return Err(ViewError::Outage);
@@ -446,7 +475,7 @@ impl View {
         let (entry, guard) = self.table.enter(question);
         if let Some(guard) = guard {
             self.tasks.spawn_until_stop("view", async move {
-                follow::follow(&guard, deadline).await;
+                follow::follow(&guard, deadline, missing).await;
             });
         }
         Ok(entry)

@@ -24,15 +24,23 @@ const CATALOG_INSTANCE: usize = size_of::<NodeV1>()
 
 /// Returns the size of the encoded rows, and the memory that they take, both in bytes.
 pub(crate) fn measured(rows: &Body) -> (usize, usize) {
+    if let Body::Instances(list) = rows {
+        let totals = list.totals();
+        let structs = instance_structs(totals.rows, totals.checks);
+        return (totals.encoded, structs + totals.encoded * TEXT_FACTOR);
+    }
+
     let size = usize::try_from(wire::size(rows)).unwrap_or(usize::MAX);
     (size, memory(rows, size))
 }
 
 /// Estimates the memory in bytes of rows whose encoding has `encoded` bytes.
-pub(super) fn memory(rows: &Body, encoded: usize) -> usize {
+fn memory(rows: &Body, encoded: usize) -> usize {
     let structs = match rows {
-        Body::Instances(rows) => instance_structs(rows),
-        Body::PreparedQueryOutcome(outcome) => instance_structs(&outcome.instances),
+        Body::PreparedQueryOutcome(outcome) => {
+            let checks = outcome.instances.iter().map(|row| row.checks.len()).sum();
+            instance_structs(outcome.instances.len(), checks)
+        }
         Body::ClientInstances(reply) => reply.instances.len() * CATALOG_INSTANCE,
         Body::Node(Some((_, services))) => {
             size_of::<NodeV1>() + services.len() * size_of::<ServiceV1>()
@@ -54,8 +62,7 @@ pub(super) fn memory(rows: &Body, encoded: usize) -> usize {
     structs + encoded * TEXT_FACTOR
 }
 
-fn instance_structs(rows: &[Instance]) -> usize {
+fn instance_structs(rows: usize, checks: usize) -> usize {
     let row = size_of::<Instance>() + size_of::<NodeV1>() + size_of::<ServiceV1>();
-    let checks: usize = rows.iter().map(|row| row.checks.len()).sum();
-    rows.len() * row + checks * size_of::<CheckV1>()
+    rows * row + checks * size_of::<CheckV1>()
 }

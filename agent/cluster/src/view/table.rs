@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::entry::CacheEntry;
 use super::merge_budget::MergeBudget;
+use super::missing_names::MissingNames;
 use super::{ENTRIES_MAX, EntryHandle, HELD_MEMORY, PermissionWatch, ViewQuery, ViewSettings};
 use crate::contact::Contact;
 use crate::last_known::{LastKnown, OutagePolicy, ReadKey};
@@ -37,6 +38,7 @@ pub(super) struct EntryTable {
     /// Number of entries with an overlay.
     pub(super) overlays: AtomicUsize,
     pub(super) merge_budget: Mutex<MergeBudget>,
+    pub(super) missing_names: Mutex<MissingNames>,
     /// A time, and the prepared queries whose definitions were read since, with token and namespace.
     pub(super) definitions: Mutex<(u64, BTreeSet<[Name; 3]>)>,
     /// For each namespace without bound prefixes, a token whose list has shown that.
@@ -86,6 +88,7 @@ impl EntryTable {
             peers: OnceLock::new(),
             overlays: AtomicUsize::new(0),
             merge_budget: Mutex::default(),
+            missing_names: Mutex::default(),
             definitions: Mutex::default(),
             unbound: Mutex::new(BoundedCache::new("unbound_namespaces", MemoryShare(1))),
             late_queries: Arc::new(Semaphore::new(LATE_QUERIES_MAX)),

@@ -7,10 +7,11 @@ mod read_plan;
 
 use std::sync::Mutex;
 
-use model::rpc::{Body, Meta};
+use model::rpc::{Body, Instance, Meta};
 use tokio::time::Instant;
 
 use super::follow::{BURST, MISSING_IDLE_MAX, SIZE_PAUSE_MAX};
+use super::missing_names::READS_BEFORE_FOLLOWING;
 use super::*;
 use crate::fake::FakeServers;
 
@@ -220,6 +221,35 @@ async fn a_service_without_instances_is_followed_only_while_it_is_asked_for() {
 
     assert_eq!(view.len(), 1);
     assert!(held.version().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_name_is_followed_only_after_repeated_lookups_and_found_once_it_appears() {
+    let rows = Arc::new(Mutex::new(Vec::new()));
+    let current = Arc::clone(&rows);
+    let servers = FakeServers::new(move |request| {
+        let meta = Meta { known_leader: true, ..Meta::new(LogIndex(1), request.consistency) };
+        Ok(Reply { meta, body: Body::Instances(rt::lock(&current).clone().into()) })
+    });
+    let tasks = Tasks::new();
+    let view = View::new(servers.backend(), Clock::system(), Rng::from_seed(7), &tasks);
+    let look_up = async |name| {
+        let found = view.look_up(question(name), view.deadline(ASK_HOLD)).await;
+        let (handle, answer) = found.expect("answered");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        (handle.version().is_some(), answer.reply.body != Body::Instances([].into()))
+    };
+
+    for _ in 0..READS_BEFORE_FOLLOWING {
+        assert_eq!(look_up("wanted").await, (false, false));
+        assert_eq!((view.len(), *servers.waiting().borrow()), (0, 0));
+    }
+    assert_eq!(look_up("wanted").await, (true, false), "it is followed now");
+
+    assert_eq!(look_up("late").await, (false, false));
+    let instance = Instance { node: Arc::default(), service: Arc::default(), checks: Vec::new() };
+    rt::lock(&rows).push(instance);
+    assert_eq!(look_up("late").await, (true, true));
 }
 
 #[tokio::test(start_paused = true)]

@@ -106,7 +106,7 @@ impl ServiceInstances {
     /// Returns all instances, each with whether it is [usable](ServiceInstances::usable).
     pub(crate) fn all(&self) -> impl Iterator<Item = (&Instance, bool)> {
         let all = match &self.answer.reply.body {
-            Body::Instances(instances) => &**instances,
+            Body::Instances(instances) => &instances[..],
             _ => &[],
         };
         let only_passing = self.only_passing;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::instance_list::InstanceList;
 use crate::id::{LogIndex, Name};
 use crate::instance::{CatalogInstance, InstanceRead, InstanceReply};
 use crate::query::QueryOutcome;
@@ -113,9 +114,15 @@ pub fn row_count(body: &Body) -> Option<usize> {
     }
 }
 
-/// Returns the number of rows of `new` that share no memory with a row of `old`. These have come over the
-/// network since.
+/// Returns the number of rows of `new` that have come over the network since `old`. They share no memory
+/// with its rows.
 pub fn new_row_count(old: &Body, new: &Body) -> usize {
+    if let Body::Instances(rows) = new
+        && let Some(received) = rows.received()
+    {
+        return if old == new { 0 } else { received };
+    }
+
     let old: BTreeSet<usize> = row_addresses(old).into_iter().collect();
     row_addresses(new).iter().filter(|address| !old.contains(address)).count()
 }
@@ -148,7 +155,7 @@ impl ListDelta {
         let keys = changed.as_deref();
         let rows = match body {
             Body::Instances(rows) if keys.is_none() && order == ListOrder::Sorted => {
-                ListRows::Instances(rows)
+                ListRows::Instances(rows.into())
             }
             Body::Instances(rows) => ListRows::Instances(select(&rows, keys, &mut order).into()),
             Body::Checks(rows) => ListRows::Checks(select(&rows, keys, &mut order)),
@@ -171,14 +178,14 @@ impl ListDelta {
         let changed = self.changed.as_deref();
         Ok(match (&self.rows, known.filter(|_| changed.is_some())) {
             (ListRows::Instances(new), None) if changed.is_none() => {
-                Body::Instances(Arc::clone(new))
+                Body::Instances(InstanceList::followed(Arc::clone(new)))
             }
             // Encoded answers are found by the address of their list.
             (ListRows::Instances(_), Some(Body::Instances(old))) if changed == Some(&[]) => {
-                Body::Instances(Arc::clone(old))
+                Body::Instances(old.clone())
             }
             (ListRows::Instances(new), Some(Body::Instances(old))) => {
-                Body::Instances(merge(old, changed, new).into())
+                Body::Instances(old.changed(changed.unwrap_or_default(), new))
             }
             (ListRows::Checks(new), known) => {
                 let old = old_rows(known, changed, |body| match body {
@@ -383,7 +390,12 @@ mod tests {
         changed: Option<Vec<InstanceKeyV1>>,
         order: ListOrder,
     ) -> ListDelta {
-        match ListDelta::of(Body::Instances(rows.into()), ListVersion::default(), changed, order) {
+        match ListDelta::of(
+            Body::Instances(rows.to_vec().into()),
+            ListVersion::default(),
+            changed,
+            order,
+        ) {
             Body::ListDelta(delta) => *delta,
             other => panic!("{other:?}"),
         }

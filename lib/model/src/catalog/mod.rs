@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`compare`] | finds out whether a registration changes a row of the catalog |
 //! | [`delta`] | sends only the changed instances of a service |
+//! | [`instance_list`] | applies such changes without copying the list |
 //! | [`filtered`] | applies `?filter=` to a whole table on a server |
 //! | [`summary`] | what web UIs show of all services, summed up |
 //! | [`ports`] | the named ports of an instance |
@@ -22,6 +23,7 @@ pub mod blocked_gossip;
 pub mod compare;
 pub mod delta;
 pub mod filtered;
+pub mod instance_list;
 pub mod logged_output;
 pub mod maintenance;
 pub mod node_copy;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::acl::AclReply;
 use crate::appconfig::AppReply;
 use crate::catalog::delta::{ListDelta, ListRows, row_count};
+use crate::catalog::instance_list::InstanceList;
 use crate::catalog::node_copy::NodeCopies;
 use crate::catalog::overview::{CatalogHealth, FullNode};
 use crate::catalog::summary::CatalogSummary;
@@ -124,7 +125,7 @@ pub enum Body {
     Services(Vec<(Name, Vec<Name>)>),
     /// `AllInstances`, `ServiceNodes`, `HealthService`: sorted by node name, then service id.
     /// Servers keep such a list for each service in memory, so that a reply needs no copy of it.
-    Instances(Arc<[Instance]>),
+    Instances(InstanceList),
     /// `NodeServices`: the node, and its services sorted by id.
     Node(Option<(Arc<NodeV1>, Vec<Arc<ServiceV1>>)>),
     /// `HealthNode`, `HealthChecks`, `HealthState`: sorted by node name, then check id.

@@ -75,6 +75,8 @@ macro_rules! contents {
     };
 }
 
+contents!(@one Body::Instances(found) => found.into(), Arc<[Instance]>);
+
 contents!(Body {
     Autopilot(Option<Arc<AutopilotV1>>),
     AutopilotState(Option<Arc<AutopilotState>>),
@@ -86,7 +88,6 @@ contents!(Body {
     Coordinates(Vec<Arc<NodeCoordinateV1>>),
     FullNodes(Vec<FullNode>),
     History(Vec<HistoryStatus>),
-    Instances(Arc<[Instance]>),
     Keys(Vec<Bytes>),
     KvEntries(Vec<Arc<KvV1>>),
     KvEntry(Option<Arc<KvV1>>),

@@ -24,7 +24,7 @@ pub(super) fn service(
         true => all,
         false => catalog::matching(&all, tags, meta).cloned().collect(),
     };
-    QueryResult::new(index, Body::Instances(found))
+    QueryResult::new(index, Body::Instances(found.into()))
 }
 
 pub(super) fn node(space: &Space, node: &Name) -> QueryResult {
