@@ -74,7 +74,7 @@ function service(page, { Name, Instances, MoreInstances }) {
     h('div', h('a.match-name', { href: page.link('services', Name) }, Name)),
     Instances.map(({ Node, ID, Address }) => h('a.match', { href: `${page.link('services', Name)}?${new URLSearchParams({ instance: `${Node}/${ID}` })}` },
       h('code', h('mark', Address)), h('small', Node))),
-    MoreInstances && h('a.match', { href: `${page.link('services', Name)}?${new URLSearchParams({ q: page.state('q') })}` }, say.moreInstances));
+    MoreInstances && h('div', h('a', { href: `${page.link('services', Name)}?${new URLSearchParams({ q: page.state('q') })}` }, say.moreInstances)));
 }
 
 /**
@@ -88,7 +88,7 @@ function file(page, match) {
     match.Lines.map(({ Line, Before, Match, After }) =>
       h('a.match', { href: fileLink(page, match, { line: String(Line), match: `${checksum(Before, After)}.${Match}` }) },
         h('small', say.line(Line)), h('code', Before, h('mark', Match), After))),
-    match.MoreLines && h('a.match', { href: fileLink(page, match) }, say.moreLines));
+    match.MoreLines && h('div', h('a', { href: fileLink(page, match) }, say.moreLines)));
 }
 
 /**

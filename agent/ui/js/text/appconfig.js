@@ -155,8 +155,8 @@ export const say = texts({
   },
   restoreDraft: { en: 'Bring back mine', zh: '恢复我的版本' },
   restoreDraftText: {
-    en: 'Your version replaces the text in the editor, without the changes that others have made. Nothing is saved until you save it.',
-    zh: '您的版本将替换编辑器中的文本，且不包含他人的更改。在您保存之前，不会写入任何内容。',
+    en: 'Your version lacks the changes that others have made. Your choice goes into the editor, and is not saved yet.',
+    zh: '您的版本不包含他人的更改。所选内容将载入编辑器，但尚不会保存。',
   },
   useMine: { en: 'Edit only mine', zh: '仅编辑我的版本' },
   dismiss: { en: 'Dismiss', zh: '忽略' },
