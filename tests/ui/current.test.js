@@ -125,8 +125,8 @@ test('the dialogs of bound files and keys name the twin that they delete', async
 test('promoting a rule ends the draft that has its content, and no other', async (t) => {
   for (const [name, draft, note] of [['same', 'b', 'it ends too'], ['other', 'c', 'It stays']]) {
     await site.put(`appconfig/file/shop/${name}.txt`, 'a');
-    await site.put(`appconfig/draft/shop/${name}.txt`, draft);
     await site.put(`appconfig/grey/shop/${name}.txt`, { Match: [{ Percent: 5 }], Content: 'b' });
+    await site.put(`appconfig/draft/shop/${name}.txt`, draft);
     const page = await site.open(t, `appconfig/shop/${name}.txt?part=grey`);
     await press(page, 'Promote…');
     await shows(dialogOf(page), note);

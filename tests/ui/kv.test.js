@@ -425,8 +425,7 @@ test('a version that was saved without an answer is not a change by somebody els
     return route.abort();
   });
   await dialog.getByRole('button', { name: 'Save' }).click();
-  await dialog.getByText('The agent cannot be reached').waitFor();
-  await dialog.getByRole('button', { name: 'Save' }).click();
+  await dialog.waitFor({ state: 'detached' });
   await shown(page).getByText('new').waitFor();
 });
 

@@ -166,7 +166,7 @@ export class EditGuard {
  * @param {() => Promise<{ value: Value, condition: Condition }>} check fails if the write must not be made
  * @param {(current: Value, condition: Condition) => Promise<Result>} send
  */
-async function sendChecked(check, send) {
+export async function sendChecked(check, send) {
   let newer = {};
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const { value, condition } = await check();

@@ -4,6 +4,7 @@ import { agent } from '../../agent.js';
 import { ApiError, unless } from '../../api.js';
 import { encode } from '../../code/bytes.js';
 import { EMPTY, fileContentOf, isEqual } from '../../code/content.js';
+import { versionOf } from '../../components/edit.js';
 import { once } from '../../once.js';
 import { outage } from '../../outage.js';
 import { say } from '../../text/appconfig.js';
@@ -56,6 +57,16 @@ export function currentOf({ Release, Deleted }) {
  */
 export function readFile(page, file, ns) {
   return unless([404], page.get('/v1/appconfig/file/', about(file, { meta: true, ...consistency(), ...ns && { ns } })));
+}
+
+/**
+ * Reads a file with the condition for a write. That also covers its draft, unlike its `ModifyIndex`.
+ *
+ * @param {Page} page
+ * @param {FileName} file
+ */
+export function readVersion(page, file) {
+  return versionOf(page, '/v1/appconfig/file/', about(file, { meta: true }))();
 }
 
 /**

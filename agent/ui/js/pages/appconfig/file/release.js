@@ -6,7 +6,7 @@ import { encode } from '../../../code/bytes.js';
 import { bytesOf, isEqual } from '../../../code/content.js';
 import { findProblems } from '../../../code/problems.js';
 import { differenceView } from '../../../code/views.js';
-import { requireShown } from '../../../components/edit.js';
+import { requireShown, sendChecked } from '../../../components/edit.js';
 import { askForm, checkbox, field } from '../../../components/form.js';
 import { notice } from '../../../components/state.js';
 import { toast } from '../../../components/toast.js';
@@ -18,7 +18,7 @@ import { explain } from '../../../text/errors.js';
 import { labelOf, withFile } from '../address.js';
 import { descriptionFields, descriptionQuery } from '../describe.js';
 import { problemNotices } from '../labels.js';
-import { about, boundPrefix, currentOf, dropDraft, explained, readFile, readNewest, readRelease } from '../store.js';
+import { about, boundPrefix, currentOf, dropDraft, explained, readFile, readNewest, readRelease, readVersion } from '../store.js';
 
 /** @typedef {import('../../../page.js').Page} Page */
 
@@ -212,12 +212,11 @@ export async function promote(page, file, { ID: rule, Release }) {
       now.Release > Release && notice(say.replacesNewer(now.Release)),
       now.Draft > 0 && now.Draft !== endingDraft && notice(say.draftStays),
     ],
-    send: async (cas, { comment }) => {
+    send: (cas, { comment }) => sendChecked(() => readVersion(page, file), (now, condition) => {
       // The request names only the rule, which may have got another content than the one that is shown.
-      const now = await readFile(page, file);
       requireShown(Release, now?.Rules.find(({ ID }) => ID === rule)?.Release);
-      return page.put('/v1/appconfig/promote/', about(file, { rule, cas, comment, 'if-index': now?.ModifyIndex }));
-    },
+      return page.put('/v1/appconfig/promote/', about(file, { rule, cas, comment, ...condition }));
+    }),
   });
   if (!outcome || endingDraft === 0) return;
 

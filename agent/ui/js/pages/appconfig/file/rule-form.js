@@ -4,7 +4,7 @@ import { ApiError } from '../../../api.js';
 import { encode } from '../../../code/bytes.js';
 import { bytesOf, fileContentOf, isEqual } from '../../../code/content.js';
 import { contentField } from '../../../code/field.js';
-import { askEdit, versionOf } from '../../../components/edit.js';
+import { askEdit, sendChecked, versionOf } from '../../../components/edit.js';
 import { FieldError, askForm, checkbox, field, isTouched } from '../../../components/form.js';
 import { icon } from '../../../components/icon.js';
 import { notice } from '../../../components/state.js';
@@ -15,7 +15,7 @@ import { say } from '../../../text/appconfig.js';
 import { say as grey } from '../../../text/grey.js';
 import { withFile } from '../address.js';
 import { authorName } from '../labels.js';
-import { about, explained, readDraft, readDraftState, readFile, readNewest, readRelease } from '../store.js';
+import { about, explained, readDraft, readDraftState, readFile, readNewest, readRelease, readVersion } from '../store.js';
 import { pickClients } from './client-picker.js';
 import { Edit } from './edits.js';
 
@@ -80,11 +80,10 @@ async function createRule(context, file) {
       return once(wanted, {
         before: async () => await readFile(page, file) ?? file,
         // While the first attempt may still be on its way, the condition lets only one of the two succeed.
-        send: async (before) => {
-          const now = await readFile(page, file) ?? before;
-          return await hasNewRule(page, before, now, wanted.Priority, parts.content(known))
-            || parts.send(values, known, { 'if-index': now.ModifyIndex }).then(() => true);
-        },
+        send: (before) => sendChecked(() => readVersion(page, file), async (now, condition) => {
+          if (!await hasNewRule(page, before, now ?? before, wanted.Priority, parts.content(known))) await parts.send(values, known, condition);
+          return true;
+        }),
         find: async (before) => hasNewRule(page, before, await readFile(page, file) ?? before, wanted.Priority, parts.content(known)),
       });
     },
