@@ -213,7 +213,7 @@ test('an auth method and its binding rules are created, changed and deleted', as
   await form.getByLabel('For logins with').fill('value.project ==');
   await form.getByLabel('Name').fill('ops');
   await form.getByRole('button', { name: 'Save' }).click();
-  await form.getByText('Selector is invalid').waitFor();
+  await form.locator('#field-selector-text.error', { hasText: /have no value|not a condition/ }).waitFor();
   await form.getByLabel('For logins with').fill('value.project == shop');
   await form.getByRole('button', { name: 'Save' }).click();
   await page.getByText('Role ops').waitFor();
