@@ -80,6 +80,7 @@ fn tour_works_as_printed() {
         // Python's web server looks up the name of its address. Keep it from asking a resolver.
         ("RES_OPTIONS", "attempts:0"),
     ]);
+    terminal.run("PATH=$PWD/target/debug:$PATH");
 
     let mut names = Names::default();
     for (command, shown) in tour() {
