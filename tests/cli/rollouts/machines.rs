@@ -59,7 +59,9 @@ impl Machines {
 pub(super) fn wait_for_clients(api: &AppClient, file: &str, count: usize) {
     eventually("the clients", || {
         let answer = api.get(&format!("subscribers/{file}"));
+        // A template still reports its failure for a moment after a rollout was taken back.
         let is_ready = answer.header("X-Muster-Complete") == "true"
+            && !answer.text().contains("has failed")
             && answer.text().matches(r#""current""#).count() == count;
         if is_ready { Ok(()) } else { Err(answer.text()) }
     });
