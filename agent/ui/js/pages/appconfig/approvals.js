@@ -43,7 +43,12 @@ export default function approvals(page) {
     heading(page, { title: say.title, parents: [{ title: common.appconfig, href: page.link('appconfig') }] }),
     requirement(),
     loaded(list, (all) => {
-      if (all.length === 0) return emptyList(list, 'appconfig_draft:read', empty(say.nothing, say.nothingText));
+      if (all.length === 0) {
+        const none = empty(say.nothing, say.nothingText);
+        // A token that may publish a file may also read its draft.
+        return page.may('appconfig', '', 'write-some') === false ? emptyList(list, 'appconfig_draft:read', none) : none;
+      }
+
       const matches = matcher(page.state('q'));
       const found = all.filter((one) => matches(pathOf(one), one.Comment));
       return [
