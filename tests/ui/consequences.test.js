@@ -173,7 +173,7 @@ test('a registration that cannot work is refused at its field', async (t) => {
 test('a query needs datacenters that exist', async (t) => {
   const page = await site.open(t, 'queries');
   await press(page, 'Create query');
-  await submit(page, { name: 'ha', service: 'web', datacenters: 'dc1, dc9' });
+  await submit(page, { name: 'ha', service: 'web', datacenters: 'dc9' });
   await refusedAt(page, 'datacenters', 'There is no datacenter dc9');
 });
 

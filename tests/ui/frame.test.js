@@ -53,7 +53,7 @@ test('pages name the missing permission, and signing in shows their data', async
   await page.reload();
   await page.getByRole('button', { name: 'Account' }).click();
   await page.getByRole('button', { name: 'Sign out' }).click();
-  await page.getByText('service:read').waitFor();
+  await page.getByRole('alert').getByText('service:read').waitFor();
   assert.equal(await page.evaluate(() => localStorage.length + sessionStorage.length), 0);
 });
 

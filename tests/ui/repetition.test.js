@@ -103,8 +103,12 @@ test('an edit is no conflict with itself, also after further changes', async (t)
 test('a draft is no conflict with itself, also after further changes', async (t) => {
   const page = await site.open(t, 'appconfig/shop/saved.txt');
   await retype(editorOf(page), 'first');
-  await loseAnswer(page, 'appconfig/draft', () => press(page, 'Save draft'));
-  await retype(editorOf(page), 'second');
+  await loseAnswer(page, 'appconfig/draft', async () => {
+    await press(page, 'Save draft');
+    await shows(page, 'It is not known whether this has worked');
+    // Afterwards, the page would find the draft by itself.
+    await retype(editorOf(page), 'second');
+  });
   await press(page, 'Save draft');
   await shows(page, 'The draft is saved');
   assert.equal(await site.text('appconfig/draft/shop/saved.txt'), 'second');
