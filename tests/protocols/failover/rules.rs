@@ -41,6 +41,11 @@ fn rules_decide_which_lookups_leave_and_outages_keep_the_last_instances() {
     for path in ["?passing", "?routed&dc=dc2"] {
         assert_eq!(ports(&caller, &format!("/v1/health/service/cart{path}")), "21", "{path}");
     }
+    // From the third request on, an answer is one that the agent has kept.
+    for (home, wanted) in [("", "21 32 931"), ("&dc=dc2", "21"), ("", "21 32 931")] {
+        let path = format!("/v1/health/service/cart?routed&cached{home}");
+        assert_eq!([(); 3].map(|()| ports(&caller, &path)), [wanted; 3], "{path}");
+    }
     assert_eq!(regions.dns("cart.service.dc2.consul"), "21");
 
     // A silent target is the last resort. Without any knowledge of it, the answer is an error.

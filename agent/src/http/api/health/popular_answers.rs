@@ -45,11 +45,20 @@ pub(super) struct HealthQuery {
     pub(super) connect: bool,
     /// Whether the client wants only healthy instances.
     pub(super) passing: bool,
-    /// For a routed read: the route and the place of the caller.
-    pub(super) route: Option<RouteChoice>,
+    /// `None` unless the read is routed.
+    pub(super) route: Option<RoutedCaller>,
 }
 
-/// The protection threshold and the traffic rules with which an answer is made.
+/// The caller of a routed read.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct RoutedCaller {
+    pub(super) choice: RouteChoice,
+    /// Whether it has named this datacenter, and so gets no instances of others.
+    pub(super) names_datacenter: bool,
+}
+
+/// The protection threshold and the routing with which an answer is made. The version of the routing also stands
+/// for the instances that one token sees in other datacenters.
 type AnswerRules = (HealthyThreshold, RoutingVersion);
 
 struct KeptAnswer {
@@ -104,7 +113,7 @@ impl PopularAnswers {
         rules: AnswerRules,
         encode: impl FnOnce() -> EncodedAnswer,
     ) -> ApiResponse {
-        let place = question.route.iter().flat_map(|choice| &choice.place).flatten();
+        let place = question.route.iter().flat_map(|caller| &caller.choice.place).flatten();
         let list_bytes = size_of_val(&**list) + place.map(|label| label.len()).sum::<usize>();
         if Arc::strong_count(list) == 1 || list_bytes > ANSWER_BYTES_MAX {
             // If only this request has the list, no later one can use the answer.

@@ -9,7 +9,7 @@ use model::Name;
 use model::api::catalog::{health_entries, routed_entries};
 use model::rpc::Instance;
 
-use super::popular_answers::{EncodedAnswer, HealthQuery, PopularAnswers};
+use super::popular_answers::{EncodedAnswer, HealthQuery, PopularAnswers, RoutedCaller};
 use crate::http::api::discovery::shown_dc;
 use crate::http::api::traffic::selection::InstanceSelection;
 use crate::http::call::Call;
@@ -64,15 +64,15 @@ pub(super) async fn service(
     };
 
     // A kept answer is found by its local rows, which lack the exact weights.
-    let is_plain =
-        pick.is_none() && selection.is_whole() && read.weights.is_empty() && !has_targets;
+    let is_plain = pick.is_none() && selection.is_whole() && read.weights.is_empty();
     let mut answer: ApiResponse = if is_plain && options.dc.is_empty() {
+        let names_datacenter = selection.names_datacenter;
         let question = HealthQuery {
             namespace: Name::clone(&call.namespace),
             service: Name::clone(&selection.service),
             connect,
             passing: selection.passing,
-            route: Some(choice.clone()),
+            route: Some(RoutedCaller { choice: choice.clone(), names_datacenter }),
         };
         answers.get_or_encode(question, &read.rows, (threshold, read.watch.version()), encode)
     } else {
