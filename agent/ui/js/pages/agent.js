@@ -13,6 +13,7 @@ import { h } from '../dom.js';
 import { say } from '../text/agent.js';
 import { say as common } from '../text/shell.js';
 import { addressOf } from './connect/samples.js';
+import { hostAndPort } from './service/names.js';
 
 /** The icon and colour of each state. */
 const LOOKS = /** @type {const} */ ({
@@ -39,7 +40,7 @@ export default function ownAgent(page) {
   const containerView = ({ ID, Name, Image, Status, Services, Reasons }) => h('li', { key: ID },
     h('header.title-line', h('div.title', h('strong', Name), h('code.muted', Image)), stateView(Status)),
     Services.map((service) => h('p', h('a', { href: page.link('services', service.Name) }, service.Name), ' ',
-      h('code.muted', `${service.Address}:${service.Port}`))),
+      h('code.muted', hostAndPort(service.Address, service.Port)))),
     Reasons.map((reason) => h('p', { class: Status === 'refused' ? 'error' : 'muted' }, reason)));
 
   return () => {

@@ -9,9 +9,17 @@ import { say } from '../../text/services.js';
  */
 export function addressOf({ Node, Service }) {
   if (Service.SocketPath) return Service.SocketPath;
-  const address = Service.Address || Node.Address;
-  if (!Service.Port) return address;
-  return `${address.includes(':') ? `[${address}]` : address}:${Service.Port}`;
+  return hostAndPort(Service.Address || Node.Address, Service.Port);
+}
+
+/**
+ * Writes an address as in a URL, which has brackets around one of IPv6.
+ * @param {string} host
+ * @param {number} [port]
+ */
+export function hostAndPort(host, port) {
+  if (!port) return host;
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
 /**

@@ -15,6 +15,7 @@ import { itemsOf, withPlainSeparators } from '../../lists.js';
 import { translated } from '../../text/reported.js';
 import { say as sayServices } from '../../text/services.js';
 import { say } from '../../text/traffic.js';
+import { hostAndPort } from './names.js';
 import { failoverSummary, percent, remoteGroups, targetList } from './targets.js';
 
 /** How long the typed labels must stay the same before the agent is asked, in milliseconds. */
@@ -130,7 +131,7 @@ function readLabels(typed) {
 /** @param {ExplainedInstance} instance */
 function instanceCell({ ID, Node, Address, Port }) {
   // The id and the node of an instance of Nacos only repeat its address.
-  return ID.startsWith('nacos:') ? h('span.address', { title: ID }, `${Address}:${Port}`) : [h('span', { title: ID }, ID), h('small', Node)];
+  return ID.startsWith('nacos:') ? h('span.address', { title: ID }, hostAndPort(Address, Port)) : [h('span', { title: ID }, ID), h('small', Node)];
 }
 
 /** @param {ExplainedInstance} instance */
