@@ -1,5 +1,6 @@
 //! The file with the stored answers, `last-known.redb`. The README describes its format.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -7,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use model::rpc::Body;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
 
+use super::answer_records::{AnswerRecords, ListBase, decode_answer, differences_key};
 use super::erasure::HandledErasures;
 use super::stored_answers::AnswerInfo;
 use super::values::AnswerEdit;
@@ -39,8 +41,7 @@ type RecordVisit<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
 pub(super) struct AnswerFileEdits {
     /// Keys to delete, after everything else was written.
     pub(super) removed: Vec<Arc<[u8]>>,
-    /// Encoded rows.
-    pub(super) answers: Vec<(Arc<[u8]>, Vec<u8>)>,
+    pub(super) answers: Vec<(Arc<[u8]>, AnswerRecords)>,
     pub(super) infos: Vec<StoredInfo>,
     /// It is only written together with other changes.
     pub(super) erasures: HandledErasures,
@@ -61,11 +62,13 @@ pub(super) struct AnswerFile {
     path: PathBuf,
     /// `None` before the file is opened, and after a failure.
     database: Mutex<Option<Arc<Database>>>,
+    /// The bases of the long lists that this process has written, by the keys of their answers.
+    bases: Mutex<BTreeMap<Arc<[u8]>, ListBase>>,
 }
 
 impl AnswerFile {
     pub(super) fn new(path: PathBuf) -> Self {
-        Self { path, database: Mutex::default() }
+        Self { path, database: Mutex::default(), bases: Mutex::default() }
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -127,10 +130,32 @@ impl AnswerFile {
     pub(super) fn write(&self, changes: &AnswerFileEdits) -> Result<(), redb::Error> {
         let written = rt::panic_as_error(|| put(&*self.connected()?, changes));
         let written = written.unwrap_or_else(|panic| Err(redb::Error::Corrupted(panic)));
-        if written.is_err() {
+        if written.is_ok() {
+            self.note_bases(changes);
+        } else {
             *rt::lock(&self.database) = None;
+            rt::lock(&self.bases).clear();
         }
         written
+    }
+
+    /// Returns the base that the file has for an answer, unless that must be written again.
+    pub(super) fn base_of(&self, key: &[u8]) -> Option<ListBase> {
+        rt::lock(&self.bases).get(key).cloned()
+    }
+
+    fn note_bases(&self, written: &AnswerFileEdits) {
+        let mut bases = rt::lock(&self.bases);
+        for (key, records) in &written.answers {
+            match &records.differences {
+                Some((base, _)) => bases.insert(Arc::clone(key), base.clone()),
+                None => bases.remove(key),
+            };
+        }
+        for key in &written.removed {
+            bases.remove(key);
+        }
+        bases.retain(|_, base| base.is_in_use());
     }
 
     /// Replaces the file by a copy of its answers, which has nothing of earlier ones.
@@ -205,14 +230,16 @@ impl AnswerFile {
         let database = rt::lock(&self.database).clone()?;
         let read = || -> Result<Option<Body>, redb::Error> {
             let answers = database.begin_read()?.open_table(ANSWERS)?;
-            let found = answers.get(key)?;
-            let found = found.map(|found| decode(found.value()));
-            found.transpose().map_err(redb::Error::Corrupted)
+            let Some(body) = answers.get(key)? else { return Ok(None) };
+            let differences = answers.get(differences_key(key).as_slice())?;
+            let decoded = decode_answer(body.value(), differences.as_ref().map(|it| it.value()));
+            decoded.map(Some).map_err(redb::Error::Corrupted)
         };
         let found = rt::panic_as_error(read);
         match found.unwrap_or_else(|panic| Err(redb::Error::Corrupted(panic))) {
             Ok(body) => body,
             Err(cause) => {
+                rt::lock(&self.bases).remove(key);
                 metrics::counter!("muster.last_known.damaged").increment(1);
                 tracing::warn!(path = %self.path.display(), %cause,
                     "cannot read a stored answer of the servers; requests for this data wait for a \
@@ -278,14 +305,23 @@ fn put(database: &Database, changes: &AnswerFileEdits) -> Result<(), redb::Error
     {
         let mut answers = write.open_table(ANSWERS)?;
         let mut infos = write.open_table(INFOS)?;
-        for (key, record) in &changes.answers {
-            answers.insert(&**key, record.as_slice())?;
+        for (key, AnswerRecords { body, differences, .. }) in &changes.answers {
+            if let Some(record) = body {
+                answers.insert(&**key, record.as_slice())?;
+            }
+            match differences {
+                Some((_, record)) => {
+                    answers.insert(differences_key(key).as_slice(), record.as_slice())?
+                }
+                None => answers.remove(differences_key(key).as_slice())?,
+            };
         }
         for (key, info) in &changes.infos {
             infos.insert(&**key, encode(info).as_slice())?;
         }
         for key in &changes.removed {
             answers.remove(&**key)?;
+            answers.remove(differences_key(key).as_slice())?;
             infos.remove(&**key)?;
         }
     }
@@ -312,68 +348,4 @@ fn is_damage(cause: &redb::Error) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use model::LogIndex;
-    use model::rpc::Body;
-
-    use super::*;
-
-    fn names(names: &[&str]) -> Body {
-        Body::Names(names.iter().map(|name| (*name).into()).collect())
-    }
-
-    fn changes(key: &[u8], body: &Body) -> AnswerFileEdits {
-        let info = AnswerInfo { index: LogIndex(7), ..AnswerInfo::default() };
-        AnswerFileEdits {
-            answers: vec![(key.into(), encode(body))],
-            infos: vec![(key.into(), info)],
-            ..AnswerFileEdits::default()
-        }
-    }
-
-    #[test]
-    fn answers_survive_a_restart_and_damage_costs_only_the_answers() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("last-known.redb");
-        let open = || {
-            let file = AnswerFile::new(path.clone());
-            let infos = file.open().expect("opens");
-            (file, infos)
-        };
-        let (file, infos) = open();
-        assert_eq!((infos.len(), file.read(b"a")), (0, None));
-        file.write(&changes(b"gone", &names(&["old"]))).expect("written");
-        assert_eq!(file.read(b"gone"), Some(names(&["old"])));
-        let removed = vec![b"gone".as_slice().into()];
-        let changes_and_removal = AnswerFileEdits { removed, ..changes(b"a", &names(&["x", "y"])) };
-        file.write(&changes_and_removal).expect("written");
-        drop(file);
-        let (file, infos) = open();
-        let keys: Vec<&[u8]> = infos.iter().map(|(key, _)| &**key).collect();
-        assert_eq!(keys, [b"a"]);
-        assert_eq!(infos[0].1.index, LogIndex(7));
-        assert_eq!(file.read(b"a"), Some(names(&["x", "y"])));
-        assert_eq!(file.read(b"gone"), None);
-        drop(file);
-        let whole = std::fs::read(&path).expect("it is there");
-        for damaged in [b"hello".repeat(2_000), whole[..whole.len() / 2].to_vec()] {
-            std::fs::write(&path, damaged).expect("written");
-            let (file, infos) = open();
-            assert!(infos.is_empty());
-            file.write(&changes(b"b", &names(&["z"]))).expect("written");
-            assert_eq!(file.read(b"b"), Some(names(&["z"])));
-        }
-    }
-
-    #[test]
-    fn file_is_opened_again_after_a_failure() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let missing = folder.path().join("later");
-        let file = AnswerFile::new(missing.join("last-known.redb"));
-        assert!(file.open().is_err());
-        assert!(file.write(&changes(b"a", &names(&["x"]))).is_err());
-        std::fs::create_dir(&missing).expect("created");
-        file.write(&changes(b"a", &names(&["x"]))).expect("written");
-        assert_eq!(file.read(b"a"), Some(names(&["x"])));
-    }
-}
+mod tests;

@@ -10,6 +10,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `answer_records` | encodes answers, and long lists as differences (no I/O) |
 //! | `app_files` | finds files in the answers about their apps, and removes secrets (no I/O) |
 //! | `departed`, `listings` | leave out the instances that later answers lack (the second has no I/O) |
 //! | `erasure` | decides when erased values, and files that have become secret, leave the disk (no I/O) |
@@ -27,6 +28,7 @@
 //! | `restore` | keeps what servers lack that wait for a restore |
 //! | `writer` | the task that writes the file |
 
+mod answer_records;
 mod app_files;
 mod departed;
 mod erasure;

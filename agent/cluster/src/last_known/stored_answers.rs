@@ -118,7 +118,7 @@ pub(super) struct StoredAnswers {
     /// Answers to write, with the oldest first.
     queue: VecDeque<ReadKey>,
     /// Keys to delete from the disk.
-    removed: Vec<Arc<[u8]>>,
+    removed: BTreeSet<Arc<[u8]>>,
     /// Size of all answers on disk in bytes.
     bytes: u64,
     /// Number of rows in memory.
@@ -137,7 +137,7 @@ impl StoredAnswers {
             answers: BTreeMap::new(),
             listings: ListingIndex::default(),
             queue: VecDeque::new(),
-            removed: Vec::new(),
+            removed: BTreeSet::new(),
             bytes: 0,
             rows: 0,
             contact_ms: 0,
@@ -414,7 +414,7 @@ impl StoredAnswers {
         let info = answer.info;
         // An earlier answer to the same read may still wait for its deletion. Cancel the deletion,
         // because the new answer has the same key.
-        self.removed.retain(|removed| **removed != *key);
+        self.removed.remove(key);
         self.make_room();
         differs.then_some(info)
     }
@@ -449,7 +449,7 @@ impl StoredAnswers {
 
     /// Returns the keys to delete from the disk.
     pub(super) fn take_removed(&mut self) -> Vec<Arc<[u8]>> {
-        std::mem::take(&mut self.removed)
+        std::mem::take(&mut self.removed).into_iter().collect()
     }
 
     /// Queues keys again, because they could not be deleted from the disk.
@@ -464,7 +464,7 @@ impl StoredAnswers {
             self.rows -= answer.rows_in_memory();
             self.bytes -= u64::from(answer.info.bytes);
             if answer.info.bytes > 0 {
-                self.removed.push(key);
+                self.removed.insert(key);
             }
         }
     }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::rpc::{Body, RpcError};
-use model::wire::{self, WireKind};
 use model::{LogIndex, Name};
 use tokio_util::sync::CancellationToken;
 
+use super::answer_records::AnswerRecords;
 use super::app_files::{secret_bytes, without_secrets};
 use super::erasure::{Erasure, HandledErasures};
 use super::file::AnswerFileEdits;
@@ -16,7 +16,7 @@ use super::share::AnswerBudget;
 use super::values::{AnswerEdit, ValueScope};
 use super::{LastKnown, ReadKey};
 use crate::problems;
-use crate::record::{self, RECORD_BYTES_MAX};
+use crate::record::RECORD_BYTES_MAX;
 
 /// Shortest pause before a write. All answers that arrive in this time are written together.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -243,14 +243,13 @@ impl LastKnown {
     ) -> Option<usize> {
         let encode = |answer: &UnsavedAnswer| {
             let withheld = secret_bytes(&answer.body).filter(|_| !self.cache_secrets);
-            let record = match withheld {
-                Some(_) => record::encode(&without_secrets(&answer.body)),
-                None => record::encode(&*answer.body),
+            let records = match withheld {
+                Some(_) => AnswerRecords::new(&without_secrets(&answer.body), None),
+                None => AnswerRecords::new(&answer.body, self.file.base_of(&answer.read.bytes)),
             };
             // Secrets count as if they were written, which limits the memory that they take.
-            let size = u32::try_from(record.len() + withheld.unwrap_or(0)).unwrap_or(u32::MAX);
-            let checksum = checksum(&answer.body, &record);
-            (record, (size, checksum))
+            let size = u32::try_from(records.size + withheld.unwrap_or(0)).unwrap_or(u32::MAX);
+            (records, size)
         };
         for UnsavedAnswer { read, body, .. } in unsaved {
             let mut erasures = rt::lock(&self.erasures);
@@ -264,15 +263,16 @@ impl LastKnown {
         let encoded: Vec<_> = unsaved.iter().map(encode).collect();
         let mut changes = AnswerFileEdits::default();
         let mut answers = self.answers(share);
-        for (answer, (record, identity)) in unsaved.iter().zip(encoded) {
+        for (answer, (records, size)) in unsaved.iter().zip(encoded) {
             let key = &answer.read.bytes;
-            if record.len() > RECORD_BYTES_MAX {
+            if records.size > RECORD_BYTES_MAX {
                 answers.remove(key);
                 continue;
             }
+            let identity = (size, records.checksum);
             if let Some(info) = answers.save(key, &answer.body, identity, answer.expires_ms) {
                 changes.infos.push((Arc::clone(key), info));
-                changes.answers.push((Arc::clone(key), record));
+                changes.answers.push((Arc::clone(key), records));
             }
         }
         if with_infos {
@@ -300,7 +300,7 @@ impl LastKnown {
         if !self.contact.has_no_server(Duration::MAX) {
             answers.forget_saved();
         }
-        Some(changes.answers.iter().map(|(_, record)| record.len()).sum())
+        Some(changes.answers.iter().map(|(_, records)| records.new_bytes()).sum())
     }
 }
 
@@ -308,15 +308,4 @@ impl LastKnown {
 fn unhandled<'a>(keys: impl Iterator<Item = &'a [u8]>) -> HandledErasures {
     let datacenters = keys.filter_map(ValueScope::of).map(|scope| scope.dc).chain([String::new()]);
     datacenters.map(|dc| (dc, LogIndex::ZERO)).collect()
-}
-
-/// Returns a checksum by which equal answers are recognised. Prepared queries return their
-/// instances in random order, so the checksum of their results does not depend on the order.
-fn checksum(body: &Body, record: &[u8]) -> u32 {
-    let Body::PreparedQueryOutcome(outcome) = body else { return crc32fast::hash(record) };
-    let mut sorted = outcome.clone();
-    sorted
-        .instances
-        .sort_by(|a, b| (&a.node.name, &a.service.id).cmp(&(&b.node.name, &b.service.id)));
-    crc32fast::hash(&wire::encode(WireKind::AgentRecord, &sorted))
 }

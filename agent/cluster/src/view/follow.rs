@@ -104,7 +104,7 @@ async fn follow_servers(guard: &EntryGuard, deadline: Deadline, missing: Missing
             LogIndex::ZERO
         }
         Ok(SourcedAnswer { answer, source: AnswerSource::Servers })
-            if missing == MissingName::FollowIfRepeated && is_passing(guard, &answer) =>
+            if missing == MissingName::FollowIfRepeated && is_one_off(guard, &answer) =>
         {
             return entry.end_with(Arc::new(answer));
         }
@@ -208,7 +208,7 @@ async fn idle(table: &EntryTable, entry: &CacheEntry) {
 }
 
 /// Whether a first answer is about a name that does not exist, and that is unlikely to be asked for again.
-fn is_passing(EntryGuard { table, entry }: &EntryGuard, answer: &ViewAnswer) -> bool {
+fn is_one_off(EntryGuard { table, entry }: &EntryGuard, answer: &ViewAnswer) -> bool {
     is_missing(&answer.reply.body)
         && answer.reply.meta.known_leader
         && !entry.is_watched()

@@ -17,8 +17,9 @@ use crate::rpc::Instance;
 use crate::text::case::fold;
 use crate::wire;
 
-/// Number of unapplied differences at which they are applied, because each new version copies them.
-const DIFFERENCES_MAX: usize = 64;
+/// Differences are applied once they number this many times the square root of the rows. That balances two costs:
+/// each new version copies the differences, and applying them copies the rows.
+const DIFFERENCES_FACTOR: usize = 4;
 
 /// Shared instances. It dereferences to its rows, which first applies the pending changes. Its own methods
 /// do not.
@@ -33,13 +34,15 @@ enum ListForm {
 }
 
 /// The node and the id of an instance, in lower case.
-type RowKey = (Name, Name);
+pub type RowKey = (Name, Name);
+
+/// The rows in which a list differs from an earlier version; `None` for those that were removed.
+pub type ListDifferences = BTreeMap<RowKey, Option<Instance>>;
 
 struct FollowedList {
     /// An earlier version, sorted by [`RowKey`].
     base: Arc<[Instance]>,
-    /// The rows that differ from `base`; `None` for those that were removed.
-    differences: BTreeMap<RowKey, Option<Instance>>,
+    differences: ListDifferences,
     totals: ListTotals,
     /// Number of rows that the last change has brought.
     received: usize,
@@ -66,6 +69,31 @@ impl InstanceList {
     /// Creates a list that will get changes. The rows must be sorted by node and id.
     pub(super) fn followed(rows: Arc<[Instance]>) -> Self {
         Self(ListForm::Followed(Arc::new(FollowedList::new(rows))))
+    }
+
+    /// Creates a list from the result of [`InstanceList::as_differences`].
+    pub fn from_differences(base: &[Instance], differences: &ListDifferences) -> Self {
+        let mut rows = Vec::with_capacity(base.len() + differences.len());
+        let mut rest = base;
+        for (key, row) in differences {
+            let (before, after) = rest.split_at(rest.partition_point(|it| key_of(it) < *key));
+            rows.extend_from_slice(before);
+            rows.extend(row.clone());
+
+            let is_replaced = after.first().is_some_and(|old| key_of(old) == *key);
+            rest = &after[usize::from(is_replaced)..];
+        }
+
+        rows.extend_from_slice(rest);
+        rows.into()
+    }
+
+    /// Returns an earlier version, and how the list differs from it; `None` unless the list is followed.
+    pub fn as_differences(&self) -> Option<(&Arc<[Instance]>, &ListDifferences)> {
+        match &self.0 {
+            ListForm::Plain(_) => None,
+            ListForm::Followed(list) => Some((&list.base, &list.differences)),
+        }
     }
 
     /// Returns the number of instances.
@@ -159,7 +187,8 @@ impl FollowedList {
 
     /// Returns a copy that can be changed.
     fn successor(&self) -> Self {
-        let is_applied = self.whole.get().is_some() || self.differences.len() >= DIFFERENCES_MAX;
+        let differences_max = DIFFERENCES_FACTOR * self.base.len().isqrt();
+        let is_applied = self.whole.get().is_some() || self.differences.len() >= differences_max;
         let (base, differences) = match is_applied {
             true => (self.rows(), BTreeMap::new()),
             false => (&self.base, self.differences.clone()),
@@ -213,20 +242,8 @@ impl FollowedList {
             return &self.base;
         }
 
-        self.whole.get_or_init(|| {
-            let mut rows = Vec::with_capacity(self.totals.rows);
-            let mut rest = &self.base[..];
-            for (key, row) in &self.differences {
-                let (before, after) = rest.split_at(rest.partition_point(|it| key_of(it) < *key));
-                rows.extend_from_slice(before);
-                rows.extend(row.clone());
-
-                let is_replaced = after.first().is_some_and(|old| key_of(old) == *key);
-                rest = &after[usize::from(is_replaced)..];
-            }
-            rows.extend_from_slice(rest);
-            rows.into()
-        })
+        self.whole
+            .get_or_init(|| InstanceList::from_differences(&self.base, &self.differences).into())
     }
 }
 

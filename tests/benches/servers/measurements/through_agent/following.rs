@@ -14,8 +14,8 @@ use crate::table::{Figures, Table};
 
 /// Time for the work that follows a first lookup.
 const SETTLE: Duration = Duration::from_secs(8);
-/// Number of changes of a service.
-const CHANGES: u32 = 80;
+/// Number of changes of a service. They are enough for the agent to write a list of 5,000 whole once.
+const CHANGES: u32 = 300;
 /// Time between two changes.
 const CHANGE_PAUSE: Duration = Duration::from_millis(200);
 /// Time in which the cost of the idle agent is measured.
