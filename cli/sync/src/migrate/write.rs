@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::batch::batches;
 use client::{ApiError, per_object};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use model::Name;
 use model::acl::MOVE_TOKENS;
 use reqwest::{Method, StatusCode};
@@ -25,6 +26,8 @@ use crate::fields::{only, text};
 const BATCH_KEYS_MAX: usize = 64;
 /// Maximum size of the names and values in one transaction, in bytes, before base64.
 pub(super) const BATCH_BYTES_MAX: usize = 128 << 10;
+/// Number of nodes that are written at a time, so that the servers can sync their writes together.
+const NODES_AT_ONCE: usize = 16;
 /// Number of writes that Consul may take after its index was read.
 const INDEX_MARGIN: u64 = 1_000_000;
 
@@ -176,25 +179,38 @@ async fn key_transaction(
     cluster.commit(operations.collect()).await
 }
 
-/// Changes nodes and returns what was refused.
+/// Changes several nodes at a time, and returns what was refused.
 pub(super) async fn nodes(
     cluster: &ClusterClient,
     changes: &[NodeChange],
     progress: impl Fn(u64),
 ) -> Result<Vec<SkippedItem>, ApiError> {
+    let writes: Vec<_> = changes.iter().map(|change| node(cluster, change)).collect();
+    let mut writes = stream::iter(writes).buffered(NODES_AT_ONCE);
+
     let mut refused = Vec::new();
-    for change in changes {
-        for step in &change.steps {
-            let Some(why) = refusal(node_step(cluster, &change.row, step).await)? else { continue };
-            let NodeStep::SetService(service, _) = step else {
-                // The later steps rely on this one.
-                refused.push(SkippedItem::error(change.what(), why));
-                break;
-            };
-            let what = format!("instance \"{}\" of {}", text(service, "ID"), change.what());
-            refused.push(SkippedItem::error(what, why));
-        }
+    while let Some(items) = writes.try_next().await? {
+        refused.extend(items);
         progress(1);
+    }
+    Ok(refused)
+}
+
+/// Changes one node, and returns what was refused.
+pub(super) async fn node(
+    cluster: &ClusterClient,
+    change: &NodeChange,
+) -> Result<Vec<SkippedItem>, ApiError> {
+    let mut refused = Vec::new();
+    for step in &change.steps {
+        let Some(why) = refusal(node_step(cluster, &change.row, step).await)? else { continue };
+        let NodeStep::SetService(service, _) = step else {
+            // The later steps rely on this one.
+            refused.push(SkippedItem::error(change.what(), why));
+            break;
+        };
+        let what = format!("instance \"{}\" of {}", text(service, "ID"), change.what());
+        refused.push(SkippedItem::error(what, why));
     }
     Ok(refused)
 }

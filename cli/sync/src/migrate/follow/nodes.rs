@@ -143,7 +143,7 @@ pub(super) async fn change_nodes(
 ) -> Result<Vec<SkippedItem>, ApiError> {
     let mut refused = Vec::new();
     for change in changes {
-        let failures = write::nodes(cluster, std::slice::from_ref(change), drop).await?;
+        let failures = write::node(cluster, change).await?;
         if failures.is_empty() {
             out::line(format!("{}: {} {}", cluster.name, change.verb, change.what()));
         }
