@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::Bench;
+use crate::clients::client::asked;
 use crate::clients::http::Http;
 use crate::load::{self, Stepper};
 use crate::programs::cluster::{Cluster, Extra, PATIENCE};
@@ -40,10 +41,15 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     let mut agent = Http::connect(cluster.address(0)).await.map_err(failed)?;
     let intention = json!({"SourceName": "web", "DestinationName": "db", "Action": "allow"});
     let intention = intention.to_string().into_bytes();
-    let created = agent.ask("POST", "/v1/connect/intentions", &intention).await.map_err(failed)?;
-    if created.0 != 200 {
-        return Err(format!("no intention: {}", String::from_utf8_lossy(&created.1)));
+    let end = Instant::now() + PATIENCE;
+    // A new leader of Consul refuses intentions until it has converted them to config entries.
+    while let Err(cause) = asked(&mut agent, "POST", "/v1/connect/intentions", &intention).await {
+        if Instant::now() > end {
+            return Err(cause);
+        }
+        sleep(LOOK).await;
     }
+
     let mut proxies = Processes::default();
     for (name, flags) in [
         ("db", format!("-listen={public} -service-addr={local} -register")),
@@ -54,7 +60,6 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
         command.arg(format!("-http-addr={}", cluster.address(0))).args(flags.split(' '));
         proxies.start(&mut command, &dir.join(format!("{name}.log"))).map_err(failed)?;
     }
-    let end = Instant::now() + PATIENCE;
     while let Err(cause) = Caller::new(upstream, SMALL, false).step().await {
         if Instant::now() > end {
             return Err(cause);
