@@ -24,7 +24,7 @@ async function registerAll(Node, services) {
 before(async () => {
   site = await Site.start();
   await eventually('the history', () => site.get('catalog/history'));
-  await registerAll('many', Array.from({ length: 1_100 }, (_, i) => ({ ID: `s${i}`, Service: `s${i}`, Address: '127.9.9.9', Port: i + 1 })));
+  await registerAll('many', Array.from({ length: 2_000 }, (_, i) => ({ ID: `s${i}`, Service: `s${i}`, Address: '127.9.9.9', Port: i + 1 })));
   const instances = Array.from({ length: 300 }, (_, i) => ({ ID: `web-${i}`, Service: 'web', Address: `127.100.${168 + (i >> 7)}.${100 + (i % 128)}`, Port: 20_880 }));
   await registerAll(NODE, [{ ID: 'a-six', Service: 'web', Address: IPV6, Port: 20_880 }, ...instances]);
 });
