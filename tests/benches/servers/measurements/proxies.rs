@@ -10,21 +10,18 @@ use support::child::Processes;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
 
 use crate::Bench;
 use crate::clients::client::asked;
 use crate::clients::http::Http;
 use crate::load::{self, Stepper};
-use crate::programs::cluster::{Cluster, Extra, PATIENCE};
+use crate::programs::cluster::{Cluster, Extra};
 use crate::table::{Figures, Table};
 
 /// Size of a request, and of a small response, in bytes.
 const SMALL: usize = 64;
 /// Size of a large response, in bytes.
 const LARGE: usize = 1 << 20;
-/// Pause between two checks of whether the proxies are ready.
-const LOOK: Duration = Duration::from_millis(100);
 
 /// Starts a server and two proxies of the same program. The clients and the service are part of the
 /// benchmark. Processor time is that of the proxies and the server.
@@ -41,14 +38,9 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     let mut agent = Http::connect(cluster.address(0)).await.map_err(failed)?;
     let intention = json!({"SourceName": "web", "DestinationName": "db", "Action": "allow"});
     let intention = intention.to_string().into_bytes();
-    let end = Instant::now() + PATIENCE;
     // A new leader of Consul refuses intentions until it has converted them to config entries.
-    while let Err(cause) = asked(&mut agent, "POST", "/v1/connect/intentions", &intention).await {
-        if Instant::now() > end {
-            return Err(cause);
-        }
-        sleep(LOOK).await;
-    }
+    let create = async || asked(&mut agent, "POST", "/v1/connect/intentions", &intention).await;
+    load::until_ready(create).await?;
 
     let mut proxies = Processes::default();
     for (name, flags) in [
@@ -60,12 +52,7 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
         command.arg(format!("-http-addr={}", cluster.address(0))).args(flags.split(' '));
         proxies.start(&mut command, &dir.join(format!("{name}.log"))).map_err(failed)?;
     }
-    while let Err(cause) = Caller::new(upstream, SMALL, false).step().await {
-        if Instant::now() > end {
-            return Err(cause);
-        }
-        sleep(LOOK).await;
-    }
+    load::until_ready(async || Caller::new(upstream, SMALL, false).step().await).await?;
 
     for (what, clients, bytes, keeps_connection) in [
         ("new connections", 16, SMALL, false),
