@@ -35,6 +35,13 @@ def call(address, method, path, body=None, headers=None):
     return answer
 
 
+def put_keys(address: str, prefix: str, count: int, value: str, per_transaction: int) -> None:
+    """Writes numbered keys below a prefix. `value` is in base64, and `count` a multiple of `per_transaction`."""
+    for first in range(0, count, per_transaction):
+        keys = (f"{prefix}/{number:06}" for number in range(first, first + per_transaction))
+        call(address, "PUT", "/v1/txn", [{"KV": {"Verb": "set", "Key": key, "Value": value}} for key in keys])
+
+
 def ask_dns(
     ip: str, name: str, kind: int, timeout: float = 10, port: int = 8600
 ) -> tuple[int, list[tuple[int, bytes]]]:

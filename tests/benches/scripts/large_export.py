@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 from statistics import median
 
-from support import NETWORK, AgentProgram, Machine, call, eventually, processor_seconds
+from support import NETWORK, AgentProgram, Machine, call, eventually, processor_seconds, put_keys
 
 KEYS = 100_000
 TRANSACTION_KEYS = 50
@@ -21,9 +21,7 @@ VALUE = base64.b64encode(b"x" * 100).decode()
 
 def fill(address: str) -> None:
     eventually("a write", lambda: call(address, "PUT", "/v1/kv/ready", 1))
-    for first in range(0, KEYS, TRANSACTION_KEYS):
-        keys = (f"app/{number:06}" for number in range(first, first + TRANSACTION_KEYS))
-        call(address, "PUT", "/v1/txn", [{"KV": {"Verb": "set", "Key": key, "Value": VALUE}} for key in keys])
+    put_keys(address, "app", KEYS, VALUE, TRANSACTION_KEYS)
 
 
 def used_seconds(server: AgentProgram) -> float:

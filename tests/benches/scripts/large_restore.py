@@ -7,18 +7,12 @@ import tempfile
 import time
 from pathlib import Path
 
-from support import NETWORK, AgentProgram, Machine, call, eventually
+from support import NETWORK, AgentProgram, Machine, call, eventually, put_keys
 
 KEYS = 500_000
 TRANSACTION_KEYS = 100
 VALUE = base64.b64encode(b"x" * 100).decode()
 WRITE_PAUSE_SECONDS = 0.01
-
-
-def fill(address: str) -> None:
-    for first in range(0, KEYS, TRANSACTION_KEYS):
-        keys = (f"tree/{number:06}" for number in range(first, first + TRANSACTION_KEYS))
-        call(address, "PUT", "/v1/txn", [{"KV": {"Verb": "set", "Key": key, "Value": VALUE}} for key in keys])
 
 
 def measure(address: str, archive: Path) -> None:
@@ -44,5 +38,5 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as home, Machine(Path(home) / "run") as machine:
         server = AgentProgram(machine, "n1", f"{NETWORK}.1", ["-server", "-bootstrap"])
         eventually("a write", lambda: call(f"{server.ip}:8500", "PUT", "/v1/kv/ready", 1))
-        fill(f"{server.ip}:8500")
+        put_keys(f"{server.ip}:8500", "tree", KEYS, VALUE, TRANSACTION_KEYS)
         measure(f"{server.ip}:8500", Path(home) / "archive.snap")

@@ -7,7 +7,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from support import NETWORK, AgentProgram, Machine, call, eventually
+from support import NETWORK, AgentProgram, Machine, call, eventually, put_keys
 
 TRANSACTION_KEYS = 100
 VALUE = "eHh4" * 34
@@ -22,9 +22,7 @@ def run(address: str, words: list[str], rest: list[str]) -> tuple[float, str]:
 
 
 def measure(address: str, count: int) -> None:
-    for first in range(0, count, TRANSACTION_KEYS):
-        keys = (f"tree{count}/{number:06}" for number in range(first, first + TRANSACTION_KEYS))
-        call(address, "PUT", "/v1/txn", [{"KV": {"Verb": "set", "Key": key, "Value": VALUE}} for key in keys])
+    put_keys(address, f"tree{count}", count, VALUE, TRANSACTION_KEYS)
 
     deleting, output = run(address, ["kv", "delete"], ["-recurse", f"tree{count}/"])
     hint = re.search(r"muster undo (\d+)", output)
